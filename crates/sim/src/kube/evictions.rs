@@ -66,18 +66,21 @@ impl VirtualKube {
 
     /// Brings the books up to date after a node was tainted, or has got a pod since.
     pub(super) fn note_pods_of(&mut self, node: &NodeId) {
-        let Some(drain) = self.draining.get_mut(node) else { return };
-
-        let mut here: BTreeMap<&Arc<str>, usize> = BTreeMap::new();
-        let terminating = self.terminating.iter().map(|(name, one)| (name, &one.pod));
-        for (name, pod) in
-            self.pods.iter().chain(terminating).filter(|(_, pod)| pod.node.as_ref() == Some(node))
-        {
-            drain.books.seen.insert(name.clone(), pod.app.clone());
-            *here.entry(&pod.app).or_default() += usize::from(self.pods.contains_key(name));
+        if !self.draining.contains_key(node) {
+            return;
         }
+
+        let mut seen = Vec::new();
+        let mut here: BTreeMap<Arc<str>, usize> = BTreeMap::new();
+        for (name, pod) in self.listed_pods().filter(|(_, pod)| pod.node.as_ref() == Some(node)) {
+            seen.push((name.clone(), pod.app.clone()));
+            *here.entry(pod.app.clone()).or_default() += usize::from(self.pods.contains_key(name));
+        }
+
+        let Some(drain) = self.draining.get_mut(node) else { return };
+        drain.books.seen.extend(seen);
         for (app, count) in here {
-            let had = drain.books.had.entry(app.clone()).or_default();
+            let had = drain.books.had.entry(app).or_default();
             *had = count.max(*had);
         }
     }

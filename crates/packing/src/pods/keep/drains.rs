@@ -76,13 +76,11 @@ impl<'a> Drains<'a> {
     pub(in crate::pods) fn for_renewals(&self, sim: &Simulation<'a>) -> Self {
         let mut drains = self.clone();
         for Left { rule, left } in &mut drains.budgets {
-            let mut domains: BTreeMap<_, [u64; 2]> = BTreeMap::new();
-            for n in sim.problem.each_machine().filter(|&n| is_counted(sim, rule, n)) {
+            let domains = count_by_domain(sim, rule, |n| {
                 let machine = sim.machine(n);
-                let [nodes, in_progress] = domains.entry(value(sim, rule, n)).or_default();
-                *nodes += u64::from(!machine.stage.is_leaving() && !machine.replaces_others());
-                *in_progress += u64::from(machine.stage.is_leaving() || machine.is_being_replaced());
-            }
+                let is_leaving = machine.stage.is_leaving();
+                [!is_leaving && !machine.replaces_others(), is_leaving || machine.is_being_replaced()]
+            });
             for (domain, [nodes, in_progress]) in domains {
                 let free = rule.nodes.of(nodes).saturating_sub(in_progress).cast_signed();
                 left.entry(domain).and_modify(|left| *left = free.min(*left));
@@ -147,24 +145,37 @@ impl<'a> Drains<'a> {
 
 impl<'a> Left<'a> {
     fn of(sim: &Simulation<'a>, rule: &'a DrainBudget) -> Self {
-        let mut all: BTreeMap<Option<&Arc<str>>, (u64, i64)> = BTreeMap::new();
-        for n in sim.problem.each_machine().filter(|&n| is_counted(sim, rule, n)) {
-            let machine = sim.machine(n);
-            let (nodes, leaving) = all.entry(value(sim, rule, n)).or_default();
-            *nodes += 1;
+        let mut all = count_by_domain(sim, rule, |n| {
             let counts = rule.covers(DrainReason::Empty) || sim.movable(n).next().is_some();
-            *leaving += i64::from(machine.stage.is_leaving() && counts && rule.within.is_none());
-        }
+            [true, sim.machine(n).stage.is_leaving() && counts && rule.within.is_none()]
+        });
         for drain in sim.problem.disruptions.iter().filter(|drain| rule.counts(drain, sim.problem.now)) {
-            let (_, drained) =
+            let [_, drained] =
                 all.entry(rule.per.as_ref().and_then(|key| drain.labels.get(key))).or_default();
             *drained += 1;
         }
-        let left = all
-            .into_iter()
-            .map(|(value, (nodes, leaving))| (value, rule.nodes.of(nodes).cast_signed() - leaving));
+        let left = all.into_iter().map(|(value, [nodes, leaving])| {
+            (value, rule.nodes.of(nodes).cast_signed() - leaving.cast_signed())
+        });
         Self { rule, left: left.collect() }
     }
+}
+
+/// For each domain of the budget, the nodes that a percentage refers to and the nodes that use the budget up. `counts_as`
+/// says which of the two a machine is among.
+fn count_by_domain<'a>(
+    sim: &Simulation<'a>,
+    rule: &DrainBudget,
+    counts_as: impl Fn(MachineIx) -> [bool; 2],
+) -> BTreeMap<Option<&'a Arc<str>>, [u64; 2]> {
+    let mut domains: BTreeMap<_, [u64; 2]> = BTreeMap::new();
+    for n in sim.problem.each_machine().filter(|&n| is_counted(sim, rule, n)) {
+        let [is_node, uses_budget] = counts_as(n);
+        let [nodes, used] = domains.entry(value(sim, rule, n)).or_default();
+        *nodes += u64::from(is_node);
+        *used += u64::from(uses_budget);
+    }
+    domains
 }
 
 fn is_counted(sim: &Simulation<'_>, rule: &DrainBudget, n: MachineIx) -> bool {

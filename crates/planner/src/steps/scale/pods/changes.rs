@@ -57,6 +57,10 @@ impl<'d> Machines<'d> {
         machines
             .vacated
             .extend(machines.nodes.iter().filter(|(_, stage)| **stage == Stage::Draining).map(|(id, _)| id));
+        if machines.vacated.is_empty() {
+            return machines;
+        }
+
         let lacks_a_successor = |pod: &&Pod| pod.is_movable() || pod.stateful_set().is_some();
         for node in cluster.pods.iter().filter(lacks_a_successor).filter_map(|pod| pod.node.as_ref()) {
             machines.vacated.remove(node);
