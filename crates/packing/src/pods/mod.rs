@@ -9,6 +9,7 @@ pub(crate) mod binpack;
 mod bound;
 mod decide;
 pub mod fit;
+mod headroom;
 mod keep;
 pub mod ledger;
 mod max_share;

@@ -418,9 +418,10 @@ pub enum Closed {
     },
     /// A pod that is being moved would fit on it, but the pods that must run beside that one would not.
     NoRoomForFollowers,
-    /// It is empty and kept for `headroom: auto`. The scheduler would otherwise give it the next small pod.
+    /// It is empty and kept for `headroom: auto`, or holds any headroom while pods move. The scheduler would otherwise
+    /// give it the next small pod.
     Spare {
-        /// 1 for the cheapest of such nodes, which should be used first.
+        /// 1 for the nodes that should be used first.
         rank: usize,
     },
 }

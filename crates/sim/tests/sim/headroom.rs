@@ -1,5 +1,6 @@
-//! `headroom: auto`, with the same jobs as Ray tasks and as pods.
+//! `headroom: auto`, with the same jobs as Ray tasks and as pods, and the scale-down beside fixed headroom.
 
+use ostler_kube_sim::random::Random;
 use ostler_lifecycle::StateName;
 use ostler_model::{Millis, Price};
 use ostler_planner::{HeadroomReport, Vocabulary};
@@ -154,4 +155,77 @@ fn ray_exact_keeps_no_headroom() {
     let mut with = simulation("ray", &format!("{AUTO}\n    {exact}"), &stream(6, 4));
     assert_eq!(play(&mut with, 25), play(&mut simulation("ray", exact, &stream(6, 4)), 25));
     assert_eq!(headroom(&with), None);
+}
+
+/// Pools with fixed headroom, and apps that shrink in minute 5. Ostler's clock is ahead of the cluster's, so the back-off
+/// after a bounce does not hide a loop.
+fn shrinking_apps(seed: u64) -> String {
+    let random = &mut Random::stream(seed, "fixed headroom");
+    let mut pools = String::new();
+    for n in 0..random.between(1, 3) {
+        let cpus = random.one_of(&[2, 2, 4, 8]);
+        let shape = random.one_of(&[500, 1000, cpus * 750, cpus * 1000]);
+        let headroom = format!(", headroom: {{count: {}, shape: {{cpu: {shape}m}}}}", random.between(1, 2));
+        _ = writeln!(
+            pools,
+            "      p{n}: {{provider: cloud, resources: {{cpu: {cpus}, memory: 16Gi}}, price: 0.{cpus}{n}, max: 12{}}}",
+            if n == 0 || random.chance(50) { &headroom } else { "" }
+        );
+    }
+
+    let mut timeline = String::new();
+    for n in 0..random.between(1, 3) {
+        let cpu = random.one_of(&[300, 500, 1000, 1500]);
+        let pods = format!("event: pods, app: app{n}, requests: {{cpu: {cpu}m, memory: 1Gi}}");
+        _ = writeln!(timeline, "- {{at: {}min, {pods}, replicas: {}}}", n + 1, random.between(6, 12));
+        _ = writeln!(timeline, "- {{at: 5min, {pods}, replicas: {}}}", random.between(1, 6));
+    }
+
+    let close = random.chance(70);
+    let budget = random.one_of(&["", ", budgets: {slow: {nodes: 1, within: 60s}}"]);
+    format!(
+        "end: 45min
+speed: {{poll: 10s}}
+providers: {{cloud: {{boots: 20s, stops: 10s}}}}
+workloads:
+  main:
+    kind: kubernetes
+    scale_down: {{unneeded: 40s, delay_after_add: 20s, close: {close}{budget}}}
+    pools:
+{pools}timeline:
+- {{at: 50s, event: clock, forward: 2min}}
+{timeline}"
+    )
+}
+
+fn assert_launches_end(seeds: impl IntoIterator<Item = u64>) {
+    let mut failed = Vec::new();
+    for seed in seeds {
+        let text = shrinking_apps(seed);
+        let scenario = load_scenario(&text, Path::new("headroom.yaml")).unwrap_or_else(|all| panic!("{all}"));
+        let mut simulation = Simulation::new(scenario);
+
+        let launched = [35, 45].map(|minute| {
+            simulation
+                .run_until(START + Millis::secs(60 * minute))
+                .map(|()| Score::of(&simulation.world).machines)
+        });
+        if !matches!(launched, [Ok(early), Ok(late)] if early == late) {
+            failed.push(format!("# Seed {seed}: {launched:?}\n{text}"));
+        }
+    }
+    assert!(failed.is_empty(), "{}", failed.join("\n"));
+}
+
+/// On day 42, a removal pays for the headroom that its pods take. On days 119 and 127, a spare node is still starting
+/// when the next drain is due. On day 77, the node that should take the pods holds headroom too.
+#[test]
+fn no_node_is_removed_only_to_be_launched_again_as_headroom() {
+    assert_launches_end((0..10).chain([42, 77, 119, 127]));
+}
+
+#[test]
+#[ignore = "long tier: make test-days"]
+fn launches_for_headroom_end_on_many_days() {
+    assert_launches_end(10..200);
 }

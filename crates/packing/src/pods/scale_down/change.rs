@@ -1,10 +1,12 @@
 //! Tries a change on the ledger: adds its machines, takes the others out, and finds a place for each of their pods.
 
+use super::reserve::Reserve;
 use super::spread::{self, SpreadOut};
 use super::targets::{OutOfWork, Seeker, Takes, Targets};
 use super::verdict::Review;
 use crate::fleet::MachineIx;
 use crate::pods::bound::BoundPod;
+use crate::pods::headroom::{self, Claim, Kept};
 use crate::pods::keep::Budgets;
 use crate::pods::ledger::NodeIx;
 use crate::pods::max_share;
@@ -44,7 +46,11 @@ pub(super) struct Trial {
     /// The nodes that go, and which pods they took.
     emptied: Vec<(NodeIx, Takes)>,
     moves: Vec<(u32, NodeIx)>,
-    headroom: Vec<(NodeIx, Room)>,
+    /// The headroom that was taken off the ledger, and where it is now.
+    lifted: Vec<Kept>,
+    placed: Vec<Kept>,
+    /// The headroom that the pods are likely to take, and that would then need new nodes.
+    pub(super) displaced: Vec<Claim>,
 }
 
 impl Trial {
@@ -52,6 +58,23 @@ impl Trial {
     pub(super) fn targets(&self) -> impl Iterator<Item = NodeIx> {
         self.moves.iter().map(|&(_, node)| node)
     }
+}
+
+/// How the machines of a change are drained.
+#[derive(Clone, Copy)]
+pub(super) enum Pace {
+    InTurn,
+    /// As they are when the budgets allow it.
+    AtOnce,
+}
+
+/// Which headroom a trial takes off the ledger before the pods move.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Lift {
+    /// That on the old machines. This is the best case, in which the pods avoid all other headroom.
+    Own,
+    /// Also that on every node to which the scheduler could move the pods.
+    Reachable,
 }
 
 /// Room for a pod: its spec, and the pool that it needs if it is headroom.
@@ -63,7 +86,8 @@ pub(super) struct Mover {
     pub(super) targets: Targets,
     /// Machines that were promised pods.
     pub(super) received: BTreeSet<MachineIx>,
-    headroom: BTreeMap<NodeIx, Vec<Room>>,
+    pub(super) reserve: Reserve,
+    lift: Lift,
     budgets: Budgets,
     /// How many pods of each spec have a node.
     replicas: Vec<u32>,
@@ -75,10 +99,6 @@ pub(super) struct Mover {
 impl Mover {
     /// One that places pods as kube-scheduler would.
     pub(super) fn of(sim: &Simulation<'_>, grown: &Grown, review: &Review<'_>) -> Self {
-        let mut headroom: BTreeMap<NodeIx, Vec<Room>> = BTreeMap::new();
-        for kept in &grown.headroom {
-            headroom.entry(kept.node).or_default().push((kept.spec, kept.only));
-        }
         let mut replicas = alloc::vec![0; sim.rank.len()];
         let specs = sim.problem.each_machine().flat_map(|machine| sim.specs_on(machine));
         specs.for_each(|spec| replicas[spec as usize] += 1);
@@ -87,7 +107,8 @@ impl Mover {
             turns: eviction_turns(sim),
             targets: Targets::of(sim, review),
             received: grown.promised.clone(),
-            headroom,
+            reserve: review.reserve.clone(),
+            lift: if review.reserve.is_small { Lift::Reachable } else { Lift::Own },
             budgets: review.drains.covering.clone(),
             score: score::scheduler,
         }
@@ -95,7 +116,7 @@ impl Mover {
 
     /// A copy that packs pods as tightly as it can.
     pub(super) fn tight(&self) -> Self {
-        let mut tight = Self { score: score::tightest, ..self.clone() };
+        let mut tight = Self { score: score::tightest, lift: Lift::Own, ..self.clone() };
         tight.targets.fill_in_order();
         tight
     }
@@ -106,48 +127,84 @@ impl Mover {
         sim: &mut Simulation<'_>,
         change: &Change,
     ) -> Result<Trial, (MachineIx, Stuck)> {
-        let mut trial = self.begin(sim, &change.remove)?;
-        self.targets.added = change.open(sim);
-        let result = self.empty_in_turn(sim, &change.remove, &mut trial);
-        self.targets.added.clear();
-        match result {
-            Ok(()) => Ok(trial),
-            Err(stuck) => {
-                self.undo(sim, trial);
-                Err(stuck)
-            }
-        }
+        self.try_at_pace(sim, change, Pace::InTurn)
     }
 
-    /// The first machine that could not be emptied if the scheduler chose nodes by this score. Nothing is changed.
-    pub(super) fn stuck(
+    fn try_at_pace(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        change: &Change,
+        pace: Pace,
+    ) -> Result<Trial, (MachineIx, Stuck)> {
+        let mut likely = self.attempt(sim, change, pace, self.lift)?;
+        if likely.displaced.is_empty() {
+            return Ok(likely);
+        }
+
+        // Nothing is launched on a prediction. Until the pods have taken the headroom, they are planned beside it.
+        let displaced = core::mem::take(&mut likely.displaced);
+        self.undo(sim, likely);
+        Ok(Trial { displaced, ..self.attempt(sim, change, pace, Lift::Own)? })
+    }
+
+    fn attempt(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        change: &Change,
+        pace: Pace,
+        lift: Lift,
+    ) -> Result<Trial, (MachineIx, Stuck)> {
+        let mut trial = self.begin(sim, &change.remove, lift)?;
+        self.targets.added = change.open(sim);
+        let result = self.move_all(sim, &change.remove, pace, &mut trial);
+        self.targets.added.clear();
+
+        let stuck = match result {
+            Ok(()) if lift == Lift::Own && !trial.displaced.is_empty() => (change.remove[0], Stuck::Headroom),
+            Ok(()) => return Ok(trial),
+            Err(stuck) => stuck,
+        };
+        self.undo(sim, trial);
+        Err(stuck)
+    }
+
+    /// Moves the pods first, and the headroom into the room that they leave.
+    fn move_all(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        machines: &[MachineIx],
+        pace: Pace,
+        trial: &mut Trial,
+    ) -> Result<(), (MachineIx, Stuck)> {
+        let claims = headroom::lift(sim, &trial.lifted);
+        match pace {
+            Pace::InTurn => self.empty_in_turn(sim, machines, trial)?,
+            Pace::AtOnce => self.empty_together(sim, machines)?,
+        }
+
+        let placement = self.reserve.place_again(sim, &mut self.targets, machines, claims);
+        let placement = placement.map_err(|OutOfWork| (machines[0], Stuck::Work))?;
+        trial.placed = placement.kept;
+        trial.displaced = placement.missing;
+        Ok(())
+    }
+
+    /// Tries the change as if the scheduler chose nodes by this score. Returns the displaced headroom. Nothing is changed.
+    pub(super) fn rehearse(
         &mut self,
         sim: &mut Simulation<'_>,
         change: &Change,
         score: Score,
-    ) -> Option<(MachineIx, Stuck)> {
+        pace: Pace,
+    ) -> Result<Vec<Claim>, (MachineIx, Stuck)> {
         let usual = core::mem::replace(&mut self.score, score);
-        let trial = self.try_change(sim, change);
+        let trial = self.try_at_pace(sim, change, pace);
         self.score = usual;
-        trial.map(|trial| self.undo(sim, trial)).err()
-    }
 
-    /// A machine that could not be emptied if all drains ran at once, as they do when the budgets allow it. Nothing is changed.
-    pub(super) fn stuck_together(
-        &mut self,
-        sim: &mut Simulation<'_>,
-        change: &Change,
-    ) -> Option<(MachineIx, Stuck)> {
-        let trial = match self.begin(sim, &change.remove) {
-            Ok(trial) => trial,
-            Err(stuck) => return Some(stuck),
-        };
-
-        self.targets.added = change.open(sim);
-        let result = self.empty_together(sim, &change.remove);
-        self.targets.added.clear();
+        let trial = trial?;
+        let displaced = trial.displaced.clone();
         self.undo(sim, trial);
-        result.err()
+        Ok(displaced)
     }
 
     /// How many of so many pending pods of a spec would then fit beside the moved pods. Nothing is changed.
@@ -170,8 +227,7 @@ impl Mover {
 
     /// Later changes start from this one. Returns the machine that each pod goes to.
     pub(super) fn keep(&mut self, sim: &Simulation<'_>, trial: Trial) -> Vec<(u32, MachineIx)> {
-        trial.emptied.iter().for_each(|(node, _)| drop(self.headroom.remove(node)));
-        trial.headroom.into_iter().for_each(|(node, room)| self.headroom.entry(node).or_default().push(room));
+        self.reserve.record(&trial.lifted, &trial.placed, trial.emptied.iter().map(|&(node, _)| node));
         let to_machine = |(pod, node): (u32, NodeIx)| match sim.what(node) {
             What::Machine(machine) => Some((pod, machine)),
             What::Opened(_) | What::Nobody => None,
@@ -197,13 +253,30 @@ impl Mover {
         vanish: bool,
         pending: Option<(u32, usize)>,
     ) -> Option<(Trial, Vec<Room>)> {
-        let (trial, spread_out) = (self.begin(sim, machines).ok()?, SpreadOut::of(sim, machines));
+        let trial = self.begin(sim, machines, Lift::Own).ok()?;
+        let Ok(rest) = self.pack_tightly(sim, machines, &trial.lifted, vanish, pending) else {
+            self.undo(sim, trial);
+            return None;
+        };
+        Some((trial, rest))
+    }
+
+    fn pack_tightly(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        machines: &[MachineIx],
+        headroom: &[Kept],
+        vanish: bool,
+        pending: Option<(u32, usize)>,
+    ) -> Result<Vec<Room>, OutOfWork> {
+        let claims = headroom::lift(sim, headroom);
+        let spread_out = SpreadOut::of(sim, machines);
         let mut load = Vec::new();
         for &machine in machines {
             let Some(node) = sim.nodes[machine] else { continue };
-            let own: Vec<Room> = self.load(sim, machine).collect();
-            vacate(sim, node, own.iter().map(|&(spec, _)| spec), vanish);
-            load.extend(own.into_iter().map(|room| seeker(sim, machine, room)));
+            let own: Vec<u32> = sim.specs_on(machine).collect();
+            vacate(sim, node, own.iter().copied(), vanish);
+            load.extend(own.into_iter().map(|spec| seeker(sim, machine, spec)));
         }
         load.sort_by_key(|one| Reverse((sim.ledger.request(one.spec), sim.rank[one.spec as usize])));
 
@@ -214,36 +287,62 @@ impl Mover {
             // Where these pods may go depends on the new nodes, so they are placed together with them.
             let is_leader = followers.iter().any(|&follower| sim.ledger.follows(follower, seeker.spec));
             if is_leader || spread::is_over_hosts(sim, seeker.spec) {
-                rest.push((seeker.spec, seeker.only));
+                rest.push((seeker.spec, None));
                 continue;
             }
 
-            match self.targets.find(sim, seeker, &spread_out, score::tightest) {
-                Ok(Some(node)) => _ = sim.ledger.place(seeker.spec, node),
-                Ok(None) => rest.push((seeker.spec, seeker.only)),
-                Err(OutOfWork) => {
-                    self.undo(sim, trial);
-                    return None;
-                }
+            match self.targets.find(sim, seeker, &spread_out, score::tightest)? {
+                Some(node) => _ = sim.ledger.place(seeker.spec, node),
+                None => rest.push((seeker.spec, None)),
             }
         }
-        Some((trial, rest))
+
+        let placement = self.reserve.place_again(sim, &mut self.targets, machines, claims)?;
+        for group in placement.missing.iter().flat_map(|claim| &claim.groups) {
+            rest.extend(core::iter::repeat_n((group.spec, group.only), group.left() as usize));
+        }
+        Ok(rest)
     }
 
-    fn begin(&mut self, sim: &Simulation<'_>, machines: &[MachineIx]) -> Result<Trial, (MachineIx, Stuck)> {
+    fn begin(
+        &mut self,
+        sim: &Simulation<'_>,
+        machines: &[MachineIx],
+        lift: Lift,
+    ) -> Result<Trial, (MachineIx, Stuck)> {
+        let lifted = self.headroom_at_stake(sim, machines, lift);
+        let mut specs: BTreeSet<u32> = lifted.iter().map(|kept| kept.spec).collect();
         for &machine in machines {
-            for (spec, _) in self.load(sim, machine).collect::<BTreeSet<Room>>() {
-                self.targets.prepare(sim, spec).map_err(|OutOfWork| (machine, Stuck::Work))?;
+            specs.extend(sim.specs_on(machine));
+            for spec in core::mem::take(&mut specs) {
+                self.targets.prepare(sim, &self.reserve, spec).map_err(|OutOfWork| (machine, Stuck::Work))?;
             }
         }
+
         let nodes = machines.iter().filter_map(|&machine| sim.nodes[machine]);
         let emptied = nodes.map(|node| (node, self.targets.set(node, Takes::None))).collect();
-        Ok(Trial { before: sim.mark(), emptied, moves: Vec::new(), headroom: Vec::new() })
+        Ok(Trial {
+            before: sim.mark(),
+            emptied,
+            moves: Vec::new(),
+            lifted,
+            placed: Vec::new(),
+            displaced: Vec::new(),
+        })
     }
 
-    fn load(&self, sim: &Simulation<'_>, machine: MachineIx) -> impl Iterator<Item = Room> {
-        let headroom = sim.nodes[machine].and_then(|node| self.headroom.get(&node)).into_iter().flatten();
-        sim.specs_on(machine).map(|spec| (spec, None)).chain(headroom.copied())
+    fn headroom_at_stake(&self, sim: &Simulation<'_>, machines: &[MachineIx], lift: Lift) -> Vec<Kept> {
+        let mut nodes: BTreeSet<NodeIx> = machines.iter().filter_map(|&machine| sim.nodes[machine]).collect();
+        let moves_anything = nodes.iter().any(|&node| self.reserve.is_on(node))
+            || machines.iter().any(|&machine| sim.movable(machine).next().is_some());
+
+        if moves_anything && lift == Lift::Reachable {
+            let must_go = spread::must_go(sim, machines[0]);
+            nodes.extend(
+                self.reserve.nodes().filter(|&node| self.targets.is_open(sim, node, machines[0], must_go)),
+            );
+        }
+        nodes.into_iter().flat_map(|node| self.reserve.on(node)).copied().collect()
     }
 
     /// An emptied node is a domain without replicas. So nodes with a spread over hosts go last, each when the others are gone.
@@ -288,7 +387,7 @@ impl Mover {
         let moves: Vec<_> = pods.iter().map(|pod| PodMove { spec: pod.spec, from: None }).collect();
         let places = predict(sim, &moves, self.variant(), |sim, index, feasible| {
             let (pod, machine) = (pods[index], hosts[&pods[index].at]);
-            let seeker = seeker(sim, machine, (pod.spec, None));
+            let seeker = seeker(sim, machine, pod.spec);
             self.targets
                 .filter(sim, seeker, &SpreadOut::default(), feasible)
                 .map_err(|OutOfWork| (machine, Stuck::Work))?;
@@ -323,12 +422,6 @@ impl Mover {
             moves => moves,
         };
         trial.moves.extend(moves?);
-        for room in self.headroom.get(&node).cloned().unwrap_or_default() {
-            let to = self.targets.find(sim, seeker(sim, machine, room), &SpreadOut::default(), self.score);
-            let to = to?.ok_or(Stuck::Headroom)?;
-            sim.ledger.place(room.0, to);
-            trial.headroom.push((to, room));
-        }
         Ok(())
     }
 
@@ -377,7 +470,7 @@ impl Mover {
         let moves: Vec<_> = pods.iter().enumerate().map(as_move).collect();
         let places = predict(sim, &moves, self.variant(), |sim, index, feasible| {
             let pod = pods[index];
-            let mut seeker = seeker(sim, machine, (pod.spec, None));
+            let mut seeker = seeker(sim, machine, pod.spec);
             seeker.takes_any_node |= pod.must_complete();
             self.targets.filter(sim, seeker, &spread_out, feasible)?;
             if !feasible.is_empty() {
@@ -477,6 +570,6 @@ fn eviction_turns(sim: &Simulation<'_>) -> Vec<usize> {
     orders.iter().map(|own| sorted.partition_point(|other| other < own)).collect()
 }
 
-fn seeker(sim: &Simulation<'_>, from: MachineIx, (spec, only): Room) -> Seeker {
-    Seeker { spec, only, from, takes_any_node: spread::must_go(sim, from) }
+fn seeker(sim: &Simulation<'_>, from: MachineIx, spec: u32) -> Seeker {
+    Seeker { spec, from, takes_any_node: spread::must_go(sim, from) }
 }

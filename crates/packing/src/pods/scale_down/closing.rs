@@ -1,12 +1,14 @@
 //! Closes the nodes that should go, so that new pods go elsewhere. Otherwise the scheduler fills them first, because they
 //! are the emptiest, and one Job after the other keeps them for ever.
 
+use super::change::Mover;
 use super::verdict::{Review, Verdict};
 use crate::fleet::{MachineIx, Stage};
+use crate::pods::ledger::NodeIx;
 use crate::pods::mix;
 use crate::pods::problem::{Closed, Decision, Keep, Place};
 use crate::pods::scale_up::probe::Probes;
-use crate::pods::simulation::Simulation;
+use crate::pods::simulation::{Simulation, What};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::kube::{CLOSED_TAINTS, EvictionBlocker, ZONE};
@@ -15,6 +17,8 @@ use ostler_model::kube::{CLOSED_TAINTS, EvictionBlocker, ZONE};
 const RANK_STEP_PERCENT: u64 = 80;
 /// With fewer nodes, closing the emptiest ones would gather new replicas on the rest.
 const FEWEST_NODES: usize = 4;
+/// Each closed node takes two writes, so headroom on more nodes than this is not guarded.
+const GUARDED_MAX: usize = 500;
 
 pub(super) fn machines(
     sim: &mut Simulation<'_>,
@@ -36,10 +40,12 @@ pub(super) fn machines(
         .each_machine()
         .filter(|&machine| is_draining(machine) && review.steering.has_leaders(machine))
         .collect();
-    let mut closed = if steered.is_empty() {
-        emptiest(sim, probes, review)
-    } else {
+    let mut closed = if !steered.is_empty() {
         without_room_for_followers(sim, review, &steered)
+    } else if pods_move {
+        while_pods_move(sim, probes, review)
+    } else {
+        emptiest(sim, probes, review)
     };
 
     let may_close = |&machine: &MachineIx| {
@@ -49,8 +55,82 @@ pub(super) fn machines(
     let up = sim.problem.each_machine().filter(may_close);
     closed.extend(reserved(sim, decision));
     closed.extend(up.filter_map(|machine| Some((machine, why(sim, review, machine, pods_move)?))));
-    closed.extend(spares(sim, review));
+    for (machine, why) in spares(sim, review) {
+        // The moves were predicted with the rank that a guarded node has.
+        if !matches!(closed.get(&machine), Some(Closed::Spare { .. })) {
+            closed.insert(machine, why);
+        }
+    }
     closed.into_iter().collect()
+}
+
+/// The machines that hold the headroom once the pods are packed tightly. Left open, they would draw the moving pods.
+pub(super) fn guarded(
+    sim: &Simulation<'_>,
+    review: &Review<'_>,
+    tight: &Mover,
+) -> BTreeMap<MachineIx, Closed> {
+    let mut guarded = BTreeMap::new();
+    if !sim.problem.policy.close {
+        return guarded;
+    }
+
+    for node in tight.reserve.nodes() {
+        let What::Machine(machine) = sim.what(node) else { continue };
+        let record = sim.machine(machine);
+
+        // A starting node may become ready in the middle of a drain. One that pending pods wait for is ranked for those.
+        let is_starting_spare = record.stage.is_coming()
+            && record.keep.is_none()
+            && sim.ledger.pods_on(node).count() == sim.base[machine] + tight.reserve.on(node).len();
+        if !(is_starting_spare || may_close_to_steer(review, machine)) || record.replaces_others() {
+            continue;
+        }
+
+        // Only all taints against none surely outweigh the scheduler's liking for an empty node without replicas. So a node
+        // that should take pods stays open, unless it is so empty that it would draw too many.
+        if !tight.received.contains(&machine) {
+            guarded.insert(machine, Closed::Spare { rank: CLOSED_TAINTS.len() });
+        } else if tight.reserve.fills_most_of(sim, node) && !has_soft_spread(sim, node) {
+            guarded.insert(machine, Closed::Spare { rank: 1 });
+        }
+    }
+
+    if guarded.len() > GUARDED_MAX { BTreeMap::new() } else { guarded }
+}
+
+/// Which of the nodes that stay are closed during a drain.
+pub(super) fn while_pods_move(
+    sim: &mut Simulation<'_>,
+    probes: &mut Probes,
+    review: &Review<'_>,
+) -> BTreeMap<MachineIx, Closed> {
+    // An empty node could win against one with a single taint.
+    let has_spare = review.guarded.keys().any(|&machine| sim.movable(machine).next().is_none());
+    let mut closed = if has_spare { BTreeMap::new() } else { emptiest(sim, probes, review) };
+    if !review.guarded.is_empty() {
+        // No node that stays may come after those with headroom.
+        closed.values_mut().for_each(|why| *why = Closed::Emptiest);
+    }
+
+    for (&machine, why) in &review.guarded {
+        // A pod that fits on no open node must prefer its target to the nodes that are removed next.
+        let most = CLOSED_TAINTS.len() - usize::from(review.machines[machine].expects_pods);
+        closed.insert(machine, Closed::Spare { rank: why.taints().len().min(most) });
+    }
+    closed
+}
+
+/// If such a node were closed, the replicas could gather on the open ones.
+fn has_soft_spread(sim: &Simulation<'_>, node: NodeIx) -> bool {
+    sim.ledger.pods_on(node).any(|(spec, _)| sim.ledger.soft_spreads(spec).next().is_some())
+}
+
+fn may_close_to_steer(review: &Review<'_>, machine: MachineIx) -> bool {
+    match &review.machines[machine].verdict {
+        Verdict::Fixed(keep) => matches!(keep, Keep::Blocked { .. }),
+        verdict => *verdict != Verdict::Drain,
+    }
 }
 
 fn without_room_for_followers(
@@ -120,7 +200,7 @@ fn waits_for_a_budget(sim: &Simulation<'_>, review: &Review<'_>, machine: Machin
 }
 
 /// The nodes of each zone that should become empty first, among those with a mix of small pods that Ostler may consolidate.
-pub(super) fn emptiest(
+fn emptiest(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
     review: &Review<'_>,
@@ -131,11 +211,9 @@ pub(super) fn emptiest(
     }
     let mut clusters: BTreeMap<_, BTreeMap<_, Vec<_>>> = BTreeMap::new();
     for machine in problem.each_machine().filter(|&machine| problem.consolidates(machine)) {
-        let may_close = match &review.machines[machine].verdict {
-            Verdict::Fixed(keep) => matches!(keep, Keep::Blocked { .. }),
-            verdict => *verdict != Verdict::Drain,
+        let Some(node) = problem.node(machine).filter(|_| may_close_to_steer(review, machine)) else {
+            continue;
         };
-        let Some(node) = problem.node(machine).filter(|_| may_close) else { continue };
         let specs: Vec<u32> = sim.specs_on(machine).collect();
         if let Some(offerings) =
             specs.into_iter().filter_map(|spec| Some(probes.mix(sim, spec)?.offerings.clone())).max()

@@ -1,10 +1,11 @@
 //! New machines that can stand in for a set of old ones.
 
-use super::change::{Mover, Room, Stuck};
+use super::change::{Mover, Pace, Room, Stuck};
+use super::reserve::can_afford;
 use super::spread;
 use super::verdict::Review;
 use crate::fleet::MachineIx;
-use crate::pods::predict::score::Score;
+use crate::pods::predict::score::{self, Score};
 use crate::pods::problem::{Change, Decision};
 use crate::pods::purchase::Purchase;
 use crate::pods::scale_up::{new_nodes, pending::PendingGroup, probe::Probes};
@@ -87,7 +88,7 @@ impl Market<'_> {
     }
 
     /// An old machine whose pods would not all get a place once the new ones are up, by any of these scores or when all
-    /// are drained at once.
+    /// are drained at once. An offer that is to save money must also pay for the headroom that its pods take.
     pub(super) fn stuck(
         &mut self,
         sim: &mut Simulation<'_>,
@@ -98,11 +99,23 @@ impl Market<'_> {
         let mut change = offer.change.clone();
         change.remove.sort_by_cached_key(|&machine| review.rank(sim, machine));
 
-        let stuck = scores.into_iter().find_map(|score| self.mover.stuck(sim, &change, score));
-        if stuck.is_some() || change.remove.len() == 1 || !sim.problem.tuning.allows_for_parallel_drains {
-            return stuck;
+        let mut ways: Vec<(Score, Pace)> = scores.into_iter().map(|score| (score, Pace::InTurn)).collect();
+        if change.remove.len() > 1 && sim.problem.tuning.allows_for_parallel_drains {
+            ways.push((score::scheduler, Pace::AtOnce));
         }
-        self.mover.stuck_together(sim, &change)
+
+        let first = *change.remove.first()?;
+        let must_pay = offer.terms.pending.is_none() && review.machines[first].due.is_none();
+        for (score, pace) in ways {
+            let displaced = match self.mover.rehearse(sim, &change, score, pace) {
+                Ok(displaced) => displaced,
+                Err(stuck) => return Some(stuck),
+            };
+            if must_pay && !can_afford(sim, self.probes, &mut self.mover.targets, &change, &displaced) {
+                return Some((first, Stuck::Headroom));
+            }
+        }
+        None
     }
 
     /// The offer with one more machine for a pod that would be stuck on an old one. It takes the place of the old one in every
@@ -138,11 +151,8 @@ impl Market<'_> {
 
     /// Opens machines as for pending pods. Returns whether all have a place.
     fn open(&mut self, sim: &mut Simulation<'_>, rest: &[Room], terms: Terms) -> bool {
-        let group = |equal: &[Room]| {
-            let mut group = PendingGroup::of_others(equal[0].0, equal.len() as u64);
-            group.only = equal[0].1;
-            group
-        };
+        let group =
+            |equal: &[Room]| PendingGroup::of_others(equal[0].0, equal.len() as u64).only_in(equal[0].1);
         let mut pending: Vec<PendingGroup> = rest.chunk_by(|a, b| a == b).map(group).collect();
         for (offering, option) in OfferingIx::enumerate(&sim.problem.offerings) {
             if Some(option.pool.priority) < terms.priority {

@@ -11,6 +11,7 @@ mod market;
 mod parts;
 mod remove;
 mod replace;
+mod reserve;
 mod spread;
 mod steering;
 mod targets;

@@ -18,6 +18,8 @@ pub(super) struct Part {
     pub(super) is_settling: bool,
     /// A machine is coming for pods with a spread, which can change where all of them fit.
     awaits_a_domain: bool,
+    /// A node with headroom is starting and may not be closed, so it would draw the pods of a drain.
+    awaits_an_open_spare: bool,
     /// An evicted pod would wait in the scheduler's queue, which all parts share.
     has_backlog: bool,
     /// A machine that replaces others has yet to come up.
@@ -33,7 +35,7 @@ impl Part {
     pub(super) const fn is_about_to_change(&self, cause: EndCause) -> bool {
         match cause {
             EndCause::Underused | EndCause::Consolidated => {
-                self.is_settling || self.awaits_a_domain || self.has_backlog
+                self.is_settling || self.awaits_a_domain || self.awaits_an_open_spare || self.has_backlog
             }
             EndCause::Idle => self.is_settling,
             _ => false,
@@ -135,6 +137,9 @@ impl Parts {
             let part = &mut self.parts[number];
             part.is_settling |=
                 is_marked || record.stage == Stage::DrainRequested || decision.stays.contains(&machine);
+            part.awaits_an_open_spare |= !sim.problem.policy.close
+                && record.stage.is_coming()
+                && decision.with_headroom.contains(&machine);
             part.is_replacing |= record.replaces_others() && record.stage.is_coming();
             part.awaits_a_launch |=
                 record.replaces_others() && matches!(record.stage, Stage::Queued | Stage::Requested);

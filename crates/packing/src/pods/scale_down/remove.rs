@@ -2,10 +2,11 @@
 //!
 //! Packing pods tightly proposes the machines that the cluster could do without: first those that are outdated, then those
 //! above a maximum, then all others by their rank. Then the same pods are placed as kube-scheduler would place them with
-//! all of these nodes closed, and a machine stays if that leaves a pod over.
+//! all of these nodes closed, and a machine stays if that leaves a pod over, or takes headroom that costs too much to restore.
 
-use super::change::Mover;
+use super::change::{Mover, Stuck, Trial};
 use super::closing;
+use super::reserve::can_afford;
 use super::targets::Takes;
 use super::verdict::{Review, Verdict};
 use crate::decision::Removal;
@@ -31,18 +32,20 @@ pub(super) fn machines<'a>(
     search.outdated();
     search.above_a_maximum();
     search.unneeded();
-    let proposed = search.proposed;
+    let Search { proposed, mover: tight, .. } = search;
+    review.guarded = closing::guarded(sim, review, &tight);
     sim.back_to(&start);
-    if !proposed.is_empty() {
-        let emptiest = closing::emptiest(sim, probes, review).into_iter();
+
+    if !proposed.is_empty() || !review.guarded.is_empty() {
+        let closed = closing::while_pods_move(sim, probes, review).into_iter();
         mover.targets.closed =
-            emptiest.filter_map(|(machine, why)| Some((sim.nodes[machine]?, why.taints().len()))).collect();
+            closed.filter_map(|(machine, why)| Some((sim.nodes[machine]?, why.taints().len()))).collect();
     }
     let close =
         |one: &Removal| sim.nodes[one.machine].map(|node| (node, mover.targets.set(node, Takes::None)));
     let closed: Vec<_> = proposed.iter().map(close).collect();
     for (removal, before) in proposed.into_iter().zip(closed) {
-        match mover.try_change(sim, &Change::removal(removal.machine)) {
+        match try_removal(sim, probes, review, &mut mover, removal) {
             Ok(trial) => {
                 let moves = mover.keep(sim, trial);
                 review.could_go(sim, removal, &moves);
@@ -56,6 +59,27 @@ pub(super) fn machines<'a>(
         }
     }
     mover
+}
+
+fn try_removal(
+    sim: &mut Simulation<'_>,
+    probes: &mut Probes,
+    review: &Review<'_>,
+    mover: &mut Mover,
+    Removal { machine, cause }: Removal,
+) -> Result<Trial, (MachineIx, Stuck)> {
+    let change = Change::removal(machine);
+    let trial = mover.try_change(sim, &change)?;
+
+    // A replacement was judged as a whole before its launch.
+    let must_pay = review.machines[machine].due.is_none()
+        && cause != EndCause::Unready
+        && !sim.machine(machine).is_being_replaced();
+    if must_pay && !can_afford(sim, probes, &mut mover.targets, &change, &trial.displaced) {
+        mover.undo(sim, trial);
+        return Err((machine, Stuck::Headroom));
+    }
+    Ok(trial)
 }
 
 struct Search<'s, 'a> {

@@ -1,23 +1,24 @@
 //! The nodes that pods may move to.
 
-use super::spread::SpreadOut;
+use super::reserve::Reserve;
+use super::spread::{self, SpreadOut};
 use super::steering::Steering;
 use super::verdict::{Review, Verdict};
 use crate::fleet::MachineIx;
 use crate::pods::bound::BoundPod;
+use crate::pods::headroom::Claim;
 use crate::pods::keep;
 use crate::pods::ledger::NodeIx;
 use crate::pods::predict::score::Score;
 use crate::pods::predict::{self, Feasible};
 use crate::pods::problem::Keep;
-use crate::pods::scale_up::has_room;
+use crate::pods::scale_up::{existing_nodes, has_room};
 use crate::pods::simulation::{Simulation, What};
 use alloc::collections::btree_map::Entry;
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::rc::Rc;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::PoolIx;
 
 /// How many nodes with room are compared for a pod. kube-scheduler also stops early in a large cluster.
 const WINDOW: usize = 32;
@@ -41,8 +42,6 @@ pub(super) enum Takes {
 #[derive(Clone, Copy)]
 pub(super) struct Seeker {
     pub(super) spec: u32,
-    /// The pool that it needs, if it is headroom.
-    pub(super) only: Option<PoolIx>,
     pub(super) from: MachineIx,
     /// It ends soon, or has to move whatever that costs.
     pub(super) takes_any_node: bool,
@@ -55,7 +54,7 @@ pub(super) struct OutOfWork;
 pub(super) struct Targets {
     /// The best to keep first.
     order: Vec<NodeIx>,
-    /// For each block of them, the most that one has free of each resource. Changes only ever fill a target.
+    /// For each block of them, the most that one can have free of each resource. Changes free only the room of headroom.
     most_free: Vec<Vec<i64>>,
     /// By node.
     takes: Vec<Takes>,
@@ -107,7 +106,7 @@ impl Targets {
             *sorts.entry((sim.ledger.nature(spec), sim.ledger.request(spec))).or_insert(next)
         };
         Self {
-            most_free: order.chunks(BLOCK).map(|nodes| most_free(sim, nodes)).collect(),
+            most_free: order.chunks(BLOCK).map(|nodes| most_free(sim, &review.reserve, nodes)).collect(),
             order,
             takes,
             added: Vec::new(),
@@ -138,10 +137,17 @@ impl Targets {
     }
 
     /// Brings the shortlist of the spec up to date. This must come before a trial, which takes its placements back.
-    pub(super) fn prepare(&mut self, sim: &Simulation<'_>, spec: u32) -> Result<(), OutOfWork> {
+    pub(super) fn prepare(
+        &mut self,
+        sim: &Simulation<'_>,
+        reserve: &Reserve,
+        spec: u32,
+    ) -> Result<(), OutOfWork> {
         let (ledger, sort) = (&sim.ledger, self.sort_of[spec as usize]);
-        let may_take =
-            |node: &NodeIx| self.takes[node.0 as usize] != Takes::None && has_space(sim, spec, *node);
+        let may_take = |node: &NodeIx| {
+            self.takes[node.0 as usize] != Takes::None
+                && (has_space(sim, spec, *node) || reserve.is_on(*node))
+        };
         let (_, list) = match self.shortlists.entry(sort) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
@@ -160,6 +166,55 @@ impl Targets {
             core::iter::from_fn(|| list.pop_front()).filter(may_take).take(WINDOW).collect();
         first.into_iter().rev().for_each(|node| list.push_front(node));
         Ok(())
+    }
+
+    pub(super) fn spend(&mut self, work: usize) -> Result<(), OutOfWork> {
+        self.work = self.work.checked_sub(work as u64).ok_or(OutOfWork)?;
+        Ok(())
+    }
+
+    /// Whether what is on the machine `from` may move to the node.
+    pub(super) fn is_open(
+        &self,
+        sim: &Simulation<'_>,
+        node: NodeIx,
+        from: MachineIx,
+        takes_any_node: bool,
+    ) -> bool {
+        match self.takes.get(node.0 as usize) {
+            Some(Takes::Any) | None => true,
+            Some(Takes::Replaced) => sim.machine(from).is_being_replaced(),
+            Some(Takes::Passing) => takes_any_node,
+            Some(Takes::None) => false,
+        }
+    }
+
+    /// The targets with room for claims whose shortlists are prepared.
+    pub(super) fn for_headroom(
+        &mut self,
+        sim: &Simulation<'_>,
+        from: MachineIx,
+        claims: &[Claim],
+    ) -> Result<Vec<NodeIx>, OutOfWork> {
+        let must_go = spread::must_go(sim, from);
+        let places = claims.iter().map(Claim::left).sum::<u64>() as usize;
+
+        let mut nodes: BTreeSet<NodeIx> = self.added.iter().copied().collect();
+        for group in claims.iter().flat_map(|claim| &claim.groups) {
+            // Once there is a node for each place, further ones cannot decide whether a plain shape fits.
+            let enough = if sim.is_plain(group.spec) { places + WINDOW } else { usize::MAX };
+            let suits = |&node: &NodeIx| {
+                self.is_open(sim, node, from, must_go)
+                    && sim.ledger.is_there(node)
+                    && existing_nodes::may_take(sim, group, node)
+            };
+
+            let Some((_, listed)) = self.shortlists.get(&self.sort_of[group.spec as usize]) else { continue };
+            let mut unseen = listed.iter().copied();
+            nodes.extend(unseen.by_ref().filter(suits).take(enough));
+            self.spend(listed.len() - unseen.len())?;
+        }
+        Ok(nodes.into_iter().collect())
     }
 
     /// The best target for a pod whose shortlist is prepared.
@@ -184,7 +239,7 @@ impl Targets {
         feasible: &mut Vec<Feasible>,
     ) -> Result<(), OutOfWork> {
         let (ledger, spec) = (&sim.ledger, seeker.spec);
-        let is_plain = sim.is_plain(spec) && seeker.only.is_none();
+        let is_plain = sim.is_plain(spec);
         let at_risk = spread_out.at_risk(sim, spec);
         let listed = self.shortlists.get(&self.sort_of[spec as usize]).into_iter().flat_map(|(_, list)| list);
         // Most added nodes are soon full, which is the faster check.
@@ -199,13 +254,7 @@ impl Targets {
                 break;
             }
             self.work = self.work.checked_sub(1).ok_or(OutOfWork)?;
-            let is_open = match self.takes.get(node.0 as usize) {
-                Some(Takes::Any) | None => true,
-                Some(Takes::Replaced) => sim.machine(seeker.from).is_being_replaced(),
-                Some(Takes::Passing) => seeker.takes_any_node,
-                Some(Takes::None) => false,
-            };
-            if !is_open
+            if !self.is_open(sim, node, seeker.from, seeker.takes_any_node)
                 || !has_space(sim, spec, node)
                 || at_risk.iter().any(|&group| ledger.gathers(group, node))
             {
@@ -213,7 +262,7 @@ impl Targets {
             }
             if !is_plain || ledger.is_awaited(node) {
                 self.work = self.work.checked_sub(8).ok_or(OutOfWork)?;
-                if !(sim.is_of(sim.offering_of(node), seeker.only) && ledger.fits(spec, node)) {
+                if !ledger.fits(spec, node) {
                     continue;
                 }
             }
@@ -228,10 +277,11 @@ impl Targets {
     }
 }
 
-fn most_free(sim: &Simulation<'_>, nodes: &[NodeIx]) -> Vec<i64> {
+fn most_free(sim: &Simulation<'_>, reserve: &Reserve, nodes: &[NodeIx]) -> Vec<i64> {
     let mut most = alloc::vec![0; sim.ledger.resource_names().len()];
     for &node in nodes {
-        most.iter_mut().zip(sim.ledger.free(node)).for_each(|(most, &free)| *most = free.max(*most));
+        let free = if reserve.is_on(node) { sim.ledger.capacity(node) } else { sim.ledger.free(node) };
+        most.iter_mut().zip(free).for_each(|(most, &free)| *most = free.max(*most));
     }
     most
 }

@@ -2,6 +2,7 @@
 
 use super::change::Stuck;
 use super::parts::Parts;
+use super::reserve::Reserve;
 use super::steering::Steering;
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
@@ -13,6 +14,7 @@ use crate::pods::scale_up::Grown;
 use crate::pods::scale_up::probe::Probes;
 use crate::pods::simulation::Simulation;
 use crate::pods::worth::Worth;
+use alloc::collections::BTreeMap;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
 use ostler_model::kube::EvictionBlocker;
@@ -92,6 +94,10 @@ pub(super) struct Review<'a> {
     pub(super) gate: Option<Keep>,
     pub(super) parts: Parts,
     pub(super) steering: Rc<Steering>,
+    /// Where the headroom is before the removals are tried.
+    pub(super) reserve: Reserve,
+    /// The machines that are closed while pods move, so that these leave the headroom alone.
+    pub(super) guarded: BTreeMap<MachineIx, Closed>,
     pub(super) sizes: Sizes,
     pub(super) drains: Drains<'a>,
     pub(super) removals: Vec<Removal>,
@@ -131,6 +137,8 @@ impl<'a> Review<'a> {
             machines: sim.problem.each_machine().map(standing).collect(),
             gate: keep::gate(sim.problem),
             steering: Rc::new(Steering::of(sim)),
+            reserve: Reserve::of(grown),
+            guarded: BTreeMap::new(),
             parts,
             sizes: Sizes::of(sim).make_way(sim, &grown.unplaced),
             drains: Drains::of(sim, facts.budgets),

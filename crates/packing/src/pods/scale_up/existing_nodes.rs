@@ -28,7 +28,7 @@ pub(super) fn nominated(sim: &mut Simulation<'_>, waiting: &Waiting) {
 }
 
 /// Places what fits on these nodes. The rest stays pending.
-pub(super) fn place(sim: &mut Simulation<'_>, pending: &mut [PendingGroup], targets: &[NodeIx]) {
+pub(in crate::pods) fn place(sim: &mut Simulation<'_>, pending: &mut [PendingGroup], targets: &[NodeIx]) {
     for n in hardest_first(sim, pending) {
         seek(sim, &mut pending[n], targets);
     }
@@ -72,33 +72,45 @@ pub(super) fn all(sim: &Simulation<'_>) -> Vec<NodeIx> {
 }
 
 fn fullest_first(sim: &Simulation<'_>, of: impl Fn(Stage) -> bool) -> Vec<NodeIx> {
-    let mut list = Vec::new();
+    let taking = sim.order.iter().copied().filter(|&machine| sim.takes[machine]);
+    let largest = largest_capacity(sim, taking.clone().filter_map(|machine| sim.nodes[machine]));
+
+    let mut list: Vec<NodeIx> = taking
+        .filter(|&machine| of(sim.machine(machine).stage))
+        .filter_map(|machine| sim.nodes[machine])
+        .collect();
+    list.sort_by_cached_key(|&node| free_share(sim, node, largest));
+    list
+}
+
+/// The most CPU and the most memory that any of these nodes has.
+pub(in crate::pods) fn largest_capacity(
+    sim: &Simulation<'_>,
+    nodes: impl Iterator<Item = NodeIx>,
+) -> [i64; 2] {
     let mut most = [1_i64; 2];
-    for &machine in &sim.order {
-        let (true, Some(node)) = (sim.takes[machine], sim.nodes[machine]) else { continue };
+    for node in nodes {
         most.iter_mut().zip(sim.ledger.capacity(node)).for_each(|(most, &has)| *most = (*most).max(has));
-        if of(sim.machine(machine).stage) {
-            list.push(node);
-        }
     }
-    let share = |free: i64, most: i64| (i128::from(free.max(0)) << 20) / i128::from(most);
-    let free = |node: NodeIx| -> i128 {
-        sim.ledger.free(node).iter().zip(most).map(|(&free, most)| share(free, most)).sum()
-    };
-    let mut list: Vec<(i128, usize, NodeIx)> =
-        list.into_iter().enumerate().map(|(rank, node)| (free(node), rank, node)).collect();
-    list.sort_unstable();
-    list.into_iter().map(|(.., node)| node).collect()
+    most
+}
+
+/// The free CPU plus the free memory of a node, each in 2^-20 of the `largest`.
+pub(in crate::pods) fn free_share(sim: &Simulation<'_>, node: NodeIx, largest: [i64; 2]) -> i128 {
+    let share = |(&free, most): (&i64, i64)| (i128::from(free.max(0)) << 20) / i128::from(most);
+    sim.ledger.free(node).iter().zip(largest).map(share).sum()
+}
+
+/// Whether a pod of the group fits on the node, apart from the rules that concern other pods.
+pub(in crate::pods) fn may_take(sim: &Simulation<'_>, group: &PendingGroup, node: NodeIx) -> bool {
+    sim.is_of(sim.offering_of(node), group.only)
+        && has_room(sim.ledger.request(group.spec), sim.ledger.free(node))
+        && sim.ledger.static_fit(group.spec, node)
 }
 
 /// One pod after the other, each judged by all filters.
 pub(super) fn seek(sim: &mut Simulation<'_>, group: &mut PendingGroup, targets: &[NodeIx]) {
-    let may = |sim: &Simulation<'_>, node: NodeIx| {
-        sim.is_of(sim.offering_of(node), group.only)
-            && has_room(sim.ledger.request(group.spec), sim.ledger.free(node))
-            && sim.ledger.static_fit(group.spec, node)
-    };
-    let mut nodes: Vec<NodeIx> = targets.iter().copied().filter(|&node| may(sim, node)).collect();
+    let mut nodes: Vec<NodeIx> = targets.iter().copied().filter(|&node| may_take(sim, group, node)).collect();
     if chooses_its_place(sim, group.spec) {
         roomiest_place_first(sim, group, &mut nodes);
     }

@@ -1,4 +1,4 @@
-//! Room that is kept free: placed last, and never more than a place in the simulation.
+//! Which headroom is wanted, and the launches for what the nodes cannot hold.
 
 use super::pending::PendingGroup;
 use super::probe::Probes;
@@ -6,6 +6,7 @@ use super::seats::FreeSeats;
 use super::{attempts, existing_nodes, explain};
 use crate::decision::Unfit;
 use crate::fleet::{MachineIx, Stage};
+use crate::pods::headroom::{self, Claim, Hosts, Kept, Source};
 use crate::pods::ledger::NodeIx;
 use crate::pods::problem::{Problem, Unplaced};
 use crate::pods::simulation::{Simulation, What};
@@ -14,20 +15,6 @@ use alloc::vec::Vec;
 use ostler_model::Quantity;
 use ostler_model::kube::{PODS, PodSpec, Toleration};
 use ostler_model::{LaunchCause, OfferingIx, PoolIx, PoolRef};
-
-/// Room that is kept free on a node.
-#[derive(Debug, Clone, Copy)]
-pub(in crate::pods) struct Kept {
-    pub(in crate::pods) node: NodeIx,
-    pub(in crate::pods) spec: u32,
-    pub(in crate::pods) only: Option<PoolIx>,
-}
-
-/// Room of one shape, with its place among the buffers and the pools' headroom. That of `headroom: auto` has none.
-type Wanted = (Option<usize>, PendingGroup);
-
-/// So many orders of the shapes are tried.
-const ORDERS_MAX: usize = 4;
 
 /// Specs that stand for the shapes of the policy's headroom in its order, and then for those of `headroom: auto`.
 pub(in crate::pods) fn shapes(problem: &Problem<'_>) -> Vec<PodSpec> {
@@ -60,88 +47,57 @@ pub(super) fn keep(
     hopeless: &[PendingGroup],
     dearer_than_spares: &BTreeSet<MachineIx>,
 ) -> (Vec<Kept>, Vec<(usize, u32)>) {
+    let claims = claims(sim, probes, hopeless);
+    if claims.is_empty() {
+        return (Vec::new(), Vec::new());
+    }
+
+    let hosts = hosts(sim, dearer_than_spares);
+    let placement = headroom::place(sim, claims, &hosts, |sim, groups| {
+        seats.take(sim, groups);
+        launch(sim, probes, groups);
+    });
+
+    let mut short = Vec::new();
+    for claim in placement.missing {
+        let position = match claim.source {
+            Source::Buffer(n) => n,
+            Source::Pool(n) => sim.problem.cluster.headroom.len() + n,
+            Source::Request(_) | Source::Auto(_) => continue,
+        };
+        short.push((position, u32::try_from(claim.left()).unwrap_or(u32::MAX)));
+    }
+    short.sort_unstable();
+    (placement.kept, short)
+}
+
+/// Places the groups on starting and new nodes. What finds no place stays in the list.
+pub(super) fn launch(sim: &mut Simulation<'_>, probes: &mut Probes, groups: &mut Vec<PendingGroup>) {
+    *groups = attempts::launch_for_pending(sim, probes, &[core::mem::take(groups)], LaunchCause::Headroom);
+}
+
+fn claims(sim: &mut Simulation<'_>, probes: &mut Probes, hopeless: &[PendingGroup]) -> Vec<Claim> {
     let problem = sim.problem;
     let cluster = problem.cluster;
-    let mut pending: Vec<Wanted> = Vec::new();
-    // That of an offering has less choice, so it comes first.
+    let mut claims = Vec::new();
+    let mut add = |source, group| claims.push(Claim { source, groups: alloc::vec![group] });
+
     for (n, headroom) in problem.policy.headroom.iter().enumerate() {
         let Some(pool) = configured_pool(sim, &headroom.pool) else { continue };
-        let mut group = PendingGroup::of_others((cluster.specs.len() + n) as u32, headroom.count.into());
-        group.only = Some(pool);
-        pending.push((Some(cluster.headroom.len() + n), group));
+        let group = PendingGroup::of_others((cluster.specs.len() + n) as u32, headroom.count.into());
+        add(Source::Pool(n), group.only_in(Some(pool)));
     }
     for (n, headroom) in cluster.headroom.iter().enumerate() {
         if (headroom.spec as usize) < cluster.specs.len() {
-            pending.push((Some(n), PendingGroup::of_others(headroom.spec, headroom.count.into())));
+            add(Source::Buffer(n), PendingGroup::of_others(headroom.spec, headroom.count.into()));
         }
     }
     if !problem.auto_headroom.is_empty() && !hopeless.iter().any(|group| is_crowded_out(sim, probes, group)) {
-        pending.extend(automatic(problem).map(|(spec, count)| (None, PendingGroup::of_others(spec, count))));
-    }
-    if let Some(order) = order_without_launches(sim, &pending, dearer_than_spares) {
-        pending = order;
-    }
-
-    let mut kept = Vec::new();
-    let mut short = Vec::new();
-    // Whole pending one after the other: few, and each is of its own shape.
-    for (place, group) in pending {
-        let (spec, only) = (group.spec, group.only);
-        let before = counts(sim, spec);
-        let mut list = [group];
-        let up = hosts(sim, place, dearer_than_spares);
-        existing_nodes::place(sim, &mut list, &up);
-        seats.take(sim, &mut list);
-        let [group] = list;
-        let left = attempts::launch_for_pending(sim, probes, &[alloc::vec![group]], LaunchCause::Headroom);
-        let left: u64 = left.iter().map(PendingGroup::left).sum();
-        if let Some(place) = place.filter(|_| left > 0) {
-            short.push((place, u32::try_from(left).unwrap_or(u32::MAX)));
-        }
-        kept.extend(placed_since(sim, &before, spec, only));
-    }
-    short.sort_unstable();
-    (kept, short)
-}
-
-/// One shape may take the only node on which another fits. Scale-down finds the better arrangement, so it would remove the
-/// node that is launched for that.
-fn order_without_launches(
-    sim: &mut Simulation<'_>,
-    wanted: &[Wanted],
-    dearer_than_spares: &BTreeSet<MachineIx>,
-) -> Option<Vec<Wanted>> {
-    if wanted.len() < 2 {
-        return None;
-    }
-
-    let mut order = wanted.to_vec();
-    for _ in 0..ORDERS_MAX {
-        let before = sim.mark();
-        let without_room = order.iter().position(|(place, group)| {
-            let nodes = [hosts(sim, *place, dearer_than_spares), existing_nodes::to_be(sim)].concat();
-            let mut list = [group.clone()];
-            existing_nodes::place(sim, &mut list, &nodes);
-            list[0].left() > 0
-        });
-        sim.back_to(&before);
-
-        match without_room {
-            None => return Some(order),
-            Some(0) => return None,
-            Some(shape) => order[..=shape].rotate_right(1),
+        for (n, (spec, count)) in automatic(problem).enumerate() {
+            add(Source::Auto(n), PendingGroup::of_others(spec, count));
         }
     }
-    None
-}
-
-fn hosts(
-    sim: &Simulation<'_>,
-    place: Option<usize>,
-    dearer_than_spares: &BTreeSet<MachineIx>,
-) -> Vec<NodeIx> {
-    let is_dearer = |node: NodeIx| matches!(sim.what(node), What::Machine(machine) if dearer_than_spares.contains(&machine));
-    nodes_up(sim).into_iter().filter(|&node| place.is_some() || !is_dearer(node)).collect()
+    claims
 }
 
 fn configured_pool(sim: &Simulation<'_>, name: &PoolRef) -> Option<PoolIx> {
@@ -173,35 +129,14 @@ pub(in crate::pods) fn explain_headroom(sim: &mut Simulation<'_>, short: &[(usiz
 
 /// The nodes on which room is looked for. Those that replace others come last until these drain: their room is for
 /// pods that have not been placed yet.
-pub(super) fn nodes_up(sim: &Simulation<'_>) -> Vec<NodeIx> {
-    let mut up = existing_nodes::up(sim);
+pub(super) fn hosts<'h>(sim: &Simulation<'_>, dearer_than_spares: &'h BTreeSet<MachineIx>) -> Hosts<'h> {
     let awaits_drain =
-        |machine| sim.machine(machine).is_being_replaced() && sim.machine(machine).stage == Stage::Up;
-    if !sim.problem.each_machine().any(awaits_drain) {
-        return up;
-    }
-    up.sort_by_key(
-        |&node| matches!(sim.what(node), What::Machine(machine) if sim.machine(machine).replaces_others()),
-    );
-    up
-}
-
-/// The room that a spec has got since its [`counts`] were `before`.
-pub(super) fn placed_since(
-    sim: &Simulation<'_>,
-    before: &[usize],
-    spec: u32,
-    only: Option<PoolIx>,
-) -> Vec<Kept> {
-    let on_node = |(n, count): (usize, usize)| {
-        let new = count - before.get(n).copied().unwrap_or(0);
-        core::iter::repeat_n(Kept { node: NodeIx(n as u32), spec, only }, new)
+        sim.problem.machines.iter().any(|one| one.is_being_replaced() && one.stage == Stage::Up);
+    let is_reserved = |&node: &NodeIx| {
+        awaits_drain
+            && matches!(sim.what(node), What::Machine(machine) if sim.machine(machine).replaces_others())
     };
-    counts(sim, spec).into_iter().enumerate().flat_map(on_node).collect()
-}
 
-/// How many of a spec are on each node of the ledger.
-pub(super) fn counts(sim: &Simulation<'_>, spec: u32) -> Vec<usize> {
-    let on = |n: usize| sim.ledger.pods_on(NodeIx(n as u32)).filter(|&(on, _)| on == spec).count();
-    (0..sim.ledger.len()).map(on).collect()
+    let (last_resort, up) = existing_nodes::up(sim).into_iter().partition(is_reserved);
+    Hosts { up, last_resort, starting: existing_nodes::to_be(sim), dearer_than_spares }
 }

@@ -9,7 +9,7 @@
 
 mod attempts;
 mod constrained;
-mod existing_nodes;
+pub(super) mod existing_nodes;
 mod explain;
 mod gangs;
 mod headroom;
@@ -29,6 +29,7 @@ pub(super) use existing_nodes::has_room;
 pub(super) use gangs::grow_whole;
 pub(super) use headroom::{explain_headroom, shapes};
 
+use super::headroom::Kept;
 use super::problem::Unplaced;
 use super::purchase::Purchase;
 use super::simulation::Simulation;
@@ -53,7 +54,7 @@ pub(super) struct Grown {
     pub(super) displaced: bool,
     pub(super) headroom_short: Vec<(usize, u32)>,
     /// Nodes with room that is kept free, and what has its place there.
-    pub(super) headroom: Vec<headroom::Kept>,
+    pub(super) headroom: Vec<Kept>,
     /// Machines whose room does not count for `headroom: auto`.
     pub(super) dearer_than_spares: BTreeSet<MachineIx>,
     pub(super) requests: Vec<Provisioning>,

@@ -32,6 +32,10 @@ impl PendingGroup {
         Self { spec, pods: Vec::new(), at: 0, others, brings: true, only: None, among: None }
     }
 
+    pub(in crate::pods) fn only_in(self, pool: Option<PoolIx>) -> Self {
+        Self { only: pool, ..self }
+    }
+
     /// May a machine of this offering be launched for them, if it suits them?
     pub(super) fn may_launch(&self, sim: &Simulation<'_>, offering: OfferingIx) -> bool {
         sim.is_of(Some(offering), self.only)

@@ -6,6 +6,7 @@ mod closing;
 mod cost;
 mod due;
 mod grow;
+mod headroom;
 mod laws;
 mod preferences;
 mod random;

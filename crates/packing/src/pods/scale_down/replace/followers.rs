@@ -66,6 +66,7 @@ impl Search<'_, '_> {
         }
         let moves = mover.keep(self.sim, trial);
         self.review.expect_moves(&moves);
+        self.review.reserve = mover.reserve.clone();
         self.sim.takes[machine] = false;
         for (_, target) in moves {
             let verdict = &mut self.review.machines[target].verdict;
