@@ -42,7 +42,8 @@ fn within_limits(question: &Question) -> u32 {
     }
     let answer = Answer::default();
     let (mut supply, here) = (supply(question, &answer), super::staying(question, &answer));
-    let offerings = OfferingIx::enumerate(&question.offerings);
+    // Launches keep no room for the minimum of an unavailable offering, so the bound must not either.
+    let offerings = OfferingIx::enumerate(&question.offerings).filter(|(_, offering)| !offering.unavailable);
     let minimums = offerings.map(|(n, offering)| (n, offering.min.saturating_sub(here[n])));
     let rest = lightest_first(question).into_iter().map(|n| (n, u32::MAX));
     let more = minimums.chain(rest).map(|(n, wanted)| supply.take_up_to(n, wanted.into()) as u32);
