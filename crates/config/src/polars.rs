@@ -4,7 +4,7 @@ use crate::configuration::{OfferingConfig, WorkloadConfig, WorkloadKind};
 use crate::cursor::Cursor;
 use crate::diagnostic::Code;
 use crate::limits;
-use crate::pools::{Tags, check_pool, check_total, start_timeouts};
+use crate::pools::{Tags, check_pool, check_total, probes_shortages, start_timeouts};
 use crate::providers::{ProviderConfig, Providers};
 use crate::requirements::Wishes;
 use crate::schedule::{self, Scheduled};
@@ -246,7 +246,11 @@ pub(crate) fn cluster(
 ) -> WorkloadConfig {
     check_probe(&settings.ready.probe, at, &settings.pools, providers);
     let own = settings.pools.0.iter().map(|(name, pool)| (name.as_str(), pool.start_timeout));
-    let policy = Policy { start_timeouts: start_timeouts(own), ..policy(&settings) };
+    let policy = Policy {
+        start_timeouts: start_timeouts(own),
+        probes_shortages: probes_shortages(at),
+        ..policy(&settings)
+    };
     let named = at.key("pools");
     let offering = |(name, pool): (String, WorkerPool)| {
         let (provider, launch_hash) =

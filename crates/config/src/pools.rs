@@ -96,3 +96,8 @@ pub(crate) fn check_total(at: &Cursor<'_>, max: Option<u32>, offerings: &[Offeri
         at.warning(Code::MinAboveTotal, message, "the maximum takes precedence");
     }
 }
+
+/// A back-off that the user has set holds for shortages too, even if it equals the default.
+pub(crate) fn probes_shortages(at: &Cursor<'_>) -> bool {
+    !at.key("launch_backoff").is_set() && !at.key("launch_backoff_max").is_set()
+}

@@ -8,7 +8,7 @@ use crate::file::File;
 use crate::headroom::{self, Auto, RayHeadroom};
 use crate::idle_stop::{self, IdleStopConfig};
 use crate::limits;
-use crate::pools::{Tags, check_pool, check_total, start_timeouts};
+use crate::pools::{Tags, check_pool, check_total, probes_shortages, start_timeouts};
 use crate::providers::{ProviderConfig, Providers};
 use crate::quantity::check_ray_names;
 use crate::requirements::Wishes;
@@ -102,7 +102,8 @@ settings! {
         /// How long it takes until a node type whose machines failed to start is fully trusted again.
         availability_recovery: Millis = "10min";
         /// How long to avoid a node type after a failed launch, or after a machine that stopped by itself before it had been
-        /// up for this long. Doubles with each failure in a row.
+        /// up for this long. Doubles with each failure in a row. Unless you set this or `launch_backoff_max`, a shortage is probed
+        /// every three minutes while work waits.
         launch_backoff: Millis = "30s";
         /// The upper limit for `launch_backoff`.
         launch_backoff_max: Millis = "10min";
@@ -304,6 +305,7 @@ fn policy(settings: PolicySettings, at: &Cursor<'_>, offerings: &[OfferingConfig
         availability_recovery: settings.availability_recovery,
         launch_backoff: settings.launch_backoff,
         launch_backoff_max: settings.launch_backoff_max,
+        probes_shortages: probes_shortages(at),
         drain_grace: settings.drain_grace,
         timeouts: settings.timeouts,
         ..Policy::default()

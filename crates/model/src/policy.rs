@@ -45,6 +45,9 @@ pub struct Policy {
     pub launch_backoff: Millis,
     /// The longest that `launch_backoff` grows to.
     pub launch_backoff_max: Millis,
+    /// The user has set neither of these two, so a shortage is probed more often while work waits for it.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub probes_shortages: bool,
     /// How long the work on a busy node has to leave when the node must go for a limit or a new configuration.
     pub drain_grace: Millis,
     /// Ostler sets machines up after they are created (Ray: node updaters); otherwise they join by themselves.
@@ -342,6 +345,7 @@ impl From<RayPolicy> for Policy {
             availability_recovery: Millis::secs(600),
             launch_backoff: Millis::secs(30),
             launch_backoff_max: Millis::secs(600),
+            probes_shortages: true,
             drain_grace: Millis::secs(600),
             install: false,
             joining_pools: BTreeSet::new(),

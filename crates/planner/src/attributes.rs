@@ -3,7 +3,6 @@
 use alloc::string::String;
 use ostler_model::kube::{ARCH, CAPACITY_TYPE, INSTANCE_TYPE, ZONE, architecture};
 use ostler_model::{Offering, Quantity, Scope};
-use serde::{Deserialize, Serialize};
 
 /// What is not known is empty, and so the same for all offerings.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,29 +15,20 @@ pub(crate) struct Attributes {
     pub(crate) cpus: Quantity,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Attribute {
-    #[serde(rename = "accelerators")]
     Accelerators,
-    #[serde(rename = "capacity_type")]
     CapacityType,
-    #[serde(rename = "architecture")]
     Architecture,
     /// The architecture and the capacity type together.
-    #[serde(rename = "platform")]
     Platform,
     /// `c` for `c6g.xlarge`.
-    #[serde(rename = "category")]
     Category,
     /// `c6g` for `c6g.xlarge`.
-    #[serde(rename = "family")]
     Family,
-    #[serde(rename = "instance_type")]
     InstanceType,
-    #[serde(rename = "zone")]
     Zone,
     /// More than half as many CPUs. Policies and quotas limit a size from above.
-    #[serde(rename = "size")]
     Size,
 }
 
@@ -92,11 +82,11 @@ impl Attributes {
             Attribute::Family => self.family() == other.family(),
             Attribute::InstanceType => self.instance_type == other.instance_type,
             Attribute::Zone => self.zone == other.zone,
-            Attribute::Size => self.cpus.times(2) > other.cpus,
+            Attribute::Size => self.cpus.times(2) > other.cpus || self.cpus == other.cpus,
         }
     }
 
-    fn family(&self) -> &str {
+    pub(crate) fn family(&self) -> &str {
         let name = &self.instance_type;
         name.split_once('.').or_else(|| name.split_once('-')).map_or(name, |(family, _)| family)
     }

@@ -42,13 +42,15 @@ pub(crate) struct Draft<'a> {
     members: OnceCell<Members<'a>>,
     /// Machines that wait for an operator, and why.
     pub(crate) held: BTreeMap<Serial, Reason>,
-    /// Held machines from which no node is expected any more.
+    /// Records from which no node is expected, such as those of held or overdue machines.
     pub(crate) written_off: BTreeSet<Serial>,
     pub(crate) notices: Notices<'a>,
     /// Something on machines that are on their way out has no place elsewhere.
     pub(crate) displaced: bool,
     /// Launches that are of no use until an offering that was refused has given a machine.
     pub(crate) behind_a_probe: BTreeSet<Serial>,
+    /// A machine that has just been created, and the far cheaper offering that was refused before it.
+    pub(crate) expensive_fallback: Option<(Serial, OfferingId)>,
     /// Nodes with a status that we do not know.
     pub(crate) odd: BTreeSet<NodeId>,
     changed: BTreeSet<Serial>,
@@ -85,6 +87,7 @@ impl<'a> Draft<'a> {
             notices: Notices::of(&snapshot.listings, &snapshot.policy).without_refused_requests(nodes),
             displaced: false,
             behind_a_probe: BTreeSet::new(),
+            expensive_fallback: None,
             odd: BTreeSet::new(),
             changed: BTreeSet::new(),
             forgotten: Vec::new(),
@@ -164,6 +167,7 @@ impl<'a> Draft<'a> {
     pub(crate) fn forget(&mut self, serial: Serial) {
         if let Some(instance) = self.instances.remove(&serial) {
             self.changed.remove(&serial);
+            self.memory.attempts.machines.remove(instance.id());
             self.forgotten.push(instance.id().clone());
         }
     }
@@ -323,13 +327,14 @@ impl<'a> Draft<'a> {
     fn say_resting_offerings(&mut self) {
         for n in 0..self.report.pools.len() {
             let id = self.report.pools[n].pool.clone();
-            let own = self.memory.offerings.get(&id).and_then(|offering| offering.refusal.as_ref());
-            let own = own.map(|refusal| refusal.failure.clone());
+            let own = self.memory.attempts.last_refusal(&id).cloned();
             let (until, refusal) = match self.unavailable(&id) {
                 Some(Unavailable { until, refusal }) => (Some(until), refusal.cloned()),
                 None => (None, own),
             };
-            if let Some(until) = until.filter(|_| refusal.is_none()) {
+            if let Some(until) =
+                until.filter(|_| refusal.is_none() && self.memory.offerings.contains_key(&id))
+            {
                 self.note(Subject::Pool((&id).into()), Severity::Warning, Reason::PoolRests { until });
             }
             let report = &mut self.report.pools[n];
@@ -339,7 +344,7 @@ impl<'a> Draft<'a> {
 
     /// Is the offering not to be asked for machines, because its provider refused or because they fail during startup?
     pub(crate) fn unavailable(&self, offering: &OfferingId) -> Option<Unavailable<'_>> {
-        self.health(self.offering(offering)?).closed(self.instances.values())
+        self.health(self.offering(offering)?).closed()
     }
 
     /// Is the provider of this offering listed well enough to act on the offering?

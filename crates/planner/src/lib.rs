@@ -11,6 +11,7 @@ extern crate std;
 mod action;
 mod addresses;
 mod assumed;
+mod attempts;
 mod attributes;
 mod demand_key;
 mod draft;
@@ -39,6 +40,7 @@ mod worker_stays;
 mod zones;
 
 pub use action::{Action, Overrides};
+pub use attempts::{FailedAttempts, LaunchFault};
 pub use demand_key::DemandKey;
 pub use headroom::{Growth, HeadroomReport, Places};
 pub use memory::{
@@ -57,7 +59,7 @@ pub use scale_request::{Refusal as ScaleRefusal, Verdict};
 pub use shortlist::Shortlist;
 pub use sizes::Measured;
 pub use snapshot::Snapshot;
-pub use supply::health::{Losses, Refusal, Shortage};
+pub use supply::health::Shortage;
 pub use target_status::{Listings, TargetStatus};
 pub use veto::ActiveDrain;
 pub use zones::known_zones;

@@ -1,6 +1,7 @@
 //! The plan, and the list of steps that make it.
 
 use crate::addresses;
+use crate::attempts::recheck;
 use crate::draft::Draft;
 use crate::evidence::cluster::{self, View};
 use crate::former_offerings;
@@ -177,10 +178,12 @@ fn decide(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp, size
     }
     steps::take_back(draft);
     steps::drain(draft, seen_at);
+    recheck::conclude(draft, seen_at);
     steps::scale(draft, state, seen_at);
     sizes.review(draft);
     steps::terminate(draft);
     steps::launch(draft);
+    recheck::begin(draft);
     steps::reclaim(draft, seen_at);
     steps::install(draft);
     steps::shadow(draft);

@@ -48,7 +48,7 @@ fn of_pool(offering: &Offering, rows: &[PoolReport]) -> PoolReport {
 
 /// A refusal that covers many offerings shows in the row of the one that was asked for.
 fn is_in_use(row: &PoolReport, memory: &Memory) -> bool {
-    let was_asked_for = memory.offerings.contains_key(&row.pool) || row.last_refusal.is_none();
+    let was_asked_for = memory.offerings.contains_key(&row.pool);
     !row.states.is_empty()
         || row.backing_off_until.is_some() && was_asked_for
         || row.reasons.iter().any(|reason| matches!(reason, Reason::PoolLosesMachines { .. }))

@@ -102,8 +102,14 @@ impl TargetStatus<'_> {
         (Question { amount, max_total: self.policy.max_workers, allowances, offerings, workers }, records)
     }
 
-    /// Had the worker stopped answering before the last request? Then another takes its place, even if it cannot go yet.
+    /// Is the worker overdue, or had it stopped answering before the last request? Then another takes its place, even if
+    /// it cannot go yet.
     fn is_written_off(&self, instance: &Instance) -> bool {
+        if self.memory.attempts.is_overdue(instance.id()) {
+            let target = self.memory.polars.target.as_ref();
+            return target.is_none_or(|target| !target.request.keep.contains(instance.name()));
+        }
+
         let since = self.memory.missing_since.get(instance.id()).zip(self.memory.polars.target.as_ref());
         since.is_some_and(|(&since, target)| {
             since + self.policy.timeouts.node_missing < target.accepted_at
@@ -163,7 +169,7 @@ impl TargetStatus<'_> {
     fn offering(&self, n: OfferingIx, allowances: &[Allowance]) -> polars::Offering {
         let offering = &self.offerings[n];
         let health = OfferingHealth { memory: self.memory, offering, policy: self.policy, now: self.now };
-        let unavailable = health.closed(self.instances.iter().copied());
+        let unavailable = health.closed();
         let seen = self.listings.get(&offering.pool.provider).is_some_and(|look| look.result.is_ok());
         let refusal = unavailable.as_ref().and_then(|one| one.refusal);
         let quota = refusal.is_some_and(|refusal| refusal.class == FailureClass::Quota);

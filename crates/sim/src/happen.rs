@@ -54,9 +54,9 @@ impl World {
                 }
                 return now + *lasts;
             }
-            Event::Kill(kill) => self.end_oldest(workload, &kill.pool, &kill.labels, None),
+            Event::Kill(kill) => self.end_oldest(workload, &kill.pool, &kill.labels, kill.younger_than, None),
             Event::Reclaim(reclaim) => {
-                self.end_oldest(workload, &reclaim.pool, &reclaim.labels, Some(now + reclaim.notice));
+                self.end_oldest(workload, &reclaim.pool, &reclaim.labels, None, Some(now + reclaim.notice));
                 return now + reclaim.notice;
             }
             Event::BadRecords(BadRecords { lasts, .. }) | Event::Silence(Silence { lasts, .. }) => {
@@ -127,13 +127,16 @@ impl World {
         workload: &WorkloadId,
         pool: &str,
         labels: &Labels,
+        younger_than: Option<Millis>,
         announced: Option<Timestamp>,
     ) {
         self.look_around();
         let offerings = self.offerings(workload, pool, labels);
         let running = |m: &&CloudInstance| offerings.contains(&m.pool) && m.phase == CloudPhase::Running;
         let machines = self.sites.get(workload).into_iter().flat_map(|site| &site.machines);
-        let oldest = machines.filter(running).min_by_key(|m| (m.created_at, m.id.clone()));
+        let is_young =
+            |m: &&CloudInstance| younger_than.is_none_or(|age| m.created_at > Some(self.now - age));
+        let oldest = machines.filter(running).filter(is_young).min_by_key(|m| (m.created_at, m.id.clone()));
         let Some((provider, id)) = oldest.and_then(|machine| split(&machine.id)) else { return };
         let Some(cloud) = self.clouds.get_mut(&provider) else { return };
         match announced {

@@ -9,7 +9,7 @@ use crate::configuration::{OfferingConfig, WorkloadConfig, WorkloadKind};
 use crate::cursor::Cursor;
 use crate::headroom::Auto;
 use crate::limits;
-use crate::pools::{Tags, check_total, start_timeouts};
+use crate::pools::{Tags, check_total, probes_shortages, start_timeouts};
 use crate::providers::Providers;
 use crate::requirements::{KubeletSettings, PriceConfig, Wishes};
 use crate::schedule::{self, Day, Scheduled, TimeOfDay};
@@ -132,7 +132,7 @@ settings! {
         /// Maximum number of launches in progress, over all pools.
         max_concurrent_launches: u32 = 1000;
         /// How long to avoid a pool after a failed launch. Doubles with each failure in a row. Other pools take over
-        /// immediately.
+        /// immediately. Unless you set this or `launch_backoff_max`, a shortage is probed every three minutes while pods wait.
         launch_backoff: Millis = "1min";
         /// The upper limit for `launch_backoff`.
         launch_backoff_max: Millis = "30min";
@@ -428,6 +428,7 @@ pub(crate) fn workload(
     let schedule = schedule::minimums(&settings.pools, |pool| &pool.schedule, &named, &pools);
     let mut policy = Policy {
         start_timeouts,
+        probes_shortages: probes_shortages(at),
         schedule,
         limits: settings.limits.clone(),
         auto_headroom: settings.headroom.map(|auto| auto.0),

@@ -285,6 +285,8 @@ settings! {
         pool: String = required;
         /// Only those of its offerings that have these labels.
         labels: Labels = ("all offerings");
+        /// Only a machine that was launched less than this long ago. With `every`, new machines keep crashing.
+        younger_than: Option<Millis> = ("any age");
     }
 
     /// The provider announces that it takes a machine away, and does so, as with spot instances.

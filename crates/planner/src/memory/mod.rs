@@ -10,8 +10,6 @@ mod retries;
 mod timers;
 mod unneeded;
 
-use crate::supply::pool_backoff::PoolBackoff;
-use alloc::vec::Vec;
 pub use identity::Identity;
 pub use kube::{ActiveChange, KubeMemory, LastMove, Learned, NotTaken, TakenTurn};
 pub use nodes::{FailedDrains, NodeMemory, Nodes};
@@ -22,14 +20,15 @@ pub use timers::Timers;
 pub use unneeded::UnneededTimer;
 
 use crate::action::Overrides;
+use crate::attempts::FailedAttempts;
 use crate::ownership::IdParts;
 use crate::reason::Vocabulary;
-use crate::supply::health::{Losses, Refusal, Shortage};
+use crate::supply::health::Shortage;
 use crate::worker_stays::FRESH;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use ostler_model::{
-    CloudId, ClusterMark, InstanceId, Offering, OfferingId, PoolName, PoolRef, Resources, Spending, Timestamp,
+    CloudId, ClusterMark, InstanceId, Offering, OfferingId, PoolRef, Resources, Spending, Timestamp,
 };
 use ostler_packing::quote::Quote;
 use serde::{Deserialize, Serialize};
@@ -50,13 +49,10 @@ pub struct Memory {
     pub session: String,
     /// Which cluster the machines belong to.
     pub identity: Identity,
-    /// The recent failures of each offering.
+    /// What has been observed of each offering.
     pub offerings: BTreeMap<OfferingId, OfferingMemory>,
-    /// The failures that may concern more of a pool than the offerings that had them.
-    pub pool_backoffs: Vec<PoolBackoff>,
-    /// Offerings that were tried because their nodes were worse than declared, by their names in the configuration.
-    pub trials: BTreeMap<PoolName, Trials>,
-    /// The machine that is starting for such a trial.
+    pub attempts: FailedAttempts,
+    /// The machine that is starting to try an offering whose nodes were worse than declared.
     pub on_trial: Option<InstanceId>,
     /// The last configuration of offerings that have machines, also after they have left the configuration.
     pub known_offerings: BTreeMap<OfferingId, Offering>,
@@ -75,14 +71,6 @@ pub struct Memory {
     pub ray: RayMemory,
     pub polars: PolarsMemory,
     pub kube: KubeMemory,
-}
-
-/// The recent trials of an offering.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Trials {
-    /// When the last one ended.
-    pub at: Timestamp,
-    pub in_a_row: u32,
 }
 
 /// What the machines of one plan cost.
@@ -104,19 +92,13 @@ impl LastLaunch {
 /// What happened to one offering.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OfferingMemory {
-    /// The provider's last refusal to launch, until a machine came.
-    pub refusal: Option<Refusal>,
     /// The provider refused to launch more machines than there were. Until there are more.
     pub shortage: Option<Shortage>,
-    /// Its machines were taken away soon after their launch.
-    pub losses: Option<Losses>,
-    /// When this spot market last took a machine back, while that is recent.
-    pub reclaimed_at: Option<Timestamp>,
     /// How often in a row its machines took too long to start. Each time the limit is doubled.
     pub late: u32,
     /// Its nodes have less than it declares.
     pub smaller: Option<Smaller>,
-    /// When a machine last took too long to start, until a node comes up.
+    /// When a machine last took too long to start, until a node comes up. Ray's scores are made from it.
     pub timed_out_at: Option<Timestamp>,
     /// Since when nothing has needed the instances on their way.
     pub pending_unneeded_since: Option<Timestamp>,

@@ -67,7 +67,7 @@ impl Memory {
     #[rustfmt::skip]
     fn each_time(&mut self, mut visit: impl FnMut(Counts, &mut Timestamp)) {
         let Self {
-            offerings, pool_backoffs, missing_since, spending, announced, trials, overrides, ray, kube,
+            offerings, attempts, missing_since, spending, announced, overrides, ray, kube,
             polars: PolarsMemory { target, refused, found: _ },
             seed: _, serial: _, session: _, reported: _, last_launch: _, mark: _, sites: _,
             identity: _, known_offerings: _, on_trial: _,
@@ -80,9 +80,8 @@ impl Memory {
             .chain(target.as_mut().map(|one| &mut one.accepted_at))
             .chain(refused.as_mut().map(|one| &mut one.at))
             .chain(spending.as_mut().map(|one| &mut one.since))
-            .chain(pool_backoffs.iter_mut().map(|one| &mut one.at))
+            .chain(attempts.times_mut())
             .chain(overrides.paused_at.as_mut())
-            .chain(trials.values_mut().map(|one| &mut one.at))
             .for_each(|time| visit(Counts::Always, time));
     }
 
@@ -122,13 +121,9 @@ impl Memory {
 impl OfferingMemory {
     #[rustfmt::skip]
     fn times_mut(&mut self) -> impl Iterator<Item = &mut Timestamp> {
-        let Self {
-            refusal, shortage, losses, smaller, timed_out_at, pending_unneeded_since, reclaimed_at, late: _,
-        } = self;
-        timed_out_at.iter_mut().chain(pending_unneeded_since).chain(reclaimed_at)
-            .chain(refusal.as_mut().map(|one| &mut one.at))
+        let Self { shortage, smaller, timed_out_at, pending_unneeded_since, late: _ } = self;
+        timed_out_at.iter_mut().chain(pending_unneeded_since)
             .chain(shortage.as_mut().map(|one| &mut one.at))
-            .chain(losses.as_mut().map(|one| &mut one.at))
             .chain(smaller.as_mut().map(|one| &mut one.at))
     }
 }

@@ -9,6 +9,7 @@ pub use codes::{REASONS, ReasonDoc};
 pub use vocabulary::Vocabulary;
 
 use crate::action::Action;
+use crate::attempts::LaunchFault;
 use alloc::string::String;
 use ostler_lifecycle::StateName;
 use ostler_model::{
@@ -57,6 +58,21 @@ pub enum Reason {
         /// What it said.
         failure: Failure,
     },
+    /// Several launches have failed in the same way.
+    LaunchesFail {
+        /// The pool or offering, and what the failures have in common.
+        suspect: String,
+        fault: LaunchFault,
+        failures: u32,
+        /// The offerings that have failed last.
+        latest: alloc::vec::Vec<OfferingId>,
+        /// When the next round of attempts may begin, unless it may now.
+        retry_at: Option<Timestamp>,
+        /// Once it may: until when only work without another place causes an attempt.
+        last_resort_until: Option<Timestamp>,
+    },
+    /// The machine takes far longer to start than those before it.
+    StartOverdue,
     /// Machines of the pool keep being taken away, so other pools come first.
     PoolLosesMachines {
         /// When the pool is trusted again.

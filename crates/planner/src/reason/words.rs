@@ -1,6 +1,7 @@
 //! Reasons as people read them: in a table, after a name, or after "Removing 2 nodes:".
 
 use super::{HoldReason, Reason, Vocabulary};
+use crate::attempts::LaunchFault;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -27,6 +28,22 @@ impl Reason {
                 format!("no machine after {}, giving up", counted(*attempts, "attempt"))
             }
             Self::LaunchRefused { failure } => format!("launch failed: {failure}"),
+            Self::LaunchesFail { suspect, fault, failures, latest, retry_at, last_resort_until } => {
+                let latest: Vec<&str> = latest.iter().map(|offering| offering.as_str()).collect();
+                let next = match retry_at {
+                    Some(at) => format!("next attempt in {}", left(*at, now)),
+                    None => format!(
+                        "next attempt in {}, or when nothing else will do",
+                        left(last_resort_until.unwrap_or(now), now)
+                    ),
+                };
+                format!(
+                    "suspecting {suspect}: {failures} launches {} (latest: {}); {next}",
+                    outcome(*fault),
+                    latest.join(", ")
+                )
+            }
+            Self::StartOverdue => "starting unusually slowly; no longer counted as capacity".to_string(),
             Self::PoolLosesMachines { until } => {
                 format!("its machines keep being taken away; it is a last resort for {}", left(*until, now))
             }
@@ -454,5 +471,16 @@ impl Vocabulary {
             (FaultKind::Empty, _) => "requests nothing",
             (FaultKind::Contradiction, _) => "has constraints that contradict each other",
         }
+    }
+}
+
+const fn outcome(fault: LaunchFault) -> &'static str {
+    match fault {
+        LaunchFault::Refused => "were refused",
+        LaunchFault::Crashed => "ended during startup",
+        LaunchFault::SetupFailed => "could not be set up",
+        LaunchFault::Late => "did not come up in time",
+        LaunchFault::Unusable => "could not run their work",
+        LaunchFault::Lost | LaunchFault::Reclaimed => "were taken away",
     }
 }

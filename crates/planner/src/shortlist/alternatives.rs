@@ -40,7 +40,7 @@ impl Snapshot {
         let health = OfferingHealth { memory: &self.memory, offering, policy: &self.policy, now: self.now };
         let kube = &self.memory.kube;
         health.is_sound()
-            && health.closed(self.instances.iter()).is_none()
+            && health.closed().is_none()
             && kube.not_taken.iter().all(|one| *one.by != *offering.id.as_str())
             && kube
                 .learned

@@ -167,15 +167,15 @@ fn named(snapshot: &Snapshot) -> BTreeSet<OfferingId> {
 
 /// The refusals that this plan is about to learn of count too, because it sends their demand elsewhere at once.
 fn refused(snapshot: &Snapshot) -> Vec<Scope> {
-    let known =
-        snapshot.memory.offerings.values().filter_map(|offering| Some(&offering.refusal.as_ref()?.failure));
+    let failed = snapshot.memory.attempts.suspects.iter().flat_map(|suspect| &suspect.failed);
+    let known = failed.filter_map(|attempt| attempt.scope.as_ref());
     let new = snapshot.reports.iter().filter_map(|report| match &report.outcome {
-        EffectOutcome::Failed(failure) => Some(failure),
+        EffectOutcome::Failed(failure) => failure.scope.as_ref(),
         _ => None,
     });
 
     let mut scopes: Vec<Scope> = Vec::new();
-    for scope in known.chain(new).filter_map(|failure| failure.scope.as_ref()) {
+    for scope in known.chain(new) {
         if !scopes.contains(scope) {
             scopes.push(Scope::clone(scope));
         }

@@ -2,7 +2,6 @@
 
 use crate::attributes::{Attribute, Attributes};
 use crate::snapshot::Snapshot;
-use crate::supply::pool_backoff::is_unexplained;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_model::{EffectOutcome, Offering, OfferingId, PoolName, Resources};
@@ -18,9 +17,9 @@ impl Examples {
     pub(super) fn of(snapshot: &Snapshot) -> Self {
         let memory = &snapshot.memory;
         let mut examples = Self::default();
-        for backoff in &memory.pool_backoffs {
-            examples.faulty.extend(backoff.failed.iter().map(|one| one.offering.clone()));
-            examples.working.extend(backoff.working.iter().map(|one| one.offering.clone()));
+        for suspect in memory.attempts.suspects.iter().filter(|suspect| suspect.may_widen()) {
+            examples.faulty.extend(suspect.failed.iter().map(|one| one.offering.clone()));
+            examples.working.extend(suspect.working.iter().map(|one| one.offering.clone()));
         }
 
         let nodes = memory.kube.learned.iter().filter(|(_, one)| {
@@ -35,7 +34,7 @@ impl Examples {
 
         // This plan is about to learn of these failures, and sends their demand elsewhere at once.
         for report in &snapshot.reports {
-            if matches!(&report.outcome, EffectOutcome::Failed(failure) if is_unexplained(failure))
+            if matches!(&report.outcome, EffectOutcome::Failed(_))
                 && let Some(record) = snapshot.instances.iter().find(|record| *record.id() == report.instance)
                 && record.state().cloud().is_none()
             {

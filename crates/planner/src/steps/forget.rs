@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use ostler_model::Millis;
 
 /// Long enough for somebody who was paged to look.
-pub(crate) const KEEP_FOR: Millis = Millis::secs(30 * 60);
+const KEEP_FOR: Millis = Millis::secs(30 * 60);
 /// A provider that refuses thousands of launches must not fill the store with them.
 const KEEP_AT_MOST: usize = 200;
 

@@ -1,14 +1,15 @@
 //! Requests queued launches from their providers, oldest first and within all limits.
 
+use super::scale::carry_out;
+use crate::attempts::machines::is_probe;
 use crate::draft::{Draft, Serial};
 use crate::fleet::exists;
 use crate::reason::{HoldReason, Reason};
-use crate::supply::health::Refusal;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::{LaunchCause, Offering, OfferingId, OfferingIx, Timestamp};
-use ostler_packing::decision::Unfit;
+use ostler_packing::decision::{Launch, Unfit};
 use ostler_packing::supply::Supply;
 
 /// Queued → Requested. Machines count toward the limits until they are gone. Launches in progress count toward speed
@@ -30,6 +31,7 @@ pub(crate) fn launch(draft: &mut Draft<'_>) {
                 counts.supply.take(offering, 1);
                 let launch_hash = draft.snapshot.offerings[offering].launch_hash.clone();
                 draft.apply(serial, Event::LaunchRequested { launch_hash }, Reason::LaunchTurn);
+                counts.note_probe(draft, &draft.instances[&serial]);
             }
         }
     }
@@ -42,12 +44,33 @@ pub(crate) fn launch(draft: &mut Draft<'_>) {
     }
 }
 
+/// Requests one machine whatever its offering's back-off, if the limits allow that now.
+pub(crate) fn launch_at_once(draft: &mut Draft<'_>, id: &OfferingId) -> Option<Serial> {
+    let counts = Counts::of(draft);
+    let offering = *counts.places.get(id)?;
+    let is_held = draft.report.hold.is_some() || draft.memory.overrides.paused || !draft.is_seen(id);
+    if is_held
+        || counts.requested >= draft.snapshot.policy.max_concurrent_launches
+        || draft.supply(|_| true).left(offering) == 0
+    {
+        return None;
+    }
+
+    let serial =
+        carry_out::launch(draft, &Launch { offering, count: 1, cause: LaunchCause::Demand }).pop()?;
+    let launch_hash = draft.snapshot.offerings[offering].launch_hash.clone();
+    draft.apply(serial, Event::LaunchRequested { launch_hash }, Reason::LaunchTurn);
+    Some(serial)
+}
+
 /// What limits launches.
 struct Counts<'a> {
     supply: Supply,
     places: BTreeMap<&'a OfferingId, OfferingIx>,
     offerings: Vec<OfferingCounts>,
     requested: u32,
+    /// The positions of the suspects that wait for the outcome of a launch.
+    probed: BTreeSet<usize>,
 }
 
 #[derive(Default, Clone, Copy)]
@@ -70,11 +93,18 @@ impl<'a> Counts<'a> {
             places: draft.offering_places(),
             offerings: offerings.iter().map(backing_off).collect(),
             requested: 0,
+            probed: BTreeSet::new(),
         };
         for instance in draft.instances.values().filter(|instance| exists(instance)) {
             counts.add(counts.places.get(instance.offering()).copied(), instance.state().name());
+            counts.note_probe(draft, instance);
         }
         counts
+    }
+
+    fn note_probe(&mut self, draft: &Draft<'_>, record: &Instance) {
+        let suspects = draft.memory.attempts.suspects.iter().enumerate();
+        self.probed.extend(suspects.filter(|(_, suspect)| is_probe(draft, suspect, record)).map(|(n, _)| n));
     }
 
     fn add(&mut self, offering: Option<OfferingIx>, state: StateName) {
@@ -104,15 +134,11 @@ fn held(draft: &Draft<'_>, counts: &Counts<'_>, serial: Serial, offering: Offeri
     if counts.requested >= policy.max_concurrent_launches {
         return Some(HoldReason::ConcurrentLaunches { limit: policy.max_concurrent_launches });
     }
-    // What was refused is asked for once, and in numbers only after a machine has come.
-    let refused = |refusal: &Refusal| {
-        let offerings = OfferingIx::enumerate(draft.snapshot.offerings.iter().zip(&counts.offerings));
-        let concerns = |n: OfferingIx, other: &Offering| n == offering || refusal.covers(other);
-        offerings.filter(|(n, (other, _))| concerns(*n, other)).any(|(_, (_, counts))| counts.requested > 0)
-    };
-    let is_probed =
-        !policy.is_ray_exact() && draft.health(&draft.snapshot.offerings[offering]).refusals().any(refused);
-    if is_probed || is_pool_being_probed(draft, counts, offering) || draft.behind_a_probe.contains(&serial) {
+    // A suspect is asked for one machine, and for more only after that has come.
+    let implicates =
+        |&n: &usize| draft.memory.attempts.suspects[n].implicates(&draft.snapshot.offerings[offering]);
+    let is_probed = !policy.is_ray_exact() && counts.probed.iter().any(implicates);
+    if is_probed || draft.behind_a_probe.contains(&serial) {
         return Some(HoldReason::Probing);
     }
     // Capacity that was requested as a whole comes at once. Only observed demand grows step by step.
@@ -123,15 +149,6 @@ fn held(draft: &Draft<'_>, counts: &Counts<'_>, serial: Serial, offering: Offeri
     };
     let allowed = allowed_by_speed(policy.upscaling_speed_percent, of_offering.running);
     (!asked_for && of_offering.requested >= allowed).then_some(HoldReason::UpscalingSpeed { allowed })
-}
-
-fn is_pool_being_probed(draft: &Draft<'_>, counts: &Counts<'_>, offering: OfferingIx) -> bool {
-    let snapshot = draft.snapshot;
-    let siblings = draft.pools.offerings(draft.pools.pool_of(offering));
-    draft.memory.pool_backoffs.iter().any(|backoff| {
-        let is_probe = |n: OfferingIx| backoff.doubts(&snapshot.offerings[n], &snapshot.policy, snapshot.now);
-        is_probe(offering) && siblings.iter().any(|&n| counts.offerings[n].requested > 0 && is_probe(n))
-    })
 }
 
 /// `max(1, ceil(speed × max(running, 1)))`, as Ray.

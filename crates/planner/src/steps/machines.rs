@@ -3,12 +3,12 @@
 //! That a machine is missing from a listing counts only for records that entered their state before the listing began.
 //! Otherwise an old listing would end what was launched after it.
 
+use crate::attempts;
 use crate::draft::{Draft, Serial};
 use crate::evidence::members;
 use crate::fleet;
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
-use crate::supply::health::Refusal;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::ToString;
 use alloc::vec::Vec;
@@ -171,19 +171,12 @@ fn may_be_renamed(draft: &Draft<'_>, instance: &Instance, machine: &CloudInstanc
 /// An offering that gave a machine which was asked for after its last refusal refuses no more, nor does what that covered.
 fn end_refusal(draft: &mut Draft<'_>, serial: Serial) {
     let instance = &draft.instances[&serial];
-    let offering = draft.offering(instance.offering());
     let exists = |i: &&Instance| i.offering() == instance.offering() && i.state().cloud().is_some();
     let here = 1 + draft.instances.values().filter(exists).count();
     if let Some(memory) = draft.memory.offerings.get_mut(instance.offering()) {
         memory.shortage.take_if(|shortage| here > shortage.had as usize);
     }
-    for (id, memory) in &mut draft.memory.offerings {
-        let over = |refusal: &mut Refusal| {
-            refusal.at < instance.since()
-                && (id == instance.offering() || offering.is_some_and(|offering| refusal.covers(offering)))
-        };
-        memory.refusal.take_if(over);
-    }
+    attempts::note_machine(draft, serial);
 }
 
 fn best_claim<'m>(

@@ -5,7 +5,7 @@
 //! 3. `holds`: which machines are known to belong to this cluster.
 //! 4. `nodes`: what the workload lists, against our records.
 //! 5. `outcomes`: how effects ended.
-//! 6. `overdue`: records that do not move on.
+//! 6. `overdue`: records that do not move on, and with `stragglers` the machines that start unusually slowly.
 //! 7. `scale`: which machines should exist for what the workload asks for.
 //! 8. `terminate`: machines whose node is gone.
 //! 9. `launch`: which queued launches may go.
@@ -40,13 +40,14 @@ mod session;
 mod shadow;
 mod shutdown;
 mod spend;
+mod stragglers;
 mod terminate;
 
-pub(crate) use forget::{KEEP_FOR, forget};
+pub(crate) use forget::forget;
 pub(crate) use holds::{confirm, dispute, report_holds};
 pub(crate) use idle_stop::idle_stop;
 pub(crate) use install::install;
-pub(crate) use launch::launch;
+pub(crate) use launch::{launch, launch_at_once};
 pub(crate) use machines::machines;
 pub(crate) use nodes::nodes;
 pub(crate) use outcomes::outcomes;
@@ -54,7 +55,7 @@ pub(crate) use overdue::overdue;
 pub(crate) use overrides::{drain, review_overrides};
 pub(crate) use reclaim::reclaim;
 pub(crate) use say::say;
-pub(crate) use scale::scale;
+pub(crate) use scale::{carry_out::remove, scale};
 pub(crate) use session::session;
 pub(crate) use shadow::{only_say, shadow};
 pub(crate) use shutdown::shutdown;

@@ -74,6 +74,7 @@ fn join_new(draft: &mut Draft<'_>, state: &WorkloadState) {
     let up: BTreeSet<&NodeId> =
         nodes.iter().filter(|node| node.status.is_up()).map(|node| &node.id).collect();
     let machines = Machines::of(draft, &nodes);
+    let mut has_found_a_drain = false;
     for node in new {
         let Some(serial) = owners.under(node) else { continue };
         let is_up = matches!(node.status, NodeStatus::Running | NodeStatus::Idle);
@@ -98,7 +99,7 @@ fn join_new(draft: &mut Draft<'_>, state: &WorkloadState) {
             (NodeStatus::Draining, StateName::Allocated | StateName::Installing) => {
                 joined(draft, serial, node);
                 draft.apply(serial, Event::NodeDraining, Reason::NodeDraining);
-                super::scale::pods::stop_vetoed_drains(draft);
+                has_found_a_drain = true;
             }
             (NodeStatus::Dead, StateName::Allocated | StateName::Installing)
                 if machines.died_here(node.cloud.as_ref()) && !is_set_up_again(draft, serial) =>
@@ -107,6 +108,10 @@ fn join_new(draft: &mut Draft<'_>, state: &WorkloadState) {
             }
             _ => {}
         }
+    }
+
+    if has_found_a_drain {
+        super::scale::pods::stop_vetoed_drains(draft);
     }
 }
 
@@ -192,6 +197,7 @@ impl Machines {
 /// The node counts as up.
 pub(super) fn joined(draft: &mut Draft<'_>, serial: Serial, node: &Node) {
     let instance = &draft.instances[&serial];
+    draft.memory.attempts.machines.remove(instance.id());
     if let Some(memory) = draft.memory.offerings.get_mut(instance.offering()) {
         memory.timed_out_at = None;
         if draft.snapshot.now.since(instance.since()) <= draft.snapshot.policy.timeouts.allocate {

@@ -1,10 +1,10 @@
 //! Handles the results of effects. Results for an earlier transition of a record are ignored.
 
+use crate::attempts;
 use crate::draft::{Draft, Serial};
 use crate::fleet::exists;
 use crate::reason::Reason;
-use crate::supply::health::{Refusal, Shortage};
-use crate::supply::pool_backoff;
+use crate::supply::health::Shortage;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
@@ -87,31 +87,19 @@ fn accepted(draft: &mut Draft<'_>, serial: Serial, listed_by: Timestamp) {
 /// The record ends, or its machine does, and its offering backs off, with all that the refusal covers: the demand goes
 /// elsewhere in this same plan.
 fn refused(draft: &mut Draft<'_>, serial: Serial, failure: &Failure, reason: Reason) {
-    let (now, policy) = (draft.snapshot.now, &draft.snapshot.policy);
     let id = draft.instances[&serial].offering().clone();
-    let offering = draft.offering(&id);
-    let last =
-        offering.and_then(|offering| draft.health(offering).refusals().max_by_key(|last| last.until(policy)));
-    let (at, in_a_row) = match last {
-        // Refusals of one burst count once: ten launches that fail together are one answer, not ten.
-        Some(last) if now < last.until(policy) => (last.at, last.in_a_row),
-        Some(last) => (now, last.in_a_row + 1),
-        None => (now, 1),
-    };
-    let provider = offering.map(|offering| offering.pool.provider.clone());
-    let refusal = Refusal { at, in_a_row, failure: failure.clone(), provider };
-    draft.memory.offerings.entry(id.clone()).or_default().refusal = Some(refusal.clone());
+    attempts::note_refusal(draft, serial, failure);
+
     let failure = failure.clone();
     let event = match draft.instances[&serial].state().name() {
         StateName::Installing => Event::InstallFailed { failure },
         _ => {
             remember_shortage(draft, serial);
-            pool_backoff::note_refusal(draft, serial, &failure);
             Event::LaunchFailed { failure }
         }
     };
     draft.apply(serial, event, reason);
-    withdraw_queued(draft, &id, &refusal);
+    withdraw_queued(draft, &id);
 }
 
 /// How many machines the offering has, now that it does not get another one. Only placement groups care.
@@ -128,13 +116,12 @@ fn remember_shortage(draft: &mut Draft<'_>, serial: Serial) {
 }
 
 /// What still waits in the queue of an offering that refuses would only hide the demand from other offerings.
-fn withdraw_queued(draft: &mut Draft<'_>, id: &OfferingId, refusal: &Refusal) {
+fn withdraw_queued(draft: &mut Draft<'_>, id: &OfferingId) {
     if draft.snapshot.policy.is_ray_exact() {
         return; // Ray asks the same offering again.
     }
-    let offerings = draft.snapshot.offerings.iter().filter(|offering| {
-        refusal.covers(offering) || !offering.pool.is_plain() && draft.unavailable(&offering.id).is_some()
-    });
+    let offerings =
+        draft.snapshot.offerings.iter().filter(|offering| draft.unavailable(&offering.id).is_some());
     let offerings: BTreeSet<&OfferingId> = offerings.map(|offering| &offering.id).chain([id]).collect();
     for serial in draft.serials(|i| i.state().name() == StateName::Queued && offerings.contains(i.offering()))
     {

@@ -1,6 +1,8 @@
 //! Handles records that have been in a state for too long. The rules and defaults are those of Ray 2.60.0.
 
 use super::scale::carry_out::drain_of_starting_node;
+use super::stragglers::{self, Stragglers};
+use crate::attempts::{FailedLaunch, LaunchFault, machines};
 use crate::draft::{Draft, Serial};
 use crate::evidence::{Hold, Intent};
 use crate::plan::{Severity, Subject};
@@ -20,6 +22,7 @@ pub(crate) fn overdue(draft: &mut Draft<'_>) {
         return;
     }
     let started = started(draft);
+    let mut stragglers = Stragglers::default();
     for serial in waiting {
         let instance = &draft.instances[&serial];
         // Whatever the listing would have shown, a provider that cannot be listed did not get to show it.
@@ -53,7 +56,9 @@ pub(crate) fn overdue(draft: &mut Draft<'_>) {
             }
         }
         help(draft, serial, after, &timeouts);
+        stragglers.check(draft, serial, after);
     }
+    stragglers::write_off(draft);
 }
 
 /// When the machines started that may have waited in a queue of their provider; `None` for those that still wait.
@@ -109,6 +114,9 @@ fn never_joined(draft: &mut Draft<'_>, serial: Serial, after: Millis) {
             // Machines that started together are late once.
             memory.late += u32::from(memory.timed_out_at.is_none_or(|at| at <= instance.since()));
             memory.timed_out_at = Some(draft.snapshot.now);
+            if !draft.snapshot.policy.is_ray_exact() {
+                machines::note_failure(draft, serial, LaunchFault::Late, draft.snapshot.now);
+            }
 
             let drain = drain_of_starting_node(draft, serial, EndCause::NeverJoined);
             draft.apply(
@@ -136,10 +144,13 @@ fn stay_as_it_is(draft: &mut Draft<'_>, serial: Serial, after: Millis) {
     if let Some(node) = draft.members().node_on(&draft.instances[&serial]).filter(|node| node.status.is_up())
     {
         super::nodes::joined(draft, serial, node);
+        if let Some(offering) = draft.offering(&offering) {
+            FailedLaunch::of_offering(draft, offering, LaunchFault::Late).record(draft);
+        }
     } else {
         draft.note(Subject::Instance(id), Severity::Warning, Reason::KeptUnready { after });
+        machines::note_failure(draft, serial, LaunchFault::Late, draft.snapshot.now);
     }
-    draft.memory.offerings.entry(offering).or_default().timed_out_at = Some(draft.snapshot.now);
 }
 
 /// A machine that comes late from the old attempt is claimed or adopted, see `machines`.

@@ -13,7 +13,9 @@ use ostler_model::OfferingIx;
 pub(crate) fn say(draft: &mut Draft<'_>) {
     say_faults(draft);
     say_stuck(draft);
+    super::stragglers::explain(draft);
     say_bounds(draft);
+    crate::attempts::report::warn(draft);
 }
 
 /// Why offerings have another minimum than usual, cannot reach their maximum, or are a last resort.

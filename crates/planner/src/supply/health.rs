@@ -1,49 +1,10 @@
-//! Whether an offering gives machines. It is closed for a while after a refusal, or if its machines fail during startup, and
-//! one launch then probes it. It is a last resort if its machines start late or keep being taken away. Every wait
-//! doubles with each failure in a row.
+//! What the [failed attempts](crate::attempts) mean for one offering: it is closed, a last resort, or sound.
 
-use super::failures::fails_until;
-use super::pool_backoff::PoolBackoff;
+use crate::attempts::{LONG_WAIT, LaunchFault, Suspect};
 use crate::draft::Draft;
 use crate::memory::{Memory, OfferingMemory};
-use ostler_lifecycle::Instance;
-use ostler_model::{Backoff, Failure, Millis, Offering, Policy, ProviderId, Timestamp};
+use ostler_model::{Backoff, Failure, Millis, Offering, Policy, Timestamp};
 use ostler_packing::ray::problem::Shortage as ForGroups;
-
-/// The longest wait for trouble that does not pass soon, and that costs money each time it is tried.
-const LONG_WAIT: Millis = Millis::secs(2 * 3600);
-
-/// A provider may name a later time, but its clock may be wrong.
-const LONGEST: Millis = Millis::secs(24 * 3600);
-
-/// A provider's refusal to launch.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
-    pub at: Timestamp,
-    /// How many in a row.
-    pub in_a_row: u32,
-    /// What it said, and what else that concerns.
-    pub failure: Failure,
-    /// Who refused.
-    pub provider: Option<ProviderId>,
-}
-
-impl Refusal {
-    /// When the offering may be asked again: as the provider says, or after a wait that doubles with each refusal in a row.
-    pub fn until(&self, policy: &Policy) -> Timestamp {
-        match self.failure.scope.as_ref().and_then(|scope| scope.until) {
-            Some(until) => until.min(self.at + LONGEST).max(self.at + policy.launch_backoff),
-            None => self.at + policy.launch_retries().after(self.in_a_row.max(1)),
-        }
-    }
-
-    /// Does it concern this offering too, although another one was asked for?
-    pub(crate) fn covers(&self, offering: &Offering) -> bool {
-        let scope =
-            self.failure.scope.as_ref().filter(|_| self.provider.as_ref() == Some(&offering.pool.provider));
-        scope.is_some_and(|scope| scope.covers(offering))
-    }
-}
 
 /// The most machines that a pool could be had of. Placement groups that need more are not begun anew for a while.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,32 +29,6 @@ impl Shortage {
             _ => 1,
         };
         Self { had, at: now, attempts }
-    }
-}
-
-/// Machines of a pool were taken away soon after their launch, and so were those that replaced them.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Losses {
-    /// When the last loss was noticed.
-    pub at: Timestamp,
-    /// How often in a row this happened.
-    pub in_a_row: u32,
-    /// The serial number of the newest record at that time. Only the loss of a newer machine counts again.
-    pub serial: u64,
-}
-
-impl Losses {
-    /// So many losses in a row are bad luck.
-    const TOLERATED: u32 = 2;
-
-    /// Until when other offerings come first.
-    pub(super) fn until(&self, policy: &Policy) -> Timestamp {
-        match self.in_a_row.saturating_sub(Self::TOLERATED) {
-            0 => self.at,
-            failures => {
-                self.at + Backoff { first: policy.availability_recovery, most: LONG_WAIT }.after(failures)
-            }
-        }
     }
 }
 
@@ -130,36 +65,16 @@ impl<'m> OfferingHealth<'m> {
     }
 
     /// Is the offering not to be asked for machines just now?
-    pub(crate) fn closed<'i>(
-        self,
-        instances: impl Iterator<Item = &'i Instance> + Clone,
-    ) -> Option<Unavailable<'m>> {
-        let crashes = fails_until(instances, &self.offering.id, self.policy, self.now);
-        let crashes = crashes.map(|until| Unavailable { until, refusal: None });
-        let refused = self
-            .refusals()
-            .map(|one| Unavailable { until: one.until(self.policy), refusal: Some(&one.failure) });
-        let with_its_pool = self
-            .pool_backoffs()
-            .filter(|one| one.closes(self.offering))
-            .map(|one| Unavailable { until: one.until(self.policy), refusal: Some(&one.last_failure) });
-        with_its_pool
-            .chain(refused.filter(|one| self.now < one.until))
-            .chain(crashes)
-            .max_by_key(|one| one.until)
-    }
-
-    /// The back-offs of its pool that wait for their next round.
-    fn pool_backoffs(self) -> impl Iterator<Item = &'m PoolBackoff> {
-        let all = self.memory.pool_backoffs.iter();
-        all.filter(move |one| one.pool == self.offering.pool.name && self.now < one.until(self.policy))
+    pub(crate) fn closed(self) -> Option<Unavailable<'m>> {
+        let suspects = self.memory.attempts.suspects.iter();
+        let closing = suspects.filter(|suspect| suspect.closes(self.offering, self.policy, self.now));
+        let last = closing.max_by_key(|suspect| suspect.retry_at(self.policy))?;
+        Some(Unavailable { until: last.retry_at(self.policy), refusal: last.refusal.as_ref() })
     }
 
     /// What was refused to the offering, and to others if that concerns it, until a machine came.
-    pub(crate) fn refusals(self) -> impl Iterator<Item = &'m Refusal> {
-        let all =
-            self.memory.offerings.iter().filter_map(|(id, memory)| Some((id, memory.refusal.as_ref()?)));
-        all.filter(move |(id, one)| **id == self.offering.id || one.covers(self.offering)).map(|(_, one)| one)
+    pub(crate) fn refusals(self) -> impl Iterator<Item = &'m Suspect> {
+        self.memory.attempts.with_fault(LaunchFault::Refused).filter(move |one| one.implicates(self.offering))
     }
 
     /// How long ago a machine last took too long to start, if no node has come up since.
@@ -169,26 +84,25 @@ impl<'m> OfferingHealth<'m> {
 
     /// Until when other offerings come first because its machines keep being taken away.
     pub(crate) fn loses_machines(self) -> Option<Timestamp> {
-        Some(self.own()?.losses.as_ref()?.until(self.policy)).filter(|&until| self.now < until)
+        let losses =
+            self.memory.attempts.with_fault(LaunchFault::Lost).find(|one| one.has_failed(self.offering))?;
+        Some(losses.avoided_until(self.policy)).filter(|&until| self.now < until)
     }
 
     /// Is the offering used only if no other will do?
     pub(crate) fn is_last_resort(self) -> bool {
-        self.since_timeout().is_some_and(|since| since < self.policy.availability_recovery)
-            || self.is_scarce()
-    }
-
-    /// Does its provider lack such machines, take them back, or refuse others like them?
-    pub(crate) fn is_scarce(self) -> bool {
         self.offering.is_sold_out
-            || self.pool_backoffs().any(|one| one.defers(self.offering))
-            || self.loses_machines().is_some()
-            || self.own().is_some_and(|memory| memory.reclaimed_at.is_some())
+            || self
+                .memory
+                .attempts
+                .suspects
+                .iter()
+                .any(|one| one.defers(self.offering, self.policy, self.now))
     }
 
     /// Does nothing speak against it?
     pub(crate) fn is_sound(self) -> bool {
-        let is_recent = |refusal: &Refusal| self.now.since(refusal.at) < self.policy.availability_recovery;
+        let is_recent = |refusal: &Suspect| self.now.since(refusal.at) < self.policy.availability_recovery;
         !self.is_last_resort() && !self.refusals().any(is_recent)
     }
 
@@ -200,7 +114,8 @@ impl<'m> OfferingHealth<'m> {
                 at + Backoff { first: self.policy.launch_backoff, most: LONG_WAIT }.after(attempts + 1);
             return (self.now < until).then_some(ForGroups::Only(had.into()));
         }
-        let retry = self.refusals().map(|one| one.until(self.policy)).max().filter(|&retry| self.now < retry);
+        let retry =
+            self.refusals().map(|one| one.retry_at(self.policy)).max().filter(|&retry| self.now < retry);
         let is_soon = |retry| attempts <= Shortage::HELD && retry <= at + self.policy.launch_backoff_max;
         retry.map_or(Some(ForGroups::Probe), |retry| is_soon(retry).then_some(ForGroups::Hold))
     }

@@ -1,13 +1,9 @@
 //! What may be launched, for all three workloads and for the launch step. [`health`] says which offerings give machines.
 
-mod failures;
 pub(crate) mod health;
 pub(crate) mod markets;
 pub(crate) mod minimum;
 pub(crate) mod places;
-pub(crate) mod pool_backoff;
-
-pub(crate) use failures::count_losses;
 
 use crate::draft::Draft;
 use crate::former_offerings::FormerOffering;
@@ -123,7 +119,7 @@ impl<'a> Draft<'a> {
 
     /// May the offering be asked for a machine?
     pub(crate) fn is_open(&self, offering: &Offering) -> bool {
-        self.is_seen(&offering.id) && self.health(offering).closed(self.instances.values()).is_none()
+        self.is_seen(&offering.id) && self.health(offering).closed().is_none()
     }
 
     /// Is the machine up or on its way, with no end in sight?

@@ -132,9 +132,7 @@ pub(crate) fn then(first: &str, second: &str) -> Vec<&'static str> {
     let mut snapshot = read::snapshot(second);
     let mut memory = planned(&read::snapshot(first)).memory.expect("something is remembered");
     memory.serial = snapshot.memory.serial;
-    for (offering, read) in &snapshot.memory.offerings {
-        memory.offerings.entry(offering.clone()).or_default().refusal.clone_from(&read.refusal);
-    }
+    memory.attempts = snapshot.memory.attempts;
     snapshot.memory = memory;
     planned(&snapshot).steps.iter().map(|step| step.reason.code()).collect()
 }

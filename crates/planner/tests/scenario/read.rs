@@ -47,7 +47,8 @@ use ostler_model::{
     ScaleRequest, Scope, Scoring, Selector, Shape, Strategy, Target, Task, Term, Timestamp, WorkloadPolicy,
     WorkloadState,
 };
-use ostler_planner::{Memory, PassedOver, Refusal, Shortage, Snapshot};
+use ostler_planner::{Memory, PassedOver, Shortage, Snapshot};
+use serde_json::json;
 use std::sync::Arc;
 
 /// The moment of every scenario.
@@ -417,19 +418,17 @@ impl Builder {
 
     fn memory(&mut self, words: &Words<'_>) {
         let memory = &mut self.snapshot.memory;
+        // Failed attempts are easiest to write as releases up to 0.5 store them.
+        let mut stored = json!(Memory::default());
         for word in words.0 {
             let (key, value) = word.split_once('=').expect("key=value");
             let parts: Vec<&str> = value.split(':').collect();
             let of_pool = || OfferingId::from(parts[0]);
             match key {
                 "refusal" => {
-                    let in_a_row = parts[2].parse().expect("how many");
-                    memory.offerings.entry(of_pool()).or_default().refusal = Some(Refusal {
-                        at: time(parts[1]),
-                        in_a_row,
-                        failure: failure("out_of_capacity"),
-                        provider: None,
-                    });
+                    let in_a_row: u32 = parts[2].parse().expect("how many");
+                    let refusal = json!({"at": time(parts[1]), "in_a_row": in_a_row, "failure": failure("out_of_capacity")});
+                    stored["pools"][parts[0]]["refusal"] = refusal;
                 }
                 "shortage" => {
                     let [had, attempts] = [parts[1], parts[3]].map(|n| n.parse().expect("how many"));
@@ -443,7 +442,8 @@ impl Builder {
                     memory.ray.passed_over.insert(parts[0].into(), one);
                 }
                 "timed_out" => {
-                    memory.offerings.entry(of_pool()).or_default().timed_out_at = Some(time(parts[1]))
+                    memory.offerings.entry(of_pool()).or_default().timed_out_at = Some(time(parts[1]));
+                    stored["pools"][parts[0]]["timed_out_at"] = json!(time(parts[1]));
                 }
                 "unneeded" => {
                     memory.offerings.entry(of_pool()).or_default().pending_unneeded_since =
@@ -454,6 +454,9 @@ impl Builder {
                 "session" => memory.session = value.into(),
                 other => panic!("no memory of {other}"),
             }
+        }
+        if stored["pools"] != json!({}) {
+            memory.attempts = serde_json::from_value::<Memory>(stored).expect("a memory").attempts;
         }
     }
 

@@ -163,7 +163,10 @@ fn lost_machines(before: &Snapshot, now: &Snapshot) -> Events {
                     Event::Reclaim(Reclaim { when: ONCE, pool, labels: Labels::new(), notice }),
                 ));
             } else if still.is_none() && !by_us {
-                events.push((now.now, Event::Kill(Kill { when: ONCE, pool, labels: Labels::new() })));
+                events.push((
+                    now.now,
+                    Event::Kill(Kill { younger_than: None, when: ONCE, pool, labels: Labels::new() }),
+                ));
             }
         }
     }

@@ -169,7 +169,7 @@ fn the_minimum_is_of_nodes_that_work() {
     world.run(Millis::secs(10));
     world.habits("general", KubeWorld::usual());
     world.until("three nodes", minutes(15), |w| w.in_state(StateName::Running) == 3);
-    assert_eq!(world.machines(), 3, "{}", world.picture());
+    world.until("the overdue machines are gone", minutes(1), |w| w.machines() == 3);
     let lost =
         world.site().records.values().find_map(|record| record.state().node().cloned()).expect("a node");
     let now = world.now();

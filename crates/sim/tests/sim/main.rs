@@ -11,6 +11,7 @@ mod kube_changes;
 mod kube_labels;
 mod kube_reports;
 mod kube_world;
+mod launch_faults;
 mod manifests;
 mod mistakes;
 mod moves;

@@ -64,6 +64,11 @@ fn any_offering_serves_its_pool() {
 }
 
 #[test]
+fn launches_that_do_not_help_are_not_repeated() {
+    check("launches", 10);
+}
+
+#[test]
 fn constrained_pods_are_bought_for_together() {
     check("constraints", 15);
     check("manifests", 2);

@@ -43,8 +43,8 @@ fn recordings_open_with_what_is_particular_to_each_kind_of_workload() {
 
     let snapshot = recording("ray").snapshot;
     assert_eq!(snapshot.policy.head_pool(), Some(&OfferingId::from("head")));
-    let refusal = snapshot.memory.offerings[&OfferingId::from("b")].refusal.as_ref().expect("a refusal");
-    assert_eq!(refusal.in_a_row, 3);
+    let suspect = &serde_json::json!(snapshot.memory.attempts)["suspects"][0];
+    assert_eq!((&suspect["failed"][0]["offering"], &suspect["in_a_row"]), (&"b".into(), &3.into()));
 }
 
 #[test]
@@ -195,13 +195,28 @@ fn a_replacement_that_is_under_way_is_finished() {
     assert_eq!(memory.kube.changes, []);
 }
 
-/// These fields are optional, and releases up to 0.4.0 pass over them.
+/// These fields are optional, and earlier releases pass over them.
 #[test]
 fn additions_to_the_memory_are_kept_whole() {
     let json = |text: &str| serde_json::from_str::<serde_json::Value>(text).expect("JSON");
-    for name in ["pool-backoff", "attach-limits", "features", "moves"] {
+    for name in ["attempts", "attach-limits", "features", "moves"] {
         let text = std::fs::read_to_string(file(&format!("additions/{name}.json"))).expect("a sample");
         let memory: Memory = memory_from_text(&text).expect("it can be read");
         assert_eq!(json(&memory_to_text(&memory)), json(&text), "{name}");
     }
+}
+
+/// Release 0.5.0 had been denied five offerings, and was at the start of its second wait.
+#[test]
+fn the_back_off_of_a_pool_goes_on() {
+    let text = std::fs::read_to_string(file("additions/pool-backoff.json")).expect("a sample");
+    let memory: Memory = memory_from_text(&text).expect("it can be read");
+    let mut snapshot = recording("3c758af8/kubernetes").snapshot;
+    snapshot.offerings = memory.known_offerings.values().cloned().collect();
+    snapshot.memory.attempts = memory.attempts;
+    snapshot.now = ostler_model::Timestamp(1_798_719_459_630);
+
+    let until = snapshot.now + snapshot.policy.launch_retries().after(2);
+    let waits: Vec<_> = plan(&snapshot).report.pools.iter().map(|row| row.backing_off_until).collect();
+    assert_eq!(waits.first(), Some(&Some(until)), "{waits:?}");
 }

@@ -31,6 +31,10 @@ const KINDS: &[Kind] = &[
     ("outage", 30, |random, _| Some(format!("event: outage, lasts: {}s", lasts(random)))),
     ("strays", 10, |random, _| Some(format!("event: strays, lasts: {}s", lasts(random)))),
     ("kill", 40, |random, facts| Some(format!("event: kill, pool: {}", pool(random, facts)))),
+    ("crash", 15, |random, facts| {
+        let pool = pool(random, facts);
+        Some(format!("event: kill, pool: {pool}, younger_than: 20s, every: 15s, until: {TROUBLE_S}s"))
+    }),
     ("reclaim", 25, |random, facts| {
         Some(format!("event: reclaim, pool: {}, notice: {}s", pool(random, facts), random.between(0, 60)))
     }),

@@ -2,6 +2,7 @@
 //!
 //! A field may be added if earlier releases can ignore it. Any other change needs a new format (ADR 2).
 
+mod attempts;
 mod kube;
 mod parts;
 mod retired;
@@ -11,15 +12,15 @@ pub(crate) use retired::Retired;
 pub(super) use kube::StoredKube;
 
 use super::{
-    Identity, Idle, LastLaunch, Memory, OfferingMemory, PassedOver, PolarsMemory, RayMemory, RefusedRequest,
-    Retries, Timers, Trials,
+    Identity, Idle, LastLaunch, Memory, PassedOver, PolarsMemory, RayMemory, RefusedRequest, Retries, Timers,
 };
 use crate::action::Overrides;
+use crate::attempts::FailedAttempts;
 use crate::headroom::Growth;
-use crate::supply::pool_backoff::PoolBackoff;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
+use attempts::{PoolBackoff, StoredOffering, Trials};
 use ostler_model::{
     ClusterMark, InstanceId, NodeId, Offering, OfferingId, PoolName, PoolRef, Shape, Spending, Target,
 };
@@ -36,8 +37,10 @@ pub(super) struct StoredMemory {
     session: String,
     #[serde(default, skip_serializing_if = "Identity::is_empty")]
     identity: Identity,
-    pools: BTreeMap<OfferingId, OfferingMemory>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pools: BTreeMap<OfferingId, StoredOffering>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    attempts: Option<FailedAttempts>,
+    #[serde(default, skip_serializing)]
     pool_backoffs: Vec<PoolBackoff>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     trials: BTreeMap<PoolName, Trials>,
@@ -89,6 +92,8 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 impl From<Memory> for StoredMemory {
     fn from(memory: Memory) -> Self {
+        // Without `attempts`, a timeout would be read as the failure of an earlier release.
+        let has_timeouts = memory.offerings.values().any(|offering| offering.timed_out_at.is_some());
         Self {
             seed: memory.seed,
             serial: memory.serial,
@@ -96,9 +101,10 @@ impl From<Memory> for StoredMemory {
             sites: memory.sites,
             session: memory.session,
             identity: memory.identity,
-            pools: memory.offerings,
-            pool_backoffs: memory.pool_backoffs,
-            trials: memory.trials,
+            pools: attempts::write_offerings(memory.offerings, &memory.attempts),
+            pool_backoffs: Vec::new(),
+            trials: attempts::write_trials(&memory.attempts),
+            attempts: (has_timeouts || !is_default(&memory.attempts)).then_some(memory.attempts),
             on_trial: memory.on_trial,
             known_pools: memory.known_offerings,
             measured: memory.ray.measured,
@@ -125,7 +131,8 @@ impl From<Memory> for StoredMemory {
 }
 
 impl From<StoredMemory> for Memory {
-    fn from(stored: StoredMemory) -> Self {
+    fn from(mut stored: StoredMemory) -> Self {
+        let attempts = stored.attempts.take().unwrap_or_else(|| stored.earlier_attempts());
         Self {
             seed: stored.seed,
             serial: stored.serial,
@@ -133,9 +140,8 @@ impl From<StoredMemory> for Memory {
             sites: stored.sites,
             session: stored.session,
             identity: stored.identity,
-            offerings: stored.pools,
-            pool_backoffs: stored.pool_backoffs,
-            trials: stored.trials,
+            offerings: stored.pools.into_iter().map(|(id, offering)| (id, offering.into())).collect(),
+            attempts,
             on_trial: stored.on_trial,
             known_offerings: stored.known_pools,
             missing_since: stored.missing_since,

@@ -2,15 +2,16 @@
 
 use super::is_default;
 use crate::action::Overrides;
-use crate::attributes::{Attribute, Attributes};
+use crate::attempts::{Attempt, FailedAttempts, LaunchFault, Suspect};
+use crate::attributes::Attributes;
 use crate::evidence::partition::Partition;
 use crate::memory::{
-    FailedDrains, Identity, Idle, LastLaunch, LastMove, Learned, NotTaken, OfferingMemory, PassedOver,
-    RefusedRequest, Smaller, TakenTurn, Trials,
+    FailedDrains, Identity, Idle, LastLaunch, LastMove, Learned, NotTaken, PassedOver, RefusedRequest,
+    Smaller, TakenTurn,
 };
 use crate::sizes::Measured;
-use crate::supply::health::{Losses, Refusal, Shortage};
-use crate::supply::pool_backoff::{Attempt, PoolBackoff};
+use crate::supply::health::Shortage;
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -18,8 +19,8 @@ use alloc::vec::Vec;
 use ostler_model::kube::{PodSpec, Taint};
 use ostler_model::whereabouts::{Head, Vantage};
 use ostler_model::{
-    CloudId, Failure, InstanceId, Labels, Millis, NodeId, Offering, OfferingId, PoolName, PoolRef,
-    ProviderId, Quantity, Resources, Shape, Timestamp,
+    CloudId, Failure, InstanceId, Labels, Millis, NodeId, Offering, OfferingId, PoolName, PoolRef, Price,
+    ProviderId, Quantity, Resources, Scope, Shape, Timestamp,
 };
 use ostler_packing::pods::problem::Turn;
 use ostler_packing::quote::Quote;
@@ -54,11 +55,6 @@ macro_rules! stored_as {
 }
 
 stored_as! {
-    Trials {
-        at: Timestamp = at,
-        in_a_row: u32 = in_a_row,
-    }
-
     FailedDrains {
         at: Timestamp = at,
         in_a_row: u32 = in_a_row,
@@ -142,22 +138,6 @@ stored_as! {
         unknown: Option<InstanceId> = unknown,
     }
 
-    OfferingMemory {
-        refusal: Option<Refusal> = refusal,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        shortage: Option<Shortage> = shortage,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        losses: Option<Losses> = losses,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        reclaimed_at: Option<Timestamp> = reclaimed_at,
-        #[serde(default, skip_serializing_if = "is_default")]
-        late: u32 = late,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        smaller: Option<Smaller> = smaller,
-        timed_out_at: Option<Timestamp> = timed_out_at,
-        pending_unneeded_since: Option<Timestamp> = pending_unneeded_since,
-    }
-
     Smaller {
         has: Resources = has,
         declared: Resources = declared,
@@ -165,30 +145,36 @@ stored_as! {
         at: Timestamp = at,
     }
 
-    Refusal {
-        at: Timestamp = at,
-        in_a_row: u32 = in_a_row,
-        failure: Failure = failure,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        provider: Option<ProviderId> = provider,
+    FailedAttempts {
+        suspects: Vec<Suspect> = suspects,
+        machines: BTreeMap<InstanceId, LaunchFault> = machines,
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        rechecks: BTreeMap<InstanceId, InstanceId> = rechecks,
     }
 
-    PoolBackoff {
+    Suspect {
         pool: PoolName = pool,
-        failure: Failure = last_failure,
-        during_startup: bool = is_during_startup,
+        provider: Option<ProviderId> = provider,
+        fault: LaunchFault = fault,
+        refusal: Option<Failure> = refusal,
         at: Timestamp = at,
-        rounds: u32 = rounds,
-        failures_in_round: u32 = failures_in_round,
+        in_a_row: u32 = in_a_row,
+        failures: u32 = failures,
+        round: u32 = round,
+        tries: u32 = tries,
         failed: Vec<Attempt> = failed,
         working: Vec<Attempt> = working,
-        to_vary: Vec<Attribute> = to_vary,
     }
 
     Attempt {
         offering: OfferingId = offering,
         attributes: Attributes = attributes,
-        serial: u64 = serial,
+        price: Price = price,
+        at: Timestamp = at,
+        round: u32 = round,
+        batch: u64 = batch,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        scope: Option<Box<Scope>> = scope,
     }
 
     Attributes {
@@ -204,12 +190,6 @@ stored_as! {
         had: u32 = had,
         at: Timestamp = at,
         attempts: u32 = attempts,
-    }
-
-    Losses {
-        at: Timestamp = at,
-        in_a_row: u32 = in_a_row,
-        serial: u64 = serial,
     }
 
     Partition {

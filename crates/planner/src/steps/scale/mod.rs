@@ -11,11 +11,10 @@ mod ray;
 mod samples;
 mod trials;
 
+use crate::attempts::machines;
 use crate::draft::Draft;
 use crate::fleet::stays;
 use crate::reason::Reason;
-use crate::supply::count_losses;
-use crate::supply::pool_backoff;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::{EndCause, Offering, OfferingId, Scoring, Timestamp, WorkloadPolicy, WorkloadState};
@@ -23,8 +22,7 @@ use ostler_packing::decision::Unfit;
 
 /// Launches and removes machines as the workload's policy decides. The policy knows every limit, and is asked once.
 pub(crate) fn scale(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp) {
-    count_losses(draft);
-    pool_backoff::review(draft);
+    machines::review(draft);
     withdraw_hopeless(draft);
     trials::review(draft);
     let snapshot = draft.snapshot;
@@ -35,6 +33,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Times
         // Its pods were not observed.
         (WorkloadPolicy::Kubernetes(_), None) => {}
     }
+    machines::count_useful_nodes(draft);
 }
 
 /// A queued launch that cannot be sent would only hide its demand from other offerings. The newest go first.

@@ -6,30 +6,27 @@
 
 use super::carry_out;
 use super::samples::Samples;
+use crate::attempts::{FailedLaunch, LaunchFault, TRIALS, machines, note_trial};
+use crate::attributes::Attributes;
 use crate::draft::Draft;
 use crate::fleet;
-use crate::memory::Trials;
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
-use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{Backoff, LaunchCause, Millis, Offering, OfferingIx, Resources, Timestamp};
+use ostler_lifecycle::Instance;
+use ostler_model::{LaunchCause, Offering, OfferingIx, Resources, Timestamp};
 use ostler_packing::decision::Launch;
 
-/// A trial costs a machine that probably stays empty. The first one does not wait, because one odd node is an accident.
-const BACKOFF: Backoff = Backoff { first: Millis::secs(10 * 60), most: Millis::secs(24 * 3600) };
-
-/// Counts the trial whose node has come up, and forgets the offerings that have not needed one for long.
+/// Counts the trial whose node has come up.
 pub(super) fn review(draft: &mut Draft<'_>) {
-    let now = draft.snapshot.now;
-    draft.memory.trials.retain(|_, trials| now < trials.at + BACKOFF.after(trials.in_a_row) + BACKOFF.most);
-
     let Some(id) = draft.memory.on_trial.take() else { return };
     let Some(record) = draft.instances.values().find(|record| *record.id() == id) else { return };
     let Some(&place) = draft.offering_places().get(record.offering()) else { return };
 
-    // A machine that never comes up says nothing about the offering's nodes, and such failures have their own back-off.
-    if has_come_up(record) {
-        count(draft, &draft.snapshot.offerings[place]);
+    // A machine that never comes up says nothing about the offering's nodes.
+    if machines::came_up(record).is_some()
+        && let Some(launch) = FailedLaunch::of_record(draft, record.serial(), LaunchFault::Unusable)
+    {
+        note_trial(draft, launch);
     } else if fleet::stage(record.state().name()).is_coming()
         && draft.supply(|other| *other.id() != id).left(place) > 0
     {
@@ -37,18 +34,8 @@ pub(super) fn review(draft: &mut Draft<'_>) {
     }
 }
 
-fn has_come_up(record: &Instance) -> bool {
-    record.history().iter().any(|entered| entered.state == StateName::Running)
-}
-
-/// Makes the pool's next trial wait longer. All offerings of a pool wait together.
-pub(super) fn count(draft: &mut Draft<'_>, offering: &Offering) {
-    let trials = Trials { at: draft.snapshot.now, in_a_row: in_a_row(draft, offering).saturating_add(1) };
-    draft.memory.trials.insert(offering.pool.name.clone(), trials);
-}
-
 fn in_a_row(draft: &Draft<'_>, offering: &Offering) -> u32 {
-    draft.memory.trials.get(&offering.pool.name).map_or(0, |trials| trials.in_a_row)
+    draft.memory.attempts.on_trial(&offering.pool.name).map_or(0, |suspect| suspect.in_a_row)
 }
 
 /// Is this the machine that is being tried? No work is planned for it, but it must not be withdrawn.
@@ -59,7 +46,7 @@ pub(super) fn is_on_trial(draft: &Draft<'_>, record: &Instance) -> bool {
 /// Is it time to believe the declaration of an offering again that has had no node since then? Work that finds a place in
 /// another offering causes no trial. The wait is one step longer than that of a trial, so waiting work gets only one machine.
 pub(super) fn is_stale(draft: &Draft<'_>, offering: &Offering, vacant_since: Timestamp) -> bool {
-    draft.snapshot.now.since(vacant_since) >= BACKOFF.after(in_a_row(draft, offering).saturating_add(1))
+    draft.snapshot.now.since(vacant_since) >= TRIALS.after(in_a_row(draft, offering).saturating_add(1))
 }
 
 /// Launches a machine of the most promising offering for which `could_help` holds, unless one is being tried.
@@ -83,6 +70,7 @@ pub(super) fn launch_one(
                 draft.health(offering).is_last_resort(),
                 in_a_row(draft, offering),
                 samples.familiarity(offering),
+                has_failed_in_its_zone(draft, offering),
                 offering.price,
             )
         });
@@ -95,6 +83,12 @@ pub(super) fn launch_one(
 }
 
 fn is_due(draft: &Draft<'_>, offering: &Offering) -> bool {
-    let trials = draft.memory.trials.get(&offering.pool.name);
-    trials.is_none_or(|trials| draft.snapshot.now.since(trials.at) >= BACKOFF.after(trials.in_a_row))
+    let suspect = draft.memory.attempts.on_trial(&offering.pool.name);
+    suspect.is_none_or(|suspect| draft.snapshot.now >= suspect.retry_at(&draft.snapshot.policy))
+}
+
+fn has_failed_in_its_zone(draft: &Draft<'_>, offering: &Offering) -> bool {
+    let zone = Attributes::of(offering).zone;
+    let suspect = draft.memory.attempts.on_trial(&offering.pool.name);
+    suspect.is_some_and(|suspect| suspect.failed.iter().any(|attempt| attempt.attributes.zone == zone))
 }

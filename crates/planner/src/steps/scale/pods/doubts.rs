@@ -1,16 +1,56 @@
-//! Doubts what was learned about the nodes of an offering, since they may have been odd ones.
+//! Finds new nodes that are of no use to their pods, and doubts what was learned from them, since they may be odd ones.
 
 use super::expected::{Expected, Observations};
+use super::learn;
+use crate::attempts::{FailedLaunch, LaunchFault, machines, note_trial};
 use crate::draft::Draft;
 use crate::memory::Learned;
 use crate::steps::scale::trials;
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use ostler_lifecycle::{Instance, StateName};
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, PodSpec, ZoneLabels};
-use ostler_model::{LaunchCause, Offering, OfferingId, Resources};
+use ostler_model::{LaunchCause, NodeId, Offering, OfferingId, Resources};
 use ostler_packing::decision::Unfit;
 use ostler_packing::pods::ledger::Ledger;
 use ostler_packing::pods::problem::{Decision, Problem};
+
+/// Counts a failed launch for each new node that cannot take any of the pods that it was expected to. A node keeps its
+/// seats until it has settled, and this runs before anything is learned from it.
+pub(super) fn judge_new_nodes(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster) {
+    let is_new = |record: &Instance| {
+        record.state().name() == StateName::Running && draft.memory.kube.seats.contains_key(record.id())
+    };
+    let mut new = draft.serials(is_new);
+    if new.is_empty() {
+        return;
+    }
+
+    // Headroom is for pods like those that run.
+    let is_for_headroom =
+        new.iter().any(|serial| draft.instances[serial].launched_for() == Some(LaunchCause::Headroom));
+    let pods = cluster.pods.iter().filter(|pod| !pod.is_of_node() && (pod.waits() || is_for_headroom));
+    let waiting = Waiting::new(policy, cluster, pods.map(|pod| pod.spec).collect::<BTreeSet<_>>());
+    let observations = Observations::of(draft, &draft.memory.kube.learned);
+    let nodes: BTreeMap<&NodeId, &KubeNode> = cluster.nodes.iter().map(|node| (&node.id, node)).collect();
+
+    new.retain(|serial| {
+        let record = &draft.instances[serial];
+        let Some(node) = record.state().node().and_then(|id| nodes.get(id)) else { return false };
+        let Some(offering) = draft.offering(record.offering()) else { return false };
+        let template = observations.expected_of(offering).node(draft, offering, &waiting.zones);
+        if !node.ready || learn::may_settle(draft, policy, cluster, node, &template) {
+            return false;
+        }
+
+        let fitting = waiting.fitting(node);
+        let expected = waiting.fitting(&template);
+        !expected.is_empty() && !expected.iter().any(|spec| fitting.contains(spec))
+    });
+    for serial in new {
+        machines::note_failure(draft, serial, LaunchFault::Unusable, draft.snapshot.now);
+    }
+}
 
 /// Tries an offering if a pod without a place would fit on one of its nodes, were they as declared.
 pub(super) fn try_a_pool(draft: &mut Draft<'_>, problem: &Problem<'_>, decision: &Decision) {
@@ -19,11 +59,7 @@ pub(super) fn try_a_pool(draft: &mut Draft<'_>, problem: &Problem<'_>, decision:
         return;
     }
 
-    let spec = |spec: u32| cluster.specs.get(spec as usize).cloned();
-    let mut specs: Vec<PodSpec> = cluster.daemons.iter().filter_map(|daemon| spec(daemon.spec)).collect();
-    let daemons = specs.len();
-    specs.extend(decision.unplaced.iter().filter_map(|left| spec(left.spec)));
-    let waiting = Waiting { policy, zones: ZoneLabels::of(cluster), specs, daemons };
+    let waiting = Waiting::new(policy, cluster, decision.unplaced.iter().map(|left| left.spec));
 
     // Checking a node takes time, and most offerings are out of the question for a reason that no trial would change.
     let reasons = draft.report.unplaced.iter().flat_map(|left| &left.why);
@@ -55,7 +91,15 @@ struct Waiting<'a> {
     daemons: usize,
 }
 
-impl Waiting<'_> {
+impl<'a> Waiting<'a> {
+    fn new(policy: &'a KubePolicy, cluster: &Cluster, pods: impl IntoIterator<Item = u32>) -> Self {
+        let spec = |spec: u32| cluster.specs.get(spec as usize).cloned();
+        let mut specs: Vec<PodSpec> = cluster.daemons.iter().filter_map(|daemon| spec(daemon.spec)).collect();
+        let daemons = specs.len();
+        specs.extend(pods.into_iter().filter_map(spec));
+        Self { policy, zones: ZoneLabels::of(cluster), specs, daemons }
+    }
+
     fn fits_only_as_declared(&self, draft: &Draft<'_>, offering: &Offering, expected: Expected) -> bool {
         let fitting = |expected: Expected| self.fitting(&expected.node(draft, offering, &self.zones));
 
@@ -99,7 +143,7 @@ pub(super) fn forget_faults(draft: &mut Draft<'_>) {
         if sound != *learned {
             sound.is_unsettled = true;
             draft.memory.kube.learned.insert(offering.id.clone(), sound);
-            trials::count(draft, offering);
+            note_trial(draft, FailedLaunch::of_offering(draft, offering, LaunchFault::Unusable));
         }
     }
 }

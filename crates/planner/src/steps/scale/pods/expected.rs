@@ -30,6 +30,8 @@ pub(super) struct Expected {
 /// All that has been learned, arranged for questions about any offering.
 pub(super) struct Observations<'a> {
     learned: &'a BTreeMap<OfferingId, Learned>,
+    /// The offerings whose nodes are all older than those that turned out to be unusable.
+    superseded: BTreeSet<&'a OfferingId>,
     pub(super) sizes: Samples<'a, Resources>,
     all: Samples<'a, &'a Learned>,
     settled: Samples<'a, &'a Learned>,
@@ -48,10 +50,15 @@ impl<'a> Observations<'a> {
         let from_catalogue = draft.snapshot.offerings.iter().filter(|one| one.is_from_catalogue());
         let zonal = from_catalogue.filter(|one| one.labels.contains_key(ZONE));
 
+        let all = Samples::new(seen.iter().copied());
+        let (superseded, seen): (Vec<_>, Vec<_>) = seen
+            .into_iter()
+            .partition(|(offering, one)| draft.memory.attempts.supersedes(offering, one.newest));
         let mut observations = Self {
             learned,
+            superseded: superseded.into_iter().map(|(offering, _)| &offering.id).collect(),
             sizes: Samples::new(seen.iter().map(|&(offering, one)| (offering, one.allocatable.clone()))),
-            all: Samples::new(seen.iter().copied()),
+            all,
             settled: Samples::new(seen.iter().copied().filter(|(_, one)| !one.is_unsettled)),
             zonal_pools: zonal.map(|one| &one.pool.name).collect(),
             guessed_zones: BTreeMap::new(),
@@ -62,7 +69,8 @@ impl<'a> Observations<'a> {
 
     pub(super) fn expected_of(&self, offering: &Offering) -> Expected {
         let own = self.learned.get(&offering.id);
-        let (taints, lacks) = match own.filter(|own| !own.is_unsettled) {
+        let recent = own.filter(|_| !self.superseded.contains(&offering.id));
+        let (taints, lacks) = match recent.filter(|own| !own.is_unsettled) {
             Some(own) => (own.taints.clone(), own.lacks.clone()),
             None => self.common_faults(offering),
         };
@@ -76,9 +84,13 @@ impl<'a> Observations<'a> {
             attach_limits.extend(declared.attach_limits.clone());
         }
 
+        let mut allocatable = own.map(|own| own.allocatable.clone()).unwrap_or_default();
+        if recent.is_none() {
+            allocatable.overwrite(&self.sizes.expected_amounts(offering));
+        }
+
         Expected {
-            allocatable: own
-                .map_or_else(|| self.sizes.expected_amounts(offering), |own| own.allocatable.clone()),
+            allocatable,
             labels: own.map(|own| self.recurring_labels(offering, own)),
             zone: self.guessed_zones.get(&offering.id).cloned(),
             taints,

@@ -11,8 +11,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_lifecycle::StateName;
-use ostler_model::kube::{Cluster, HOSTNAME, KubeNode, KubePolicy, Taint, ZoneLabels};
+use ostler_lifecycle::{Instance, StateName};
+use ostler_model::kube::{Cluster, HOSTNAME, KubeNode, KubePolicy, Taint, ZONE, ZoneLabels};
 use ostler_model::{Labels, NodeId, Offering, OfferingId, Quantity, Resources};
 
 /// Takes in what ready nodes of each offering are like, of those that were made as its nodes are made now. An offering without
@@ -28,7 +28,7 @@ pub(super) fn from_ready_nodes(draft: &mut Draft<'_>, policy: &KubePolicy, clust
         let Some(node) = node.filter(is_sound) else { continue };
         let offering =
             draft.offering(instance.offering()).filter(|offering| !is_outdated(instance, offering));
-        if let Some(offering) = offering {
+        if let Some(offering) = offering.filter(|_| !is_superseded(draft, instance)) {
             ready.entry(&offering.id).or_insert((offering, Vec::new())).1.push(node);
             newest.insert(&offering.id, instance.serial());
         }
@@ -55,6 +55,11 @@ pub(super) fn from_ready_nodes(draft: &mut Draft<'_>, policy: &KubePolicy, clust
     let configured = draft.snapshot.offerings.iter();
     let configured: BTreeMap<&OfferingId, &Offering> =
         configured.rev().map(|offering| (&offering.id, offering)).collect();
+    let with_machines = draft
+        .instances
+        .values()
+        .filter(|record| record.state().cloud().is_some() && !is_superseded(draft, record));
+    let occupied: BTreeSet<&OfferingId> = with_machines.map(|record| record.offering()).collect();
     let (memory, offerings) = (&mut draft.memory.kube, &draft.memory.known_offerings);
     memory.learned.retain(|id, learned| {
         configured
@@ -63,14 +68,19 @@ pub(super) fn from_ready_nodes(draft: &mut Draft<'_>, policy: &KubePolicy, clust
             .or_else(|| offerings.get(id))
             .is_some_and(|offering| is_of(learned, offering))
     });
-    let with_machines = draft.instances.values().filter(|record| record.state().cloud().is_some());
-    let occupied: BTreeSet<&OfferingId> = with_machines.map(|record| record.offering()).collect();
     for (_, learned) in memory.learned.iter_mut().filter(|(id, _)| !occupied.contains(id)) {
         learned.vacant_since.get_or_insert(draft.snapshot.now);
     }
     memory.learned.extend(seen);
     doubts::forget_faults(draft);
     warn(draft);
+}
+
+/// An old sound node must not hide what the new nodes of its offering lack.
+fn is_superseded(draft: &Draft<'_>, record: &Instance) -> bool {
+    draft
+        .offering(record.offering())
+        .is_some_and(|offering| draft.memory.attempts.supersedes(offering, record.serial()))
 }
 
 /// Taints and labels change while a node starts, so only nodes that have been ready for a while tell of them.
@@ -147,6 +157,10 @@ pub(super) fn may_settle(
     template: &KubeNode,
 ) -> bool {
     if !node.ready || draft.snapshot.now.since(node.ready_since) >= policy.node_settle {
+        return false;
+    }
+    // A node never changes its zone.
+    if node.labels.get(ZONE).zip(template.labels.get(ZONE)).is_some_and(|(own, expected)| own != expected) {
         return false;
     }
     // The provider's labels are there from the start, or never.

@@ -46,6 +46,7 @@ use ostler_packing::supply::Supply;
 /// New records for nodes that pods need, drains for nodes that nothing needs, and drains taken back.
 pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster, seen_at: Timestamp) {
     let broken = repair::watch(draft, policy, cluster);
+    doubts::judge_new_nodes(draft, policy, cluster);
     learn::from_ready_nodes(draft, policy, cluster);
     failed_drains::review(draft, policy, cluster);
     problem::watch_readiness(draft, cluster);

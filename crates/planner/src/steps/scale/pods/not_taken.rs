@@ -8,7 +8,6 @@ use crate::draft::Draft;
 use crate::memory::NotTaken;
 use crate::plan::Subject;
 use crate::reason::Reason;
-use crate::supply::pool_backoff::FAILURES_PER_ROUND;
 use alloc::borrow::Cow;
 use alloc::collections::BTreeMap;
 use alloc::string::ToString;
@@ -22,6 +21,8 @@ use ostler_model::{NodeId, Offering, OfferingId, Timestamp};
 use ostler_packing::fleet::Stage;
 use ostler_packing::pods::problem::{Decision, Place};
 
+/// After so many of its offerings, a whole pool is ruled out for the pods.
+const OFFERINGS_TRIED: usize = 3;
 /// A label that exists only in placement. Pods avoid the nodes that did not take them by it.
 const SOURCE_LABEL: &str = "ostler.dev/takes-pods-of";
 
@@ -48,7 +49,7 @@ pub(super) fn avoided<'c>(draft: &Draft<'_>, cluster: &'c Cluster) -> Cow<'c, Cl
                 .iter()
                 .filter_map(|one| one.offering.as_ref())
                 .filter(|one| one.pool.name == pool.name);
-            if tried.count() >= FAILURES_PER_ROUND as usize {
+            if tried.count() >= OFFERINGS_TRIED {
                 by.extend(members.iter().map(|&n| draft.snapshot.offerings[n].id.as_str().into()));
             }
         }

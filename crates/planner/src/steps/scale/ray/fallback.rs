@@ -1,9 +1,9 @@
 //! Work does not fall back at once to accelerators that it does not request. Such machines cost many times as much, and
 //! the work would keep them until it ends. So the refused type is first tried again for about one boot.
 
+use crate::attempts::Suspect;
 use crate::draft::Draft;
 use crate::headroom::{USUAL_BOOT, boot_time};
-use crate::supply::health::Refusal;
 use alloc::collections::BTreeSet;
 use ostler_lifecycle::StateName;
 use ostler_model::{NodeKind, Offering, OfferingId, OfferingIx, Quantity, Resources, demand::ACCELERATORS};
@@ -71,7 +71,7 @@ fn after_recovery(draft: &Draft<'_>, problem: &Problem) -> Option<Problem> {
 }
 
 /// Will the next attempt be answered within one and a half boots of the first? A short first wait is always worth it.
-fn is_retried_soon(draft: &Draft<'_>, offering: &Offering, refusal: &Refusal) -> bool {
+fn is_retried_soon(draft: &Draft<'_>, offering: &Offering, refusal: &Suspect) -> bool {
     let policy = &draft.snapshot.policy;
     let boot = boot_time(draft).unwrap_or(USUAL_BOOT);
     let patience = boot.0.saturating_add(boot.0 / 2).max(USUAL_BOOT.0 / 2);

@@ -114,7 +114,7 @@ pub(crate) fn problem(
         Some((n, draft.health(offering).shortage(|| here.count())?))
     };
     let refused = offerings().filter(|(_, offering)| draft.health(offering).refusals().next().is_some());
-    let scarce = offerings().filter(|(_, offering)| draft.health(offering).is_scarce());
+    let scarce = offerings().filter(|(_, offering)| draft.health(offering).is_last_resort());
     let too_small = if tasks.is_empty() { BTreeSet::new() } else { places::too_small(draft) };
     // Ray's own policy knows only the node types of the configuration.
     let former = if policy.scoring == Scoring::Ray { draft.former_offerings() } else { Vec::new() };

@@ -4,6 +4,7 @@
 //! while pods wait that no other new node would take.
 
 use super::{Expected, Observations};
+use crate::attempts::{LaunchFault, TRIALS};
 use crate::draft::Draft;
 use crate::zones::{depends_on_zone, known_zones, pending_specs, zone_of};
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -113,6 +114,7 @@ impl<'a> Search<'a, '_> {
         }
         if counts.is_empty() && self.had_nodes_without_topology(offering)
             || self.repeats_a_useless_zone(&nodes)
+            || self.waits_after_wrong_guesses(offering)
         {
             return Vec::new();
         }
@@ -123,6 +125,14 @@ impl<'a> Search<'a, '_> {
         zones.retain(|zone| !has_shown_all || counts.contains_key(zone));
         zones.sort_by_key(|zone| counts.get(zone).copied());
         zones
+    }
+
+    /// Once each zone has had its chance, a further guess waits as long as a trial does.
+    fn waits_after_wrong_guesses(&self, offering: &Offering) -> bool {
+        self.draft.memory.attempts.with_fault(LaunchFault::Unusable).any(|suspect| {
+            let trials = suspect.failures.saturating_sub(USUAL_ZONES as u32 - 1);
+            suspect.has_failed(offering) && self.draft.snapshot.now < suspect.at + TRIALS.after(trials)
+        })
     }
 
     fn nodes_of(&self, offering: &Offering) -> Vec<&'a KubeNode> {
