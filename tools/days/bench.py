@@ -36,8 +36,10 @@ def arguments() -> argparse.Namespace:
     args = parser.parse_args()
     if args.predict and not args.live:
         parser.error("--predict needs --live")
-    if args.take_over and not args.live:
-        parser.error("--take-over needs --live")
+    if args.take_over and not args.live and args.kind != "eks":
+        parser.error("--take-over needs --live or --kind eks")
+    if args.live and args.kind == "eks":
+        parser.error("the day eks can only be simulated")
     if args.hours is None:
         args.hours = 0.5 if args.smallest else 12 if args.live else 24
     if not 0.1 <= args.hours <= 24:
@@ -73,7 +75,8 @@ def main() -> None:
     print_head()
     pairs: dict[str, list[tuple[Outcome, Outcome]]] = {}
     predictions: dict[str, Prediction] = {}
-    kinds, share = [args.kind] if args.kind else KINDS, 0.1 if args.smallest else 1
+    kinds = [args.kind] if args.kind else [kind for kind in KINDS if kind != "eks" or not args.live]
+    share = 0.1 if args.smallest else 1
     days = [Day(kind, seed, args.hours, share) for kind in kinds for seed in args.seeds]
     try:
         # Live days must take turns, since a busy machine raises Karpenter's bill more than Ostler's.

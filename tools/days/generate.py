@@ -86,6 +86,18 @@ def mixed(rng: random.Random, size: float) -> Iterator[Pod]:
         )
 
 
+def eks(rng: random.Random, size: float) -> Iterator[Pod]:
+    """The mixed day beside single replicas. Some of them may not be disrupted, and databases are tied to a zone."""
+    yield from mixed(rng, size)
+    for number in range(round(60 * size)):
+        shape = Shape(rng.choice([20, 50, 100, 250]), rng.choice([64, 128, 256, 512]), 0)
+        yield Pod(f"single-{number}" if number % 20 else f"single-pinned-{number}", shape, 0, DAY)
+    for number in range(math.ceil(3 * size)):
+        millicpus = rng.choice([500, 1000, 2000])
+        for zone in "abc":
+            yield Pod(f"single-zonal-{number}{zone}", Shape(millicpus, millicpus * 4, 0), 0, DAY)
+
+
 class Habits(NamedTuple):
     """How a service of the mixed day is run. Each also has a disruption budget of a quarter of its replicas."""
 
@@ -98,7 +110,7 @@ def is_job(app: str) -> bool:
     return app.startswith("job-")
 
 
-KINDS = {"jobs": jobs, "web": web, "mixed": mixed}
+KINDS = {"jobs": jobs, "web": web, "mixed": mixed, "eks": eks}
 
 
 @dataclass(frozen=True)
@@ -116,9 +128,13 @@ class Day:
         return self.kind == "jobs"
 
     @property
+    def is_mixed(self) -> bool:
+        return self.kind in ("mixed", "eks")
+
+    @property
     def zones(self) -> str:
         """One letter for each."""
-        return "abc" if self.kind == "mixed" else "a"
+        return "abc" if self.is_mixed else "a"
 
     @property
     def daemon(self) -> Shape | None:
@@ -128,8 +144,8 @@ class Day:
     @cached_property
     def habits(self) -> dict[str, Habits]:
         rng, most = random.Random(-self.seed), Counter[str]()
-        for scale in self.scales() if self.kind == "mixed" else []:
-            if not is_job(scale.app):
+        for scale in self.scales() if self.is_mixed else []:
+            if scale.app.startswith("web-"):
                 most[scale.app] = max(most[scale.app], scale.replicas)
         habits = {}
         for app, replicas in sorted(most.items()):

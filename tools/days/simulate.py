@@ -6,8 +6,9 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
+import eks
 from api import Json
-from generate import Day, is_job
+from generate import HOUR, Day, is_job
 from machines import BOOT_S, HOST, ZONE
 from outcome import Failure, Outcome
 from settings import Settings
@@ -57,11 +58,17 @@ def simulate(
 ) -> tuple[Outcome, float]:
     """Returns the outcome and the floor."""
     file = directory / "scenario.yaml"
-    file.write_text(scenario(day, settings, boot_s))
+    if day.kind == "eks":
+        text, fee = eks.scenario(day, events(day), ostler, settings.take_over), eks.FEE
+    else:
+        text, fee = scenario(day, settings, boot_s), 0
+    file.write_text(text)
+
     done = subprocess.run([ostler, "sim", file, "--format", "json"], capture_output=True, text=True)
     if done.returncode:
         raise Failure(f"`ostler sim {file}` exited with {done.returncode}:\n{(done.stdout + done.stderr)[-2000:]}")
     score = json.loads(done.stdout)["score"]
+    bill = score["cost"] / 1e6 + fee * score["machine_seconds"] / HOUR
     waits = (score[name] / 1000 for name in ("wait_p50", "wait_p95", "wait_max"))
     # Older releases, which are of interest for comparison, report neither evictions nor the floor.
-    return Outcome(score["cost"] / 1e6, score["machines"], score.get("evictions"), *waits), score.get("floor", 0) / 1e6
+    return Outcome(bill, score["machines"], score.get("evictions"), *waits), score.get("floor", 0) / 1e6

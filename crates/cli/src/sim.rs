@@ -10,11 +10,11 @@ use crate::histories::{self, Passes};
 use crate::out::Out;
 use crate::{files, progress};
 use clap::Args;
-use ostler_model::Millis;
+use ostler_model::{Millis, OfferingId};
 use ostler_sim::recorded;
 use ostler_sim::{Broken, Line, Remaining, START, Score, Simulation, load_scenario};
 use serde::Serialize;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use variant::Variants;
 
@@ -43,6 +43,9 @@ pub(crate) struct SimArgs {
     /// Turn recordings of `ostler record` or `ostler run --record` into a scenario without names and secrets, for bug reports
     #[arg(long, value_name = "RECORDINGS", conflicts_with_all = ["paths", "file", "compare"])]
     from: Option<PathBuf>,
+    /// Show the whole timeline, instead of its first 500 lines
+    #[arg(long, conflicts_with_all = ["compare", "from"])]
+    full_timeline: bool,
     #[command(flatten)]
     format: FormatArgs,
 }
@@ -56,6 +59,8 @@ struct Played {
     problems: Vec<String>,
     /// Absent if the file is not valid.
     score: Option<Score>,
+    /// The machines at the end, by pool or offering.
+    machines: BTreeMap<OfferingId, u32>,
     #[serde(skip)]
     story: Vec<Line>,
     #[serde(skip)]
@@ -76,13 +81,14 @@ pub(crate) fn sim(args: &SimArgs, out: &mut Out) -> Result<Exit, Trouble> {
     if let Some(variants) = &args.compare {
         return compare::files(&files, variants, args.chart.as_deref(), args.format.format, out);
     }
+    let lines_max = if args.full_timeline { usize::MAX } else { LINES_MAX };
     let mut failed = 0;
     for file in &files {
         let played = play(file)?;
         failed += usize::from(!played.passed);
         match args.format.format {
             Format::Json => out.json_line(&played)?,
-            Format::Text => show(&played, files.len() == 1, out)?,
+            Format::Text => show(&played, files.len() == 1, lines_max, out)?,
         }
         out.flush()?;
     }
@@ -104,6 +110,7 @@ fn play(path: &Path) -> Result<Played, Trouble> {
                 passed: false,
                 problems,
                 score: None,
+                machines: BTreeMap::new(),
                 story: Vec::new(),
                 remaining: Vec::new(),
             });
@@ -122,6 +129,7 @@ fn play(path: &Path) -> Result<Played, Trouble> {
         passed: problems.is_empty(),
         problems,
         score,
+        machines: simulation.world.fleet(),
         story,
         remaining: simulation.remaining(),
     })
@@ -136,7 +144,7 @@ fn run(simulation: &mut Simulation, end: Millis) -> Result<(), Broken> {
 }
 
 /// The only scenario with its timeline, one of several in one line.
-fn show(played: &Played, only: bool, out: &mut Out) -> std::io::Result<()> {
+fn show(played: &Played, only: bool, lines_max: usize, out: &mut Out) -> std::io::Result<()> {
     let problems = || played.problems.iter().flat_map(|problem| problem.lines());
     let Some(score) = played.score.as_ref().filter(|_| only) else {
         out.line(&format!("{}  {}", if played.passed { "passed" } else { "FAILED" }, played.file))?;
@@ -144,14 +152,17 @@ fn show(played: &Played, only: bool, out: &mut Out) -> std::io::Result<()> {
     };
     let workloads: BTreeSet<_> = played.story.iter().filter_map(|line| line.workload.as_ref()).collect();
     let several = workloads.len() > 1;
-    for line in played.story.iter().take(LINES_MAX) {
+    for line in played.story.iter().take(lines_max) {
         let workload =
             line.workload.as_ref().filter(|_| several).map(|id| format!("{id}: ")).unwrap_or_default();
         let mark = if line.workload.is_none() { "●" } else { " " };
         out.line(&format!("{:>9}  {mark} {workload}{}", clock(line.at.since(START)), line.text))?;
     }
-    if played.story.len() > LINES_MAX {
-        out.line(&format!("           … and {} more lines", played.story.len() - LINES_MAX))?;
+    if played.story.len() > lines_max {
+        out.line(&format!(
+            "           … and {} more lines, which --full-timeline shows",
+            played.story.len() - lines_max
+        ))?;
     }
     out.line("")?;
     out.lines(score.to_string().lines())?;

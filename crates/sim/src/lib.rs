@@ -13,6 +13,7 @@ mod crash;
 mod end;
 mod expect;
 mod happen;
+mod inherited;
 pub mod kube;
 mod mistakes;
 pub mod neighbour;

@@ -188,6 +188,7 @@ impl World {
         world.configure_for_mistakes();
         world.sites.values_mut().for_each(Site::configured);
         world.advance(START);
+        world.inherit_machines(scenario);
         world
     }
 
@@ -223,6 +224,15 @@ impl World {
     /// Every machine that exists, listed or not.
     pub fn machines(&self) -> impl Iterator<Item = &CloudInstance> {
         self.sites.values().flat_map(|site| &site.machines)
+    }
+
+    /// How many machines each pool or offering has that do not stop.
+    pub fn fleet(&self) -> BTreeMap<OfferingId, u32> {
+        let mut fleet = BTreeMap::new();
+        for machine in self.sites.values().flat_map(Site::live_machines) {
+            *fleet.entry(machine.pool.clone()).or_default() += 1;
+        }
+        fleet
     }
 
     /// Moves time forward.

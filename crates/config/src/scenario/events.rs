@@ -25,6 +25,8 @@ settings! {
         workloads: Named<Workload> = required;
         /// Where machines come from, each under a name of your choice.
         providers: Named<Cloud> = required;
+        /// Machines that run when Ostler starts, as after a handover: a number for each pool or offering.
+        machines: BTreeMap<OfferingId, u32> = ("none");
         /// How fast things are.
         speed: Speed = ("defaults");
         /// How kube-scheduler chooses between nodes: `LeastAllocated` prefers the emptiest, `MostAllocated` the fullest.

@@ -49,6 +49,8 @@ use timeline::Timeline;
 const EVENTS_MAX: usize = 100_000;
 /// The simulator keeps every task, in 56 bytes.
 const TASKS_MAX: u64 = 8_000_000;
+/// Machines at the start of a scenario.
+const MACHINES_MAX: u64 = 10_000;
 /// Looks in a long scenario that does not say how often there are any, and the longest time between two of them.
 const LOOKS: u64 = 3600;
 const LOOK_AT_LEAST_EVERY: Millis = Millis::secs(30);
@@ -66,6 +68,8 @@ pub struct Scenario {
     pub habits: BTreeMap<(WorkloadId, OfferingId), Habits>,
     /// Where machines come from.
     pub providers: BTreeMap<ProviderId, Cloud>,
+    /// How many machines of each offering run at the start.
+    pub machines: BTreeMap<OfferingId, u32>,
     /// How fast things are.
     pub speed: Speed,
     /// How kube-scheduler chooses between nodes.
@@ -128,7 +132,7 @@ pub fn load_checked_scenario(
 }
 
 fn read(root: &Cursor<'_>, check: CheckObjects) -> Option<Scenario> {
-    let World { seed, end, workloads, providers, mut speed, scoring, timeline, expect } =
+    let World { seed, end, workloads, providers, machines, mut speed, scoring, timeline, expect } =
         root.section(None)?;
     set_speed(&mut speed, &root.key("speed"), end);
     let clouds = root.key("providers");
@@ -164,6 +168,7 @@ fn read(root: &Cursor<'_>, check: CheckObjects) -> Option<Scenario> {
             habits.insert((workload.id.clone(), configured.offering.id.clone()), Habits::of(configured));
         }
     }
+    check_machines(&root.key("machines"), &machines, &workloads);
     let targets = Targets { workloads: &workloads, providers: &known, renamed: renamed(&timeline) };
     let groups =
         workloads.iter().flat_map(|workload| &workload.offerings).map(|one| one.offering.pool.name.as_str());
@@ -206,7 +211,44 @@ fn read(root: &Cursor<'_>, check: CheckObjects) -> Option<Scenario> {
     happenings.sort_by_key(|happening| happening.at);
     let providers = providers.0.into_iter().map(|(name, cloud)| (name.into(), cloud)).collect();
     let seed = seed.into();
-    Some(Scenario { seed, end, workloads, habits, providers, speed, scoring, timeline: happenings, expect })
+    Some(Scenario {
+        seed,
+        end,
+        workloads,
+        habits,
+        providers,
+        machines,
+        speed,
+        scoring,
+        timeline: happenings,
+        expect,
+    })
+}
+
+fn check_machines(at: &Cursor<'_>, machines: &BTreeMap<OfferingId, u32>, workloads: &[WorkloadConfig]) {
+    let offerings = || workloads.iter().flat_map(|workload| &workload.offerings).map(|one| &one.offering);
+    for id in machines.keys() {
+        let at = at.key(id.as_str());
+        let example = offerings().find(|offering| offering.pool.name.as_str() == id.as_str());
+        match (offerings().filter(|offering| offering.id == *id).count(), example) {
+            (1, _) => {}
+            (0, Some(example)) => {
+                let hint = format!("name one of them, such as `{}`", example.id);
+                at.error(Code::UnknownPool, format!("{at}: pool `{id}` consists of offerings"), hint);
+            }
+            (0, None) => {
+                let hint = suggest(id.as_str(), offerings().map(|offering| offering.id.as_str()));
+                at.error(Code::UnknownPool, format!("{at}: there is no pool or offering `{id}`"), hint);
+            }
+            _ => {
+                at.error(Code::Conflict, format!("{at}: several workloads have a pool `{id}`"), "rename one")
+            }
+        }
+    }
+
+    if machines.values().copied().map(u64::from).sum::<u64>() > MACHINES_MAX {
+        at.error(Code::OutOfRange, format!("{at} has more than {MACHINES_MAX} machines in all"), "");
+    }
 }
 
 /// In a long scenario, the default is fewer looks.

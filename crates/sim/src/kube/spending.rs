@@ -2,7 +2,7 @@
 
 use super::nodes::Member;
 use super::{PodState, VirtualKube};
-use ostler_model::kube::PODS;
+use ostler_model::kube::{NEURON_CORE, POD_ENI, PODS, WINDOWS_ADDRESS};
 use ostler_model::{NodeId, Resources, Timestamp};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -97,7 +97,12 @@ impl VirtualKube {
     fn shares(&self, member: &Member, requests: &Resources) -> [f64; 3] {
         let mut daemons = Resources::default();
         member.daemons.iter().for_each(|&n| daemons.add(&self.daemons[n].requests));
-        let resources = member.allocatable.iter().filter(|(name, _)| &***name != PODS);
+        // Nobody pays for network addresses, and the cores of a Neuron device are that device a second time.
+        let is_free = |name: &str| {
+            [PODS, POD_ENI, WINDOWS_ADDRESS].contains(&name)
+                || name == NEURON_CORE && requests.get(name).is_zero()
+        };
+        let resources = member.allocatable.iter().filter(|(name, _)| !is_free(name));
         let shares = resources
             .filter(|(name, _)| name.contains('/') || ["cpu", "memory"].contains(&&***name))
             .map(|(name, has)| {

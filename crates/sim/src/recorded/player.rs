@@ -18,16 +18,13 @@ use crate::kube::VirtualKube;
 use crate::ray::{VirtualRay, Work};
 use crate::score::Score;
 use crate::simulation::Simulation;
-use crate::world::{START, Site, World, named_id, split};
+use crate::world::{START, Site, World, split};
 use ostler_config::scenario::{Cloud, Habits, Happening, Scenario};
 use ostler_config::{OfferingConfig, WorkloadConfig};
 use ostler_engine::Source;
 use ostler_lifecycle::StateName;
 use ostler_model::kube::{self, HOSTNAME, ZoneLabels, node_labels};
-use ostler_model::{
-    CloudId, InstanceId, Labels, LaunchToken, Millis, NodeKind, Offering, Pool, ProviderId, Timestamp,
-};
-use ostler_provider::{LaunchSpec, tags};
+use ostler_model::{CloudId, Labels, Millis, Offering, Pool, ProviderId, Timestamp};
 use ostler_wire::changes::Kind;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -230,34 +227,9 @@ impl<'t> Part<'t> {
         world.sites.get_mut(&self.trial.history.workload).expect("each trial has a workload in the scenario")
     }
 
-    /// It has Ostler's tags, so Ostler adopts it.
     fn add_machine(&mut self, world: &mut World, number: usize, offering: usize) -> CloudId {
         let pool = &self.trial.fleet.offerings[offering];
-        let name = format!("i{number}");
-        let spec = LaunchSpec {
-            workload: self.trial.history.workload.clone(),
-            pool: pool.id.clone(),
-            instance: InstanceId::new(name.as_str()),
-            attempt: 0,
-            kind: NodeKind::Worker,
-            instance_type: pool.instance_type.clone(),
-            resources: pool.resources.clone(),
-            labels: pool.labels.clone(),
-            taints: Default::default(),
-            tags: BTreeMap::new(),
-            template: serde_json::Value::Null,
-            environment: BTreeMap::new(),
-        };
-        let tags =
-            tags::write("sim", &spec, &LaunchToken::of(&spec.instance, 0)).expect("it has no tags of a user");
-
-        let id = CloudId::new(name);
-        world
-            .clouds
-            .get_mut(&self.provider)
-            .expect("each trial has a provider in the scenario")
-            .insert(id.clone(), tags);
-        let id = named_id(&self.provider, &id);
+        let id = world.inherit(&self.trial.history.workload, &self.provider, pool, number);
         self.meter.open.insert(id.clone(), Lease::new(offering, Millis(0)..Millis(0)));
         id
     }

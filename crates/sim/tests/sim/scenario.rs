@@ -126,3 +126,32 @@ timeline:
             8 errors"#]],
     );
 }
+
+const CATALOGUE: &str = "
+providers: {cloud: {}}
+workloads:
+  web:
+    kind: kubernetes
+    pools:
+      general:
+        provider: cloud
+        max: 9
+        requirements: [{key: node.kubernetes.io/instance-type, operator: In, values: [m6i.xlarge]}]
+";
+
+#[test]
+fn initial_machines_need_an_offering_and_are_bounded() {
+    check(
+        &format!("{CATALOGUE}machines: {{general: 6000, general/m6i.xlarge-ondemand: 6000}}"),
+        expect![[""]],
+    );
+}
+
+#[test]
+fn an_initial_machine_is_billed_and_its_unused_network_interfaces_are_not_stranded() {
+    let pod = "{at: 0s, event: pods, app: shop, replicas: 1, requests: {cpu: 3, memory: 11Gi}}";
+    check(
+        &format!("{CATALOGUE}machines: {{general/m6i.xlarge-on-demand: 1}}\ntimeline: [{pod}]"),
+        expect![[""]],
+    );
+}
