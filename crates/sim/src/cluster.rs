@@ -100,6 +100,12 @@ pub(crate) fn take_oddity<'o>(orders: &'o mut [OddNodes], offering: &Offering) -
     Some(order)
 }
 
+/// The order that makes more new nodes of the offering odd than anybody should try.
+pub(crate) fn lasting_oddity<'o>(orders: &'o [OddNodes], offering: &Offering) -> Option<&'o OddNodes> {
+    const TRIES_MAX: u32 = 10;
+    orders.iter().find(|order| order.count > TRIES_MAX && concerns(order, offering))
+}
+
 pub(crate) fn concerns(order: &OddNodes, offering: &Offering) -> bool {
     let labels = ostler_model::kube::node_labels(offering);
     PoolRef::from(order.pool.as_str()).selects(offering)

@@ -276,7 +276,7 @@ impl Cluster for VirtualKube {
         // A pool may have hundreds of offerings, and one of the first usually does.
         let node_of = |(offering, habits)| {
             (
-                LazyCell::new(move || promised_and_real(offering, habits)),
+                LazyCell::new(move || promised_and_real(offering, habits, &self.odd_nodes)),
                 LazyCell::new(move || has_room(offering, 1)),
             )
         };
@@ -438,10 +438,17 @@ impl VirtualKube {
 }
 
 /// What a new node has both by its offering's declaration and in fact. Ostler can be blamed for no other pod.
-fn promised_and_real(offering: &Offering, habits: &Habits) -> ostler_model::kube::KubeNode {
+fn promised_and_real(
+    offering: &Offering,
+    habits: &Habits,
+    orders: &[OddNodes],
+) -> ostler_model::kube::KubeNode {
+    let oddity = crate::cluster::lasting_oddity(orders, offering);
     let mut node = template(offering);
-    node.taints.extend(habits.taints.iter().flatten().cloned());
-    for (name, has) in habits.allocatable.iter() {
+    node.taints.extend(habits.taints.iter().chain(oddity.map(|order| &order.taints)).flatten().cloned());
+    for (name, has) in
+        habits.allocatable.iter().chain(oddity.iter().flat_map(|order| order.resources.0.iter()))
+    {
         node.allocatable.0.insert(name.clone(), has.min(offering.resources.get(name)));
     }
     node

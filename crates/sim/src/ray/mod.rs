@@ -402,7 +402,10 @@ impl Cluster for VirtualRay {
                     || shape.resources.0.keys().any(|name| is_special(name))
             };
             self.pools.values().any(|(offering, habits)| {
-                takes(offering, habits, &shape) && is_meant(offering) && has_room(offering, nodes)
+                takes(offering, habits, &shape)
+                    && crate::cluster::lasting_oddity(&self.trouble.odd_nodes, offering).is_none()
+                    && is_meant(offering)
+                    && has_room(offering, nodes)
             })
         };
         let open = self.work.iter().enumerate().skip(self.started);
