@@ -89,10 +89,23 @@ impl<'a> Drains<'a> {
         drains
     }
 
-    /// Counts the drain if all budgets allow it. Drains that need one PodDisruptionBudget take turns, or the last ones would
-    /// time out.
+    /// Counts the drain if all budgets allow it.
     pub(in crate::pods) fn take(
         &mut self,
+        sim: &Simulation<'a>,
+        machine: MachineIx,
+        cause: EndCause,
+    ) -> Result<(), Keep> {
+        self.check(sim, machine, cause)?;
+        self.count(sim, machine, cause);
+        self.disrupt(sim, machine);
+        Ok(())
+    }
+
+    /// Fails if a budget forbids the drain. Drains that need one PodDisruptionBudget take turns, or the last ones would
+    /// time out.
+    pub(in crate::pods) fn check(
+        &self,
         sim: &Simulation<'a>,
         machine: MachineIx,
         cause: EndCause,
@@ -104,7 +117,7 @@ impl<'a> Drains<'a> {
         if let Some(pod) = waiting.filter(|_| cause != EndCause::Unready) {
             return Err(Keep::Blocked { pod: pod.name.clone(), by: EvictionBlocker::Budget });
         }
-        self.count(sim, machine, cause).then(|| self.disrupt(sim, machine)).ok_or(Keep::DrainBudget)
+        if self.allow(sim, machine, cause) { Ok(()) } else { Err(Keep::DrainBudget) }
     }
 
     fn disrupt(&mut self, sim: &Simulation<'a>, machine: MachineIx) {

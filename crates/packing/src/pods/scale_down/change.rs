@@ -1,9 +1,9 @@
 //! Tries a change on the ledger: adds its machines, takes the others out, and finds a place for each of their pods.
 
 use super::reserve::Reserve;
+use super::review::Review;
 use super::spread::{self, SpreadOut};
 use super::targets::{OutOfWork, Seeker, Takes, Targets};
-use super::verdict::Review;
 use crate::fleet::MachineIx;
 use crate::pods::bound::BoundPod;
 use crate::pods::headroom::{self, Claim, Kept};
@@ -12,7 +12,7 @@ use crate::pods::ledger::NodeIx;
 use crate::pods::max_share;
 use crate::pods::predict::score::{self, Score};
 use crate::pods::predict::{Order, PodMove, Variant, predict};
-use crate::pods::problem::Change;
+use crate::pods::problem::{Change, Closed};
 use crate::pods::scale_up::Grown;
 use crate::pods::simulation::{Checkpoint, Simulation, What};
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -88,6 +88,8 @@ pub(super) struct Mover {
     pub(super) received: BTreeSet<MachineIx>,
     pub(super) reserve: Reserve,
     lift: Lift,
+    /// The machines that are closed while pods move, so that these leave the headroom alone.
+    pub(super) guarded: BTreeMap<MachineIx, Closed>,
     budgets: Budgets,
     /// How many pods of each spec have a node.
     replicas: Vec<u32>,
@@ -98,17 +100,18 @@ pub(super) struct Mover {
 
 impl Mover {
     /// One that places pods as kube-scheduler would.
-    pub(super) fn of(sim: &Simulation<'_>, grown: &Grown, review: &Review<'_>) -> Self {
+    pub(super) fn of(sim: &Simulation<'_>, grown: &Grown, review: &Review<'_>, reserve: Reserve) -> Self {
         let mut replicas = alloc::vec![0; sim.rank.len()];
         let specs = sim.problem.each_machine().flat_map(|machine| sim.specs_on(machine));
         specs.for_each(|spec| replicas[spec as usize] += 1);
         Self {
             replicas,
             turns: eviction_turns(sim),
-            targets: Targets::of(sim, review),
+            targets: Targets::of(sim, review, &reserve),
             received: grown.promised.clone(),
-            reserve: review.reserve.clone(),
-            lift: if review.reserve.is_small { Lift::Reachable } else { Lift::Own },
+            lift: if reserve.is_small { Lift::Reachable } else { Lift::Own },
+            reserve,
+            guarded: BTreeMap::new(),
             budgets: review.drains.covering.clone(),
             score: score::scheduler,
         }

@@ -2,7 +2,8 @@
 //! are the emptiest, and one Job after the other keeps them for ever.
 
 use super::change::Mover;
-use super::verdict::{Review, Verdict};
+use super::review::Review;
+use super::verdict::Verdict;
 use crate::fleet::{MachineIx, Stage};
 use crate::pods::ledger::NodeIx;
 use crate::pods::mix;
@@ -24,7 +25,7 @@ pub(super) fn machines(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
     review: &Review<'_>,
-    targets: &BTreeSet<MachineIx>,
+    mover: &Mover,
     decision: &Decision,
 ) -> Vec<(MachineIx, Closed)> {
     if !sim.problem.policy.close {
@@ -43,13 +44,13 @@ pub(super) fn machines(
     let mut closed = if !steered.is_empty() {
         without_room_for_followers(sim, review, &steered)
     } else if pods_move {
-        while_pods_move(sim, probes, review)
+        while_pods_move(sim, probes, review, mover, &BTreeSet::new())
     } else {
-        emptiest(sim, probes, review)
+        emptiest(sim, probes, review, &BTreeSet::new())
     };
 
     let may_close = |&machine: &MachineIx| {
-        let stays_open = targets.contains(&machine) && review.machines[machine].stays_open_as_target();
+        let stays_open = mover.received.contains(&machine) && review.machines[machine].stays_open_as_target();
         sim.machine(machine).stage == Stage::Up && !stays_open
     };
     let up = sim.problem.each_machine().filter(may_close);
@@ -69,6 +70,7 @@ pub(super) fn guarded(
     sim: &Simulation<'_>,
     review: &Review<'_>,
     tight: &Mover,
+    leaving: &BTreeSet<MachineIx>,
 ) -> BTreeMap<MachineIx, Closed> {
     let mut guarded = BTreeMap::new();
     if !sim.problem.policy.close {
@@ -83,7 +85,7 @@ pub(super) fn guarded(
         let is_starting_spare = record.stage.is_coming()
             && record.keep.is_none()
             && sim.ledger.pods_on(node).count() == sim.base[machine] + tight.reserve.on(node).len();
-        if !(is_starting_spare || may_close_to_steer(review, machine)) || record.replaces_others() {
+        if !(is_starting_spare || may_close_to_steer(review, leaving, machine)) || record.replaces_others() {
             continue;
         }
 
@@ -104,16 +106,18 @@ pub(super) fn while_pods_move(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
     review: &Review<'_>,
+    mover: &Mover,
+    leaving: &BTreeSet<MachineIx>,
 ) -> BTreeMap<MachineIx, Closed> {
     // An empty node could win against one with a single taint.
-    let has_spare = review.guarded.keys().any(|&machine| sim.movable(machine).next().is_none());
-    let mut closed = if has_spare { BTreeMap::new() } else { emptiest(sim, probes, review) };
-    if !review.guarded.is_empty() {
+    let has_spare = mover.guarded.keys().any(|&machine| sim.movable(machine).next().is_none());
+    let mut closed = if has_spare { BTreeMap::new() } else { emptiest(sim, probes, review, leaving) };
+    if !mover.guarded.is_empty() {
         // No node that stays may come after those with headroom.
         closed.values_mut().for_each(|why| *why = Closed::Emptiest);
     }
 
-    for (&machine, why) in &review.guarded {
+    for (&machine, why) in &mover.guarded {
         // A pod that fits on no open node must prefer its target to the nodes that are removed next.
         let most = CLOSED_TAINTS.len() - usize::from(review.machines[machine].expects_pods);
         closed.insert(machine, Closed::Spare { rank: why.taints().len().min(most) });
@@ -126,10 +130,11 @@ fn has_soft_spread(sim: &Simulation<'_>, node: NodeIx) -> bool {
     sim.ledger.pods_on(node).any(|(spec, _)| sim.ledger.soft_spreads(spec).next().is_some())
 }
 
-fn may_close_to_steer(review: &Review<'_>, machine: MachineIx) -> bool {
+/// The machines in `leaving` are selected for removal, but have no verdict yet.
+fn may_close_to_steer(review: &Review<'_>, leaving: &BTreeSet<MachineIx>, machine: MachineIx) -> bool {
     match &review.machines[machine].verdict {
         Verdict::Fixed(keep) => matches!(keep, Keep::Blocked { .. }),
-        verdict => *verdict != Verdict::Drain,
+        verdict => *verdict != Verdict::Drain && !leaving.contains(&machine),
     }
 }
 
@@ -204,6 +209,7 @@ fn emptiest(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
     review: &Review<'_>,
+    leaving: &BTreeSet<MachineIx>,
 ) -> BTreeMap<MachineIx, Closed> {
     let problem = sim.problem;
     if !problem.policy.close || !problem.tuning.closes_the_emptiest {
@@ -211,7 +217,8 @@ fn emptiest(
     }
     let mut clusters: BTreeMap<_, BTreeMap<_, Vec<_>>> = BTreeMap::new();
     for machine in problem.each_machine().filter(|&machine| problem.consolidates(machine)) {
-        let Some(node) = problem.node(machine).filter(|_| may_close_to_steer(review, machine)) else {
+        let Some(node) = problem.node(machine).filter(|_| may_close_to_steer(review, leaving, machine))
+        else {
             continue;
         };
         let specs: Vec<u32> = sim.specs_on(machine).collect();

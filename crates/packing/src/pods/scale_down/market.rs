@@ -2,11 +2,11 @@
 
 use super::change::{Mover, Pace, Room, Stuck};
 use super::reserve::can_afford;
+use super::review::Review;
 use super::spread;
-use super::verdict::Review;
 use crate::fleet::MachineIx;
 use crate::pods::predict::score::{self, Score};
-use crate::pods::problem::{Change, Decision};
+use crate::pods::problem::Change;
 use crate::pods::purchase::Purchase;
 use crate::pods::scale_up::{new_nodes, pending::PendingGroup, probe::Probes};
 use crate::pods::simulation::Simulation;
@@ -54,14 +54,42 @@ pub(super) struct Market<'m> {
 
 impl Market<'_> {
     /// The cheapest machines for what has no room on the nodes that stay. `is_promising` sees that first, and can spare the
-    /// search. The quote goes to `decision`.
+    /// search.
     pub(super) fn offer(
         &mut self,
         sim: &mut Simulation<'_>,
         old: &[MachineIx],
         terms: Terms,
         is_promising: impl Fn(&[Room]) -> bool,
-        decision: Option<&mut Decision>,
+    ) -> Option<Offer> {
+        self.search(sim, old, terms, is_promising, |_, _| {})
+    }
+
+    /// Repeats the search that found the offer, and returns what a quote needs to know about the new machines.
+    pub(super) fn purchase(&mut self, sim: &mut Simulation<'_>, offer: &Offer) -> Option<Purchase> {
+        if !offer.is_searched {
+            return None;
+        }
+
+        let mut purchase = None;
+        self.search(
+            sim,
+            &offer.change.remove,
+            offer.terms,
+            |_| true,
+            |sim, probes| purchase = Purchase::of(sim, probes),
+        );
+        purchase
+    }
+
+    /// `inspect` sees the ledger with the new machines, before all is undone.
+    fn search(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        old: &[MachineIx],
+        terms: Terms,
+        is_promising: impl Fn(&[Room]) -> bool,
+        inspect: impl FnOnce(&mut Simulation<'_>, &mut Probes),
     ) -> Option<Offer> {
         let keeps_zones =
             old.iter().any(|&one| spread::holds_a_zone(sim, one) || !spread::may_vanish(sim, one));
@@ -73,14 +101,12 @@ impl Market<'_> {
             sim.takes[machine] = false;
             sim.supply.give_back(sim.machine(machine).offering, terms.old_first.into());
         }
+
         let is_served = !rest.is_empty() && is_promising(&rest) && self.open(sim, &rest, terms);
         let mut add: BTreeMap<OfferingIx, u64> = BTreeMap::new();
         sim.opened[opened..].iter().for_each(|one| *add.entry(one.offering).or_default() += 1);
-        if let Some(decision) = decision
-            && let Some(purchase) = Purchase::of(sim, self.probes)
-        {
-            purchase.quote(sim.problem, decision);
-        }
+        inspect(sim, self.probes);
+
         self.mover.undo(sim, trial);
         taking.into_iter().for_each(|machine| sim.takes[machine] = true);
         let change = Change { remove: old.to_vec(), add: add.into_iter().collect() };

@@ -1,70 +1,101 @@
 //! Changes that only remove a machine.
 //!
-//! Packing pods tightly proposes the machines that the cluster could do without: first those that are outdated, then those
-//! above a maximum, then all others by their rank. Then the same pods are placed as kube-scheduler would place them with
-//! all of these nodes closed, and a machine stays if that leaves a pod over, or takes headroom that costs too much to restore.
+//! Packing pods tightly selects the machines that the cluster could do without: first those that are outdated, then
+//! those above a maximum, then all others in the order of removal. Then the same pods are placed as kube-scheduler
+//! would place them with all of these nodes closed. A machine stays if that leaves a pod over, or takes headroom that
+//! costs too much to restore.
 
 use super::change::{Mover, Stuck, Trial};
 use super::closing;
+use super::proposal::{Obstacle, Proposal};
 use super::reserve::can_afford;
+use super::review::Review;
 use super::targets::Takes;
-use super::verdict::{Review, Verdict};
+use super::verdict::Verdict;
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
 use crate::pods::bound::Role;
-use crate::pods::keep::used;
+use crate::pods::keep::{Sizes, used};
 use crate::pods::problem::{Change, Keep};
-use crate::pods::scale_up::Grown;
 use crate::pods::scale_up::probe::Probes;
 use crate::pods::simulation::{Simulation, empty_supply};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_model::{EndCause, OfferingIx};
 
-/// Gives a verdict on every machine that no rule keeps. The mover that it returns has kept these changes.
-pub(super) fn machines<'a>(
+/// Returns a removal or an obstacle for the machines that no rule keeps. `mover` commits the removals.
+pub(super) fn propose<'a>(
     sim: &mut Simulation<'a>,
     probes: &mut Probes,
-    grown: &Grown,
-    review: &mut Review<'a>,
-) -> Mover {
-    let (start, mut mover) = (sim.mark(), Mover::of(sim, grown, review));
-    let mut search = Search { mover: mover.tight(), proposed: Vec::new(), sim, review };
-    search.outdated();
-    search.above_a_maximum();
-    search.unneeded();
-    let Search { proposed, mover: tight, .. } = search;
-    review.guarded = closing::guarded(sim, review, &tight);
+    mover: &mut Mover,
+    sizes: &mut Sizes,
+    review: &Review<'a>,
+) -> Vec<Proposal> {
+    let start = sim.mark();
+    let mut search = Search {
+        mover: mover.tight(),
+        is_undecided: review.machines.iter().map(|standing| standing.verdict == Verdict::Open).collect(),
+        selected: Vec::new(),
+        proposals: Vec::new(),
+        sim,
+        sizes,
+        review,
+    };
+    search.select_outdated();
+    search.select_above_a_maximum();
+    search.select_unneeded();
+
+    let Search { selected, mut proposals, mover: tight, .. } = search;
+    let leaving: BTreeSet<MachineIx> = selected.iter().map(|removal| removal.machine).collect();
+    mover.guarded = closing::guarded(sim, review, &tight, &leaving);
     sim.back_to(&start);
 
-    if !proposed.is_empty() || !review.guarded.is_empty() {
-        let closed = closing::while_pods_move(sim, probes, review).into_iter();
+    // Some of the nodes that stay will be closed too, and the scheduler will avoid them.
+    if !selected.is_empty() || !mover.guarded.is_empty() {
+        let closed = closing::while_pods_move(sim, probes, review, mover, &leaving).into_iter();
         mover.targets.closed =
             closed.filter_map(|(machine, why)| Some((sim.nodes[machine]?, why.taints().len()))).collect();
     }
+
+    proposals.extend(confirm(sim, probes, mover, selected));
+    proposals
+}
+
+/// Moves the pods of the selected machines as kube-scheduler would, while none of these machines takes pods.
+fn confirm(
+    sim: &mut Simulation<'_>,
+    probes: &mut Probes,
+    mover: &mut Mover,
+    selected: Vec<Removal>,
+) -> Vec<Proposal> {
     let close =
         |one: &Removal| sim.nodes[one.machine].map(|node| (node, mover.targets.set(node, Takes::None)));
-    let closed: Vec<_> = proposed.iter().map(close).collect();
-    for (removal, before) in proposed.into_iter().zip(closed) {
-        match try_removal(sim, probes, review, &mut mover, removal) {
+    let closed: Vec<_> = selected.iter().map(close).collect();
+
+    let mut proposals = Vec::new();
+    for (removal, before) in selected.into_iter().zip(closed) {
+        let proposal = match try_removal(sim, probes, mover, removal) {
             Ok(trial) => {
                 let moves = mover.keep(sim, trial);
-                review.could_go(sim, removal, &moves);
                 sim.takes[removal.machine] = false;
+                Proposal::Remove { removal, moves }
             }
-            Err(_) if is_given_up(sim, removal) => review.could_go(sim, removal, &[]),
+            Err(_) if is_given_up(sim, removal) => Proposal::Remove { removal, moves: Vec::new() },
             Err((machine, stuck)) => {
-                before.into_iter().for_each(|(node, takes)| mover.targets.reopen(sim, node, takes));
-                review.mark_stuck(sim, machine, stuck);
+                if let Some((node, takes)) = before {
+                    mover.targets.reopen(sim, node, takes);
+                }
+                Proposal::Stay { machine, obstacle: Obstacle::CannotEmpty(stuck) }
             }
-        }
+        };
+        proposals.push(proposal);
     }
-    mover
+    proposals
 }
 
 fn try_removal(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
-    review: &Review<'_>,
     mover: &mut Mover,
     Removal { machine, cause }: Removal,
 ) -> Result<Trial, (MachineIx, Stuck)> {
@@ -72,8 +103,7 @@ fn try_removal(
     let trial = mover.try_change(sim, &change)?;
 
     // A replacement was judged as a whole before its launch.
-    let must_pay = review.machines[machine].due.is_none()
-        && cause != EndCause::Unready
+    let must_pay = matches!(cause, EndCause::Idle | EndCause::Underused | EndCause::Consolidated)
         && !sim.machine(machine).is_being_replaced();
     if must_pay && !can_afford(sim, probes, &mut mover.targets, &change, &trial.displaced) {
         mover.undo(sim, trial);
@@ -82,102 +112,103 @@ fn try_removal(
     Ok(trial)
 }
 
+/// Selects the machines that could be removed if pods were packed tightly.
 struct Search<'s, 'a> {
     sim: &'s mut Simulation<'a>,
-    review: &'s mut Review<'a>,
+    review: &'s Review<'a>,
+    sizes: &'s mut Sizes,
     mover: Mover,
-    proposed: Vec<Removal>,
+    /// For each machine, whether it has yet to be selected or rejected.
+    is_undecided: Vec<bool>,
+    selected: Vec<Removal>,
+    proposals: Vec<Proposal>,
 }
 
 impl Search<'_, '_> {
-    /// Returns whether everything on the machine has a place.
-    fn propose(&mut self, machine: MachineIx, offering: OfferingIx, cause: EndCause) -> bool {
+    /// Selects the machine if everything on it has a place, and rejects it otherwise. Returns whether it is selected.
+    fn try_select(&mut self, machine: MachineIx, offering: OfferingIx, cause: EndCause) -> bool {
         match self.mover.try_change(self.sim, &Change::removal(machine)) {
             Ok(trial) => drop(self.mover.keep(self.sim, trial)),
             // Its replacement was chosen for the scheduler's placement, so only that counts.
             Err(_) if self.sim.machine(machine).is_being_replaced() => {}
             Err(_) if is_given_up(self.sim, Removal { machine, cause }) => {}
             Err((_, stuck)) => {
-                self.review.mark_stuck(self.sim, machine, stuck);
+                self.reject(machine, Obstacle::CannotEmpty(stuck));
                 return false;
             }
         }
+
         if !self.sim.lost[machine] {
-            self.review.sizes.take(offering);
+            self.sizes.take(offering);
         }
-        self.review.machines[machine].verdict = Verdict::Drain;
-        self.proposed.push(Removal { machine, cause });
+        self.is_undecided[machine] = false;
+        self.selected.push(Removal { machine, cause });
         true
     }
 
-    /// The machines without a verdict, the first to go first.
+    fn reject(&mut self, machine: MachineIx, obstacle: Obstacle) {
+        self.is_undecided[machine] = false;
+        self.proposals.push(Proposal::Stay { machine, obstacle });
+    }
+
+    /// The undecided machines, in the order of removal.
     fn candidates(&self) -> Vec<MachineIx> {
         let machines = self.sim.problem.each_machine();
-        let mut open: Vec<MachineIx> =
-            machines.filter(|&machine| self.review.machines[machine].verdict == Verdict::Open).collect();
-        open.sort_by_cached_key(|&machine| self.review.rank(self.sim, machine));
-        open
+        let mut candidates: Vec<MachineIx> = machines.filter(|&machine| self.is_undecided[machine]).collect();
+        candidates.sort_by_cached_key(|&machine| self.review.rank(self.sim, machine));
+        candidates
     }
 
     /// The empty ones first, so that no pod moves to one of them. A minimum is no reason to stay: the offering is filled up again.
-    fn outdated(&mut self) {
-        let (problem, mut order) = (self.sim.problem, self.sim.order.clone());
+    fn select_outdated(&mut self) {
+        let mut order = self.sim.order.clone();
         order.sort_by_key(|&machine| self.sim.movable(machine).next().is_some());
         for machine in order {
-            let record = self.sim.machine(machine);
-            let Some(offering) = record.offering.filter(|_| record.outdated) else { continue };
-            let cause = match () {
-                () if problem.offerings[offering].gone => EndCause::PoolGone,
-                () if record.broken => EndCause::Broken,
-                () if problem.is_expired(machine) => EndCause::Expired,
-                () => EndCause::Outdated,
-            };
-            let standing = &mut self.review.machines[machine];
-            standing.due = Some(cause);
-            if standing.verdict == Verdict::Open && !self.mover.received.contains(&machine) {
-                self.propose(machine, offering, cause);
+            let Some(offering) = self.sim.machine(machine).offering else { continue };
+            let Some(cause) = self.review.machines[machine].due else { continue };
+            if self.is_undecided[machine] && !self.mover.received.contains(&machine) {
+                self.try_select(machine, offering, cause);
             }
         }
     }
 
     /// An offering that is at its minimum keeps it, unless all offerings together may not have as many as all minimums.
-    fn above_a_maximum(&mut self) {
+    fn select_above_a_maximum(&mut self) {
         let problem = self.sim.problem;
         let mut supply = empty_supply(problem, &self.sim.pools);
-        OfferingIx::enumerate(&self.review.sizes.all)
+        OfferingIx::enumerate(&self.sizes.all)
             .for_each(|(offering, &machines)| supply.take(offering, machines));
         if problem.each_offering().all(|offering| supply.exceeded(offering).is_none()) {
             return;
         }
+
         let minimums: u64 =
             problem.offerings.iter().map(|offering| u64::from(offering.min.min(offering.max))).sum();
         let minimums_fit = problem.max_machines.is_none_or(|max| minimums <= max);
         for machine in self.candidates() {
             let Some(offering) = self.sim.machine(machine).offering else { continue };
             let Some(cause) = supply.exceeded(offering) else { continue };
-            if self.mover.received.contains(&machine)
-                || minimums_fit && self.review.sizes.keep(offering).is_some()
-            {
+            if self.mover.received.contains(&machine) || minimums_fit && self.sizes.keep(offering).is_some() {
                 continue;
             }
-            self.review.machines[machine].due = Some(cause);
-            if self.propose(machine, offering, cause) {
+            self.proposals.push(Proposal::AboveMaximum { machine, cause });
+            if self.try_select(machine, offering, cause) {
                 supply.give_back(offering, 1);
             }
         }
 
-        // Whatever is still too much, a pod keeps it.
+        // Any machines that are still above a maximum have a pod that cannot be evicted.
         for machine in problem.each_machine() {
-            let standing = &mut self.review.machines[machine];
+            let standing = &self.review.machines[machine];
             let is_pinned = matches!(standing.verdict, Verdict::Fixed(Keep::Blocked { .. }));
             let Some(offering) = problem.machines[machine].offering.filter(|_| is_pinned) else { continue };
             let Some(cause) = supply.exceeded(offering) else { continue };
-            standing.pinned_above = Some(cause);
+            self.proposals.push(Proposal::AboveMaximum { machine, cause });
             supply.give_back(offering, 1);
         }
     }
 
-    fn unneeded(&mut self) {
+    fn select_unneeded(&mut self) {
         let mut candidates = self.candidates();
         // If the last plan could not examine them all, they take turns after those whose time is already running.
         if let Some(from) = &self.sim.problem.turn.empty {
@@ -190,36 +221,41 @@ impl Search<'_, '_> {
             };
             candidates.sort_by_cached_key(|&machine| (!is_known(machine)).then(|| in_turn(machine)));
         }
+
         for machine in candidates {
             let Some(offering) = self.sim.machine(machine).offering else { continue };
             let cause = cause(self.sim, machine);
-            match self.objection(machine, offering, cause) {
-                Some(verdict) => self.review.machines[machine].verdict = verdict,
-                None => _ = self.propose(machine, offering, cause),
+            match self.obstacle(machine, offering, cause) {
+                Some(obstacle) => self.reject(machine, obstacle),
+                None => _ = self.try_select(machine, offering, cause),
             }
         }
     }
 
     /// Why the machine stays although its pods may fit elsewhere.
-    fn objection(&self, machine: MachineIx, offering: OfferingIx, cause: EndCause) -> Option<Verdict> {
-        let (sim, record) = (&*self.sim, self.sim.machine(machine));
-        let blocker = || self.review.machines[machine].blocker.clone();
+    fn obstacle(&self, machine: MachineIx, offering: OfferingIx, cause: EndCause) -> Option<Obstacle> {
+        let sim = &*self.sim;
+        let record = sim.machine(machine);
+
         if self.mover.received.contains(&machine)
             || cause == EndCause::Consolidated && !sim.problem.consolidates(machine)
         {
-            return Some(Verdict::Stuck(blocker().unwrap_or_else(|| used::reason(sim, machine))));
+            return Some(Obstacle::InUse);
         }
-        if let Some(minimum) = self.review.sizes.keep(offering).filter(|_| !sim.lost[machine]) {
-            return Some(Verdict::Needed(minimum));
+        if self.sizes.keep(offering).is_some() && !sim.lost[machine] {
+            return Some(Obstacle::Minimum);
         }
-        let is_optional = cause != EndCause::Unready && !record.is_being_replaced();
-        let moves = sim.problem.policy.cost.of_moves(sim.movable(machine).count());
-        let keep = match () {
-            () if is_optional && !record.price.is_zero() && moves >= record.price => Keep::MovesCostMore,
-            () if is_optional && record.has_bounced_pods => Keep::Bounced,
-            () => return None,
-        };
-        Some(Verdict::Needed(blocker().unwrap_or(keep)))
+
+        // These machines are removed whether or not that pays.
+        if cause == EndCause::Unready || record.is_being_replaced() {
+            return None;
+        }
+
+        let cost_of_moves = sim.problem.policy.cost.of_moves(sim.movable(machine).count());
+        if !record.price.is_zero() && cost_of_moves >= record.price {
+            return Some(Obstacle::NotWorthMoving(Keep::MovesCostMore));
+        }
+        record.has_bounced_pods.then_some(Obstacle::NotWorthMoving(Keep::Bounced))
     }
 }
 

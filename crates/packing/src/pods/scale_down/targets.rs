@@ -1,9 +1,10 @@
 //! The nodes that pods may move to.
 
 use super::reserve::Reserve;
+use super::review::Review;
 use super::spread::{self, SpreadOut};
 use super::steering::Steering;
-use super::verdict::{Review, Verdict};
+use super::verdict::Verdict;
 use crate::fleet::MachineIx;
 use crate::pods::bound::BoundPod;
 use crate::pods::headroom::Claim;
@@ -74,7 +75,7 @@ pub(super) struct Targets {
 }
 
 impl Targets {
-    pub(super) fn of(sim: &Simulation<'_>, review: &Review<'_>) -> Self {
+    pub(super) fn of(sim: &Simulation<'_>, review: &Review<'_>, reserve: &Reserve) -> Self {
         let mut takes = alloc::vec![Takes::None; sim.ledger.len()];
         let mut order = Vec::new();
         for &machine in &sim.order {
@@ -106,7 +107,7 @@ impl Targets {
             *sorts.entry((sim.ledger.nature(spec), sim.ledger.request(spec))).or_insert(next)
         };
         Self {
-            most_free: order.chunks(BLOCK).map(|nodes| most_free(sim, &review.reserve, nodes)).collect(),
+            most_free: order.chunks(BLOCK).map(|nodes| most_free(sim, reserve, nodes)).collect(),
             order,
             takes,
             added: Vec::new(),

@@ -1,14 +1,19 @@
 //! Replacements for pending pods that must run beside others. A new node is of no use to such a follower, unless its leader
 //! moves there too.
 
-use super::{SINGLE_NODES_MAX, Search, preferred};
+use super::{SINGLE_NODES_MAX, Search, Unsettled, preferred};
 use crate::decision::{Removal, Unfit};
 use crate::fleet::MachineIx;
-use crate::pods::problem::{Change, Keep, Unplaced};
-use crate::pods::scale_down::change::place_followers;
-use crate::pods::scale_down::market::{Offer, Terms};
+use crate::pods::keep::Sizes;
+use crate::pods::problem::{Change, Unplaced};
+use crate::pods::scale_down::change::{Mover, place_followers};
+use crate::pods::scale_down::market::{Market, Offer, Terms};
+use crate::pods::scale_down::proposal::Proposal;
+use crate::pods::scale_down::reserve::Reserve;
+use crate::pods::scale_down::review::Review;
 use crate::pods::scale_down::verdict::Verdict;
-use crate::pods::scale_up::has_room;
+use crate::pods::scale_up::{Grown, has_room, probe::Probes};
+use crate::pods::simulation::Simulation;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::EndCause;
@@ -16,16 +21,44 @@ use ostler_model::EndCause;
 /// So many of the leaders' machines are tried on their own.
 const LEADERS_MAX: usize = 8;
 
+/// Proposes at most one change that makes room for pending pods beside their leader.
+pub(in crate::pods::scale_down) fn propose<'a>(
+    sim: &mut Simulation<'a>,
+    probes: &mut Probes,
+    reserve: &mut Reserve,
+    sizes: &Sizes,
+    review: &Review<'a>,
+    grown: &Grown,
+) -> Option<Proposal> {
+    let stranded: Vec<_> = grown.unplaced.iter().filter(|left| is_stranded(left)).collect();
+    if stranded.is_empty() {
+        return None;
+    }
+
+    let mover = &mut Mover::of(sim, grown, review, reserve.clone());
+    let unsettled = &mut Unsettled::of(sim, review);
+    let mut search = Search { sim, review, market: Market { mover, probes }, unsettled };
+
+    let offer =
+        stranded.into_iter().take(SINGLE_NODES_MAX).find_map(|left| search.for_followers(left, sizes))?;
+    if offer.change.add.is_empty() {
+        let proposal = search.move_leader(&offer);
+        reserve.clone_from(&mover.reserve);
+        return proposal;
+    }
+    Some(search.commit(offer))
+}
+
 /// A pod that a new node would take is only kept out by a limit.
-pub(super) fn is_stranded(left: &Unplaced) -> bool {
+fn is_stranded(left: &Unplaced) -> bool {
     left.why.iter().any(|(_, why)| matches!(why, Unfit::Affinity { .. }))
 }
 
 impl Search<'_, '_> {
     /// The offer under which the most of these pods get a node, and of those the cheapest.
-    pub(super) fn for_followers(&mut self, left: &Unplaced) -> Option<Offer> {
+    fn for_followers(&mut self, left: &Unplaced, sizes: &Sizes) -> Option<Offer> {
         let count = usize::try_from(left.count).ok()?;
-        let old = self.too_full_for(left.spec);
+        let old = self.too_full_for(left.spec, sizes);
 
         // One node may do for all. Followers that avoid each other need one each.
         let several = &old[..old.len().min(count).min(SINGLE_NODES_MAX)];
@@ -34,7 +67,7 @@ impl Search<'_, '_> {
         let mut offers = Vec::new();
         for (old, count) in together {
             let terms = Terms { pending: Some((left.spec, count)), ..preferred(self.sim, old) };
-            offers.extend(self.market.offer(self.sim, old, terms, |_| true, None));
+            offers.extend(self.market.offer(self.sim, old, terms, |_| true));
         }
 
         for &machine in old.iter().take(LEADERS_MAX) {
@@ -53,31 +86,28 @@ impl Search<'_, '_> {
         judged.min_by_key(|(rank, _)| *rank).map(|(_, offer)| offer)
     }
 
-    /// Begins an offer that needs no new machine, because another node has room for the leader and its followers.
-    pub(super) fn move_leader(&mut self, Offer { change, terms, .. }: &Offer) {
-        let (machine, mover) = (change.remove[0], &mut *self.market.mover);
-        let Ok(trial) = mover.try_change(self.sim, change) else { return };
-        if !self.review.drain(self.sim, Removal { machine, cause: EndCause::Consolidated }) {
-            return mover.undo(self.sim, trial);
+    /// Commits an offer that needs no new machine, because another node has room for the leader and its followers.
+    fn move_leader(&mut self, Offer { change, terms, .. }: &Offer) -> Option<Proposal> {
+        let machine = change.remove[0];
+        let cause = EndCause::Consolidated;
+        let mover = &mut *self.market.mover;
+
+        let trial = mover.try_change(self.sim, change).ok()?;
+        if let Err(reason) = self.review.drains.check(self.sim, machine, cause) {
+            mover.undo(self.sim, trial);
+            return Some(Proposal::Wait { machine, reason, waste: None });
         }
 
         if let Some((spec, count)) = terms.pending {
             place_followers(self.sim, &Vec::from_iter(trial.targets()), spec, count);
         }
         let moves = mover.keep(self.sim, trial);
-        self.review.expect_moves(&moves);
-        self.review.reserve = mover.reserve.clone();
         self.sim.takes[machine] = false;
-        for (_, target) in moves {
-            let verdict = &mut self.review.machines[target].verdict;
-            if *verdict == Verdict::Open {
-                *verdict = Verdict::Fixed(Keep::NeededByPending);
-            }
-        }
+        Some(Proposal::MakeRoom { removal: Removal { machine, cause }, moves })
     }
 
     /// The machines that have a leader of such a pod, no room for it, and no reason to stay.
-    fn too_full_for(&mut self, spec: u32) -> Vec<MachineIx> {
+    fn too_full_for(&mut self, spec: u32, sizes: &Sizes) -> Vec<MachineIx> {
         let sim = &*self.sim;
         let is_too_full = |&machine: &MachineIx| {
             let lacks_room = |node| !has_room(sim.ledger.request(spec), sim.ledger.free(node));
@@ -89,7 +119,7 @@ impl Search<'_, '_> {
             standing.verdict == Verdict::Open
                 && standing.blocker.is_none()
                 && !record.outdated
-                && record.offering.is_some_and(|offering| self.review.sizes.keep(offering).is_none())
+                && record.offering.is_some_and(|offering| sizes.keep(offering).is_none())
                 && self.is_candidate(machine)
         };
 

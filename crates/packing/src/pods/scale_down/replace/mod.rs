@@ -1,125 +1,117 @@
 //! Changes that launch machines in the place of others: of those that are [due](renewal), of small ones in a full offering, of those
-//! without room for [followers], and of [dear ones](savings).
+//! without room for [followers], and of [expensive ones](savings).
 
-mod followers;
+pub(super) mod followers;
 mod renewal;
 mod savings;
 mod unsettled;
 
 use super::change::Mover;
 use super::market::{Market, Offer, Terms};
+use super::proposal::Proposal;
+use super::review::Review;
 use super::spread;
-use super::verdict::{Review, Verdict};
+use super::verdict::Verdict;
 use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
 use crate::pods::predict::score::{self, Score};
-use crate::pods::problem::{Decision, Keep};
+use crate::pods::problem::{Keep, Unplaced};
 use crate::pods::scale_up::Grown;
 use crate::pods::scale_up::probe::Probes;
 use crate::pods::simulation::Simulation;
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::kube::Expander;
 use ostler_model::{EndCause, Millis, OfferingIx};
-use unsettled::Unsettled;
+
+pub(super) use unsettled::Unsettled;
 
 /// How many machines are tried on their own.
 const SINGLE_NODES_MAX: usize = 200;
 /// The most machines that are replaced at once. Until they are drained, old and new ones both cost money.
 const LARGEST_SET: usize = 128;
 
-/// Begins at most one replacement for pods that must run beside others. It comes before all removals, since these would
-/// count on the same nodes.
-pub(super) fn for_followers<'a>(
-    sim: &mut Simulation<'a>,
-    probes: &mut Probes,
-    grown: &Grown,
-    review: &mut Review<'a>,
-    decision: &mut Decision,
-) {
-    let stranded: Vec<_> = grown.unplaced.iter().filter(|left| followers::is_stranded(left)).collect();
-    if stranded.is_empty() {
-        return;
-    }
+/// The stuck machines of each part in which this plan has begun no replacement, in the order of removal.
+pub(super) fn candidates_by_part(sim: &Simulation<'_>, review: &Review<'_>) -> Vec<Vec<MachineIx>> {
+    let part = |machine: MachineIx| review.parts.number(sim, machine);
+    let is_stuck = |&machine: &MachineIx| matches!(review.machines[machine].verdict, Verdict::Stuck(_));
 
-    let mover = &mut Mover::of(sim, grown, review);
-    let mut search =
-        Search { unsettled: Unsettled::of(sim, review), market: Market { mover, probes }, sim, review };
-    match stranded.into_iter().take(SINGLE_NODES_MAX).find_map(|left| search.for_followers(left)) {
-        Some(offer) if offer.change.add.is_empty() => search.move_leader(&offer),
-        Some(offer) => search.begin(offer, decision),
-        None => {}
+    let mut stuck: Vec<MachineIx> = sim.problem.each_machine().filter(is_stuck).collect();
+    for begun in &review.replacements {
+        stuck.retain(|&machine| part(machine) != part(begun.remove[0]));
     }
+    stuck.sort_by_cached_key(|&machine| review.rank(sim, machine));
+
+    let mut parts = Vec::new();
+    while let Some(&worst) = stuck.first() {
+        parts.push(stuck.extract_if(.., |machine| part(*machine) == part(worst)).collect());
+    }
+    parts
 }
 
-/// Begins at most one replacement in each part of the cluster.
-pub(super) fn machines<'a>(
+/// Proposes at most one replacement for the stuck machines of one part, and says which of the others wait for one.
+pub(super) fn propose<'a>(
     sim: &mut Simulation<'a>,
     probes: &mut Probes,
     mover: &mut Mover,
-    review: &mut Review<'a>,
-    decision: &mut Decision,
-) {
-    let is_stuck = |&machine: &MachineIx| matches!(review.machines[machine].verdict, Verdict::Stuck(_));
-    let mut stuck: Vec<MachineIx> = sim.problem.each_machine().filter(is_stuck).collect();
-    for begun in decision.replacements.iter().map(|change| review.parts.number(sim, change.remove[0])) {
-        stuck.retain(|&machine| review.parts.number(sim, machine) != begun);
+    unsettled: &mut Unsettled,
+    review: &Review<'a>,
+    grown: &Grown,
+    stuck: &[MachineIx],
+) -> Vec<Proposal> {
+    let mut search = Search { sim, review, market: Market { mover, probes }, unsettled };
+    let mut proposals = Vec::new();
+    if let Some(offer) = search.choose(stuck, &grown.unplaced, &mut proposals) {
+        proposals.push(search.commit(offer));
     }
-    stuck.sort_by_cached_key(|&machine| review.rank(sim, machine));
-    let mut search =
-        Search { unsettled: Unsettled::of(sim, review), market: Market { mover, probes }, sim, review };
-
-    while let Some(&worst) = stuck.first() {
-        let part = |machine: MachineIx| search.review.parts.number(search.sim, machine);
-        let related: Vec<MachineIx> = stuck.extract_if(.., |machine| part(*machine) == part(worst)).collect();
-        if let Some(offer) = search.choose(&related, decision) {
-            search.begin(offer, decision);
-        }
-    }
+    proposals
 }
 
 struct Search<'s, 'a> {
     sim: &'s mut Simulation<'a>,
-    review: &'s mut Review<'a>,
+    review: &'s Review<'a>,
     market: Market<'s>,
-    unsettled: Unsettled,
+    unsettled: &'s mut Unsettled,
 }
 
 impl Search<'_, '_> {
-    fn choose(&mut self, stuck: &[MachineIx], decision: &Decision) -> Option<Offer> {
-        // Machines with a pod that is let finish are tried apart, so that they do not hold the others up.
+    /// Returns the offer that can begin now, and adds the machines that have to wait to `proposals`.
+    fn choose(
+        &mut self,
+        stuck: &[MachineIx],
+        pending: &[Unplaced],
+        proposals: &mut Vec<Proposal>,
+    ) -> Option<Offer> {
+        // Machines with a pod that blocks their drain are tried apart, so that they do not hold the others up.
         let is_blocked = |machine: &MachineIx| self.review.machines[*machine].blocker.is_some();
         let (blocked, free): (Vec<_>, Vec<_>) = stuck.iter().copied().partition(is_blocked);
 
         // Every set is tried even after one is chosen, because that keeps the waits of its machines running.
-        let mut chosen = self.for_due(stuck).or_else(|| self.for_pending(&free, decision));
+        let mut chosen = self.for_due(stuck, proposals).or_else(|| self.for_pending(&free, pending));
         for set in [free, blocked].into_iter().filter(|set| !set.is_empty()) {
-            chosen = chosen.or(self.for_savings(set));
+            chosen = chosen.or(self.for_savings(set, proposals));
         }
         chosen
     }
 
-    fn begin(&mut self, offer: Offer, decision: &mut Decision) {
-        let old = &offer.change.remove;
+    /// Counts the new machines against the limits, and returns the proposal that begins the offer.
+    fn commit(&mut self, offer: Offer) -> Proposal {
+        // The evicted pods will be pending, so scale-up launches their machines in a later plan.
         if offer.terms.old_first {
-            let cause = self.review.machines[old[0]].due.unwrap_or(EndCause::Consolidated);
-            self.review.drain(self.sim, Removal { machine: old[0], cause });
-            return;
+            let machine = offer.change.remove[0];
+            let cause = self.review.machines[machine].due.unwrap_or(EndCause::Consolidated);
+            return Proposal::MakeRoom { removal: Removal { machine, cause }, moves: Vec::new() };
         }
 
-        for &machine in old {
-            self.review.machines[machine].verdict = Verdict::Unneeded(Keep::ReplacementComing);
-        }
-        if offer.is_searched {
-            self.market.offer(self.sim, old, offer.terms, |_| true, Some(decision));
-        }
+        let purchase = self.market.purchase(self.sim, &offer).map(Box::new);
 
         // The limits of the whole cluster also count for the other parts.
         for &(offering, count) in &offer.change.add {
             self.sim.supply.take(offering, count);
             self.unsettled.changing.insert(offering);
         }
-        decision.replacements.push(offer.change);
+        Proposal::Replace { change: offer.change, purchase }
     }
 
     /// Why the replacement of a machine cannot be launched yet.
@@ -153,12 +145,11 @@ impl Search<'_, '_> {
     }
 
     /// An offering at its maximum swaps a machine for one that also holds a pending pod.
-    fn for_pending(&mut self, free: &[MachineIx], decision: &Decision) -> Option<Offer> {
+    fn for_pending(&mut self, free: &[MachineIx], pending: &[Unplaced]) -> Option<Offer> {
         let is_sound = |sim: &Simulation<'_>, offer: &Offer| {
             offer.change.add.iter().all(|&(offering, _)| !sim.problem.offerings[offering].recently_failed)
         };
-        let pairs =
-            decision.unplaced.iter().flat_map(|left| free.iter().map(|&machine| (machine, left.spec)));
+        let pairs = pending.iter().flat_map(|left| free.iter().map(|&machine| (machine, left.spec)));
         let mut pairs: Vec<_> = pairs.filter(|&(machine, _)| self.may_swap(machine)).collect();
         pairs.retain(|&(machine, _)| self.waits_for(machine, EndCause::Consolidated).is_none());
         pairs.into_iter().take(SINGLE_NODES_MAX).find_map(|(machine, spec)| {
@@ -173,7 +164,7 @@ impl Search<'_, '_> {
     }
 
     fn possible(&mut self, machine: MachineIx, terms: Terms) -> Option<Offer> {
-        let offer = self.market.offer(self.sim, &[machine], terms, |_| true, None)?;
+        let offer = self.market.offer(self.sim, &[machine], terms, |_| true)?;
         self.market
             .stuck(self.sim, self.review, &offer, [score::scheduler as Score])
             .is_none()

@@ -6,17 +6,20 @@ use crate::pods::predict::score::{self, Score};
 use crate::pods::problem::Keep;
 use crate::pods::scale_down::change::Stuck;
 use crate::pods::scale_down::market::{Offer, Terms};
-use crate::pods::scale_down::verdict::Verdict;
+use crate::pods::scale_down::proposal::{Obstacle, Proposal};
 use alloc::vec::Vec;
 use ostler_model::{EndCause, Millis};
 
 impl Search<'_, '_> {
-    pub(super) fn for_due(&mut self, stuck: &[MachineIx]) -> Option<Offer> {
+    pub(super) fn for_due(&mut self, stuck: &[MachineIx], proposals: &mut Vec<Proposal>) -> Option<Offer> {
+        let delayed =
+            |machine, reason| Proposal::Stay { machine, obstacle: Obstacle::RenewalDelayed(reason) };
+
         let mut ready = Vec::new();
         for &machine in stuck {
             let Some(cause) = self.review.machines[machine].due else { continue };
             match self.waits_for(machine, cause) {
-                Some(keep) => self.review.machines[machine].verdict = Verdict::Stuck(keep),
+                Some(reason) => proposals.push(delayed(machine, reason)),
                 None => ready.push((machine, cause)),
             }
         }
@@ -29,7 +32,7 @@ impl Search<'_, '_> {
             let is_allowed =
                 !self.renews_in_parallel(machine, cause) || budgets.allow(self.sim, machine, cause);
             if !is_allowed {
-                self.review.machines[machine].verdict = Verdict::Stuck(Keep::DrainBudget);
+                proposals.push(delayed(machine, Keep::DrainBudget));
             }
             is_allowed
         });
@@ -70,7 +73,7 @@ impl Search<'_, '_> {
 
     /// The scheduler packs less tightly than the search, so a machine is added wherever a pod would be stuck.
     fn with_enough_room(&mut self, old: &[MachineIx], terms: Terms) -> Option<Offer> {
-        let mut offer = self.market.offer(self.sim, old, terms, |_| true, None)?;
+        let mut offer = self.market.offer(self.sim, old, terms, |_| true)?;
         for _ in 0..=old.len().div_ceil(2) {
             let stuck = self.market.stuck(self.sim, self.review, &offer, [score::scheduler as Score]);
             let Some(stuck) = stuck else { return Some(offer) };

@@ -4,11 +4,11 @@
 use super::{LARGEST_SET, SINGLE_NODES_MAX, Search, preferred};
 use crate::fleet::MachineIx;
 use crate::pods::predict::score::{self, Score};
-use crate::pods::problem::Keep;
+use crate::pods::problem::{Change, Keep};
 use crate::pods::scale_down::change::{Room, Stuck};
 use crate::pods::scale_down::market::{Offer, Terms};
-use crate::pods::scale_down::spread;
-use crate::pods::scale_down::verdict::Verdict;
+use crate::pods::scale_down::proposal::Proposal;
+use crate::pods::scale_down::{spread, waiting};
 use crate::pods::{keep, purchase};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -20,16 +20,21 @@ const FINALISTS: usize = 20;
 
 impl Search<'_, '_> {
     /// The offer that saves the most, once its machines have been unneeded for long enough.
-    pub(super) fn for_savings(&mut self, mut machines: Vec<MachineIx>) -> Option<Offer> {
+    pub(super) fn for_savings(
+        &mut self,
+        mut machines: Vec<MachineIx>,
+        proposals: &mut Vec<Proposal>,
+    ) -> Option<Offer> {
         machines.retain(|&machine| self.is_candidate(machine) && !self.sim.machine(machine).has_bounced_pods);
         let order: Vec<MachineIx> =
             machines.iter().copied().filter(|&machine| self.is_wasteful(machine)).collect();
 
-        let chosen = self.for_pinned_spread(&order, &machines).or_else(|| self.for_wasteful(&order))?;
-        let ripe = self.ripe(&chosen);
+        let chosen =
+            self.for_pinned_spread(&order, &machines).or_else(|| self.for_wasteful(&order, proposals))?;
+        let ready = self.propose_waits(&chosen.change, proposals);
 
-        let mut found = Vec::from_iter(self.offer(&ripe, Some(purchase::search(self.sim.problem))));
-        if ripe == chosen.change.remove {
+        let mut found = Vec::from_iter(self.offer(&ready, Some(purchase::search(self.sim.problem))));
+        if ready == chosen.change.remove {
             found.push(chosen);
         }
         self.best(found)
@@ -49,12 +54,12 @@ impl Search<'_, '_> {
         })
     }
 
-    fn for_wasteful(&mut self, order: &[MachineIx]) -> Option<Offer> {
+    fn for_wasteful(&mut self, order: &[MachineIx], proposals: &mut Vec<Proposal>) -> Option<Offer> {
         let mut found: Vec<Offer> = ever_more(order).filter_map(|set| self.offer(set, None)).collect();
 
         // Of machines with one price, the first that has an offer stands for the others.
         let mut prices = BTreeSet::new();
-        for machine in self.singles(order) {
+        for machine in self.singles(order, proposals) {
             let price = self.sim.machine(machine).price;
             if !prices.contains(&price)
                 && let Some(offer) = self.offer(&[machine], None)
@@ -83,27 +88,33 @@ impl Search<'_, '_> {
         !is_taken && sim.problem.consolidates(machine) && keep::blockers_are_new(sim, machine)
     }
 
-    /// The old machines of the offer are unneeded. Returns those that wait for nothing.
-    fn ripe(&mut self, Offer { change, .. }: &Offer) -> Vec<MachineIx> {
-        let (price, saving) = (u128::from(change.price(self.sim).0), u128::from(change.saving(self.sim).0));
-        let (mut ripe, mut drains) = (Vec::new(), self.review.drains.clone());
+    /// Proposes a wait for each old machine of the change. Returns the machines whose wait is over.
+    fn propose_waits(&mut self, change: &Change, proposals: &mut Vec<Proposal>) -> Vec<MachineIx> {
+        let price = u128::from(change.price(self.sim).0);
+        let saving = u128::from(change.saving(self.sim).0);
+        let mut budgets = self.review.drains.clone();
+
+        let mut ready = Vec::new();
         for &machine in &change.remove {
+            // The machines share the saving in proportion to their prices.
             let share = u128::from(self.sim.machine(machine).price.0) * saving / price.max(1);
             let per_hour = Price(u64::try_from(share).unwrap_or(u64::MAX));
-            let has_waited = self.review.starts_waiting(self.sim, machine, per_hour);
-            let blocker = self.review.machines[machine].blocker.clone();
-            let keep = if has_waited {
-                self.waits_for(machine, EndCause::Consolidated)
+            let waste = waiting::waste(self.sim, self.review, machine, per_hour);
+
+            let reason = if self.sim.problem.now < waste.until {
+                self.review.machines[machine].blocker.clone().unwrap_or(Keep::NotLongEnough)
+            } else if let Some(reason) = self.waits_for(machine, EndCause::Consolidated) {
+                reason
+            } else if budgets.count(self.sim, machine, EndCause::Consolidated) {
+                // This reason remains only if no replacement begins for the ready machines.
+                ready.push(machine);
+                Keep::NotLongEnough
             } else {
-                blocker.or(Some(Keep::NotLongEnough))
+                Keep::DrainBudget
             };
-            let keep = keep.or_else(|| {
-                (!drains.count(self.sim, machine, EndCause::Consolidated)).then_some(Keep::DrainBudget)
-            });
-            ripe.extend(keep.is_none().then_some(machine));
-            self.review.machines[machine].verdict = Verdict::Unneeded(keep.unwrap_or(Keep::NotLongEnough));
+            proposals.push(Proposal::Wait { machine, reason, waste: Some(waste) });
         }
-        ripe
+        ready
     }
 
     /// The cheapest mix of offerings, if it pays.
@@ -114,7 +125,7 @@ impl Search<'_, '_> {
         let terms = Terms { old_first, search, ..preferred(self.sim, old) };
         let worth = |&(spec, _): &Room| u128::from(self.review.worth.of_pod(spec).unwrap_or(0));
         let is_promising = |rest: &[Room]| price > 0 && rest.iter().map(worth).sum::<u128>() <= most;
-        let offer = self.market.offer(self.sim, old, terms, is_promising, None);
+        let offer = self.market.offer(self.sim, old, terms, is_promising);
         offer.filter(|one| one.change.pays(self.sim))
     }
 
@@ -156,7 +167,7 @@ impl Search<'_, '_> {
     }
 
     /// If there are too many, half are those that yield the least, and the others take turns.
-    fn singles(&mut self, order: &[MachineIx]) -> Vec<MachineIx> {
+    fn singles(&self, order: &[MachineIx], proposals: &mut Vec<Proposal>) -> Vec<MachineIx> {
         let (sim, from) = (&*self.sim, &self.sim.problem.turn.replace);
         let cheapest = sim
             .problem
@@ -173,7 +184,7 @@ impl Search<'_, '_> {
             others.sort_by_key(|&machine| {
                 (from.as_ref().is_some_and(|from| name(machine) < from), name(machine))
             });
-            self.review.turn.replace.get_or_insert_with(|| name(others[SINGLE_NODES_MAX / 2]).clone());
+            proposals.push(Proposal::ResumeSearchAt(others[SINGLE_NODES_MAX / 2]));
             singles.truncate(SINGLE_NODES_MAX);
         }
         singles

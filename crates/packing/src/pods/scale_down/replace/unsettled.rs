@@ -3,15 +3,16 @@
 use super::Search;
 use crate::fleet::{MachineIx, Stage};
 use crate::pods::bound::BoundPod;
+use crate::pods::scale_down::review::Review;
 use crate::pods::scale_down::spread;
-use crate::pods::scale_down::verdict::{Review, Verdict};
+use crate::pods::scale_down::verdict::Verdict;
 use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_model::{ChangeIx, EndCause, OfferingIx};
 
 #[derive(Default)]
-pub(super) struct Unsettled {
+pub(in crate::pods::scale_down) struct Unsettled {
     /// The offerings in which a node starts, begins its drain, or could take a pending pod.
     pub(super) changing: BTreeSet<OfferingIx>,
     /// The offerings from which a drain moves pods, or in which a replacement waits for those.
@@ -19,7 +20,7 @@ pub(super) struct Unsettled {
 }
 
 impl Unsettled {
-    pub(super) fn of(sim: &Simulation<'_>, review: &Review<'_>) -> Self {
+    pub(in crate::pods::scale_down) fn of(sim: &Simulation<'_>, review: &Review<'_>) -> Self {
         let has_pods_to_move = |machine: MachineIx| !only_waits_for_pods_to_stop(sim, machine);
         let old = sim.problem.each_machine().filter(|&machine| has_pods_to_move(machine));
         let unfinished: BTreeSet<ChangeIx> = old.filter_map(|machine| sim.machine(machine).old_in).collect();
