@@ -27,6 +27,7 @@ mod reclaimed;
 mod records;
 mod refusals;
 mod requests;
+mod revisions;
 mod shadow;
 mod shutdown;
 mod sizes;

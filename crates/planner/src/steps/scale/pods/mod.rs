@@ -32,16 +32,22 @@ use crate::plan::Subject;
 use crate::reason::Reason;
 use crate::steps::overrides::hold_if_paused;
 use crate::supply::minimum;
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_lifecycle::Event;
 use ostler_model::kube::{Cluster, KubePolicy};
-use ostler_model::{EndCause, Timestamp};
+use ostler_model::{EndCause, NodeId, Timestamp};
 use ostler_packing::fleet::Stage;
 use ostler_packing::pods::{
     self,
     problem::{Decision, Keep},
 };
 use ostler_packing::supply::Supply;
+
+/// How often one plan may start its decision again. The next plan makes any further revisions.
+///
+/// A pod that the scheduler places nowhere needs one revision for each node that is not Ostler's.
+const REVISIONS_MAX: usize = 32;
 
 /// New records for nodes that pods need, drains for nodes that nothing needs, and drains taken back.
 pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster, seen_at: Timestamp) {
@@ -57,30 +63,52 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     let mut stalled = changes::advance(draft, cluster, policy);
     not_taken::forget(draft, policy, cluster);
     let auto_headroom = headroom::pods::wanted(draft, policy, cluster, seen_at);
-    // Pods that a node has not taken for long are placed anew, until each has a place that it may really get.
-    loop {
+
+    // A round that changes the records or the memory has outdated its own question, so another round follows.
+    for revisions_left in (0..=REVISIONS_MAX).rev() {
         let seen = not_taken::avoided(draft, cluster);
         let mut question = problem::question(draft, policy, &seen);
         broken.renew(draft, &mut question.problem);
         rules::reserve_room(&mut question.problem);
         question.problem.auto_headroom.clone_from(&auto_headroom);
-        if !stalled.is_empty() {
-            bounces::notice_stall(draft, &question.problem, &core::mem::take(&mut stalled));
-            continue;
-        }
-        if withdraw_surplus(draft, &question) {
+
+        let may_revise = revisions_left > 0;
+        if may_revise && revise_before_deciding(draft, &question, &mut stalled) {
             continue;
         }
         let decision = pods::decide(&question.problem);
-        if changes::abandon_needed(draft, &question, &decision) {
+        if may_revise && revise_after_deciding(draft, cluster, &question, &decision) {
             continue;
         }
-        if !not_taken::notice(draft, cluster, &question, &decision) {
-            not_taken::warn(draft, cluster);
-            report_and_carry_out(draft, &question, &decision, &broken, seen_at);
-            return super::carry_out::quote(draft, decision.quote);
-        }
+
+        not_taken::warn(draft, cluster);
+        report_and_carry_out(draft, &question, &decision, &broken, seen_at);
+        return super::carry_out::quote(draft, decision.quote);
     }
+}
+
+/// Remembers stalled replacements, or else withdraws launches above a maximum. Returns whether it changed anything.
+fn revise_before_deciding(
+    draft: &mut Draft<'_>,
+    question: &problem::Question<'_>,
+    stalled: &mut BTreeSet<NodeId>,
+) -> bool {
+    if !stalled.is_empty() {
+        bounces::notice_stall(draft, &question.problem, &core::mem::take(stalled));
+        return true;
+    }
+    withdraw_surplus(draft, question)
+}
+
+/// Ends useless replacements, or else remembers nodes that do not take their pods. Returns whether it changed anything.
+fn revise_after_deciding(
+    draft: &mut Draft<'_>,
+    cluster: &Cluster,
+    question: &problem::Question<'_>,
+    decision: &Decision,
+) -> bool {
+    changes::abandon_needed(draft, question, decision)
+        || not_taken::notice(draft, cluster, question, decision)
 }
 
 fn report_and_carry_out(
