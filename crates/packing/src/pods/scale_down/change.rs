@@ -3,7 +3,7 @@
 use super::reserve::Reserve;
 use super::review::Review;
 use super::spread::{self, SpreadOut};
-use super::targets::{OutOfWork, Seeker, Takes, Targets};
+use super::targets::{MovingPod, OutOfWork, Takes, Targets};
 use crate::fleet::MachineIx;
 use crate::pods::bound::BoundPod;
 use crate::pods::headroom::{self, Claim, Kept};
@@ -40,7 +40,7 @@ impl From<OutOfWork> for Stuck {
     }
 }
 
-/// A change that is possible. It stays on the ledger until it is kept or undone.
+/// A change that is possible. It stays on the ledger until it is committed or undone.
 pub(super) struct Trial {
     before: Checkpoint,
     /// The nodes that go, and which pods they took.
@@ -80,12 +80,12 @@ enum Lift {
 /// Room for a pod: its spec, and the pool that it needs if it is headroom.
 pub(super) type Room = (u32, Option<PoolIx>);
 
-/// Tries changes, and remembers those that were kept.
+/// Tries changes, and remembers those that were committed.
 #[derive(Clone)]
 pub(super) struct Mover {
     pub(super) targets: Targets,
     /// Machines that were promised pods.
-    pub(super) received: BTreeSet<MachineIx>,
+    pub(super) receivers: BTreeSet<MachineIx>,
     pub(super) reserve: Reserve,
     lift: Lift,
     /// The machines that are closed while pods move, so that these leave the headroom alone.
@@ -108,7 +108,7 @@ impl Mover {
             replicas,
             turns: eviction_turns(sim),
             targets: Targets::of(sim, review, &reserve),
-            received: grown.promised.clone(),
+            receivers: grown.promised.clone(),
             lift: if reserve.is_small { Lift::Reachable } else { Lift::Own },
             reserve,
             guarded: BTreeMap::new(),
@@ -229,14 +229,14 @@ impl Mover {
     }
 
     /// Later changes start from this one. Returns the machine that each pod goes to.
-    pub(super) fn keep(&mut self, sim: &Simulation<'_>, trial: Trial) -> Vec<(u32, MachineIx)> {
+    pub(super) fn commit(&mut self, sim: &Simulation<'_>, trial: Trial) -> Vec<(u32, MachineIx)> {
         self.reserve.record(&trial.lifted, &trial.placed, trial.emptied.iter().map(|&(node, _)| node));
         let to_machine = |(pod, node): (u32, NodeIx)| match sim.what(node) {
             What::Machine(machine) => Some((pod, machine)),
             What::Opened(_) | What::Nobody => None,
         };
         let moves: Vec<(u32, MachineIx)> = trial.moves.into_iter().filter_map(to_machine).collect();
-        self.received.extend(moves.iter().map(|&(_, machine)| machine));
+        self.receivers.extend(moves.iter().map(|&(_, machine)| machine));
         moves
     }
 
@@ -279,24 +279,24 @@ impl Mover {
             let Some(node) = sim.nodes[machine] else { continue };
             let own: Vec<u32> = sim.specs_on(machine).collect();
             vacate(sim, node, own.iter().copied(), vanish);
-            load.extend(own.into_iter().map(|spec| seeker(sim, machine, spec)));
+            load.extend(own.into_iter().map(|spec| moving_pod(sim, machine, spec)));
         }
         load.sort_by_key(|one| Reverse((sim.ledger.request(one.spec), sim.rank[one.spec as usize])));
 
         let mut rest = pending.map_or_else(Vec::new, |(spec, count)| alloc::vec![(spec, None); count]);
-        let specs = load.iter().map(|seeker| seeker.spec).chain(pending.map(|(spec, _)| spec));
+        let specs = load.iter().map(|moving_pod| moving_pod.spec).chain(pending.map(|(spec, _)| spec));
         let followers: BTreeSet<u32> = specs.filter(|&spec| is_follower(sim, spec)).collect();
-        for seeker in load {
+        for moving_pod in load {
             // Where these pods may go depends on the new nodes, so they are placed together with them.
-            let is_leader = followers.iter().any(|&follower| sim.ledger.follows(follower, seeker.spec));
-            if is_leader || spread::is_over_hosts(sim, seeker.spec) {
-                rest.push((seeker.spec, None));
+            let is_leader = followers.iter().any(|&follower| sim.ledger.follows(follower, moving_pod.spec));
+            if is_leader || spread::is_over_hosts(sim, moving_pod.spec) {
+                rest.push((moving_pod.spec, None));
                 continue;
             }
 
-            match self.targets.find(sim, seeker, &spread_out, score::tightest)? {
-                Some(node) => _ = sim.ledger.place(seeker.spec, node),
-                None => rest.push((seeker.spec, None)),
+            match self.targets.find(sim, moving_pod, &spread_out, score::tightest)? {
+                Some(node) => _ = sim.ledger.place(moving_pod.spec, node),
+                None => rest.push((moving_pod.spec, None)),
             }
         }
 
@@ -390,9 +390,9 @@ impl Mover {
         let moves: Vec<_> = pods.iter().map(|pod| PodMove { spec: pod.spec, from: None }).collect();
         let places = predict(sim, &moves, self.variant(), |sim, index, feasible| {
             let (pod, machine) = (pods[index], hosts[&pods[index].at]);
-            let seeker = seeker(sim, machine, pod.spec);
+            let moving_pod = moving_pod(sim, machine, pod.spec);
             self.targets
-                .filter(sim, seeker, &SpreadOut::default(), feasible)
+                .filter(sim, moving_pod, &SpreadOut::default(), feasible)
                 .map_err(|OutOfWork| (machine, Stuck::Work))?;
             if feasible.is_empty() { Err((machine, Stuck::Pod(pod.at))) } else { Ok(()) }
         });
@@ -473,15 +473,15 @@ impl Mover {
         let moves: Vec<_> = pods.iter().enumerate().map(as_move).collect();
         let places = predict(sim, &moves, self.variant(), |sim, index, feasible| {
             let pod = pods[index];
-            let mut seeker = seeker(sim, machine, pod.spec);
-            seeker.takes_any_node |= pod.must_complete();
-            self.targets.filter(sim, seeker, &spread_out, feasible)?;
+            let mut moving_pod = moving_pod(sim, machine, pod.spec);
+            moving_pod.takes_any_node |= pod.must_complete();
+            self.targets.filter(sim, moving_pod, &spread_out, feasible)?;
             if !feasible.is_empty() {
                 return Ok(());
             }
 
             if !spread_out.at_risk(sim, pod.spec).is_empty() {
-                self.targets.filter(sim, seeker, &SpreadOut::default(), feasible)?;
+                self.targets.filter(sim, moving_pod, &SpreadOut::default(), feasible)?;
             }
             Err(if feasible.is_empty() { Stuck::Pod(pod.at) } else { Stuck::Spread(pod.at) })
         });
@@ -573,6 +573,6 @@ fn eviction_turns(sim: &Simulation<'_>) -> Vec<usize> {
     orders.iter().map(|own| sorted.partition_point(|other| other < own)).collect()
 }
 
-fn seeker(sim: &Simulation<'_>, from: MachineIx, spec: u32) -> Seeker {
-    Seeker { spec, from, takes_any_node: spread::must_go(sim, from) }
+fn moving_pod(sim: &Simulation<'_>, from: MachineIx, spec: u32) -> MovingPod {
+    MovingPod { spec, from, takes_any_node: spread::must_go(sim, from) }
 }

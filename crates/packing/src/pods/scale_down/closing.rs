@@ -50,7 +50,8 @@ pub(super) fn machines(
     };
 
     let may_close = |&machine: &MachineIx| {
-        let stays_open = mover.received.contains(&machine) && review.machines[machine].stays_open_as_target();
+        let stays_open =
+            mover.receivers.contains(&machine) && review.machines[machine].stays_open_as_target();
         sim.machine(machine).stage == Stage::Up && !stays_open
     };
     let up = sim.problem.each_machine().filter(may_close);
@@ -91,7 +92,7 @@ pub(super) fn guarded(
 
         // Only all taints against none surely outweigh the scheduler's liking for an empty node without replicas. So a node
         // that should take pods stays open, unless it is so empty that it would draw too many.
-        if !tight.received.contains(&machine) {
+        if !tight.receivers.contains(&machine) {
             guarded.insert(machine, Closed::Spare { rank: CLOSED_TAINTS.len() });
         } else if tight.reserve.fills_most_of(sim, node) && !has_soft_spread(sim, node) {
             guarded.insert(machine, Closed::Spare { rank: 1 });
@@ -169,12 +170,12 @@ fn spares(sim: &Simulation<'_>, review: &Review<'_>) -> Vec<(MachineIx, Closed)>
 }
 
 fn why(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, pods_move: bool) -> Option<Closed> {
-    let (problem, record, standing) = (sim.problem, sim.machine(machine), &review.machines[machine]);
-    let is_pinned = matches!(standing.verdict.reason()?, Keep::Blocked { .. });
-    if matches!(standing.verdict, Verdict::Fixed(_)) && !is_pinned {
+    let (problem, record, state) = (sim.problem, sim.machine(machine), &review.machines[machine]);
+    let is_pinned = matches!(state.verdict.reason()?, Keep::Blocked { .. });
+    if matches!(state.verdict, Verdict::Fixed(_)) && !is_pinned {
         return None;
     }
-    if let Some(cause) = standing.due {
+    if let Some(cause) = state.due {
         let signals_operators =
             waits_for_a_budget(sim, review, machine) && review.drains.allow(sim, machine, cause);
         return Some(Closed::Due { cause, signals_operators });
@@ -183,14 +184,14 @@ fn why(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, pods_move:
         && problem.tuning.closes_overpriced_nodes
         && review.worth.of_overpriced(sim, machine).is_some()
     {
-        let worth = u32::try_from(standing.yields / 1_000).unwrap_or(u32::MAX);
-        return Some(Closed::Overpriced { worth, last: standing.costs_more_than_spares });
+        let worth = u32::try_from(state.efficiency / 1_000).unwrap_or(u32::MAX);
+        return Some(Closed::Overpriced { worth, last: state.costs_more_than_spares });
     }
     // A node is closed after three quarters of `unneeded`, so not for every dip in the load. One that is needed again stays
     // closed until its wait has run down to that, so it does not open for every pod that comes and goes either.
     let (is_unneeded, unneeded) =
-        (matches!(standing.verdict, Verdict::Unneeded(_)), problem.unneeded_for(machine, false));
-    let ends = [standing.waste.map(|waste| waste.until), record.unneeded_since.map(|since| since + unneeded)];
+        (matches!(state.verdict, Verdict::Unneeded(_)), problem.unneeded_for(machine, false));
+    let ends = [state.waste.map(|waste| waste.until), record.unneeded_since.map(|since| since + unneeded)];
     let goes_soon = problem.tuning.closes_before_a_removal
         && ends.into_iter().flatten().any(|until| until.since(problem.now).0 <= unneeded.0 / 4);
     // Changes are tried with all unneeded nodes closed.
@@ -226,7 +227,7 @@ fn emptiest(
             specs.into_iter().filter_map(|spec| Some(probes.mix(sim, spec)?.offerings.clone())).max()
         {
             let zone = clusters.entry(offerings).or_default().entry(node.labels.get(ZONE)).or_default();
-            zone.push((review.fullness(sim, machine), &node.id, machine));
+            zone.push((review.ranked_efficiency(sim, machine), &node.id, machine));
         }
     }
     let large =

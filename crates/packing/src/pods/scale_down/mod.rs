@@ -3,14 +3,12 @@
 //! Both are a [`Change`](super::problem::Change), which is possible if kube-scheduler would find a place for every pod.
 //!
 //! [`shrink`] runs the passes in order. A pass reads the [`Review`], tries changes on the ledger, and returns
-//! [proposals](proposal). The changes that it proposes stay on the ledger, so the next pass starts from them.
+//! [proposals](proposal). The removals that it proposes stay on the ledger, so the next pass starts from them.
 //! [`Review::judge`] turns proposals into a [`verdict`] for each machine, and [`closing`] follows from those.
 //! `docs/internals/scale-down.md` describes the whole.
 
 mod change;
 mod closing;
-mod coming;
-mod market;
 mod parts;
 mod proposal;
 mod remove;
@@ -22,6 +20,7 @@ mod steering;
 mod targets;
 mod verdict;
 mod waiting;
+mod withdraw;
 
 use super::keep::{Sizes, used};
 use super::problem::{Decision, Keep};
@@ -54,7 +53,7 @@ pub(super) fn shrink(sim: &mut Simulation<'_>, grown: &Grown, decision: &mut Dec
     let proposals = remove::propose(sim, &mut probes, &mut mover, &mut sizes, &review);
     review.judge(sim, proposals);
 
-    let proposals = coming::propose(sim, &mut sizes, &review, &decision.launches);
+    let proposals = withdraw::propose(sim, &mut sizes, &review, &decision.launches);
     review.judge(sim, proposals);
 
     // The parts share the budgets, so each part is judged before the next is searched.

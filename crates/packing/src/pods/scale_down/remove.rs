@@ -34,7 +34,7 @@ pub(super) fn propose<'a>(
     let start = sim.mark();
     let mut search = Search {
         mover: mover.tight(),
-        is_undecided: review.machines.iter().map(|standing| standing.verdict == Verdict::Open).collect(),
+        is_undecided: review.machines.iter().map(|state| state.verdict == Verdict::Undecided).collect(),
         selected: Vec::new(),
         proposals: Vec::new(),
         sim,
@@ -76,7 +76,7 @@ fn confirm(
     for (removal, before) in selected.into_iter().zip(closed) {
         let proposal = match try_removal(sim, probes, mover, removal) {
             Ok(trial) => {
-                let moves = mover.keep(sim, trial);
+                let moves = mover.commit(sim, trial);
                 sim.takes[removal.machine] = false;
                 Proposal::Remove { removal, moves }
             }
@@ -128,7 +128,7 @@ impl Search<'_, '_> {
     /// Selects the machine if everything on it has a place, and rejects it otherwise. Returns whether it is selected.
     fn try_select(&mut self, machine: MachineIx, offering: OfferingIx, cause: EndCause) -> bool {
         match self.mover.try_change(self.sim, &Change::removal(machine)) {
-            Ok(trial) => drop(self.mover.keep(self.sim, trial)),
+            Ok(trial) => drop(self.mover.commit(self.sim, trial)),
             // Its replacement was chosen for the scheduler's placement, so only that counts.
             Err(_) if self.sim.machine(machine).is_being_replaced() => {}
             Err(_) if is_given_up(self.sim, Removal { machine, cause }) => {}
@@ -155,7 +155,7 @@ impl Search<'_, '_> {
     fn candidates(&self) -> Vec<MachineIx> {
         let machines = self.sim.problem.each_machine();
         let mut candidates: Vec<MachineIx> = machines.filter(|&machine| self.is_undecided[machine]).collect();
-        candidates.sort_by_cached_key(|&machine| self.review.rank(self.sim, machine));
+        candidates.sort_by_cached_key(|&machine| self.review.removal_order(self.sim, machine));
         candidates
     }
 
@@ -166,7 +166,7 @@ impl Search<'_, '_> {
         for machine in order {
             let Some(offering) = self.sim.machine(machine).offering else { continue };
             let Some(cause) = self.review.machines[machine].due else { continue };
-            if self.is_undecided[machine] && !self.mover.received.contains(&machine) {
+            if self.is_undecided[machine] && !self.mover.receivers.contains(&machine) {
                 self.try_select(machine, offering, cause);
             }
         }
@@ -188,7 +188,8 @@ impl Search<'_, '_> {
         for machine in self.candidates() {
             let Some(offering) = self.sim.machine(machine).offering else { continue };
             let Some(cause) = supply.exceeded(offering) else { continue };
-            if self.mover.received.contains(&machine) || minimums_fit && self.sizes.keep(offering).is_some() {
+            if self.mover.receivers.contains(&machine) || minimums_fit && self.sizes.keep(offering).is_some()
+            {
                 continue;
             }
             self.proposals.push(Proposal::AboveMaximum { machine, cause });
@@ -199,8 +200,8 @@ impl Search<'_, '_> {
 
         // Any machines that are still above a maximum have a pod that cannot be evicted.
         for machine in problem.each_machine() {
-            let standing = &self.review.machines[machine];
-            let is_pinned = matches!(standing.verdict, Verdict::Fixed(Keep::Blocked { .. }));
+            let state = &self.review.machines[machine];
+            let is_pinned = matches!(state.verdict, Verdict::Fixed(Keep::Blocked { .. }));
             let Some(offering) = problem.machines[machine].offering.filter(|_| is_pinned) else { continue };
             let Some(cause) = supply.exceeded(offering) else { continue };
             self.proposals.push(Proposal::AboveMaximum { machine, cause });
@@ -237,7 +238,7 @@ impl Search<'_, '_> {
         let sim = &*self.sim;
         let record = sim.machine(machine);
 
-        if self.mover.received.contains(&machine)
+        if self.mover.receivers.contains(&machine)
             || cause == EndCause::Consolidated && !sim.problem.consolidates(machine)
         {
             return Some(Obstacle::InUse);

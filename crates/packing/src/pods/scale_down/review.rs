@@ -19,7 +19,7 @@ use ostler_model::kube::EvictionBlocker;
 use ostler_model::{EndCause, Timestamp};
 
 /// What is known of one machine.
-pub(super) struct Standing {
+pub(super) struct MachineState {
     pub(super) verdict: Verdict,
     /// It must be removed, whatever that costs.
     pub(super) due: Option<EndCause>,
@@ -32,14 +32,14 @@ pub(super) struct Standing {
     /// A drain that is under way, or begins now, moves pods to it.
     pub(super) expects_pods: bool,
     /// The worth of its pods for its price, in thousandths of a percent.
-    pub(super) yields: u64,
+    pub(super) efficiency: u64,
     /// It wastes more than spare nodes would cost, so its room is no headroom.
     pub(super) costs_more_than_spares: bool,
     /// Set if a change could remove it.
     pub(super) waste: Option<Waste>,
 }
 
-impl Standing {
+impl MachineState {
     /// A node that is to take the pods of others stays open for them, unless it has to go itself.
     pub(super) fn stays_open_as_target(&self) -> bool {
         self.due.is_none()
@@ -73,10 +73,10 @@ pub(super) struct RemovalOrder<'a> {
 
 /// The verdicts so far, and the budgets that they leave. Passes only read it, and [`Review::judge`] changes it.
 pub(super) struct Review<'a> {
-    pub(super) machines: Vec<Standing>,
+    pub(super) machines: Vec<MachineState>,
     pub(super) worth: Worth,
-    /// A reason that delays all removals and replacements.
-    pub(super) gate: Option<Keep>,
+    /// A reason that delays all replacements, and the removal of all machines that are not due.
+    pub(super) global_delay: Option<Keep>,
     pub(super) parts: Parts,
     pub(super) steering: Rc<Steering>,
     pub(super) drains: Drains<'a>,
@@ -101,25 +101,25 @@ impl<'a> Review<'a> {
         let parts = Parts::of(sim, probes, decision);
         let facts = Facts::of(sim, keep::awaited(sim, &decision.placed));
         let mut wanted = keep::useful(sim, &decision.placed);
-        let standing = |machine: MachineIx| {
+        let review_machine = |machine: MachineIx| {
             // A machine that was to leave and stays after all is in use.
             let stays = decision.stays.binary_search(&machine).is_ok().then_some(Keep::NeededByPending);
             let fixed = stays.or_else(|| facts.keep(machine));
-            Standing {
+            MachineState {
                 blocker: fixed.is_none().then(|| facts.passing_blocker(machine)).flatten(),
-                verdict: fixed.map_or(Verdict::Open, Verdict::Fixed),
+                verdict: fixed.map_or(Verdict::Undecided, Verdict::Fixed),
                 due: renewal_cause(sim.problem, machine),
                 pinned_above: None,
                 wanted: wanted.remove(&machine),
                 expects_pods: grown.promised.contains(&machine),
-                yields: yields(sim, &worth, machine),
+                efficiency: efficiency(sim, &worth, machine),
                 costs_more_than_spares: grown.dearer_than_spares.contains(&machine),
                 waste: None,
             }
         };
         Self {
-            machines: sim.problem.each_machine().map(standing).collect(),
-            gate: keep::gate(sim.problem),
+            machines: sim.problem.each_machine().map(review_machine).collect(),
+            global_delay: keep::gate(sim.problem),
             steering: Rc::new(Steering::of(sim)),
             parts,
             drains: Drains::of(sim, facts.budgets),
@@ -132,7 +132,7 @@ impl<'a> Review<'a> {
         }
     }
 
-    pub(super) fn rank<'s>(&self, sim: &Simulation<'s>, machine: MachineIx) -> RemovalOrder<'s> {
+    pub(super) fn removal_order<'s>(&self, sim: &Simulation<'s>, machine: MachineIx) -> RemovalOrder<'s> {
         let record = sim.machine(machine);
         let node = sim.problem.node(machine);
         let unneeded_since = record.unneeded_since.filter(|&since| since < sim.problem.now);
@@ -141,7 +141,7 @@ impl<'a> Review<'a> {
             lacks_replacement: !record.is_being_replaced(),
             has_blocking_pod: self.machines[machine].blocker.is_some()
                 && !unneeded_since.is_some_and(|since| is_only_interrupted(sim, machine, since)),
-            efficiency: self.fullness(sim, machine),
+            efficiency: self.ranked_efficiency(sim, machine),
             unneeded_since,
             preference_loss: node.map(|node| sim.ledger.loss(sim.specs_on(machine), node)),
             name: &record.name,
@@ -149,12 +149,12 @@ impl<'a> Review<'a> {
     }
 
     /// Removals, taints and deletion costs all take the machine first that has the least of this.
-    pub(super) fn fullness(&self, sim: &Simulation<'_>, machine: MachineIx) -> u64 {
-        let fullness = self.machines[machine].yields;
+    pub(super) fn ranked_efficiency(&self, sim: &Simulation<'_>, machine: MachineIx) -> u64 {
+        let efficiency = self.machines[machine].efficiency;
 
         // Otherwise similar nodes would take turns at being unneeded, and none would be so for long enough.
         let is_waiting = sim.machine(machine).unneeded_since.is_some_and(|since| since < sim.problem.now);
-        if is_waiting && sim.problem.tuning.prefers_waiting_nodes { fullness / 2 } else { fullness }
+        if is_waiting && sim.problem.tuning.prefers_waiting_nodes { efficiency / 2 } else { efficiency }
     }
 
     /// Machines that are about to be removed come first, and those that a rule keeps are left out.
@@ -175,23 +175,23 @@ impl<'a> Review<'a> {
             }
             _ => sim.machine(machine).stage == Stage::Up,
         });
-        order.sort_by_cached_key(|&machine| (!leaves_soon(machine), self.fullness(sim, machine)));
+        order.sort_by_cached_key(|&machine| (!leaves_soon(machine), self.ranked_efficiency(sim, machine)));
         order
     }
 
     pub(super) fn write_to(mut self, problem: &Problem<'_>, decision: &mut Decision) {
-        for (machine, standing) in (0..).map(MachineIx).zip(self.machines) {
-            let is_unneeded = match standing.verdict {
+        for (machine, state) in (0..).map(MachineIx).zip(self.machines) {
+            let is_unneeded = match state.verdict {
                 Verdict::Unneeded(_) | Verdict::Drain => true,
                 // The time tells which Jobs have come since it was closed.
-                _ => standing.due.is_some() && standing.blocker.is_some(),
+                _ => state.due.is_some() && state.blocker.is_some(),
             };
             if is_unneeded {
                 decision.unneeded.push(machine);
             }
-            decision.overdue.extend(standing.overdue(machine));
-            decision.waste.extend(standing.waste.map(|waste| (machine, waste)));
-            decision.kept.extend(standing.verdict.reason().map(|keep| (machine, keep.clone())));
+            decision.overdue.extend(state.overdue(machine));
+            decision.waste.extend(state.waste.map(|waste| (machine, waste)));
+            decision.kept.extend(state.verdict.reason().map(|keep| (machine, keep.clone())));
         }
 
         self.moved.sort_unstable();
@@ -218,7 +218,7 @@ fn renewal_cause(problem: &Problem<'_>, machine: MachineIx) -> Option<EndCause> 
 }
 
 /// Without a price or a worth, the machine counts by its size.
-fn yields(sim: &Simulation<'_>, worth: &Worth, machine: MachineIx) -> u64 {
+fn efficiency(sim: &Simulation<'_>, worth: &Worth, machine: MachineIx) -> u64 {
     let price = u128::from(sim.machine(machine).price.0);
     match worth.of_machine(sim, machine).filter(|_| price > 0) {
         // The smallest worth is not zero, so that a prepaid machine comes last even when it is empty.

@@ -41,7 +41,7 @@ pub(super) enum Takes {
 
 /// A pod that looks for a node.
 #[derive(Clone, Copy)]
-pub(super) struct Seeker {
+pub(super) struct MovingPod {
     pub(super) spec: u32,
     pub(super) from: MachineIx,
     /// It ends soon, or has to move whatever that costs.
@@ -79,23 +79,26 @@ impl Targets {
         let mut takes = alloc::vec![Takes::None; sim.ledger.len()];
         let mut order = Vec::new();
         for &machine in &sim.order {
-            let (record, standing) = (sim.machine(machine), &review.machines[machine]);
+            let (record, state) = (sim.machine(machine), &review.machines[machine]);
             let is_replaced =
-                record.is_being_replaced() || standing.verdict == Verdict::Unneeded(Keep::ReplacementComing);
+                record.is_being_replaced() || state.verdict == Verdict::Unneeded(Keep::ReplacementComing);
             let is_there = record.replaces_others() || !(record.stage.is_coming() || is_replaced);
             let Some(node) = sim.nodes[machine].filter(|_| sim.takes[machine] && is_there) else { continue };
-            let is_fixed = matches!(standing.verdict, Verdict::Fixed(_));
+            let is_fixed = matches!(state.verdict, Verdict::Fixed(_));
             takes[node.0 as usize] = match () {
                 () if record.replaces_others() => Takes::Replaced,
-                () if standing.costs_more_than_spares || !is_fixed && is_passing(sim, machine) => {
-                    Takes::Passing
-                }
+                () if state.costs_more_than_spares || !is_fixed && is_passing(sim, machine) => Takes::Passing,
                 () => Takes::Any,
             };
             // What was bought for this comes first, what is to go itself last. Those that stay whatever happens cost
             // nothing more.
             order.push((
-                (!record.replaces_others(), record.outdated, !is_fixed, Reverse(review.rank(sim, machine))),
+                (
+                    !record.replaces_others(),
+                    record.outdated,
+                    !is_fixed,
+                    Reverse(review.removal_order(sim, machine)),
+                ),
                 node,
             ));
         }
@@ -222,31 +225,31 @@ impl Targets {
     pub(super) fn find(
         &mut self,
         sim: &Simulation<'_>,
-        seeker: Seeker,
+        moving_pod: MovingPod,
         spread_out: &SpreadOut,
         score: Score,
     ) -> Result<Option<NodeIx>, OutOfWork> {
         let mut feasible = Vec::new();
-        self.filter(sim, seeker, spread_out, &mut feasible)?;
-        Ok(predict::best(&sim.ledger, seeker.spec, &feasible, score))
+        self.filter(sim, moving_pod, spread_out, &mut feasible)?;
+        Ok(predict::best(&sim.ledger, moving_pod.spec, &feasible, score))
     }
 
     /// Lists the targets that are compared for such a pod.
     pub(super) fn filter(
         &mut self,
         sim: &Simulation<'_>,
-        seeker: Seeker,
+        moving_pod: MovingPod,
         spread_out: &SpreadOut,
         feasible: &mut Vec<Feasible>,
     ) -> Result<(), OutOfWork> {
-        let (ledger, spec) = (&sim.ledger, seeker.spec);
+        let (ledger, spec) = (&sim.ledger, moving_pod.spec);
         let is_plain = sim.is_plain(spec);
         let at_risk = spread_out.at_risk(sim, spec);
         let listed = self.shortlists.get(&self.sort_of[spec as usize]).into_iter().flat_map(|(_, list)| list);
         // Most added nodes are soon full, which is the faster check.
         let added =
             self.added.iter().filter(|&&node| has_space(sim, spec, node) && ledger.static_fit(spec, node));
-        let is_steered = self.steering.has_leaders(seeker.from);
+        let is_steered = self.steering.has_leaders(moving_pod.from);
         for &node in added.chain(listed) {
             // Outdated machines come last, and take only what no other does.
             let is_outdated =
@@ -255,7 +258,7 @@ impl Targets {
                 break;
             }
             self.work = self.work.checked_sub(1).ok_or(OutOfWork)?;
-            if !self.is_open(sim, node, seeker.from, seeker.takes_any_node)
+            if !self.is_open(sim, node, moving_pod.from, moving_pod.takes_any_node)
                 || !has_space(sim, spec, node)
                 || at_risk.iter().any(|&group| ledger.gathers(group, node))
             {
@@ -268,7 +271,7 @@ impl Targets {
                 }
             }
             let taints = if is_steered {
-                self.steering.closes(sim, seeker.from, node).into()
+                self.steering.closes(sim, moving_pod.from, node).into()
             } else {
                 self.closed.get(&node).copied().unwrap_or(0)
             };

@@ -15,7 +15,7 @@ use ostler_model::EndCause;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// No rule keeps it, and no change has been tried yet.
-    Open,
+    Undecided,
     /// A rule keeps it, whatever becomes of the others.
     Fixed(Keep),
     /// It stays for the sake of the others, or because its removal would not pay.
@@ -33,7 +33,7 @@ impl Verdict {
     pub(super) const fn reason(&self) -> Option<&Keep> {
         match self {
             Self::Fixed(keep) | Self::Needed(keep) | Self::Stuck(keep) | Self::Unneeded(keep) => Some(keep),
-            Self::Open | Self::Drain => None,
+            Self::Undecided | Self::Drain => None,
         }
     }
 }
@@ -61,7 +61,7 @@ impl<'a> Review<'a> {
 
                     // The pending pods will run beside the moved ones.
                     for (_, target) in moves {
-                        if self.machines[target].verdict == Verdict::Open {
+                        if self.machines[target].verdict == Verdict::Undecided {
                             self.machines[target].verdict = Verdict::Fixed(Keep::NeededByPending);
                         }
                     }

@@ -58,24 +58,25 @@ pub(super) fn reason_to_delay_drain(
     waste: Waste,
 ) -> Option<Keep> {
     let record = sim.machine(machine);
-    let standing = &review.machines[machine];
+    let state = &review.machines[machine];
     let part = review.parts.around(sim, machine);
 
     let is_early = record.is_being_replaced() && part.is_replacing;
     if is_early || moves.iter().any(|&(_, target)| sim.machine(target).stage.is_coming()) {
         return Some(Keep::ReplacementComing);
     }
-    if standing.blocker.is_some() {
-        return standing.blocker.clone();
+    if state.blocker.is_some() {
+        return state.blocker.clone();
     }
-    if standing.due.is_some() {
+    if state.due.is_some() {
         // Of the nodes that are renewed together, one may have a place for its pods only once another is leaving.
         return (record.is_being_replaced() && part.is_settling).then_some(Keep::AwaitsTurn { cause });
     }
 
     // A replaced machine had waited before its replacement was launched, and that is the node which was just added.
-    let gate = review.gate.as_ref().filter(|&keep| !(record.is_being_replaced() && *keep == Keep::Quiet));
-    if let Some(keep) = gate.or(standing.wanted.as_ref()) {
+    let global_delay =
+        review.global_delay.as_ref().filter(|&keep| !(record.is_being_replaced() && *keep == Keep::Quiet));
+    if let Some(keep) = global_delay.or(state.wanted.as_ref()) {
         return Some(keep.clone());
     }
 

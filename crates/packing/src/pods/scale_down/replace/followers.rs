@@ -1,13 +1,13 @@
 //! Replacements for pending pods that must run beside others. A new node is of no use to such a follower, unless its leader
 //! moves there too.
 
-use super::{SINGLE_NODES_MAX, Search, Unsettled, preferred};
+use super::finder::{Finder, Replacement, SearchOptions};
+use super::{SINGLE_NODES_MAX, Search, Unsettled, same_priority};
 use crate::decision::{Removal, Unfit};
 use crate::fleet::MachineIx;
 use crate::pods::keep::Sizes;
 use crate::pods::problem::{Change, Unplaced};
 use crate::pods::scale_down::change::{Mover, place_followers};
-use crate::pods::scale_down::market::{Market, Offer, Terms};
 use crate::pods::scale_down::proposal::Proposal;
 use crate::pods::scale_down::reserve::Reserve;
 use crate::pods::scale_down::review::Review;
@@ -37,16 +37,16 @@ pub(in crate::pods::scale_down) fn propose<'a>(
 
     let mover = &mut Mover::of(sim, grown, review, reserve.clone());
     let unsettled = &mut Unsettled::of(sim, review);
-    let mut search = Search { sim, review, market: Market { mover, probes }, unsettled };
+    let mut search = Search { sim, review, finder: Finder { mover, probes }, unsettled };
 
-    let offer =
+    let replacement =
         stranded.into_iter().take(SINGLE_NODES_MAX).find_map(|left| search.for_followers(left, sizes))?;
-    if offer.change.add.is_empty() {
-        let proposal = search.move_leader(&offer);
+    if replacement.change.add.is_empty() {
+        let proposal = search.move_leader(&replacement);
         reserve.clone_from(&mover.reserve);
         return proposal;
     }
-    Some(search.commit(offer))
+    Some(search.commit(replacement))
 }
 
 /// A pod that a new node would take is only kept out by a limit.
@@ -55,8 +55,8 @@ fn is_stranded(left: &Unplaced) -> bool {
 }
 
 impl Search<'_, '_> {
-    /// The offer under which the most of these pods get a node, and of those the cheapest.
-    fn for_followers(&mut self, left: &Unplaced, sizes: &Sizes) -> Option<Offer> {
+    /// The replacement under which the most of these pods get a node, and of those the cheapest.
+    fn for_followers(&mut self, left: &Unplaced, sizes: &Sizes) -> Option<Replacement> {
         let count = usize::try_from(left.count).ok()?;
         let old = self.too_full_for(left.spec, sizes);
 
@@ -64,33 +64,34 @@ impl Search<'_, '_> {
         let several = &old[..old.len().min(count).min(SINGLE_NODES_MAX)];
         let mut together = alloc::vec![(old.get(..1)?, count), (several, count), (several, several.len())];
         together.dedup();
-        let mut offers = Vec::new();
+        let mut replacements = Vec::new();
         for (old, count) in together {
-            let terms = Terms { pending: Some((left.spec, count)), ..preferred(self.sim, old) };
-            offers.extend(self.market.offer(self.sim, old, terms, |_| true));
+            let options = SearchOptions { pending: Some((left.spec, count)), ..same_priority(self.sim, old) };
+            replacements.extend(self.finder.cheapest(self.sim, old, options, |_| true));
         }
 
         for &machine in old.iter().take(LEADERS_MAX) {
-            let terms = Terms { pending: Some((left.spec, count)), ..Terms::default() };
-            offers.push(Offer { change: Change::removal(machine), terms, is_searched: false });
-            // The scheduler does not know the offer. A larger machine than the pods need may be what draws the leader.
+            let options = SearchOptions { pending: Some((left.spec, count)), ..SearchOptions::default() };
+            replacements.push(Replacement { change: Change::removal(machine), options, is_searched: false });
+            // The scheduler does not know the replacement. A larger machine than the pods need may be what
+            // draws the leader.
             if self.sim.problem.tuning.tries_each_offering_for_a_leader {
-                offers.extend(self.swaps(machine, left.spec));
+                replacements.extend(self.swaps(machine, left.spec));
             }
         }
 
-        let judged = offers.into_iter().filter_map(|offer| {
-            let served = self.market.mover.followers_after(self.sim, &offer.change, left.spec, count);
-            (served > 0).then(|| ((Reverse(served), offer.change.rise(self.sim)), offer))
+        let judged = replacements.into_iter().filter_map(|replacement| {
+            let served = self.finder.mover.followers_after(self.sim, &replacement.change, left.spec, count);
+            (served > 0).then(|| ((Reverse(served), replacement.change.rise(self.sim)), replacement))
         });
-        judged.min_by_key(|(rank, _)| *rank).map(|(_, offer)| offer)
+        judged.min_by_key(|(rank, _)| *rank).map(|(_, replacement)| replacement)
     }
 
-    /// Commits an offer that needs no new machine, because another node has room for the leader and its followers.
-    fn move_leader(&mut self, Offer { change, terms, .. }: &Offer) -> Option<Proposal> {
+    /// Commits a replacement that needs no new machine, because another node has room for the leader and its followers.
+    fn move_leader(&mut self, Replacement { change, options, .. }: &Replacement) -> Option<Proposal> {
         let machine = change.remove[0];
         let cause = EndCause::Consolidated;
-        let mover = &mut *self.market.mover;
+        let mover = &mut *self.finder.mover;
 
         let trial = mover.try_change(self.sim, change).ok()?;
         if let Err(reason) = self.review.drains.check(self.sim, machine, cause) {
@@ -98,10 +99,10 @@ impl Search<'_, '_> {
             return Some(Proposal::Wait { machine, reason, waste: None });
         }
 
-        if let Some((spec, count)) = terms.pending {
+        if let Some((spec, count)) = options.pending {
             place_followers(self.sim, &Vec::from_iter(trial.targets()), spec, count);
         }
-        let moves = mover.keep(self.sim, trial);
+        let moves = mover.commit(self.sim, trial);
         self.sim.takes[machine] = false;
         Some(Proposal::MakeRoom { removal: Removal { machine, cause }, moves })
     }
@@ -115,29 +116,29 @@ impl Search<'_, '_> {
                 && sim.nodes[machine].is_some_and(lacks_room)
         };
         let may_go = |&machine: &MachineIx| {
-            let (record, standing) = (sim.machine(machine), &self.review.machines[machine]);
-            standing.verdict == Verdict::Open
-                && standing.blocker.is_none()
+            let (record, state) = (sim.machine(machine), &self.review.machines[machine]);
+            state.verdict == Verdict::Undecided
+                && state.blocker.is_none()
                 && !record.outdated
                 && record.offering.is_some_and(|offering| sizes.keep(offering).is_none())
                 && self.is_candidate(machine)
         };
 
         let mut old: Vec<MachineIx> = sim.order.iter().copied().filter(may_go).filter(is_too_full).collect();
-        old.retain(|&machine| self.waits_for(machine, EndCause::Consolidated).is_none());
-        old.sort_by_cached_key(|&machine| self.review.rank(self.sim, machine));
+        old.retain(|&machine| self.reason_to_delay_launch(machine, EndCause::Consolidated).is_none());
+        old.sort_by_cached_key(|&machine| self.review.removal_order(self.sim, machine));
         old
     }
 
     /// One machine of each offering that could take such a pod, in the place of this one.
-    fn swaps(&mut self, machine: MachineIx, spec: u32) -> Vec<Offer> {
-        let terms = preferred(self.sim, &[machine]);
-        let offerings = self.market.probes.holds(self.sim, spec);
-        let swap = |offering| Offer {
+    fn swaps(&mut self, machine: MachineIx, spec: u32) -> Vec<Replacement> {
+        let options = same_priority(self.sim, &[machine]);
+        let offerings = self.finder.probes.holds(self.sim, spec);
+        let swap = |offering| Replacement {
             change: Change { remove: alloc::vec![machine], add: alloc::vec![(offering, 1)] },
-            terms,
+            options,
             is_searched: false,
         };
-        offerings.iter().filter(|&offering| terms.admit(self.sim, offering)).map(swap).collect()
+        offerings.iter().filter(|&offering| options.admit(self.sim, offering)).map(swap).collect()
     }
 }

@@ -1,13 +1,13 @@
 //! Changes that launch machines in the place of others: of those that are [due](renewal), of small ones in a full offering, of those
 //! without room for [followers], and of [expensive ones](savings).
 
+mod finder;
 pub(super) mod followers;
 mod renewal;
 mod savings;
 mod unsettled;
 
 use super::change::Mover;
-use super::market::{Market, Offer, Terms};
 use super::proposal::Proposal;
 use super::review::Review;
 use super::spread;
@@ -22,6 +22,7 @@ use crate::pods::simulation::Simulation;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use finder::{Finder, Replacement, SearchOptions};
 use ostler_model::kube::Expander;
 use ostler_model::{EndCause, Millis, OfferingIx};
 
@@ -41,7 +42,7 @@ pub(super) fn candidates_by_part(sim: &Simulation<'_>, review: &Review<'_>) -> V
     for begun in &review.replacements {
         stuck.retain(|&machine| part(machine) != part(begun.remove[0]));
     }
-    stuck.sort_by_cached_key(|&machine| review.rank(sim, machine));
+    stuck.sort_by_cached_key(|&machine| review.removal_order(sim, machine));
 
     let mut parts = Vec::new();
     while let Some(&worst) = stuck.first() {
@@ -60,10 +61,10 @@ pub(super) fn propose<'a>(
     grown: &Grown,
     stuck: &[MachineIx],
 ) -> Vec<Proposal> {
-    let mut search = Search { sim, review, market: Market { mover, probes }, unsettled };
+    let mut search = Search { sim, review, finder: Finder { mover, probes }, unsettled };
     let mut proposals = Vec::new();
-    if let Some(offer) = search.choose(stuck, &grown.unplaced, &mut proposals) {
-        proposals.push(search.commit(offer));
+    if let Some(replacement) = search.choose(stuck, &grown.unplaced, &mut proposals) {
+        proposals.push(search.commit(replacement));
     }
     proposals
 }
@@ -71,18 +72,18 @@ pub(super) fn propose<'a>(
 struct Search<'s, 'a> {
     sim: &'s mut Simulation<'a>,
     review: &'s Review<'a>,
-    market: Market<'s>,
+    finder: Finder<'s>,
     unsettled: &'s mut Unsettled,
 }
 
 impl Search<'_, '_> {
-    /// Returns the offer that can begin now, and adds the machines that have to wait to `proposals`.
+    /// Returns the replacement that can begin now, and adds the machines that have to wait to `proposals`.
     fn choose(
         &mut self,
         stuck: &[MachineIx],
         pending: &[Unplaced],
         proposals: &mut Vec<Proposal>,
-    ) -> Option<Offer> {
+    ) -> Option<Replacement> {
         // Machines with a pod that blocks their drain are tried apart, so that they do not hold the others up.
         let is_blocked = |machine: &MachineIx| self.review.machines[*machine].blocker.is_some();
         let (blocked, free): (Vec<_>, Vec<_>) = stuck.iter().copied().partition(is_blocked);
@@ -95,39 +96,39 @@ impl Search<'_, '_> {
         chosen
     }
 
-    /// Counts the new machines against the limits, and returns the proposal that begins the offer.
-    fn commit(&mut self, offer: Offer) -> Proposal {
+    /// Counts the new machines against the limits, and returns the proposal that begins the replacement.
+    fn commit(&mut self, replacement: Replacement) -> Proposal {
         // The evicted pods will be pending, so scale-up launches their machines in a later plan.
-        if offer.terms.old_first {
-            let machine = offer.change.remove[0];
+        if replacement.options.drain_first {
+            let machine = replacement.change.remove[0];
             let cause = self.review.machines[machine].due.unwrap_or(EndCause::Consolidated);
             return Proposal::MakeRoom { removal: Removal { machine, cause }, moves: Vec::new() };
         }
 
-        let purchase = self.market.purchase(self.sim, &offer).map(Box::new);
+        let purchase = self.finder.purchase(self.sim, &replacement).map(Box::new);
 
         // The limits of the whole cluster also count for the other parts.
-        for &(offering, count) in &offer.change.add {
+        for &(offering, count) in &replacement.change.add {
             self.sim.supply.take(offering, count);
             self.unsettled.changing.insert(offering);
         }
-        Proposal::Replace { change: offer.change, purchase }
+        Proposal::Replace { change: replacement.change, purchase }
     }
 
     /// Why the replacement of a machine cannot be launched yet.
-    fn waits_for(&mut self, machine: MachineIx, cause: EndCause) -> Option<Keep> {
+    fn reason_to_delay_launch(&mut self, machine: MachineIx, cause: EndCause) -> Option<Keep> {
         // It would stand idle while a pod blocks the drain. But if Jobs keep arriving, only a new node empties the old one.
         // Jobs come to an open node anyway.
-        let standing = &self.review.machines[machine];
-        let stays_open = self.market.mover.received.contains(&machine) && standing.stays_open_as_target();
-        if let Some(blocker) = &standing.blocker
+        let state = &self.review.machines[machine];
+        let stays_open = self.finder.mover.receivers.contains(&machine) && state.stays_open_as_target();
+        if let Some(blocker) = &state.blocker
             && (stays_open || !gets_new_jobs(self.sim, machine))
         {
             return Some(blocker.clone());
         }
 
-        if let Some(gate) = &self.review.gate {
-            return Some(gate.clone());
+        if let Some(global_delay) = &self.review.global_delay {
+            return Some(global_delay.clone());
         }
         if !self.review.drains.allow(self.sim, machine, cause) {
             return Some(Keep::DrainBudget);
@@ -145,30 +146,34 @@ impl Search<'_, '_> {
     }
 
     /// An offering at its maximum swaps a machine for one that also holds a pending pod.
-    fn for_pending(&mut self, free: &[MachineIx], pending: &[Unplaced]) -> Option<Offer> {
-        let is_sound = |sim: &Simulation<'_>, offer: &Offer| {
-            offer.change.add.iter().all(|&(offering, _)| !sim.problem.offerings[offering].recently_failed)
+    fn for_pending(&mut self, free: &[MachineIx], pending: &[Unplaced]) -> Option<Replacement> {
+        let is_sound = |sim: &Simulation<'_>, replacement: &Replacement| {
+            replacement
+                .change
+                .add
+                .iter()
+                .all(|&(offering, _)| !sim.problem.offerings[offering].recently_failed)
         };
         let pairs = pending.iter().flat_map(|left| free.iter().map(|&machine| (machine, left.spec)));
         let mut pairs: Vec<_> = pairs.filter(|&(machine, _)| self.may_swap(machine)).collect();
-        pairs.retain(|&(machine, _)| self.waits_for(machine, EndCause::Consolidated).is_none());
+        pairs.retain(|&(machine, _)| self.reason_to_delay_launch(machine, EndCause::Consolidated).is_none());
         pairs.into_iter().take(SINGLE_NODES_MAX).find_map(|(machine, spec)| {
-            let terms = Terms {
-                old_first: true,
+            let options = SearchOptions {
+                drain_first: true,
                 pending: Some((spec, 1)),
                 search: Some(Millis(0)),
-                ..Terms::default()
+                ..SearchOptions::default()
             };
-            self.possible(machine, terms).filter(|offer| is_sound(self.sim, offer))
+            self.feasible_for(machine, options).filter(|replacement| is_sound(self.sim, replacement))
         })
     }
 
-    fn possible(&mut self, machine: MachineIx, terms: Terms) -> Option<Offer> {
-        let offer = self.market.offer(self.sim, &[machine], terms, |_| true)?;
-        self.market
-            .stuck(self.sim, self.review, &offer, [score::scheduler as Score])
+    fn feasible_for(&mut self, machine: MachineIx, options: SearchOptions) -> Option<Replacement> {
+        let replacement = self.finder.cheapest(self.sim, &[machine], options, |_| true)?;
+        self.finder
+            .first_stuck(self.sim, self.review, &replacement, [score::scheduler as Score])
             .is_none()
-            .then_some(offer)
+            .then_some(replacement)
     }
 
     /// May the machine go before its replacement comes? Its pods wait meanwhile, so their PodDisruptionBudgets must allow that.
@@ -225,11 +230,11 @@ fn gets_new_jobs(sim: &Simulation<'_>, machine: MachineIx) -> bool {
 }
 
 /// With the expander `priority`, what was preferred is not given up for what is not, however cheap.
-fn preferred(sim: &Simulation<'_>, old: &[MachineIx]) -> Terms {
+fn same_priority(sim: &Simulation<'_>, old: &[MachineIx]) -> SearchOptions {
     let offerings = old.iter().filter_map(|&machine| sim.machine(machine).offering);
     let priority = offerings.map(|offering| sim.problem.offerings[offering].pool.priority).max();
-    Terms {
+    SearchOptions {
         priority: priority.filter(|_| sim.problem.policy.expander == Expander::Priority),
-        ..Terms::default()
+        ..SearchOptions::default()
     }
 }

@@ -1,24 +1,28 @@
 //! Replacements for machines that must be removed whatever that costs: one at a time, or as many as a budget allows.
 
-use super::{LARGEST_SET, SINGLE_NODES_MAX, Search, preferred};
+use super::finder::{Replacement, SearchOptions};
+use super::{LARGEST_SET, SINGLE_NODES_MAX, Search, same_priority};
 use crate::fleet::MachineIx;
 use crate::pods::predict::score::{self, Score};
 use crate::pods::problem::Keep;
 use crate::pods::scale_down::change::Stuck;
-use crate::pods::scale_down::market::{Offer, Terms};
 use crate::pods::scale_down::proposal::{Obstacle, Proposal};
 use alloc::vec::Vec;
 use ostler_model::{EndCause, Millis};
 
 impl Search<'_, '_> {
-    pub(super) fn for_due(&mut self, stuck: &[MachineIx], proposals: &mut Vec<Proposal>) -> Option<Offer> {
+    pub(super) fn for_due(
+        &mut self,
+        stuck: &[MachineIx],
+        proposals: &mut Vec<Proposal>,
+    ) -> Option<Replacement> {
         let delayed =
             |machine, reason| Proposal::Stay { machine, obstacle: Obstacle::RenewalDelayed(reason) };
 
         let mut ready = Vec::new();
         for &machine in stuck {
             let Some(cause) = self.review.machines[machine].due else { continue };
-            match self.waits_for(machine, cause) {
+            match self.reason_to_delay_launch(machine, cause) {
                 Some(reason) => proposals.push(delayed(machine, reason)),
                 None => ready.push((machine, cause)),
             }
@@ -56,15 +60,17 @@ impl Search<'_, '_> {
     }
 
     /// A maximum or a pod without a place may rule the whole batch out, so ever smaller ones are tried.
-    fn for_batch(&mut self, mut batch: Vec<MachineIx>) -> Option<Offer> {
+    fn for_batch(&mut self, mut batch: Vec<MachineIx>) -> Option<Replacement> {
         batch.truncate(LARGEST_SET);
         while batch.len() > 1 {
-            let terms = Terms { search: Some(Millis(0)), ..preferred(self.sim, &batch) };
-            let ways = [terms, Terms { uniform: true, ..terms }];
-            let offers: Vec<Offer> =
-                ways.into_iter().filter_map(|terms| self.with_enough_room(&batch, terms)).collect();
-            if let Some(offer) = offers.into_iter().min_by_key(|offer| offer.change.rise(self.sim)) {
-                return Some(offer);
+            let options = SearchOptions { search: Some(Millis(0)), ..same_priority(self.sim, &batch) };
+            let ways = [options, SearchOptions { uniform: true, ..options }];
+            let replacements: Vec<Replacement> =
+                ways.into_iter().filter_map(|options| self.with_enough_room(&batch, options)).collect();
+            if let Some(replacement) =
+                replacements.into_iter().min_by_key(|replacement| replacement.change.rise(self.sim))
+            {
+                return Some(replacement);
             }
             batch.truncate(batch.len() * 2 / 3);
         }
@@ -72,31 +78,32 @@ impl Search<'_, '_> {
     }
 
     /// The scheduler packs less tightly than the search, so a machine is added wherever a pod would be stuck.
-    fn with_enough_room(&mut self, old: &[MachineIx], terms: Terms) -> Option<Offer> {
-        let mut offer = self.market.offer(self.sim, old, terms, |_| true)?;
+    fn with_enough_room(&mut self, old: &[MachineIx], options: SearchOptions) -> Option<Replacement> {
+        let mut replacement = self.finder.cheapest(self.sim, old, options, |_| true)?;
         for _ in 0..=old.len().div_ceil(2) {
-            let stuck = self.market.stuck(self.sim, self.review, &offer, [score::scheduler as Score]);
-            let Some(stuck) = stuck else { return Some(offer) };
+            let stuck =
+                self.finder.first_stuck(self.sim, self.review, &replacement, [score::scheduler as Score]);
+            let Some(stuck) = stuck else { return Some(replacement) };
             let (machine, Stuck::Pod(pod)) = stuck else { return None };
 
             let spec = self.sim.problem.cluster.pods[pod as usize].spec;
-            offer = self.market.enlarged(self.sim, &offer, machine, spec)?;
+            replacement = self.finder.enlarged(self.sim, &replacement, machine, spec)?;
         }
         None
     }
 
-    fn for_single(&mut self, machine: MachineIx, cause: EndCause) -> Option<Offer> {
+    fn for_single(&mut self, machine: MachineIx, cause: EndCause) -> Option<Replacement> {
         let is_renewal = matches!(cause, EndCause::Outdated | EndCause::Expired | EndCause::Broken);
-        let terms = if is_renewal { preferred(self.sim, &[machine]) } else { Terms::default() };
-        let terms = Terms { search: Some(Millis(0)), ..terms };
-        let old_first = is_renewal && self.may_drain_first(machine);
+        let options = if is_renewal { same_priority(self.sim, &[machine]) } else { SearchOptions::default() };
+        let options = SearchOptions { search: Some(Millis(0)), ..options };
+        let drain_first = is_renewal && self.may_drain_first(machine);
 
         let ways = [
-            terms,
-            Terms { uniform: true, ..terms },
-            Terms { vanish: true, ..terms },
-            Terms { old_first, ..terms },
+            options,
+            SearchOptions { uniform: true, ..options },
+            SearchOptions { vanish: true, ..options },
+            SearchOptions { drain_first, ..options },
         ];
-        ways.into_iter().find_map(|terms| self.possible(machine, terms))
+        ways.into_iter().find_map(|options| self.feasible_for(machine, options))
     }
 }

@@ -1,12 +1,12 @@
-//! Replacements that save money. The machines that yield the least are tried together: one, two, four and so on. The set
+//! Replacements that save money. The least efficient machines are tried together: one, two, four and so on. The set
 //! that saves the most wins, if it saves enough and the scheduler would find a place for every pod.
 
-use super::{LARGEST_SET, SINGLE_NODES_MAX, Search, preferred};
+use super::finder::{Replacement, SearchOptions};
+use super::{LARGEST_SET, SINGLE_NODES_MAX, Search, same_priority};
 use crate::fleet::MachineIx;
 use crate::pods::predict::score::{self, Score};
 use crate::pods::problem::{Change, Keep};
 use crate::pods::scale_down::change::{Room, Stuck};
-use crate::pods::scale_down::market::{Offer, Terms};
 use crate::pods::scale_down::proposal::Proposal;
 use crate::pods::scale_down::{spread, waiting};
 use crate::pods::{keep, purchase};
@@ -15,16 +15,16 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::{EndCause, Millis, Price};
 
-/// How many offers are checked pod by pod.
+/// How many replacements are checked pod by pod.
 const FINALISTS: usize = 20;
 
 impl Search<'_, '_> {
-    /// The offer that saves the most, once its machines have been unneeded for long enough.
+    /// The replacement that saves the most, once its machines have been unneeded for long enough.
     pub(super) fn for_savings(
         &mut self,
         mut machines: Vec<MachineIx>,
         proposals: &mut Vec<Proposal>,
-    ) -> Option<Offer> {
+    ) -> Option<Replacement> {
         machines.retain(|&machine| self.is_candidate(machine) && !self.sim.machine(machine).has_bounced_pods);
         let order: Vec<MachineIx> =
             machines.iter().copied().filter(|&machine| self.is_wasteful(machine)).collect();
@@ -33,7 +33,7 @@ impl Search<'_, '_> {
             self.for_pinned_spread(&order, &machines).or_else(|| self.for_wasteful(&order, proposals))?;
         let ready = self.propose_waits(&chosen.change, proposals);
 
-        let mut found = Vec::from_iter(self.offer(&ready, Some(purchase::search(self.sim.problem))));
+        let mut found = Vec::from_iter(self.cheaper_than(&ready, Some(purchase::search(self.sim.problem))));
         if ready == chosen.change.remove {
             found.push(chosen);
         }
@@ -41,32 +41,33 @@ impl Search<'_, '_> {
     }
 
     /// The hosts that pin a spread go first, with as few wasteful ones as pay for that. The rest can then simply be removed.
-    fn for_pinned_spread(&mut self, wasteful: &[MachineIx], all: &[MachineIx]) -> Option<Offer> {
+    fn for_pinned_spread(&mut self, wasteful: &[MachineIx], all: &[MachineIx]) -> Option<Replacement> {
         let pinning = spread::pinning(self.sim, wasteful, all);
         if pinning.is_empty() || pinning.len() > LARGEST_SET {
             return None;
         }
 
         let others: Vec<MachineIx> = wasteful.iter().copied().filter(|one| !pinning.contains(one)).collect();
-        ever_more(&others).find_map(|set| {
-            let offer = self.offer(&[&pinning, set].concat(), None)?;
-            self.best([offer].into())
+        doubling_prefixes(&others).find_map(|set| {
+            let replacement = self.cheaper_than(&[&pinning, set].concat(), None)?;
+            self.best([replacement].into())
         })
     }
 
-    fn for_wasteful(&mut self, order: &[MachineIx], proposals: &mut Vec<Proposal>) -> Option<Offer> {
-        let mut found: Vec<Offer> = ever_more(order).filter_map(|set| self.offer(set, None)).collect();
+    fn for_wasteful(&mut self, order: &[MachineIx], proposals: &mut Vec<Proposal>) -> Option<Replacement> {
+        let mut found: Vec<Replacement> =
+            doubling_prefixes(order).filter_map(|set| self.cheaper_than(set, None)).collect();
 
-        // Of machines with one price, the first that has an offer stands for the others.
+        // Of machines with one price, the first that has a replacement stands for the others.
         let mut prices = BTreeSet::new();
         for machine in self.singles(order, proposals) {
             let price = self.sim.machine(machine).price;
             if !prices.contains(&price)
-                && let Some(offer) = self.offer(&[machine], None)
-                && let Some(offer) = self.best([offer].into())
+                && let Some(replacement) = self.cheaper_than(&[machine], None)
+                && let Some(replacement) = self.best([replacement].into())
             {
                 prices.insert(price);
-                found.push(offer);
+                found.push(replacement);
             }
         }
         self.best(found)
@@ -75,16 +76,15 @@ impl Search<'_, '_> {
     fn is_wasteful(&self, machine: MachineIx) -> bool {
         let most = u64::from(100 - self.sim.problem.policy.min_saving_percent.min(100)) * 1_000;
         // Pods have no worth while their pools are full, although `drain_first` can make room there.
-        self.review.machines[machine].yields <= most
+        self.review.machines[machine].efficiency <= most
             || self.review.worth.of_machine(self.sim, machine).is_none()
     }
 
     /// A machine to which a drain moves pods waits until they have come. One that only could take those of an unneeded
     /// machine is a candidate, or each of these would interrupt its wait.
     pub(super) fn is_candidate(&self, machine: MachineIx) -> bool {
-        let (sim, standing) = (&*self.sim, &self.review.machines[machine]);
-        let is_taken =
-            standing.due.is_some() || standing.expects_pods || sim.machine(machine).is_being_replaced();
+        let (sim, state) = (&*self.sim, &self.review.machines[machine]);
+        let is_taken = state.due.is_some() || state.expects_pods || sim.machine(machine).is_being_replaced();
         !is_taken && sim.problem.consolidates(machine) && keep::blockers_are_new(sim, machine)
     }
 
@@ -103,7 +103,7 @@ impl Search<'_, '_> {
 
             let reason = if self.sim.problem.now < waste.until {
                 self.review.machines[machine].blocker.clone().unwrap_or(Keep::NotLongEnough)
-            } else if let Some(reason) = self.waits_for(machine, EndCause::Consolidated) {
+            } else if let Some(reason) = self.reason_to_delay_launch(machine, EndCause::Consolidated) {
                 reason
             } else if budgets.count(self.sim, machine, EndCause::Consolidated) {
                 // This reason remains only if no replacement begins for the ready machines.
@@ -118,55 +118,61 @@ impl Search<'_, '_> {
     }
 
     /// The cheapest mix of offerings, if it pays.
-    fn offer(&mut self, old: &[MachineIx], search: Option<Millis>) -> Option<Offer> {
+    fn cheaper_than(&mut self, old: &[MachineIx], search: Option<Millis>) -> Option<Replacement> {
         let price: u128 = old.iter().map(|&machine| u128::from(self.sim.machine(machine).price.0)).sum();
         let most = price * u128::from(100 - self.sim.problem.policy.min_saving_percent.min(100)) / 100;
-        let old_first = old.len() == 1 && self.may_swap(old[0]);
-        let terms = Terms { old_first, search, ..preferred(self.sim, old) };
+        let drain_first = old.len() == 1 && self.may_swap(old[0]);
+        let options = SearchOptions { drain_first, search, ..same_priority(self.sim, old) };
         let worth = |&(spec, _): &Room| u128::from(self.review.worth.of_pod(spec).unwrap_or(0));
         let is_promising = |rest: &[Room]| price > 0 && rest.iter().map(worth).sum::<u128>() <= most;
-        let offer = self.market.offer(self.sim, old, terms, is_promising);
-        offer.filter(|one| one.change.pays(self.sim))
+        let replacement = self.finder.cheapest(self.sim, old, options, is_promising);
+        replacement.filter(|one| one.change.pays(self.sim))
     }
 
-    /// The possible offer that saves the most.
-    fn best(&mut self, mut found: Vec<Offer>) -> Option<Offer> {
-        found.sort_by_cached_key(|offer| (Reverse(offer.change.saving(self.sim)), offer.change.remove.len()));
-        let mut best: Option<Offer> = None;
-        for offer in found.into_iter().take(FINALISTS) {
+    /// The possible replacement that saves the most.
+    fn best(&mut self, mut found: Vec<Replacement>) -> Option<Replacement> {
+        found.sort_by_cached_key(|replacement| {
+            (Reverse(replacement.change.saving(self.sim)), replacement.change.remove.len())
+        });
+        let mut best: Option<Replacement> = None;
+        for replacement in found.into_iter().take(FINALISTS) {
             let to_beat = best.as_ref().map(|best| best.change.saving(self.sim));
-            best = self.made_possible(offer, to_beat).or(best);
+            best = self.enlarged_to_fit(replacement, to_beat).or(best);
         }
         best
     }
 
     /// Pods move one machine at a time, which packs less tightly than planned. So a machine is added wherever a
-    /// pod would be stuck, for as long as the offer saves enough.
-    fn made_possible(&mut self, mut offer: Offer, to_beat: Option<Price>) -> Option<Offer> {
+    /// pod would be stuck, for as long as the replacement saves enough.
+    fn enlarged_to_fit(
+        &mut self,
+        mut replacement: Replacement,
+        to_beat: Option<Price>,
+    ) -> Option<Replacement> {
         for _ in 0..=self.sim.problem.tuning.most_added_machines {
-            if !self.beats(&offer, to_beat) {
+            if !self.beats(&replacement, to_beat) {
                 return None;
             }
-            let Some(stuck) = self.stuck(&offer) else { return Some(offer) };
+            let Some(stuck) = self.first_stuck(&replacement) else { return Some(replacement) };
             let (machine, Stuck::Pod(pod)) = stuck else { return None };
             let spec = self.sim.problem.cluster.pods[pod as usize].spec;
-            offer = self.market.enlarged(self.sim, &offer, machine, spec)?;
+            replacement = self.finder.enlarged(self.sim, &replacement, machine, spec)?;
         }
         None
     }
 
-    fn beats(&self, offer: &Offer, saving: Option<Price>) -> bool {
-        offer.change.pays(self.sim) && Some(offer.change.saving(self.sim)) > saving
+    fn beats(&self, replacement: &Replacement, saving: Option<Price>) -> bool {
+        replacement.change.pays(self.sim) && Some(replacement.change.saving(self.sim)) > saving
     }
 
-    /// An offer must not rest on luck, since a failed one has cost a launch too.
-    fn stuck(&mut self, offer: &Offer) -> Option<(MachineIx, Stuck)> {
+    /// A replacement must not rest on luck, since a failed one has cost a launch too.
+    fn first_stuck(&mut self, replacement: &Replacement) -> Option<(MachineIx, Stuck)> {
         let deviations = self.sim.problem.tuning.allows_for_deviations.then_some(score::DEVIATIONS);
         let scores = core::iter::once(score::scheduler as Score).chain(deviations.into_iter().flatten());
-        self.market.stuck(self.sim, self.review, offer, scores)
+        self.finder.first_stuck(self.sim, self.review, replacement, scores)
     }
 
-    /// If there are too many, half are those that yield the least, and the others take turns.
+    /// If there are too many, half are the least efficient, and the others take turns.
     fn singles(&self, order: &[MachineIx], proposals: &mut Vec<Proposal>) -> Vec<MachineIx> {
         let (sim, from) = (&*self.sim, &self.sim.problem.turn.replace);
         let cheapest = sim
@@ -192,7 +198,7 @@ impl Search<'_, '_> {
 }
 
 /// The first two machines, the first four, and so on.
-fn ever_more(order: &[MachineIx]) -> impl Iterator<Item = &[MachineIx]> {
+fn doubling_prefixes(order: &[MachineIx]) -> impl Iterator<Item = &[MachineIx]> {
     let sizes = core::iter::successors(Some(2), |size| Some(size * 2));
     sizes
         .take_while(|size| size / 2 < order.len().min(LARGEST_SET))

@@ -28,13 +28,12 @@ impl Unsettled {
         let mut unsettled = Self::default();
         unsettled.changing.extend(sim.opened.iter().map(|one| one.offering));
         for machine in sim.problem.each_machine() {
-            let (record, standing) = (sim.machine(machine), &review.machines[machine]);
+            let (record, state) = (sim.machine(machine), &review.machines[machine]);
             let Some(offering) = record.offering else { continue };
 
-            let begins_its_drain =
-                standing.verdict == Verdict::Drain || record.stage == Stage::DrainRequested;
+            let begins_its_drain = state.verdict == Verdict::Drain || record.stage == Stage::DrainRequested;
             let expects_pods = record.new_in.is_some_and(|change| unfinished.contains(&change));
-            if record.stage.is_coming() || begins_its_drain || standing.wanted.is_some() {
+            if record.stage.is_coming() || begins_its_drain || state.wanted.is_some() {
                 unsettled.changing.insert(offering);
             } else if expects_pods || record.stage.is_leaving() && has_pods_to_move(machine) {
                 unsettled.moving.insert(offering);
@@ -64,14 +63,15 @@ fn only_waits_for_pods_to_stop(sim: &Simulation<'_>, machine: MachineIx) -> bool
 impl Search<'_, '_> {
     pub(super) fn uses_unsettled_offering(&mut self, machine: MachineIx, cause: EndCause) -> bool {
         let record = self.sim.machine(machine);
-        let is_part_of_a_change = record.is_being_replaced() || self.market.mover.received.contains(&machine);
+        let is_part_of_a_change =
+            record.is_being_replaced() || self.finder.mover.receivers.contains(&machine);
         let waits_for_moves = is_part_of_a_change || !self.renews_in_parallel(machine, cause);
         let moving = self.unsettled.moving.iter().filter(|_| waits_for_moves);
 
         let specs: Vec<u32> = self.sim.specs_on(machine).collect();
         self.unsettled.changing.iter().chain(moving).any(|&offering| {
             record.offering == Some(offering)
-                || specs.iter().any(|&spec| self.market.probes.suits(self.sim, spec).has(offering))
+                || specs.iter().any(|&spec| self.finder.probes.suits(self.sim, spec).has(offering))
         })
     }
 }

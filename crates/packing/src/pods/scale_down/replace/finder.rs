@@ -1,13 +1,13 @@
-//! New machines that can stand in for a set of old ones.
+//! Finds the new machines that can replace a set of old ones.
 
-use super::change::{Mover, Pace, Room, Stuck};
-use super::reserve::can_afford;
-use super::review::Review;
-use super::spread;
 use crate::fleet::MachineIx;
 use crate::pods::predict::score::{self, Score};
 use crate::pods::problem::Change;
 use crate::pods::purchase::Purchase;
+use crate::pods::scale_down::change::{Mover, Pace, Room, Stuck};
+use crate::pods::scale_down::reserve::can_afford;
+use crate::pods::scale_down::review::Review;
+use crate::pods::scale_down::spread;
 use crate::pods::scale_up::{new_nodes, pending::PendingGroup, probe::Probes};
 use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeMap;
@@ -16,16 +16,16 @@ use ostler_model::{LaunchCause, Millis, OfferingIx};
 
 /// A replacement, and how it was found.
 #[derive(Clone)]
-pub(super) struct Offer {
+pub(super) struct Replacement {
     pub(super) change: Change,
-    pub(super) terms: Terms,
+    pub(super) options: SearchOptions,
     /// Only a search can quote how cheap the new machines are.
     pub(super) is_searched: bool,
 }
 
 /// How the new machines are chosen.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Terms {
+pub(super) struct SearchOptions {
     /// The lowest priority of their pools.
     pub(super) priority: Option<i32>,
     /// All of one offering. A mix may hold the pods only if each lands on the right node, which no scheduler promises.
@@ -33,49 +33,53 @@ pub(super) struct Terms {
     /// The old nodes are no domains of a topology spread any more.
     pub(super) vanish: bool,
     /// The old machines go first, and leave their room under the limits to the new ones.
-    pub(super) old_first: bool,
+    pub(super) drain_first: bool,
     /// So many pending pods of this spec must get a place too.
     pub(super) pending: Option<(u32, usize)>,
     pub(super) search: Option<Millis>,
 }
 
-impl Terms {
-    /// Whether an offer may have machines of this offering.
+impl SearchOptions {
+    /// Whether a replacement may have machines of this offering.
     pub(super) fn admit(&self, sim: &Simulation<'_>, offering: OfferingIx) -> bool {
         sim.can_launch(offering) && Some(sim.problem.offerings[offering].pool.priority) >= self.priority
     }
 }
 
-/// Finds offers.
-pub(super) struct Market<'m> {
+/// Searches for replacements, and checks them. It leaves the ledger as it was.
+pub(super) struct Finder<'m> {
     pub(super) mover: &'m mut Mover,
     pub(super) probes: &'m mut Probes,
 }
 
-impl Market<'_> {
+impl Finder<'_> {
     /// The cheapest machines for what has no room on the nodes that stay. `is_promising` sees that first, and can spare the
     /// search.
-    pub(super) fn offer(
+    pub(super) fn cheapest(
         &mut self,
         sim: &mut Simulation<'_>,
         old: &[MachineIx],
-        terms: Terms,
+        options: SearchOptions,
         is_promising: impl Fn(&[Room]) -> bool,
-    ) -> Option<Offer> {
-        self.search(sim, old, terms, is_promising, |_, _| {})
+    ) -> Option<Replacement> {
+        self.search(sim, old, options, is_promising, |_, _| {})
     }
 
-    /// Repeats the search that found the offer, and returns what a quote needs to know about the new machines.
-    pub(super) fn purchase(&mut self, sim: &mut Simulation<'_>, offer: &Offer) -> Option<Purchase> {
-        if !offer.is_searched {
+    /// Repeats the search that found the replacement, and returns what a quote needs to know about the new machines.
+    pub(super) fn purchase(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        replacement: &Replacement,
+    ) -> Option<Purchase> {
+        if !replacement.is_searched {
             return None;
         }
 
         let mut purchase = None;
         self.search(
             sim,
-            &offer.change.remove,
-            offer.terms,
+            &replacement.change.remove,
+            replacement.options,
             |_| true,
             |sim, probes| purchase = Purchase::of(sim, probes),
         );
@@ -87,22 +91,22 @@ impl Market<'_> {
         &mut self,
         sim: &mut Simulation<'_>,
         old: &[MachineIx],
-        terms: Terms,
+        options: SearchOptions,
         is_promising: impl Fn(&[Room]) -> bool,
         inspect: impl FnOnce(&mut Simulation<'_>, &mut Probes),
-    ) -> Option<Offer> {
+    ) -> Option<Replacement> {
         let keeps_zones =
             old.iter().any(|&one| spread::holds_a_zone(sim, one) || !spread::may_vanish(sim, one));
         let (trial, rest) =
-            self.mover.pods_without_room(sim, old, terms.vanish || !keeps_zones, terms.pending)?;
+            self.mover.pods_without_room(sim, old, options.vanish || !keeps_zones, options.pending)?;
         let opened = sim.opened.len();
         let taking: Vec<MachineIx> = old.iter().copied().filter(|&machine| sim.takes[machine]).collect();
         for &machine in old {
             sim.takes[machine] = false;
-            sim.supply.give_back(sim.machine(machine).offering, terms.old_first.into());
+            sim.supply.give_back(sim.machine(machine).offering, options.drain_first.into());
         }
 
-        let is_served = !rest.is_empty() && is_promising(&rest) && self.open(sim, &rest, terms);
+        let is_served = !rest.is_empty() && is_promising(&rest) && self.open(sim, &rest, options);
         let mut add: BTreeMap<OfferingIx, u64> = BTreeMap::new();
         sim.opened[opened..].iter().for_each(|one| *add.entry(one.offering).or_default() += 1);
         inspect(sim, self.probes);
@@ -110,20 +114,20 @@ impl Market<'_> {
         self.mover.undo(sim, trial);
         taking.into_iter().for_each(|machine| sim.takes[machine] = true);
         let change = Change { remove: old.to_vec(), add: add.into_iter().collect() };
-        (is_served && !change.add.is_empty()).then_some(Offer { change, terms, is_searched: true })
+        (is_served && !change.add.is_empty()).then_some(Replacement { change, options, is_searched: true })
     }
 
     /// An old machine whose pods would not all get a place once the new ones are up, by any of these scores or when all
-    /// are drained at once. An offer that is to save money must also pay for the headroom that its pods take.
-    pub(super) fn stuck(
+    /// are drained at once. A replacement that is to save money must also pay for the headroom that its pods take.
+    pub(super) fn first_stuck(
         &mut self,
         sim: &mut Simulation<'_>,
         review: &Review<'_>,
-        offer: &Offer,
+        replacement: &Replacement,
         scores: impl IntoIterator<Item = Score>,
     ) -> Option<(MachineIx, Stuck)> {
-        let mut change = offer.change.clone();
-        change.remove.sort_by_cached_key(|&machine| review.rank(sim, machine));
+        let mut change = replacement.change.clone();
+        change.remove.sort_by_cached_key(|&machine| review.removal_order(sim, machine));
 
         let mut ways: Vec<(Score, Pace)> = scores.into_iter().map(|score| (score, Pace::InTurn)).collect();
         if change.remove.len() > 1 && sim.problem.tuning.allows_for_parallel_drains {
@@ -131,7 +135,7 @@ impl Market<'_> {
         }
 
         let first = *change.remove.first()?;
-        let must_pay = offer.terms.pending.is_none() && review.machines[first].due.is_none();
+        let must_pay = replacement.options.pending.is_none() && review.machines[first].due.is_none();
         for (score, pace) in ways {
             let displaced = match self.mover.rehearse(sim, &change, score, pace) {
                 Ok(displaced) => displaced,
@@ -144,22 +148,22 @@ impl Market<'_> {
         None
     }
 
-    /// The offer with one more machine for a pod that would be stuck on an old one. It takes the place of the old one in every
-    /// spread and affinity, and is as large as the others.
+    /// The replacement with one more machine for a pod that would be stuck on an old one. It takes the place of the
+    /// old one in every spread and affinity, and is as large as the others.
     pub(super) fn enlarged(
         &mut self,
         sim: &mut Simulation<'_>,
-        offer: &Offer,
+        replacement: &Replacement,
         old: MachineIx,
         spec: u32,
-    ) -> Option<Offer> {
+    ) -> Option<Replacement> {
         let (offerings, site) = (&sim.problem.offerings, self.probes.topology[sim.machine(old).offering?]);
         let (preferred, holds) = (self.probes.preferred(sim, spec), self.probes.holds(sim, spec));
-        let add = || offer.change.add.iter().copied();
+        let add = || replacement.change.add.iter().copied();
         let will_do = |&offering: &OfferingIx| {
             preferred.has(offering)
                 && self.probes.topology[offering] == site
-                && offer.terms.admit(sim, offering)
+                && replacement.options.admit(sim, offering)
                 && !offerings[offering].price.is_zero()
                 && sim.supply.allows(add().chain([(offering, 1)]))
         };
@@ -171,27 +175,27 @@ impl Market<'_> {
 
         let mut counts: BTreeMap<OfferingIx, u64> = add().collect();
         *counts.entry(offering).or_default() += 1;
-        let change = Change { remove: offer.change.remove.clone(), add: counts.into_iter().collect() };
-        Some(Offer { change, terms: offer.terms, is_searched: false })
+        let change = Change { remove: replacement.change.remove.clone(), add: counts.into_iter().collect() };
+        Some(Replacement { change, options: replacement.options, is_searched: false })
     }
 
     /// Opens machines as for pending pods. Returns whether all have a place.
-    fn open(&mut self, sim: &mut Simulation<'_>, rest: &[Room], terms: Terms) -> bool {
+    fn open(&mut self, sim: &mut Simulation<'_>, rest: &[Room], options: SearchOptions) -> bool {
         let group =
             |equal: &[Room]| PendingGroup::of_others(equal[0].0, equal.len() as u64).only_in(equal[0].1);
         let mut pending: Vec<PendingGroup> = rest.chunk_by(|a, b| a == b).map(group).collect();
         for (offering, option) in OfferingIx::enumerate(&sim.problem.offerings) {
-            if Some(option.pool.priority) < terms.priority {
+            if Some(option.pool.priority) < options.priority {
                 sim.supply.cap(offering, 0);
             }
         }
-        if terms.uniform {
+        if options.uniform {
             let only = self.one_offering(sim, &pending);
             for offering in sim.problem.each_offering().filter(|&offering| Some(offering) != only) {
                 sim.supply.cap(offering, 0);
             }
         }
-        new_nodes::open(sim, self.probes, &mut pending, LaunchCause::Replacement, terms.search);
+        new_nodes::open(sim, self.probes, &mut pending, LaunchCause::Replacement, options.search);
         pending.iter().all(|group| group.left() == 0)
     }
 

@@ -24,7 +24,7 @@ pub(super) fn propose(
         return Vec::new();
     }
 
-    let is_held = review.gate.is_some() || review.machines.iter().any(|standing| standing.wanted.is_some());
+    let is_held = review.global_delay.is_some() || review.machines.iter().any(|state| state.wanted.is_some());
     let mut proposals = Vec::new();
     for &machine in &sim.order {
         let record = sim.machine(machine);
