@@ -72,8 +72,10 @@ fn is_cut_off(draft: &Draft<'_>, record: &Instance, at_once: bool) -> bool {
 
 /// Does the machine end whatever runs on it?
 fn is_ending(draft: &Draft<'_>, record: &Instance) -> bool {
+    // A drain that was found in progress may have been a voluntary one, which waits for its pods.
+    let is_forced = |cause| cause != EndCause::NodeDraining && !Motive::of(cause).is_choice();
     draft.snapshot.policy.shutdown.is_some()
-        || record.state().end_cause().is_some_and(|cause| !Motive::of(cause).is_choice())
+        || record.state().end_cause().is_some_and(is_forced)
         || draft.members().machine(record).is_some_and(|machine| machine.phase == CloudPhase::Stopping)
 }
 
