@@ -5,7 +5,7 @@ use crate::draft::Draft;
 use crate::plan::Subject;
 use crate::reason::Reason;
 use alloc::collections::{BTreeMap, BTreeSet};
-use ostler_lifecycle::{Event, Instance, StateName};
+use ostler_lifecycle::{Event, Instance, StateName, due_effect};
 use ostler_model::{CloudId, CloudPhase, EndCause, Node, NodeStatus, OfferingId};
 
 /// Drained, AllocationTimedOut, InstallFailed and TerminationFailed → Terminating.
@@ -23,7 +23,8 @@ pub(crate) fn take_back(draft: &mut Draft<'_>) {
         return;
     }
     let has_failed = |i: &Instance| {
-        i.state().name() == StateName::TerminationFailed && i.state().end_cause() != Some(EndCause::Reclaimed)
+        (i.state().name() == StateName::TerminationFailed || awaits_a_retry(draft, i))
+            && i.state().end_cause() != Some(EndCause::Reclaimed)
     };
     for old in draft.serials(has_failed) {
         let (instance, members) = (&draft.instances[&old], draft.members());
@@ -43,6 +44,13 @@ pub(crate) fn take_back(draft: &mut Draft<'_>) {
         draft.apply(serial, Event::NodeUp { node: node.id.clone() }, Reason::NodeJoined);
         draft.apply(old, Event::MachineGone { cause: EndCause::Replaced }, Reason::MachineOwnedByOther);
     }
+}
+
+/// Up to a minute passes between two attempts, in which the node may recover and get work.
+fn awaits_a_retry(draft: &Draft<'_>, record: &Instance) -> bool {
+    record.state().name() == StateName::Terminating
+        && record.failed_termination().is_some()
+        && due_effect(record).is_some_and(|effect| draft.snapshot.now < effect.not_before)
 }
 
 /// Shows the failure at each machine that its provider does not terminate, and once for each offering.
