@@ -9,7 +9,7 @@ use crate::steps::scale::trials;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::kube::{Cluster, KubeNode, KubePolicy, PodSpec, ZoneLabels};
+use ostler_model::kube::{Cluster, HOSTNAME, KubeNode, KubePolicy, PodSpec, ZoneLabels};
 use ostler_model::{LaunchCause, NodeId, Offering, OfferingId, Resources};
 use ostler_packing::decision::Unfit;
 use ostler_packing::pods::ledger::Ledger;
@@ -124,7 +124,11 @@ impl<'a> Waiting<'a> {
             let mut requests = self.specs[*spec].requests.iter();
             requests.all(|(name, asked)| asked <= node.allocatable.get(name).saturating_sub(taken.get(name)))
         };
-        (self.daemons..self.specs.len()).filter(is_allowed).filter(has_room).collect()
+        let has_topology = |spec: &usize| {
+            let mut keys = self.specs[*spec].spread.iter().map(|spread| &*spread.topology);
+            keys.all(|key| key == HOSTNAME || node.labels.contains_key(key))
+        };
+        (self.daemons..self.specs.len()).filter(is_allowed).filter(has_topology).filter(has_room).collect()
     }
 }
 
