@@ -139,10 +139,19 @@ impl Search<'_, '_> {
         if part.awaits_a_launch
             || part.is_about_to_change(cause)
             || self.uses_unsettled_offering(machine, cause)
+            || self.awaits_evicted_pods(machine)
         {
             return Some(Keep::AwaitsTurn { cause });
         }
         None
+    }
+
+    /// Such a machine cannot be drained before those pods have come, so its replacement would stand idle.
+    fn awaits_evicted_pods(&self, machine: MachineIx) -> bool {
+        let sim = &*self.sim;
+        let has_pods_to_evict =
+            |other: MachineIx| sim.machine(other).stage.is_leaving() && sim.movable(other).next().is_some();
+        self.finder.mover.receivers.contains(&machine) && sim.problem.each_machine().any(has_pods_to_evict)
     }
 
     /// An offering at its maximum swaps a machine for one that also holds a pending pod.
