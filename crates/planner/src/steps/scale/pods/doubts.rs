@@ -9,7 +9,7 @@ use crate::steps::scale::trials;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::kube::{Cluster, HOSTNAME, KubeNode, KubePolicy, PodSpec, ZoneLabels};
+use ostler_model::kube::{Cluster, KubeNode, KubePolicy, PodSpec, ZoneLabels};
 use ostler_model::{LaunchCause, NodeId, Offering, OfferingId, Resources};
 use ostler_packing::decision::Unfit;
 use ostler_packing::pods::ledger::Ledger;
@@ -124,11 +124,10 @@ impl<'a> Waiting<'a> {
             let mut requests = self.specs[*spec].requests.iter();
             requests.all(|(name, asked)| asked <= node.allocatable.get(name).saturating_sub(taken.get(name)))
         };
-        let has_topology = |spec: &usize| {
-            let mut keys = self.specs[*spec].spread.iter().map(|spread| &*spread.topology);
-            keys.all(|key| key == HOSTNAME || node.labels.contains_key(key))
-        };
-        (self.daemons..self.specs.len()).filter(is_allowed).filter(has_topology).filter(has_room).collect()
+        // Volumes and topology keys count too. But the target of an affinity is not in this empty cluster.
+        let fits_alone =
+            |spec: &usize| !self.specs[*spec].affinity.is_empty() || ledger.fits(*spec as u32, place);
+        (self.daemons..self.specs.len()).filter(is_allowed).filter(fits_alone).filter(has_room).collect()
     }
 }
 
