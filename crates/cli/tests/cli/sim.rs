@@ -119,7 +119,7 @@ fn a_directory() {
         "#]],
     );
     world.check("sim s/good.yaml --format json", expect![[r#"
-        {"file":"s/good.yaml","passed":true,"problems":[],"score":{"simulated":600000,"served":10,"waiting":0,"timed_out":0,"wait_mean":34000,"wait_p50":34400,"wait_p95":36400,"wait_max":36400,"machines":3,"machine_seconds":669,"cost":37210,"evictions":0,"utilization":44,"failures_by_us":0,"failures_by_world":0}}
+        {"file":"s/good.yaml","passed":true,"problems":[],"score":{"simulated":600000,"served":10,"waiting":0,"timed_out":0,"wait_mean":34000,"wait_p50":34400,"wait_p95":36400,"wait_max":36400,"machines":3,"machine_seconds":669,"cost":37210,"evictions":0,"utilization":44,"failures_by_us":0,"failures_by_world":0},"machines":{}}
         --- exit 0
     "#]]);
     world.check("sim missing.yaml", expect![[r#"

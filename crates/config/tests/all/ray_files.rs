@@ -183,6 +183,7 @@ fn rays_variables_are_honoured() {
             availability_recovery: 1 min,
             launch_backoff: 30 s,
             launch_backoff_max: 10 min,
+            probes_shortages: true,
             drain_grace: 10 min,
             install: false,
             joining_pools: {},

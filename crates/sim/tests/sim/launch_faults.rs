@@ -182,8 +182,7 @@ fn check(seeds: impl Iterator<Item = u64>) {
     for seed in seeds {
         let day = Day::of(seed);
         if let Err(why) = day.check() {
-            println!("# seed {seed}: {why}{}", day.scenario());
-            failures.push(format!("seed {seed}: {why}: {day:?}"));
+            failures.push(format!("# seed {seed}: {why}{}", day.scenario()));
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));

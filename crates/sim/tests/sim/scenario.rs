@@ -143,7 +143,25 @@ workloads:
 fn initial_machines_need_an_offering_and_are_bounded() {
     check(
         &format!("{CATALOGUE}machines: {{general: 6000, general/m6i.xlarge-ondemand: 6000}}"),
-        expect![[""]],
+        expect![[r#"
+            error: `machines` has more than 10000 machines in all [OSTLER-C014]
+              --> scenario.yaml:11:11
+            11 | machines: {general: 6000, general/m6i.xlarge-ondemand: 6000}
+               |           ^
+
+            error: `machines.general`: pool `general` consists of offerings [OSTLER-C021]
+              --> scenario.yaml:11:21
+            11 | machines: {general: 6000, general/m6i.xlarge-ondemand: 6000}
+               |                     ^^^^
+             hint: name one of them, such as `general/m6i.xlarge-on-demand`
+
+            error: `machines.general/m6i.xlarge-ondemand`: there is no pool or offering `general/m6i.xlarge-ondemand` [OSTLER-C021]
+              --> scenario.yaml:11:56
+            11 | machines: {general: 6000, general/m6i.xlarge-ondemand: 6000}
+               |                                                        ^^^^
+             hint: did you mean `general/m6i.xlarge-on-demand`?
+
+            3 errors"#]],
     );
 }
 
@@ -152,6 +170,15 @@ fn an_initial_machine_is_billed_and_its_unused_network_interfaces_are_not_strand
     let pod = "{at: 0s, event: pods, app: shop, replicas: 1, requests: {cpu: 3, memory: 11Gi}}";
     check(
         &format!("{CATALOGUE}machines: {{general/m6i.xlarge-on-demand: 1}}\ntimeline: [{pod}]"),
-        expect![[""]],
+        expect![[r#"
+            simulated  10 min
+            requests   1 served, 0 waiting
+            wait       median 980 ms, p95 980 ms, max 980 ms, mean 980 ms
+            machines   0 launched, 600 machine-seconds, cost 0.0320
+            floor      0.0254, which the machines cost 1.26 times
+            spent on   pods 77.9 %, stranded 1.5 %, free 20.4 %, booting 0.2 %
+            evictions  0
+            failures   0 by Ostler, 0 by others
+        "#]],
     );
 }
