@@ -40,7 +40,8 @@ impl Suspect {
             (self.round, self.tries) = (self.next_round(launch), 1);
         } else if self.ends_the_search(launch) {
             self.tries = self.tries.max(self.most_tries());
-        } else if is_next && !is_repeated {
+        } else if is_next && (!is_repeated || self.fault == LaunchFault::Refused && !self.is_shortage()) {
+            // Only in a shortage is the cheapest offering asked again for free.
             self.tries = self.tries.saturating_add(1);
         }
 
