@@ -104,7 +104,7 @@ impl<'a> Waiting<'a> {
         let fitting = |expected: Expected| self.fitting(&expected.node(draft, offering, &self.zones));
 
         // A pod may need a label that was learned, or be kept away by one.
-        let hopes = [fitting(expected.at_its_best(offering)), fitting(Expected::default())];
+        let hopes = [fitting(expected.at_its_best(offering)), fitting(expected.as_declared(offering))];
         let as_learned = fitting(expected);
         hopes.iter().flatten().any(|spec| !as_learned.contains(spec))
     }

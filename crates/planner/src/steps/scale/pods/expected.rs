@@ -135,9 +135,16 @@ impl Expected {
         self.labels.is_some() || !self.taints.is_empty() || !self.lacks.is_empty()
     }
 
+    /// The label of a storage driver is only assumed, so nodes without it do not fall short of the declaration.
+    pub(super) fn as_declared(&self, offering: &Offering) -> Self {
+        let mut lacks = self.lacks.clone();
+        lacks.retain(|key| is_zone_label(key) && &**key != ZONE && !offering.labels.contains_key(key));
+        Self { lacks, ..Self::default() }
+    }
+
     /// The same without anything in which it falls short of the declaration.
     pub(super) fn at_its_best(&self, offering: &Offering) -> Self {
-        let mut best = Self { taints: Vec::new(), lacks: BTreeSet::new(), ..self.clone() };
+        let mut best = Self { taints: Vec::new(), lacks: self.as_declared(offering).lacks, ..self.clone() };
         best.allocatable.0.retain(|name, amount| *amount >= offering.resources.get(name));
         best
     }
