@@ -291,6 +291,9 @@ pub enum Reason {
         times: u32,
         /// When the next one may begin.
         until: Timestamp,
+        /// The last one failed long before its timeout.
+        #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+        ended_early: bool,
     },
     /// So many nodes are not ready at once that none of them is removed or replaced for it.
     TooManyUnready {

@@ -197,7 +197,10 @@ impl Reason {
                 Vocabulary::Kubernetes.nodes((*count).into()),
                 nodes.join(" ")
             ),
-            Self::DrainsKeepFailing { times, until } => format!(
+            Self::DrainsKeepFailing { times, until, ended_early: true } => {
+                format!("{times} drains in a row have failed; trying again in {}", left(*until, now))
+            }
+            Self::DrainsKeepFailing { times, until, ended_early: false } => format!(
                 "{times} drains in a row have failed; trying again in {}. If its pods need longer to move, raise \
                  `drain.timeout`",
                 left(*until, now)

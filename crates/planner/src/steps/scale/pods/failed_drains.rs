@@ -57,7 +57,11 @@ pub(super) fn review(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Clust
         if !nodes.contains(&node) || has_emptied || timeout > failed.timeout || now >= until + LONGEST_WAIT {
             draft.memory.kube.nodes.update(&node, |node| node.failed_drains = None);
         } else if failed.in_a_row > 1 && now < until {
-            draft.warn(Subject::Node(node), Reason::DrainsKeepFailing { times: failed.in_a_row, until });
+            let ended_early = failed.lasted.0 < failed.timeout.0 / 2;
+            draft.warn(
+                Subject::Node(node),
+                Reason::DrainsKeepFailing { times: failed.in_a_row, until, ended_early },
+            );
         }
     }
 }
