@@ -60,6 +60,7 @@ def ostler(program: Path, lab: Lab, day: Day, settings: Settings) -> Autoscaler:
         "scale_down": {
             "unneeded": compressed(900),
             "empty": compressed(60),
+            "move_cost": compressed(600),
             "delay_after_add": "0s",
             "delay_after_failure": compressed(180),
             "pending_hold": compressed(900),

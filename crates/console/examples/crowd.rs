@@ -61,6 +61,7 @@ fn instance(n: u64) -> InstanceReport {
         reason: None,
         closed: None,
         waste: None,
+        overspend: None,
         goes_at: None,
     }
 }

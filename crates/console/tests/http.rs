@@ -231,6 +231,19 @@ fn a_node_that_is_not_ready_yet_is_explained_with_its_machine() {
     assert_eq!(names, ["i-0000002a-1"]);
 }
 
+#[test]
+fn a_node_shows_what_it_has_overspent() {
+    let mut status: serde_json::Value = serde_json::from_str(STATUS).expect("it is JSON");
+    let report = &mut status["workloads"][1]["report"];
+    let since = report["at"].as_u64().expect("a time") - 3_600_000;
+    report["instances"][0]["overspend"] = serde_json::json!({"since": since, "at": since, "total": 0, "per_hour": 80_000, "move_cost": 120_000});
+
+    let status = serde_json::from_value(status).expect("it is a status");
+    let found = find(&status, &Wanted::new("i-0000002a-1", None));
+    let facts = format!("{:?}", explanation(&found[0], &status).facts);
+    assert!(facts.contains("0.080 so far, +0.080 per hour; moving its pods costs 0.120"), "{facts}");
+}
+
 #[tokio::test]
 async fn only_a_demo_has_buttons() {
     let address = well(None).await;

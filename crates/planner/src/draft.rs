@@ -22,6 +22,7 @@ use ostler_model::{
     CloudId, Failure, InstanceId, Node, NodeId, Observed, Offering, OfferingId, Pools, ProviderId, Timestamp,
 };
 use ostler_packing::fleet::Stage;
+use ostler_packing::pods::overspend::Overspend;
 use ostler_packing::pods::problem::{Closed, Waste};
 use ostler_packing::ray::problem::Keep;
 
@@ -68,6 +69,7 @@ pub(crate) struct Explained {
     pub(crate) reason: Option<Box<Reason>>,
     pub(crate) closed: Option<Closed>,
     pub(crate) waste: Option<Waste>,
+    pub(crate) overspend: Option<Overspend>,
 }
 
 impl<'a> Draft<'a> {
@@ -224,6 +226,10 @@ impl<'a> Draft<'a> {
 
     pub(crate) fn wastes(&mut self, serial: Serial, waste: Waste) {
         self.explained.entry(serial).or_default().waste = Some(waste);
+    }
+
+    pub(crate) fn overspends(&mut self, serial: Serial, overspend: Overspend) {
+        self.explained.entry(serial).or_default().overspend = Some(overspend);
     }
 
     /// Is it a launch that waits until others are terminated?

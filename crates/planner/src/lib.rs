@@ -48,6 +48,7 @@ pub use memory::{
     NodeMemory, Nodes, NotTaken, OfferingMemory, PassedOver, PolarsMemory, RayMemory, RefusedRequest,
     Smaller, TakenTurn, Timers, UnneededTimer,
 };
+pub use ostler_packing::pods::overspend::Overspend;
 pub use ostler_packing::pods::problem::{Keep as NodeStays, Waste};
 pub use ownership::UnownedMachine;
 pub use plan::{Note, Plan, Severity, Step, Subject, plan};

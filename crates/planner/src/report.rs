@@ -21,6 +21,7 @@ use ostler_model::{
     Timestamp,
 };
 use ostler_packing::decision::Unfit;
+use ostler_packing::pods::overspend::Overspend;
 use ostler_packing::pods::problem::Waste;
 use ostler_packing::polars::Answer;
 use ostler_packing::ray::problem::{Fault, Keep};
@@ -221,6 +222,9 @@ pub struct InstanceReport {
     /// What its node costs for nothing, if it is unneeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waste: Option<Waste>,
+    /// What its node has cost beyond the worth of its pods.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overspend: Option<Overspend>,
 }
 
 /// Demand that fits nowhere.
@@ -315,11 +319,12 @@ impl Report {
             }
             let why = explained.get_mut(serial).map(core::mem::take).unwrap_or_default();
             let goes_at = goes_at.of(instance, &why);
-            let Explained { kept, reason, closed, waste } = why;
+            let Explained { kept, reason, closed, waste, overspend } = why;
             let ending = instance.state().end_cause().map(|cause| Reason::Removed { cause });
             self.instances.push(InstanceReport {
                 kept: if ending.is_some() { None } else { kept },
                 waste: waste.filter(|_| ending.is_none()),
+                overspend,
                 closed: closed.filter(|_| ending.is_none()).map(|why| Reason::NodeClosed { why }),
                 reason: reason.map(|reason| *reason).or(ending),
                 goes_at,
@@ -368,5 +373,6 @@ fn describe(instance: &Instance) -> InstanceReport {
         goes_at: None,
         closed: None,
         waste: None,
+        overspend: None,
     }
 }

@@ -186,7 +186,10 @@ settings! {
         /// `docs/guides/moves.md`.
         deletion_costs: bool = true;
         /// The least that a replacement must save, as a percentage of the price of what it replaces.
-        min_saving: u32 [0..=100] = 15;
+        min_saving: Option<u32> [0..=100] = ("`15`, or `4` for nodes that have overspent `move_cost`");
+        /// Moving a pod costs as much as running it for this long. A node is replaced once it has overspent that much. See
+        /// `docs/guides/scale-down.md`.
+        move_cost: Millis [0..=DAY] = "10min";
         /// Pending pods keep the nodes that they could run on (`reachable`), or all nodes (`strict`). Nodes above a
         /// maximum and outdated ones go in either case.
         while_pending: WhilePending = "reachable";
@@ -494,7 +497,9 @@ fn kube_policy(settings: &Kubernetes) -> KubePolicy {
         consolidate: down.consolidate,
         close: down.close,
         deletion_costs: down.deletion_costs,
-        min_saving_percent: down.min_saving,
+        min_saving_percent: down.min_saving.unwrap_or_else(|| KubePolicy::default().min_saving_percent),
+        takes_small_savings: down.min_saving.is_none(),
+        move_cost: down.move_cost,
         while_pending: down.while_pending,
         pending_hold: down.pending_hold,
         not_taken_retry: settings.not_taken_retry,

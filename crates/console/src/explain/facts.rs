@@ -6,7 +6,7 @@ use crate::language::{Language, tr};
 use crate::view::{DemandView, MachineView, NodeView, PoolView, WorkloadView, last_listed, workload_view};
 use crate::words::Why;
 use ostler_model::{InstanceId, Scale, Target, Timestamp};
-use ostler_planner::{InstanceReport, PoolReport, Reason, Vocabulary, Waste};
+use ostler_planner::{InstanceReport, Overspend, PoolReport, Reason, Vocabulary, Waste};
 use ostler_wire::{NodeStatusLine, ProviderStatus, Status, WorkloadStatus};
 use std::collections::BTreeSet;
 
@@ -254,6 +254,9 @@ fn about_machine(
             ["unneeded", "不要な時間"],
             &waste.map_or_else(String::new, |waste| wasted(waste, status, language)),
         );
+        if let Some(overspend) = instance.and_then(|one| one.overspend) {
+            facts.add(["overspent", "超過コスト"], &overspent(overspend, status, language));
+        }
         let goes_at = instance.and_then(|one| one.goes_at);
         facts.add(
             ["goes", "削除の予定"],
@@ -301,6 +304,17 @@ fn wasted(waste: Waste, status: &WorkloadStatus, language: Language) -> String {
         language,
         "for {span}, which has wasted {amount} at {per_hour} per hour",
         "{span}(1 時間あたり {per_hour}、これまでの無駄は {amount})"
+    )
+}
+
+fn overspent(account: Overspend, status: &WorkloadStatus, language: Language) -> String {
+    let now = status.report.as_ref().map_or(account.at, |report| report.at);
+    let [total, per_hour, move_cost] = [account.total_at(now), account.per_hour, account.move_cost]
+        .map(|millionths| millionths as f64 / 1e6);
+    tr!(
+        language,
+        "{total:.3} so far, {per_hour:+.3} per hour; moving its pods costs {move_cost:.3}",
+        "これまでに {total:.3}、1 時間あたり {per_hour:+.3}(Pod の移動コストは {move_cost:.3})"
     )
 }
 

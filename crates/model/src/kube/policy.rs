@@ -56,6 +56,12 @@ pub struct KubePolicy {
     pub deletion_costs: bool,
     /// A replacement must save at least this percentage of what it replaces.
     pub min_saving_percent: u32,
+    /// The user has not set that percentage, so a smaller saving is enough for nodes whose waste has lasted.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub takes_small_savings: bool,
+    /// Moving a pod costs as much as running it for this long.
+    #[serde(default = "default_move_cost", skip_serializing_if = "is_default_move_cost")]
+    pub move_cost: Millis,
     /// Which pending pods stop all removals.
     pub while_pending: WhilePending,
     /// For how long a pending pod keeps nodes that it could use.
@@ -249,6 +255,14 @@ const fn default_max_unready_percent() -> u32 {
     20
 }
 
+const fn default_move_cost() -> Millis {
+    Millis::secs(600)
+}
+
+fn is_default_move_cost(cost: &Millis) -> bool {
+    *cost == default_move_cost()
+}
+
 impl Default for KubePolicy {
     /// The defaults that `docs/guides/kubernetes.md` sets beside Cluster Autoscaler's and Karpenter's.
     fn default() -> Self {
@@ -270,6 +284,8 @@ impl Default for KubePolicy {
             close: true,
             deletion_costs: true,
             min_saving_percent: 15,
+            takes_small_savings: true,
+            move_cost: default_move_cost(),
             while_pending: WhilePending::Reachable,
             pending_hold: default_pending_hold(),
             not_taken_retry: default_not_taken_retry(),

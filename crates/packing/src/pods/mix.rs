@@ -12,10 +12,12 @@ use super::binpack::Bits;
 use super::scale_up::has_room;
 use super::scale_up::probe::Probes;
 use super::simulation::Simulation;
+use super::tuning::SMALL_SAVING_PERCENT;
 use alloc::collections::BTreeMap;
+use alloc::rc::Rc;
 use alloc::vec::Vec;
-use ostler_model::OfferingIx;
 use ostler_model::kube::{Expander, HOSTNAME, LabelSelector, PodSpec, ZONE};
+use ostler_model::{OfferingIx, Price};
 
 /// With fewer pods on a node, it matters more how they fit together than what their mean is.
 const FEWEST_PODS: u128 = 8;
@@ -36,19 +38,54 @@ pub(super) struct Mix {
     pub(super) offerings: Bits,
     /// Those of them that have about the best size.
     pub(super) large: Bits,
+    /// `offerings`, and the larger ones for a load that lasts. These lose less to DaemonSets.
+    pub(super) lasting: Bits,
+    /// `lasting`, and smaller ones for the pods that are left over.
+    pub(super) all_sizes: Bits,
+    /// What pods cost on the best of `lasting`, in thousandths of what they cost on the best of `offerings`.
+    pub(super) lasting_permille: u64,
+    /// For each offering with nodes: what the pods that fill one would cost per hour on the best nodes of its zone. Nodes
+    /// that are as good as those for a peak count as the best, or each peak would be moved to large nodes and back.
+    pub(super) worth_when_full: BTreeMap<OfferingIx, u64>,
+}
+
+/// Which offerings of a mix a replacement may have.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum NodeSizes {
+    /// Such nodes can be removed one by one while the load falls.
+    ForPeaks,
+    Lasting,
+    #[default]
+    All,
+}
+
+impl Mix {
+    pub(super) const fn with(&self, sizes: NodeSizes) -> &Bits {
+        match sizes {
+            NodeSizes::ForPeaks => &self.offerings,
+            NodeSizes::Lasting => &self.lasting,
+            NodeSizes::All => &self.all_sizes,
+        }
+    }
 }
 
 /// The mix of each spec that is part of one. `open` are the offerings that can launch a machine.
-pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> BTreeMap<u32, Mix> {
+pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> BTreeMap<u32, Rc<Mix>> {
     let problem = sim.problem;
     if problem.policy.expander != Expander::Cost || !problem.tuning.buys_for_the_mix {
         return BTreeMap::new();
     }
     // Jobs may use the machines of a mix, but they end and so do not shape it.
     let (mut counts, mut pending) = (BTreeMap::<u32, u128>::new(), BTreeMap::<u32, u128>::new());
+    let mut pinned = BTreeMap::<u32, u128>::new();
     for pod in problem.cluster.pods.iter().filter(|pod| pod.is_movable() && pod.ignored.is_none()) {
         let count = u128::from(!problem.must_complete(pod));
         *counts.entry(pod.spec).or_default() += count;
+        // An old pod stays on its node. The successors of a new one may soon come to others.
+        let is_new = pod.waits() || problem.now.since(pod.created_at) < problem.policy.cost.lifetime;
+        if is_new && problem.blocker(pod).is_some() {
+            *pinned.entry(pod.spec).or_default() += count;
+        }
         if pod.waits() {
             *pending.entry(pod.spec).or_default() += count;
         }
@@ -67,15 +104,13 @@ pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> 
     for ((offerings, _), pods) in classes {
         let waiting: u128 = pods.iter().filter_map(|(spec, _)| pending.get(spec)).sum();
         let is_base_load = 2 * waiting > pods.iter().map(|(_, count)| count).sum();
-        let unfilled_percent = if is_base_load {
-            problem.tuning.base_unfilled_percent
-        } else {
-            problem.tuning.peak_unfilled_percent
-        };
-        let class = Class { sim, probes, offerings: &offerings, pods: &merge_equal_requests(sim, &pods) };
-        let Some((mix, best)) = class.mix(unfilled_percent) else { continue };
+        let pinned = pods.iter().filter_map(|(spec, _)| pinned.get(spec)).sum();
+        let class =
+            Class { sim, probes, offerings: &offerings, pods: &merge_equal_requests(sim, &pods), pinned };
+        let Some((mix, best)) = class.mix(is_base_load) else { continue };
+        let mix = Rc::new(mix);
         let fitting = pods.iter().filter(|(spec, _)| has_room(sim.ledger.request(*spec), &probes.free[best]));
-        mixes.extend(fitting.map(|&(spec, _)| (spec, mix.clone())));
+        mixes.extend(fitting.map(|&(spec, _)| (spec, Rc::clone(&mix))));
     }
     mixes
 }
@@ -105,6 +140,8 @@ struct Class<'c, 'a> {
     offerings: &'c Bits,
     /// Specs, and how many pods each has.
     pods: &'c [(u32, u128)],
+    /// How many of them may not be evicted.
+    pinned: u128,
 }
 
 /// What some pods ask for together.
@@ -132,7 +169,12 @@ impl Load {
         self.nodes(room, true).div_ceil(WHOLE_NODE)
     }
 
-    /// The same in [`WHOLE_NODE`]. The gap on each machine is half a pod.
+    /// What it would cost on full machines with this room and this price, in an arbitrary unit.
+    pub(super) fn cost_when_full(&self, room: &[i64], price: Price) -> u128 {
+        self.nodes(room, false) * u128::from(price.0)
+    }
+
+    /// The number of machines, in [`WHOLE_NODE`]. The gap on each machine is half a pod.
     fn nodes(&self, room: &[i64], with_gap: bool) -> u128 {
         let nodes = |(&sum, &has): (&u128, &i64)| {
             let gap = if with_gap { sum / self.pods.max(1) / 2 } else { 0 };
@@ -144,7 +186,7 @@ impl Load {
 
 impl Class<'_, '_> {
     /// Also returns the best offering. Prices differ between zones, and pods may need each zone, so each has its own best size.
-    fn mix(&self, unfilled_percent: u128) -> Option<(Mix, OfferingIx)> {
+    fn mix(&self, is_base_load: bool) -> Option<(Mix, OfferingIx)> {
         let mut zones: BTreeMap<_, Vec<OfferingIx>> = BTreeMap::new();
         for offering in self.offerings.iter() {
             zones
@@ -153,19 +195,29 @@ impl Class<'_, '_> {
                 .push(offering);
         }
         // The last machine of each zone has room to spare, and so do about two more while the load changes.
-        let unfilled = (2 + zones.len() as u128) * WHOLE_NODE * unfilled_percent / 100;
+        let last_nodes = (2 + zones.len() as u128) * WHOLE_NODE;
+        let tuning = self.sim.problem.tuning;
+        let unfilled_percent =
+            if is_base_load { tuning.base_unfilled_percent } else { tuning.peak_unfilled_percent };
         let alone: BTreeMap<u32, u128> =
             self.pods.iter().map(|&(spec, _)| (spec, self.alone(spec))).collect();
         let bill = |offering: OfferingIx| {
-            let nodes = self.load(offering).nodes(&self.probes.free[offering], true) + unfilled;
+            let nodes = self.load(offering).nodes(&self.probes.free[offering], true);
             let too_large = self.pods.iter().filter(|(spec, _)| !self.fits(*spec, offering));
-            nodes * self.price(offering)
+            (nodes + self.kept_by_pinned_pods(nodes)) * self.price(offering)
                 + too_large.map(|(spec, count)| count * alone[spec] * WHOLE_NODE).sum::<u128>()
         };
         let (mut mix, mut cheapest) = (Mix::default(), Vec::new());
         for offerings in zones.into_values() {
-            let (lowest, best) = offerings.iter().map(|&offering| (bill(offering), offering)).min()?;
-            self.add_like(best, &offerings, &mut mix);
+            let bills: Vec<_> = offerings.iter().map(|&offering| (bill(offering), offering)).collect();
+            let best_at = |unfilled_percent: u128| {
+                let unfilled = last_nodes * unfilled_percent / 100;
+                bills.iter().map(|&(bill, offering)| (bill + unfilled * self.price(offering), offering)).min()
+            };
+
+            let (lowest, best) = best_at(unfilled_percent)?;
+            let (_, base) = best_at(tuning.base_unfilled_percent)?;
+            self.add_zone(best, base, &offerings, &mut mix);
             cheapest.push((lowest, best));
         }
         let (_, best) = cheapest.into_iter().min()?;
@@ -175,19 +227,52 @@ impl Class<'_, '_> {
         (is_mixed && self.price(best) > 0).then_some((mix, best))
     }
 
-    /// Adds those of the offerings that are as good as the best one when they are full, and not much larger.
-    fn add_like(&self, best: OfferingIx, offerings: &[OfferingIx], mix: &mut Mix) {
+    /// Each pinned pod may keep a node of its own. This assumes that for a quarter of the time, the other pods need only a
+    /// quarter of the nodes.
+    fn kept_by_pinned_pods(&self, nodes: u128) -> u128 {
+        (self.pinned * WHOLE_NODE).min(nodes).saturating_sub(nodes / 4) / 4
+    }
+
+    /// Adds the offerings of one zone, in which `best` has the best size for the pending pods and `base` for lasting ones.
+    fn add_zone(&self, best: OfferingIx, base: OfferingIx, offerings: &[OfferingIx], mix: &mut Mix) {
         let load = self.load(best);
-        let when_full =
-            |offering: OfferingIx| load.nodes(&self.probes.free[offering], false) * self.price(offering);
-        let suits = |&&offering: &&OfferingIx| {
-            when_full(offering) * 100 <= when_full(best) * (100 + TOLERANCE_PERCENT)
-                && self.price(offering) <= self.price(best) * 3 / 2
+        let when_full = |offering: OfferingIx| {
+            load.cost_when_full(&self.probes.free[offering], self.sim.problem.offerings[offering].price)
         };
-        for &offering in offerings.iter().filter(suits) {
-            mix.offerings.set(offering);
-            if self.price(offering) >= self.price(best) * 2 / 3 {
-                mix.large.set(offering);
+        let on_best = when_full(best);
+        let permille = (when_full(base) * 1000 / on_best.max(1)).min(1000);
+        mix.lasting_permille = mix.lasting_permille.max(permille as u64);
+
+        let mut by_price: Vec<_> =
+            offerings.iter().map(|&offering| (self.price(offering), when_full(offering), offering)).collect();
+        by_price.sort_unstable();
+        let (mut rivals, mut lowest) = (by_price.iter().peekable(), u128::MAX);
+
+        for &(price, cost, offering) in &by_price {
+            let is_as_good_as = |other: u128| cost * 100 <= other * (100 + TOLERANCE_PERCENT);
+            if is_as_good_as(on_best) && price <= self.price(best) * 3 / 2 {
+                mix.offerings.set(offering);
+                if price >= self.price(best) * 2 / 3 {
+                    mix.large.set(offering);
+                }
+            }
+
+            // Each size has its own best shape.
+            while let Some(&(_, rival, _)) = rivals.next_if(|&&(other, ..)| other <= price * 3 / 2) {
+                lowest = lowest.min(rival);
+            }
+            if mix.offerings.has(offering) || is_as_good_as(lowest) && price <= self.price(base) * 3 / 2 {
+                mix.all_sizes.set(offering);
+                if mix.offerings.has(offering) || is_as_good_as(on_best) && price <= self.price(base) * 5 / 4
+                {
+                    mix.lasting.set(offering);
+                }
+            }
+
+            if self.sim.size_of(offering) > 0 {
+                let is_good_enough = cost * u128::from(100 - SMALL_SAVING_PERCENT) <= on_best * 100;
+                let worth = if is_good_enough { price } else { price * when_full(base) / cost };
+                mix.worth_when_full.insert(offering, u64::try_from(worth).unwrap_or(u64::MAX));
             }
         }
     }

@@ -14,6 +14,7 @@ mod keep;
 pub mod ledger;
 mod max_share;
 mod mix;
+pub mod overspend;
 pub mod predict;
 mod preferences;
 pub mod problem;

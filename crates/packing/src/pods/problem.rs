@@ -1,6 +1,7 @@
 //! The question that placement answers for Kubernetes nodes, and its answer.
 
 use super::fit::{node_affinity, taints};
+use super::overspend::Overspend;
 use super::tuning::Tuning;
 use crate::decision::{Launch, Removal, Unfit};
 use crate::fleet::{MachineIx, Stage};
@@ -209,6 +210,7 @@ pub struct Machine {
     pub node: Option<usize>,
     /// What it costs.
     pub price: Price,
+    pub is_spot: bool,
     /// Made in a way that the configuration no longer asks for, too old, or broken.
     pub outdated: bool,
     /// It is outdated because it is broken.
@@ -217,6 +219,8 @@ pub struct Machine {
     pub keep: Option<Keep>,
     /// It has been unneeded for as long as from then until now, after taking off the time in which it was needed.
     pub unneeded_since: Option<Timestamp>,
+    /// From the last [`Decision::overspend`].
+    pub overspend: Option<Overspend>,
     /// Since when its node has been observed not to be ready.
     pub unready_since: Option<Timestamp>,
     /// By Ostler's own clock; `None` if it was adopted.
@@ -258,10 +262,12 @@ impl Machine {
             stage,
             node,
             price,
+            is_spot: false,
             outdated: false,
             broken: false,
             keep: None,
             unneeded_since: None,
+            overspend: None,
             unready_since: None,
             launched_at: None,
             apps_moved_at: None,
@@ -301,6 +307,8 @@ pub struct Decision {
     pub used: Vec<MachineIx>,
     /// What those that a change could remove waste, and when their wait ends.
     pub waste: Vec<(MachineIx, Waste)>,
+    /// What machines have cost beyond the worth of their pods. The planner remembers it.
+    pub overspend: Vec<(MachineIx, Overspend)>,
     /// Why each machine stays that does not go.
     pub kept: Vec<(MachineIx, Keep)>,
     /// Machines that should go whatever that costs, and that a pod keeps.
@@ -542,4 +550,11 @@ pub enum Keep {
     NotLookedAt,
     /// Ostler cannot judge something on it.
     CannotJudge { what: Arc<str> },
+}
+
+impl Keep {
+    /// Whether a replacement that has begun goes on although this keeps its old machine for now.
+    pub const fn only_delays_a_replacement(&self) -> bool {
+        matches!(self, Self::Leaving | Self::NeededByPending | Self::DrainFailed)
+    }
 }

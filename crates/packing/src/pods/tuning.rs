@@ -13,9 +13,9 @@ pub struct Tuning {
     pub expects_growth: bool,
     /// A few pods in a quiet cluster get the cheapest machines that hold them.
     pub buys_exactly_for_few_pods: bool,
-    /// How much of the last nodes is expected to stay unused if most pods are pending. Less gives larger nodes.
+    /// How much of the last nodes is expected to stay unused for a load that lasts. Less gives larger nodes.
     pub base_unfilled_percent: u128,
-    /// The same for nodes that are added later. Small ones are more likely to become empty without evictions.
+    /// The same for the nodes of a peak. Small ones are more likely to become empty without evictions.
     pub peak_unfilled_percent: u128,
     /// A launch may cost so much more than the cheapest, if the scheduler would then need fewer further machines.
     pub premium_percent: u128,
@@ -31,8 +31,6 @@ pub struct Tuning {
     pub closes_the_emptiest: bool,
     /// A node that only unmovable pods of little worth keep is closed.
     pub closes_overpriced_nodes: bool,
-    /// An unneeded node is closed for the last quarter of its wait.
-    pub closes_before_a_removal: bool,
     /// While a leader moves, the nodes without room for its followers are closed.
     pub steers_leaders: bool,
     /// A leader's node may be replaced by a larger one than its pods need.
@@ -41,14 +39,12 @@ pub struct Tuning {
     pub prefers_waiting_nodes: bool,
     /// While the load stays the same, one wait covers all nodes of the same apps.
     pub waits_once_at_a_steady_load: bool,
-    /// While pods keep arriving, moving a pod costs as much as running it for so many times `unneeded`.
-    pub move_cost: u64,
+    /// While pods keep arriving, a node with free room waits for up to so many times `unneeded`.
+    pub longest_wait: u64,
     /// So many machines may be added to a replacement that the scheduler would not fill as planned.
     pub most_added_machines: usize,
     /// A replacement must also work if the scheduler deviates from its model.
     pub allows_for_deviations: bool,
-    /// A replacement must also work if all of its old nodes are drained at once.
-    pub allows_for_parallel_drains: bool,
     /// Moved pods that needed a machine again stay there for a while.
     pub backs_off_after_a_bounce: bool,
 }
@@ -66,15 +62,13 @@ const DEFAULT: Tuning = Tuning {
     ranks_new_nodes: true,
     closes_the_emptiest: true,
     closes_overpriced_nodes: true,
-    closes_before_a_removal: true,
     steers_leaders: true,
     tries_each_offering_for_a_leader: true,
     prefers_waiting_nodes: true,
     waits_once_at_a_steady_load: true,
-    move_cost: 5,
+    longest_wait: 5,
     most_added_machines: 8,
     allows_for_deviations: true,
-    allows_for_parallel_drains: true,
     backs_off_after_a_bounce: true,
 };
 
@@ -82,6 +76,9 @@ const DEFAULT: Tuning = Tuning {
 pub const BOUNCE_BACKOFF: Backoff = Backoff { first: Millis::secs(4 * 3600), most: Millis::secs(24 * 3600) };
 /// The load counts as the same until the number of pods has changed by more than this.
 pub const SAME_LOAD_PERCENT: u32 = 10;
+
+/// A node may cost so much more than its pods are worth, and no replacement is made for less. Prices swing that much.
+pub const SMALL_SAVING_PERCENT: u32 = 4;
 
 /// A name, and how to turn the rule off.
 pub type Rule = (&'static str, fn(&mut Tuning));
@@ -99,15 +96,13 @@ pub const RULES: &[Rule] = &[
     ("reserved", |tuning| tuning.ranks_new_nodes = false),
     ("emptiest", |tuning| tuning.closes_the_emptiest = false),
     ("overpriced", |tuning| tuning.closes_overpriced_nodes = false),
-    ("early-closing", |tuning| tuning.closes_before_a_removal = false),
     ("steering", |tuning| tuning.steers_leaders = false),
     ("swaps", |tuning| tuning.tries_each_offering_for_a_leader = false),
     ("waiting-first", |tuning| tuning.prefers_waiting_nodes = false),
     ("steady-wait", |tuning| tuning.waits_once_at_a_steady_load = false),
-    ("move-cost", |tuning| tuning.move_cost = 0),
+    ("long-wait", |tuning| tuning.longest_wait = 0),
     ("more-machines", |tuning| tuning.most_added_machines = 0),
     ("deviations", |tuning| tuning.allows_for_deviations = false),
-    ("drains-at-once", |tuning| tuning.allows_for_parallel_drains = false),
     ("bounces", |tuning| tuning.backs_off_after_a_bounce = false),
 ];
 

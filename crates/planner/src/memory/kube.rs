@@ -64,6 +64,12 @@ impl ActiveChange {
 }
 
 impl KubeMemory {
+    pub(crate) fn stop_removing(&mut self, node: &NodeId) {
+        for change in &mut self.changes {
+            change.old.remove(node);
+        }
+    }
+
     /// The expected moves of all changes.
     pub(crate) fn moves(&self) -> BTreeMap<Arc<str>, Arc<str>> {
         self.changes.iter().flat_map(|change| change.moves.clone()).collect()

@@ -3,10 +3,12 @@
 use super::UnneededTimer;
 use alloc::collections::BTreeMap;
 use ostler_model::{Millis, NodeId, Resources, Timestamp};
+use ostler_packing::pods::overspend::Overspend;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeMemory {
     pub unneeded: Option<UnneededTimer>,
+    pub overspend: Option<Overspend>,
     /// Since when Ostler has observed that the node is not ready.
     pub unready_since: Option<Timestamp>,
     /// Since when Ostler has observed that the node is ready but broken.
@@ -23,6 +25,7 @@ pub struct NodeMemory {
 
 static NOTHING: NodeMemory = NodeMemory {
     unneeded: None,
+    overspend: None,
     unready_since: None,
     broken_since: None,
     most_devices: None,

@@ -170,6 +170,7 @@ impl NodeMemory {
     fn each_time(&mut self, visit: &mut impl FnMut(Counts, &mut Timestamp)) {
         let Self {
             unneeded,
+            overspend,
             unready_since,
             broken_since,
             drain_failed_at,
@@ -182,7 +183,11 @@ impl NodeMemory {
         if let Some(Clock::Runs { since }) = unneeded.as_mut().map(|timer| &mut timer.clock) {
             visit(Counts::Observed, since);
         }
-        for time in unready_since.iter_mut().chain(broken_since) {
+        for time in unready_since
+            .iter_mut()
+            .chain(broken_since)
+            .chain(overspend.iter_mut().flat_map(|one| [&mut one.since, &mut one.at]))
+        {
             visit(Counts::Observed, time);
         }
         for time in drain_failed_at

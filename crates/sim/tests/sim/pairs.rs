@@ -20,6 +20,14 @@ fn consolidation_more_types_and_a_cron_job_do_not_raise_the_mean_bill() {
     }
 }
 
+#[test]
+#[ignore = "long tier: make test-days"]
+fn steady_pods_end_at_nearly_the_same_price_from_any_first_fleet() {
+    let pairs = pairs(&mut (0..SEEDS).map(Days::new).collect::<Vec<_>>(), Law::Fleet);
+    let ratios: Vec<_> = pairs.iter().map(|pair| pair.ratio.expect("a law about bills")).collect();
+    assert!(ratios.iter().all(|&ratio| ratio <= 1.05), "{ratios:?}");
+}
+
 /// The first needs a margin for the scheduler, the others a model of evictions that wait for a budget.
 #[test]
 fn a_steady_pod_is_not_moved_by_changes_that_only_work_by_luck() {

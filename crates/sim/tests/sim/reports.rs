@@ -53,6 +53,11 @@ fn kubernetes_clusters_settle_on_cheap_nodes() {
 }
 
 #[test]
+fn the_bill_does_not_depend_on_the_first_nodes() {
+    check("fleet", 10);
+}
+
+#[test]
 fn no_work_ends_without_a_deadline() {
     check("disruption", 10);
     check("drains", 10);

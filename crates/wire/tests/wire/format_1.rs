@@ -199,7 +199,7 @@ fn a_replacement_that_is_under_way_is_finished() {
 #[test]
 fn additions_to_the_memory_are_kept_whole() {
     let json = |text: &str| serde_json::from_str::<serde_json::Value>(text).expect("JSON");
-    for name in ["attempts", "attach-limits", "features", "moves"] {
+    for name in ["attempts", "attach-limits", "features", "moves", "overspend"] {
         let text = std::fs::read_to_string(file(&format!("additions/{name}.json"))).expect("a sample");
         let memory: Memory = memory_from_text(&text).expect("it can be read");
         assert_eq!(json(&memory_to_text(&memory)), json(&text), "{name}");

@@ -60,14 +60,6 @@ impl Trial {
     }
 }
 
-/// How the machines of a change are drained.
-#[derive(Clone, Copy)]
-pub(super) enum Pace {
-    InTurn,
-    /// As they are when the budgets allow it.
-    AtOnce,
-}
-
 /// Which headroom a trial takes off the ledger before the pods move.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Lift {
@@ -130,16 +122,7 @@ impl Mover {
         sim: &mut Simulation<'_>,
         change: &Change,
     ) -> Result<Trial, (MachineIx, Stuck)> {
-        self.try_at_pace(sim, change, Pace::InTurn)
-    }
-
-    fn try_at_pace(
-        &mut self,
-        sim: &mut Simulation<'_>,
-        change: &Change,
-        pace: Pace,
-    ) -> Result<Trial, (MachineIx, Stuck)> {
-        let mut likely = self.attempt(sim, change, pace, self.lift)?;
+        let mut likely = self.attempt(sim, change, self.lift)?;
         if likely.displaced.is_empty() {
             return Ok(likely);
         }
@@ -147,19 +130,18 @@ impl Mover {
         // Nothing is launched on a prediction. Until the pods have taken the headroom, they are planned beside it.
         let displaced = core::mem::take(&mut likely.displaced);
         self.undo(sim, likely);
-        Ok(Trial { displaced, ..self.attempt(sim, change, pace, Lift::Own)? })
+        Ok(Trial { displaced, ..self.attempt(sim, change, Lift::Own)? })
     }
 
     fn attempt(
         &mut self,
         sim: &mut Simulation<'_>,
         change: &Change,
-        pace: Pace,
         lift: Lift,
     ) -> Result<Trial, (MachineIx, Stuck)> {
         let mut trial = self.begin(sim, &change.remove, lift)?;
         self.targets.added = change.open(sim);
-        let result = self.move_all(sim, &change.remove, pace, &mut trial);
+        let result = self.move_all(sim, &change.remove, &mut trial);
         self.targets.added.clear();
 
         let stuck = match result {
@@ -176,14 +158,10 @@ impl Mover {
         &mut self,
         sim: &mut Simulation<'_>,
         machines: &[MachineIx],
-        pace: Pace,
         trial: &mut Trial,
     ) -> Result<(), (MachineIx, Stuck)> {
         let claims = headroom::lift(sim, &trial.lifted);
-        match pace {
-            Pace::InTurn => self.empty_in_turn(sim, machines, trial)?,
-            Pace::AtOnce => self.empty_together(sim, machines)?,
-        }
+        self.empty_in_turn(sim, machines, trial)?;
 
         let placement = self.reserve.place_again(sim, &mut self.targets, machines, claims);
         let placement = placement.map_err(|OutOfWork| (machines[0], Stuck::Work))?;
@@ -198,10 +176,9 @@ impl Mover {
         sim: &mut Simulation<'_>,
         change: &Change,
         score: Score,
-        pace: Pace,
     ) -> Result<Vec<Claim>, (MachineIx, Stuck)> {
         let usual = core::mem::replace(&mut self.score, score);
-        let trial = self.try_at_pace(sim, change, pace);
+        let trial = self.try_change(sim, change);
         self.score = usual;
 
         let trial = trial?;
@@ -369,36 +346,6 @@ impl Mover {
         Ok(())
     }
 
-    /// The pods of all machines are evicted in one order, so the last replica of an app may come after all other pods.
-    fn empty_together(
-        &mut self,
-        sim: &mut Simulation<'_>,
-        machines: &[MachineIx],
-    ) -> Result<(), (MachineIx, Stuck)> {
-        let mut pods = Vec::new();
-        let mut hosts = BTreeMap::new();
-        for &machine in machines {
-            let Some(node) = sim.nodes[machine] else { continue };
-            sim.ledger.remove_node(node);
-            for pod in sim.movable(machine).filter(|pod| !pod.must_complete()) {
-                hosts.insert(pod.at, machine);
-                pods.push(pod);
-            }
-        }
-
-        let pods = self.in_waves(sim, pods).concat();
-        let moves: Vec<_> = pods.iter().map(|pod| PodMove { spec: pod.spec, from: None }).collect();
-        let places = predict(sim, &moves, self.variant(), |sim, index, feasible| {
-            let (pod, machine) = (pods[index], hosts[&pods[index].at]);
-            let moving_pod = moving_pod(sim, machine, pod.spec);
-            self.targets
-                .filter(sim, moving_pod, &SpreadOut::default(), feasible)
-                .map_err(|OutOfWork| (machine, Stuck::Work))?;
-            if feasible.is_empty() { Err((machine, Stuck::Pod(pod.at))) } else { Ok(()) }
-        });
-        places.map(drop)
-    }
-
     /// Ostler evicts the pods itself, so it knows their order.
     const fn variant(&self) -> Variant {
         Variant { order: Order::AsGiven, score: self.score }
@@ -524,10 +471,10 @@ impl Change {
         self.price(sim) - self.new_price(sim) - sim.problem.policy.cost.of_moves(moves)
     }
 
-    /// Does it save `min_saving`, and keep to minimums and shares?
-    pub(super) fn pays(&self, sim: &Simulation<'_>) -> bool {
+    /// Does it save this percentage, and keep to minimums and shares?
+    pub(super) fn pays(&self, sim: &Simulation<'_>, percent: u32) -> bool {
         let saving = u128::from(self.saving(sim).0);
-        let wanted = u128::from(self.price(sim).0) * u128::from(sim.problem.policy.min_saving_percent);
+        let wanted = u128::from(self.price(sim).0) * u128::from(percent);
         let before = max_share::sizes(sim);
         let mut after = before.clone();
         self.add.iter().for_each(|&(offering, count)| after[offering] += count);

@@ -172,13 +172,18 @@ fn spares(sim: &Simulation<'_>, review: &Review<'_>) -> Vec<(MachineIx, Closed)>
 fn why(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, pods_move: bool) -> Option<Closed> {
     let (problem, record, state) = (sim.problem, sim.machine(machine), &review.machines[machine]);
     let is_pinned = matches!(state.verdict.reason()?, Keep::Blocked { .. });
-    if matches!(state.verdict, Verdict::Fixed(_)) && !is_pinned {
+    let is_replaced = record.is_being_replaced()
+        && !matches!(&state.verdict, Verdict::Fixed(keep) if !keep.only_delays_a_replacement());
+    if matches!(state.verdict, Verdict::Fixed(_)) && !is_pinned && !is_replaced {
         return None;
     }
     if let Some(cause) = state.due {
         let signals_operators =
             waits_for_a_budget(sim, review, machine) && review.drains.allow(sim, machine, cause);
         return Some(Closed::Due { cause, signals_operators });
+    }
+    if is_replaced {
+        return Some(Closed::Unneeded);
     }
     if is_pinned
         && problem.tuning.closes_overpriced_nodes
@@ -187,15 +192,11 @@ fn why(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, pods_move:
         let worth = u32::try_from(state.efficiency / 1_000).unwrap_or(u32::MAX);
         return Some(Closed::Overpriced { worth, last: state.costs_more_than_spares });
     }
-    // A node is closed after three quarters of `unneeded`, so not for every dip in the load. One that is needed again stays
-    // closed until its wait has run down to that, so it does not open for every pod that comes and goes either.
-    let (is_unneeded, unneeded) =
-        (matches!(state.verdict, Verdict::Unneeded(_)), problem.unneeded_for(machine, false));
-    let ends = [state.waste.map(|waste| waste.until), record.unneeded_since.map(|since| since + unneeded)];
-    let goes_soon = problem.tuning.closes_before_a_removal
-        && ends.into_iter().flatten().any(|until| until.since(problem.now).0 <= unneeded.0 / 4);
+
     // Changes are tried with all unneeded nodes closed.
-    (goes_soon || is_unneeded && (pods_move || record.is_being_replaced())).then_some(Closed::Unneeded)
+    let is_unneeded = matches!(state.verdict, Verdict::Unneeded(_));
+    let has_waited = state.waste.is_some_and(|waste| waste.until <= problem.now);
+    (has_waited || is_unneeded && pods_move).then_some(Closed::Unneeded)
 }
 
 fn waits_for_a_budget(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx) -> bool {

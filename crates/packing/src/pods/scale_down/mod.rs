@@ -17,6 +17,7 @@ mod reserve;
 mod review;
 mod spread;
 mod steering;
+mod target_price;
 mod targets;
 mod verdict;
 mod waiting;

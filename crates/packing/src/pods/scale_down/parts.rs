@@ -27,7 +27,7 @@ pub(super) struct Part {
     /// It does not even exist yet. The next replacement waits for that, however often Ostler plans.
     pub(super) awaits_a_launch: bool,
     /// When the youngest pod of a service was created.
-    pub(super) newest_pod: Timestamp,
+    newest_pod: Timestamp,
 }
 
 impl Part {
@@ -77,6 +77,17 @@ impl Parts {
 
     pub(super) fn around(&self, sim: &Simulation<'_>, machine: MachineIx) -> &Part {
         &self.parts[self.number(sim, machine)]
+    }
+
+    /// Whether a replica was created in the machine's part within `unneeded`.
+    pub(super) fn has_new_pods(&self, sim: &Simulation<'_>, machine: MachineIx) -> bool {
+        sim.problem.now.since(self.around(sim, machine).newest_pod) < sim.problem.unneeded_for(machine, false)
+    }
+
+    /// Whether none was for `cost.lifetime` either. Free room is then unlikely to be used.
+    pub(super) fn is_steady(&self, sim: &Simulation<'_>, machine: MachineIx) -> bool {
+        let calm = sim.problem.now.since(self.around(sim, machine).newest_pod);
+        calm >= sim.problem.policy.cost.lifetime && !self.has_new_pods(sim, machine)
     }
 
     fn join_all(&mut self, sim: &mut Simulation<'_>, probes: &mut Probes, decision: &Decision) {

@@ -149,5 +149,5 @@ pub(super) fn can_afford(
     sim.back_to(&before);
 
     // Room that was found without a launch is on nodes that the change may not count on.
-    is_served && whole.add.len() > change.add.len() && whole.pays(sim)
+    is_served && whole.add.len() > change.add.len() && whole.pays(sim, sim.problem.policy.min_saving_percent)
 }

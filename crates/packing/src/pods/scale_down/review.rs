@@ -2,10 +2,12 @@
 
 use super::parts::Parts;
 use super::steering::Steering;
+use super::target_price;
 use super::verdict::Verdict;
 use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
 use crate::pods::keep::{self, Facts, drains::Drains, used};
+use crate::pods::overspend::Overspend;
 use crate::pods::problem::{Change, Closed, Decision, Keep, Overdue, Problem, Turn, Waste};
 use crate::pods::purchase::Purchase;
 use crate::pods::scale_up::Grown;
@@ -37,6 +39,7 @@ pub(super) struct MachineState {
     pub(super) costs_more_than_spares: bool,
     /// Set if a change could remove it.
     pub(super) waste: Option<Waste>,
+    pub(super) overspend: Option<Overspend>,
 }
 
 impl MachineState {
@@ -99,6 +102,7 @@ impl<'a> Review<'a> {
     ) -> Self {
         let worth = Worth::of(sim, probes);
         let parts = Parts::of(sim, probes, decision);
+        let accounts = target_price::accounts(sim, probes, &worth, &parts);
         let facts = Facts::of(sim, keep::awaited(sim, &decision.placed));
         let mut wanted = keep::useful(sim, &decision.placed);
         let review_machine = |machine: MachineIx| {
@@ -115,6 +119,7 @@ impl<'a> Review<'a> {
                 efficiency: efficiency(sim, &worth, machine),
                 costs_more_than_spares: grown.dearer_than_spares.contains(&machine),
                 waste: None,
+                overspend: accounts[machine],
             }
         };
         Self {
@@ -191,6 +196,7 @@ impl<'a> Review<'a> {
             }
             decision.overdue.extend(state.overdue(machine));
             decision.waste.extend(state.waste.map(|waste| (machine, waste)));
+            decision.overspend.extend(state.overspend.map(|overspend| (machine, overspend)));
             decision.kept.extend(state.verdict.reason().map(|keep| (machine, keep.clone())));
         }
 

@@ -6,7 +6,7 @@ use crate::decision::Removal;
 use crate::fleet::MachineIx;
 use crate::pods::problem::{Keep, Waste};
 use crate::pods::simulation::Simulation;
-use ostler_model::{EndCause, Millis, Price};
+use ostler_model::{EndCause, Millis, Price, Timestamp};
 
 /// Returns since when, and until when, a machine waits if a change would save `per_hour` on it.
 pub(super) fn waste(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, per_hour: Price) -> Waste {
@@ -21,7 +21,7 @@ pub(super) fn waste(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineI
 
     let is_empty = sim.foreign(machine).next().is_none();
     let shortest = problem.unneeded_for(machine, is_empty);
-    let mut until = since + shortest.max(payback_time(sim, review, machine, per_hour));
+    let mut until = since + shortest.max(time_to_settle(sim, review, machine, per_hour));
 
     // The wait is for pods that may come back. While the load stays the same, one wait covers all further changes.
     if let Some(moved_at) = record.apps_moved_at
@@ -34,19 +34,23 @@ pub(super) fn waste(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineI
     Waste { since, until, per_hour }
 }
 
-/// How long the machine takes to waste what moving its pods would cost. While pods come and go, it often becomes
-/// empty or needed before that. A small saving counts as the worth of the pods, which bounds the wait.
-fn payback_time(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, saving: Price) -> Millis {
+/// When a machine with pods will have been unneeded for `unneeded`.
+pub(super) fn earliest_end(sim: &Simulation<'_>, machine: MachineIx) -> Timestamp {
+    sim.machine(machine).unneeded_since.unwrap_or(sim.problem.now) + sim.problem.unneeded_for(machine, false)
+}
+
+/// While pods come and go, a machine often becomes empty or needed by itself. The more pods a change would move for its
+/// saving, the longer it waits for that.
+fn time_to_settle(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, saving: Price) -> Millis {
     let problem = sim.problem;
     let unneeded = problem.unneeded_for(machine, false);
-    let has_new_pods = problem.now.since(review.parts.around(sim, machine).newest_pod) < unneeded;
-    if !has_new_pods || !problem.consolidates(machine) {
+    if !review.parts.has_new_pods(sim, machine) || !problem.consolidates(machine) {
         return Millis(0);
     }
 
     let moved = review.worth.of_machine(sim, machine).unwrap_or(0).min(saving.0);
     let percent = moved.saturating_mul(100) / saving.0.max(1);
-    Millis(unneeded.0.saturating_mul(problem.tuning.move_cost * percent) / 100)
+    Millis(unneeded.0.saturating_mul(problem.tuning.longest_wait * percent) / 100)
 }
 
 /// Returns why a machine whose pods all have a place cannot be drained yet. The budgets are checked afterwards.

@@ -17,9 +17,10 @@ const ONE_BY_ONE: usize = 8;
 type GroupName<'a> = (&'a Arc<str>, &'a Arc<str>);
 
 /// Finds a place for everything that waits, except for groups of which too few pods would have one.
-pub(in crate::pods) fn grow_whole<'a>(
+pub(super) fn grow_whole_groups<'a>(
     problem: &'a Problem<'a>,
     shapes: &'a [PodSpec],
+    finishes_replacements: bool,
 ) -> (Simulation<'a>, Grown) {
     let (cluster, mut waiting) = (problem.cluster, waiting(problem));
     let group = |spec: u32| {
@@ -33,6 +34,7 @@ pub(in crate::pods) fn grow_whole<'a>(
     let (mut left_out, mut attempts) = (Vec::new(), 0);
     loop {
         let mut sim = Simulation::of(problem, shapes);
+        sim.finishes_replacements = finishes_replacements;
         let mut grown = grow(&mut sim, &waiting);
         // A new machine can add a domain, after which the pods of a topology spread cannot keep their seats.
         let has_seats =

@@ -185,6 +185,10 @@ fn can_stay(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     }
 
     let record = sim.machine(machine);
+    if sim.finishes_replacements && record.is_being_replaced() {
+        return false;
+    }
+
     let drains_first = sim.problem.rules(machine).is_some_and(|rules| rules.drain_first);
     let makes_room = drains_first && record.offering.is_some_and(|offering| sim.supply.left(offering) == 0);
     let cause = record.leaving_for.filter(|&cause| !(makes_room && cause == EndCause::Consolidated));

@@ -26,19 +26,18 @@ pub(super) mod seats;
 mod spares;
 
 pub(super) use existing_nodes::has_room;
-pub(super) use gangs::grow_whole;
 pub(super) use headroom::{explain_headroom, shapes};
 
 use super::headroom::Kept;
-use super::problem::Unplaced;
+use super::problem::{Problem, Unplaced};
 use super::purchase::Purchase;
 use super::simulation::Simulation;
 use crate::fleet::MachineIx;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use leaving::Moved;
-use ostler_model::LaunchCause;
-use ostler_model::kube::Provisioning;
+use ostler_model::kube::{PodSpec, Provisioning};
+use ostler_model::{LaunchCause, Price};
 use pending::{Levels, PendingGroup, Waiting, waiting};
 use seats::FreeSeats;
 
@@ -58,6 +57,26 @@ pub(super) struct Grown {
     /// Machines whose room does not count for `headroom: auto`.
     pub(super) dearer_than_spares: BTreeSet<MachineIx>,
     pub(super) requests: Vec<Provisioning>,
+}
+
+/// Pods that need room cancel a drain. But a replacement has cost launches already, so its drain goes on if further
+/// machines can take those pods for less.
+pub(super) fn grow_whole<'a>(problem: &'a Problem<'a>, shapes: &'a [PodSpec]) -> (Simulation<'a>, Grown) {
+    let cancelling = gangs::grow_whole_groups(problem, shapes, false);
+    if !cancelling.1.stays.iter().any(|&machine| problem.machines[machine].is_being_replaced()) {
+        return cancelling;
+    }
+
+    let finishing = gangs::grow_whole_groups(problem, shapes, true);
+    core::cmp::min_by_key(cancelling, finishing, |(sim, grown)| {
+        let launched = sim.opened.iter().map(|one| &problem.offerings[one.offering]);
+        let kept = grown.stays.iter().map(|&machine| problem.machines[machine].price);
+
+        let unplaced: u64 = grown.unplaced.iter().map(|left| left.count).sum();
+        let may_fail = launched.clone().any(|offering| offering.recently_failed);
+        let price: Price = launched.map(|offering| offering.price).chain(kept).sum();
+        (grown.displaced, unplaced, may_fail, price)
+    })
 }
 
 /// Finds a place for everything that waits.

@@ -39,7 +39,7 @@ pub(in crate::pods) fn open(
     let are_few = sim.problem.tuning.buys_exactly_for_few_pods
         && cause == LaunchCause::Demand
         && pending.iter().map(PendingGroup::left).sum::<u64>() <= binpack::HANDFUL;
-    let uses_mix = is_growing || cause == LaunchCause::Replacement || !(is_constrained || are_few);
+    let uses_mix = is_growing || !(is_constrained || are_few);
     for group in pending.iter_mut().filter(|group| uses_mix && group.among.is_none()) {
         group.among = probes
             .mix(sim, group.spec)

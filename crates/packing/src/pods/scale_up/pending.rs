@@ -24,7 +24,7 @@ pub(in crate::pods) struct PendingGroup {
     /// On machines of this pool, or of another offering of it, alone.
     pub(in crate::pods) only: Option<PoolIx>,
     /// New machines come only from these offerings.
-    pub(super) among: Option<Bits>,
+    pub(in crate::pods) among: Option<Bits>,
 }
 
 impl PendingGroup {

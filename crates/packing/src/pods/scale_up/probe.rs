@@ -5,6 +5,7 @@ use crate::pods::binpack::Bits;
 use crate::pods::mix::{self, Mix};
 use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeMap;
+use alloc::rc::Rc;
 use alloc::vec::Vec;
 use ostler_model::OfferingIx;
 
@@ -22,7 +23,7 @@ pub(in crate::pods) struct Probes {
     /// Offerings that could launch a machine when the probes were made.
     open: Bits,
     /// By spec, once they are needed.
-    mixes: Option<BTreeMap<u32, Mix>>,
+    mixes: Option<BTreeMap<u32, Rc<Mix>>>,
 }
 
 impl Probes {
@@ -50,7 +51,7 @@ impl Probes {
         if self.mixes.is_none() {
             self.mixes = Some(mix::of(sim, self, &self.open.clone()));
         }
-        self.mixes.as_ref()?.get(&spec)
+        self.mixes.as_ref()?.get(&spec).map(Rc::as_ref)
     }
 
     /// The offerings of its mix, or else all that suit it.

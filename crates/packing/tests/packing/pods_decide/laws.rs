@@ -224,6 +224,7 @@ fn order_does_not_matter(world: &World, decision: &Decision) {
     expected.with_headroom = expected.with_headroom.iter().map(|&n| machine(n)).collect();
     expected.overdue.iter_mut().for_each(|one| one.machine = machine(one.machine));
     expected.overdue.sort_by_key(|one| one.machine);
+    expected.overspend.iter_mut().for_each(|one| one.0 = machine(one.0));
     expected.waste.iter_mut().for_each(|one| one.0 = machine(one.0));
     expected.kept.iter_mut().for_each(|one| one.0 = machine(one.0));
     let place = |place: Place| match place {
@@ -243,6 +244,7 @@ fn order_does_not_matter(world: &World, decision: &Decision) {
     expected.stays.sort_unstable();
     expected.unneeded.sort_unstable();
     expected.used.sort_unstable();
+    expected.overspend.sort_by_key(|one| one.0);
     expected.waste.sort_by_key(|one| one.0);
     expected.kept.sort();
     expected.placed.sort_unstable();

@@ -13,6 +13,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{Disruption, PodSpec};
 use ostler_model::{InstanceId, Millis, NodeId, OfferingId, Resources, Timestamp};
+use ostler_packing::pods::overspend::Overspend;
 use ostler_packing::pods::problem::Seats;
 use serde::{Deserialize, Serialize};
 
@@ -25,6 +26,8 @@ pub(in crate::memory) struct StoredKube {
     waste_fades_at: BTreeMap<NodeId, Timestamp>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     long_waits: BTreeMap<NodeId, Millis>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    overspend: BTreeMap<NodeId, Overspend>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     unready_since: BTreeMap<NodeId, Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -110,6 +113,7 @@ impl From<KubeMemory> for StoredKube {
                 .collect(),
             waste_fades_at: column(nodes, |node| node.unneeded?.runs_out_at()),
             long_waits: column(nodes, |node| node.unneeded?.long_wait),
+            overspend: column(nodes, |node| node.overspend),
             unready_since: column(nodes, |node| node.unready_since),
             broken_since: column(nodes, |node| node.broken_since),
             released_at: column(nodes, |node| node.released_at),
@@ -149,6 +153,7 @@ impl From<StoredKube> for KubeMemory {
 
         let mut nodes = Nodes::default();
         nodes.set_all(|node| &mut node.unneeded, timers);
+        nodes.set_all(|node| &mut node.overspend, stored.overspend);
         nodes.set_all(|node| &mut node.unready_since, stored.unready_since);
         nodes.set_all(|node| &mut node.broken_since, stored.broken_since);
         nodes.set_all(|node| &mut node.released_at, stored.released_at);

@@ -1,10 +1,11 @@
 //! Finds the new machines that can replace a set of old ones.
 
 use crate::fleet::MachineIx;
-use crate::pods::predict::score::{self, Score};
+use crate::pods::mix::{NodeSizes, needs_hosts};
+use crate::pods::predict::score::Score;
 use crate::pods::problem::Change;
 use crate::pods::purchase::Purchase;
-use crate::pods::scale_down::change::{Mover, Pace, Room, Stuck};
+use crate::pods::scale_down::change::{Mover, Room, Stuck};
 use crate::pods::scale_down::reserve::can_afford;
 use crate::pods::scale_down::review::Review;
 use crate::pods::scale_down::spread;
@@ -12,7 +13,7 @@ use crate::pods::scale_up::{new_nodes, pending::PendingGroup, probe::Probes};
 use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::{LaunchCause, Millis, OfferingIx};
+use ostler_model::{LaunchCause, Millis, OfferingIx, Price};
 
 /// A replacement, and how it was found.
 #[derive(Clone)]
@@ -30,6 +31,7 @@ pub(super) struct SearchOptions {
     pub(super) priority: Option<i32>,
     /// All of one offering. A mix may hold the pods only if each lands on the right node, which no scheduler promises.
     pub(super) uniform: bool,
+    pub(super) sizes: NodeSizes,
     /// The old nodes are no domains of a topology spread any more.
     pub(super) vanish: bool,
     /// The old machines go first, and leave their room under the limits to the new ones.
@@ -117,8 +119,8 @@ impl Finder<'_> {
         (is_served && !change.add.is_empty()).then_some(Replacement { change, options, is_searched: true })
     }
 
-    /// An old machine whose pods would not all get a place once the new ones are up, by any of these scores or when all
-    /// are drained at once. A replacement that is to save money must also pay for the headroom that its pods take.
+    /// An old machine whose pods would not all get a place once the new ones are up, by any of these scores.
+    /// A replacement that is to save money must also pay for the headroom that its pods take.
     pub(super) fn first_stuck(
         &mut self,
         sim: &mut Simulation<'_>,
@@ -129,15 +131,10 @@ impl Finder<'_> {
         let mut change = replacement.change.clone();
         change.remove.sort_by_cached_key(|&machine| review.removal_order(sim, machine));
 
-        let mut ways: Vec<(Score, Pace)> = scores.into_iter().map(|score| (score, Pace::InTurn)).collect();
-        if change.remove.len() > 1 && sim.problem.tuning.allows_for_parallel_drains {
-            ways.push((score::scheduler, Pace::AtOnce));
-        }
-
         let first = *change.remove.first()?;
         let must_pay = replacement.options.pending.is_none() && review.machines[first].due.is_none();
-        for (score, pace) in ways {
-            let displaced = match self.mover.rehearse(sim, &change, score, pace) {
+        for score in scores {
+            let displaced = match self.mover.rehearse(sim, &change, score) {
                 Ok(displaced) => displaced,
                 Err(stuck) => return Some(stuck),
             };
@@ -149,29 +146,37 @@ impl Finder<'_> {
     }
 
     /// The replacement with one more machine for a pod that would be stuck on an old one. It takes the place of the
-    /// old one in every spread and affinity, and is as large as the others.
+    /// old one in every spread and affinity, and is as large as the others, or as a node for a peak. If that
+    /// costs more than half of the `budget`, it is smaller.
     pub(super) fn enlarged(
         &mut self,
         sim: &mut Simulation<'_>,
         replacement: &Replacement,
         old: MachineIx,
         spec: u32,
+        budget: Price,
     ) -> Option<Replacement> {
         let (offerings, site) = (&sim.problem.offerings, self.probes.topology[sim.machine(old).offering?]);
-        let (preferred, holds) = (self.probes.preferred(sim, spec), self.probes.holds(sim, spec));
+        let of_mix = self.probes.mix(sim, spec).map(|mix| mix.with(replacement.options.sizes).clone());
+        let holds = self.probes.holds(sim, spec);
+        let for_a_peak = self
+            .probes
+            .mix(sim, spec)
+            .and_then(|mix| mix.large.iter().map(|offering| offerings[offering].price.0).min());
         let add = || replacement.change.add.iter().copied();
         let will_do = |&offering: &OfferingIx| {
-            preferred.has(offering)
+            of_mix.as_ref().is_none_or(|mix| mix.has(offering))
                 && self.probes.topology[offering] == site
                 && replacement.options.admit(sim, offering)
                 && !offerings[offering].price.is_zero()
                 && sim.supply.allows(add().chain([(offering, 1)]))
         };
-        let largest = add().map(|(offering, _)| offerings[offering].price.0).max()?;
+        let largest = add().map(|(offering, _)| offerings[offering].price.0).max().unwrap_or(0);
+        let wanted = largest.min(for_a_peak.unwrap_or(u64::MAX)).min(budget.0 / 2);
         let offering = holds
             .iter()
             .filter(will_do)
-            .min_by_key(|&offering| offerings[offering].price.0.abs_diff(largest))?;
+            .min_by_key(|&offering| offerings[offering].price.0.abs_diff(wanted))?;
 
         let mut counts: BTreeMap<OfferingIx, u64> = add().collect();
         *counts.entry(offering).or_default() += 1;
@@ -189,6 +194,7 @@ impl Finder<'_> {
                 sim.supply.cap(offering, 0);
             }
         }
+        self.keep_to_mixes(sim, &mut pending, options.sizes);
         if options.uniform {
             let only = self.one_offering(sim, &pending);
             for offering in sim.problem.each_offering().filter(|&offering| Some(offering) != only) {
@@ -197,6 +203,26 @@ impl Finder<'_> {
         }
         new_nodes::open(sim, self.probes, &mut pending, LaunchCause::Replacement, options.search);
         pending.iter().all(|group| group.left() == 0)
+    }
+
+    fn keep_to_mixes(&mut self, sim: &mut Simulation<'_>, pending: &mut [PendingGroup], sizes: NodeSizes) {
+        for group in pending.iter_mut() {
+            group.among = self.probes.mix(sim, group.spec).map(|mix| mix.with(sizes).clone());
+        }
+
+        // Pods that need a host each have no mix. But if they are few, their nodes fill up with the others.
+        let (mixed, others): (Vec<_>, Vec<_>) = pending.iter_mut().partition(|group| group.among.is_some());
+        let count = |groups: &[&mut PendingGroup]| groups.iter().map(|group| group.left()).sum::<u64>();
+        let largest =
+            mixed.iter().max_by_key(|group| group.left()).filter(|_| count(&mixed) > count(&others));
+        let Some(mix) = largest.and_then(|group| self.probes.mix(sim, group.spec)) else { return };
+
+        let price = |offering: OfferingIx| sim.problem.offerings[offering].price;
+        let highest = mix.with(sizes).iter().map(price).max();
+        for group in others.into_iter().filter(|group| sim.ledger.spec(group.spec).is_some_and(needs_hosts)) {
+            group.among =
+                Some(mix.all_sizes.iter().filter(|&offering| Some(price(offering)) <= highest).collect());
+        }
     }
 
     /// The cheapest offering for the sum of the pods.

@@ -2,7 +2,9 @@
 //! without room for [followers], and of [expensive ones](savings).
 
 mod finder;
+mod finish;
 pub(super) mod followers;
+mod payback;
 mod renewal;
 mod savings;
 mod unsettled;
@@ -89,7 +91,10 @@ impl Search<'_, '_> {
         let (blocked, free): (Vec<_>, Vec<_>) = stuck.iter().copied().partition(is_blocked);
 
         // Every set is tried even after one is chosen, because that keeps the waits of its machines running.
-        let mut chosen = self.for_due(stuck, proposals).or_else(|| self.for_pending(&free, pending));
+        let mut chosen = self
+            .for_due(stuck, proposals)
+            .or_else(|| self.for_unfinished(stuck))
+            .or_else(|| self.for_pending(&free, pending));
         for set in [free, blocked].into_iter().filter(|set| !set.is_empty()) {
             chosen = chosen.or(self.for_savings(set, proposals));
         }

@@ -8,7 +8,7 @@ use crate::pods::problem::Keep;
 use crate::pods::scale_down::change::Stuck;
 use crate::pods::scale_down::proposal::{Obstacle, Proposal};
 use alloc::vec::Vec;
-use ostler_model::{EndCause, Millis};
+use ostler_model::{EndCause, Millis, Price};
 
 impl Search<'_, '_> {
     pub(super) fn for_due(
@@ -65,8 +65,13 @@ impl Search<'_, '_> {
         while batch.len() > 1 {
             let options = SearchOptions { search: Some(Millis(0)), ..same_priority(self.sim, &batch) };
             let ways = [options, SearchOptions { uniform: true, ..options }];
-            let replacements: Vec<Replacement> =
-                ways.into_iter().filter_map(|options| self.with_enough_room(&batch, options)).collect();
+            let replacements: Vec<Replacement> = ways
+                .into_iter()
+                .filter_map(|options| {
+                    let cheapest = self.finder.cheapest(self.sim, &batch, options, |_| true)?;
+                    self.with_enough_room(cheapest)
+                })
+                .collect();
             if let Some(replacement) =
                 replacements.into_iter().min_by_key(|replacement| replacement.change.rise(self.sim))
             {
@@ -78,16 +83,15 @@ impl Search<'_, '_> {
     }
 
     /// The scheduler packs less tightly than the search, so a machine is added wherever a pod would be stuck.
-    fn with_enough_room(&mut self, old: &[MachineIx], options: SearchOptions) -> Option<Replacement> {
-        let mut replacement = self.finder.cheapest(self.sim, old, options, |_| true)?;
-        for _ in 0..=old.len().div_ceil(2) {
+    pub(super) fn with_enough_room(&mut self, mut replacement: Replacement) -> Option<Replacement> {
+        for _ in 0..=replacement.change.remove.len().div_ceil(2) {
             let stuck =
                 self.finder.first_stuck(self.sim, self.review, &replacement, [score::scheduler as Score]);
             let Some(stuck) = stuck else { return Some(replacement) };
             let (machine, Stuck::Pod(pod)) = stuck else { return None };
 
             let spec = self.sim.problem.cluster.pods[pod as usize].spec;
-            replacement = self.finder.enlarged(self.sim, &replacement, machine, spec)?;
+            replacement = self.finder.enlarged(self.sim, &replacement, machine, spec, Price(u64::MAX))?;
         }
         None
     }

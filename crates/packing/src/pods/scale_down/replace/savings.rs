@@ -4,6 +4,7 @@
 use super::finder::{Replacement, SearchOptions};
 use super::{LARGEST_SET, SINGLE_NODES_MAX, Search, same_priority};
 use crate::fleet::MachineIx;
+use crate::pods::mix::NodeSizes;
 use crate::pods::predict::score::{self, Score};
 use crate::pods::problem::{Change, Keep};
 use crate::pods::scale_down::change::{Room, Stuck};
@@ -29,8 +30,9 @@ impl Search<'_, '_> {
         let order: Vec<MachineIx> =
             machines.iter().copied().filter(|&machine| self.is_wasteful(machine)).collect();
 
-        let chosen =
-            self.for_pinned_spread(&order, &machines).or_else(|| self.for_wasteful(&order, proposals))?;
+        let chosen = self
+            .for_pinned_spread(&order, &machines)
+            .or_else(|| self.for_wasteful(&order, &machines, proposals))?;
         let ready = self.propose_waits(&chosen.change, proposals);
 
         let mut found = Vec::from_iter(self.cheaper_than(&ready, Some(purchase::search(self.sim.problem))));
@@ -54,7 +56,23 @@ impl Search<'_, '_> {
         })
     }
 
-    fn for_wasteful(&mut self, order: &[MachineIx], proposals: &mut Vec<Proposal>) -> Option<Replacement> {
+    /// Machines that have paid for their moves are tried apart, because others in their set would need a larger saving.
+    fn for_wasteful(
+        &mut self,
+        wasteful: &[MachineIx],
+        all: &[MachineIx],
+        proposals: &mut Vec<Proposal>,
+    ) -> Option<Replacement> {
+        let mut found = self.candidates(wasteful, proposals);
+
+        let paid = self.paid_among(all);
+        if paid != wasteful {
+            found.extend(self.candidates(&paid, proposals));
+        }
+        self.best(found)
+    }
+
+    fn candidates(&mut self, order: &[MachineIx], proposals: &mut Vec<Proposal>) -> Vec<Replacement> {
         let mut found: Vec<Replacement> =
             doubling_prefixes(order).filter_map(|set| self.cheaper_than(set, None)).collect();
 
@@ -70,11 +88,11 @@ impl Search<'_, '_> {
                 found.push(replacement);
             }
         }
-        self.best(found)
+        found
     }
 
     fn is_wasteful(&self, machine: MachineIx) -> bool {
-        let most = u64::from(100 - self.sim.problem.policy.min_saving_percent.min(100)) * 1_000;
+        let most = u64::from(100 - self.min_saving_percent(false)) * 1_000;
         // Pods have no worth while their pools are full, although `drain_first` can make room there.
         self.review.machines[machine].efficiency <= most
             || self.review.worth.of_machine(self.sim, machine).is_none()
@@ -94,12 +112,21 @@ impl Search<'_, '_> {
         let saving = u128::from(change.saving(self.sim).0);
         let mut budgets = self.review.drains.clone();
 
+        // Machines that have paid for their moves wait only until the first of them has been unneeded for `unneeded`.
+        let mut paid = change.remove.clone();
+        paid.retain(|&machine| self.has_nearly_paid(machine));
+        let ends = paid.iter().map(|&machine| waiting::earliest_end(self.sim, machine));
+        let first_end = ends.min().filter(|_| self.pay_for(&paid, change));
+
         let mut ready = Vec::new();
         for &machine in &change.remove {
             // The machines share the saving in proportion to their prices.
             let share = u128::from(self.sim.machine(machine).price.0) * saving / price.max(1);
             let per_hour = Price(u64::try_from(share).unwrap_or(u64::MAX));
-            let waste = waiting::waste(self.sim, self.review, machine, per_hour);
+            let mut waste = waiting::waste(self.sim, self.review, machine, per_hour);
+            if let Some(end) = first_end.filter(|_| paid.contains(&machine)) {
+                waste.until = waste.until.min(end);
+            }
 
             let reason = if self.sim.problem.now < waste.until {
                 self.review.machines[machine].blocker.clone().unwrap_or(Keep::NotLongEnough)
@@ -120,13 +147,28 @@ impl Search<'_, '_> {
     /// The cheapest mix of offerings, if it pays.
     fn cheaper_than(&mut self, old: &[MachineIx], search: Option<Millis>) -> Option<Replacement> {
         let price: u128 = old.iter().map(|&machine| u128::from(self.sim.machine(machine).price.0)).sum();
-        let most = price * u128::from(100 - self.sim.problem.policy.min_saving_percent.min(100)) / 100;
+        let have_paid = self.have_paid(old);
+        let most = price * u128::from(100 - self.min_saving_percent(have_paid)) / 100;
+        let sizes = self.sizes_in_place_of(old);
         let drain_first = old.len() == 1 && self.may_swap(old[0]);
-        let options = SearchOptions { drain_first, search, ..same_priority(self.sim, old) };
+        let options = SearchOptions { drain_first, search, sizes, ..same_priority(self.sim, old) };
+        // Several machines that have paid may get larger nodes than the worth of their pods assumes.
         let worth = |&(spec, _): &Room| u128::from(self.review.worth.of_pod(spec).unwrap_or(0));
-        let is_promising = |rest: &[Room]| price > 0 && rest.iter().map(worth).sum::<u128>() <= most;
+        let is_promising = |rest: &[Room]| {
+            price > 0 && (have_paid && old.len() > 1 || rest.iter().map(worth).sum::<u128>() <= most)
+        };
         let replacement = self.finder.cheapest(self.sim, old, options, is_promising);
-        replacement.filter(|one| one.change.pays(self.sim))
+        replacement.filter(|one| self.saves_enough(&one.change))
+    }
+
+    /// An exact fit lasts only at a steady load. And nodes whose only fault is free room show that the load is falling.
+    fn sizes_in_place_of(&self, old: &[MachineIx]) -> NodeSizes {
+        if old.iter().all(|&machine| self.review.parts.is_steady(self.sim, machine)) {
+            return NodeSizes::All;
+        }
+
+        let overspending = old.iter().filter(|&&machine| self.review.machines[machine].overspend.is_some());
+        if overspending.count() * 2 > old.len() { NodeSizes::Lasting } else { NodeSizes::ForPeaks }
     }
 
     /// The possible replacement that saves the most.
@@ -156,13 +198,15 @@ impl Search<'_, '_> {
             let Some(stuck) = self.first_stuck(&replacement) else { return Some(replacement) };
             let (machine, Stuck::Pod(pod)) = stuck else { return None };
             let spec = self.sim.problem.cluster.pods[pod as usize].spec;
-            replacement = self.finder.enlarged(self.sim, &replacement, machine, spec)?;
+            let may_be_tight = replacement.options.sizes == NodeSizes::All;
+            let budget = if may_be_tight { self.spare_saving(&replacement.change) } else { Price(u64::MAX) };
+            replacement = self.finder.enlarged(self.sim, &replacement, machine, spec, budget)?;
         }
         None
     }
 
     fn beats(&self, replacement: &Replacement, saving: Option<Price>) -> bool {
-        replacement.change.pays(self.sim) && Some(replacement.change.saving(self.sim)) > saving
+        self.saves_enough(&replacement.change) && Some(replacement.change.saving(self.sim)) > saving
     }
 
     /// A replacement must not rest on luck, since a failed one has cost a launch too.

@@ -69,7 +69,12 @@ pub(super) fn carry_out(
             let serials = launch(draft, &Launch { offering, count, cause: LaunchCause::Replacement });
             new.extend(serials.iter().map(|serial| draft.instances[serial].id().clone()));
         }
-        draft.memory.kube.changes.push(ActiveChange::begin(old, new, draft.snapshot.now));
+
+        let changes = &mut draft.memory.kube.changes;
+        match changes.iter_mut().find(|begun| begun.is_replacement() && old.is_subset(&begun.old)) {
+            Some(begun) => begun.new.extend(new),
+            None => changes.push(ActiveChange::begin(old, new, draft.snapshot.now)),
+        }
     }
 
     let problem = &question.problem;

@@ -9,7 +9,7 @@ use ostler_model::ChangeIx;
 use ostler_model::kube::{Cluster, KubePolicy, Pod};
 use ostler_model::{InstanceId, Millis, NodeId, Timestamp};
 use ostler_packing::fleet::Stage;
-use ostler_packing::pods::problem::{Decision, Keep};
+use ostler_packing::pods::problem::Decision;
 
 /// This bounds what the store holds for a very large plan, to about a megabyte.
 const MOVES_MAX: usize = 10_000;
@@ -159,12 +159,13 @@ pub(super) fn expect_moves<'p>(draft: &mut Draft<'_>, moves: impl Iterator<Item 
     }
 }
 
-/// Ends the replacements whose old nodes are needed after all: for a minimum, or because their pods have no other
-/// place any more. Returns whether there were any.
+/// Ends the replacements whose old nodes are needed after all: for a minimum, or because further machines for
+/// their pods would not pay. A new pod or a rejected drain only delays a replacement, until it stalls. Returns whether there were any.
 pub(super) fn abandon_needed(draft: &mut Draft<'_>, question: &Question<'_>, decision: &Decision) -> bool {
     let machines = &question.problem.machines;
-    let leaving = decision.kept.iter().filter(|(_, keep)| *keep == Keep::Leaving).map(|(machine, _)| machine);
-    let can_remove = decision.unneeded.iter().chain(leaving).filter_map(|&machine| machines[machine].old_in);
+    let delayed =
+        decision.kept.iter().filter(|(_, keep)| keep.only_delays_a_replacement()).map(|(machine, _)| machine);
+    let can_remove = decision.unneeded.iter().chain(delayed).filter_map(|&machine| machines[machine].old_in);
     let launching =
         machines.iter().filter(|machine| machine.stage.is_coming()).filter_map(|machine| machine.new_in);
     let viable: BTreeSet<ChangeIx> = can_remove.chain(launching).collect();

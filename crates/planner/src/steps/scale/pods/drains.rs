@@ -19,9 +19,7 @@ pub(crate) fn stop_vetoed_drains(draft: &mut Draft<'_>) {
         let Some(why) = drain.veto(policy, &draft.memory.overrides, node, snapshot.now) else { continue };
 
         draft.apply(serial, Event::UndrainRequested, Reason::DrainStopped { why });
-        for change in &mut draft.memory.kube.changes {
-            change.old.remove(&node.id);
-        }
+        draft.memory.kube.stop_removing(&node.id);
     }
 }
 
@@ -89,6 +87,7 @@ pub(crate) fn remember_failed_drain(draft: &mut Draft<'_>, serial: Serial) {
             draft.snapshot.now.since(record.since()).0 >= draft.snapshot.policy.drain_grace.0 / 2;
         if record.state().name() == StateName::Draining && has_lasted {
             bounces::notice_timeout(draft, &node);
+            draft.memory.kube.stop_removing(&node);
         }
     }
 }

@@ -10,12 +10,18 @@ use crate::supply::{markets, minimum, places};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy};
-use ostler_model::{ChangeIx, EndCause, LaunchCause, NodeId, OfferingId, OfferingIx, Price, Timestamp};
+use ostler_model::{
+    ChangeIx, EndCause, LaunchCause, NodeId, Offering, OfferingId, OfferingIx, Price, Timestamp,
+};
 use ostler_packing::fleet::{MachineIx, Stage};
 use ostler_packing::pods::problem::{Decision, Keep, Machine, OfferingOption, Problem, Turn};
 use ostler_packing::pods::tuning::Tuning;
+
+/// The store holds the accounts of only so many nodes, which are those that overspend the most.
+const ACCOUNTS_MAX: usize = 1_000;
 
 /// The question, and which record each of its machines is.
 pub(super) struct Question<'a> {
@@ -59,7 +65,7 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
     };
     // Without deletion costs, a node does not become empty by itself, so a longer wait would only cost money.
     if !policy.deletion_costs || snapshot.seen().is_some_and(|(state, _)| state.refuses_deletion_costs) {
-        problem.tuning.move_cost = 0;
+        problem.tuning.longest_wait = 0;
     }
 
     rules::apply(&mut problem);
@@ -129,6 +135,7 @@ fn machines(
             },
             node,
             price,
+            is_spot: draft.offering(instance.offering()).is_some_and(Offering::is_spot),
             outdated: is_outdated(draft, instance),
             broken: false,
             has_bounced_pods: false,
@@ -138,6 +145,7 @@ fn machines(
                     .unneeded?
                     .counts_from(draft.snapshot.now, policy.unneeded_for(instance.offering(), false))
             }),
+            overspend: memory.and_then(|memory| memory.overspend),
             unready_since: memory
                 .and_then(|memory| memory.unready_since)
                 .map(|since| draft.memory.kube.wait_began(since) + unobserved),
@@ -271,6 +279,7 @@ fn turn(draft: &Draft<'_>) -> Turn {
 pub(super) fn remember(draft: &mut Draft<'_>, question: &Question<'_>, decision: &Decision) {
     let now = draft.snapshot.now;
     update_unneeded_timers(&mut draft.memory.kube, &question.problem, decision);
+    update_overspend(&mut draft.memory.kube, &question.problem, decision);
     let nodes: BTreeSet<&NodeId> = question.problem.cluster.nodes.iter().map(|node| &node.id).collect();
     let wait = question.problem.policy.delay_after_failure;
     draft.memory.kube.nodes.update_each(|id, node| {
@@ -281,6 +290,16 @@ pub(super) fn remember(draft: &mut Draft<'_>, question: &Question<'_>, decision:
     let (from, next) = (question.problem.turn.clone(), decision.turn.clone());
     let all_seen = from == Turn::default() && next == Turn::default();
     draft.memory.kube.turn = (!all_seen).then_some(TakenTurn { at: now, from, next });
+}
+
+fn update_overspend(kube: &mut KubeMemory, problem: &Problem<'_>, decision: &Decision) {
+    let mut accounts = decision.overspend.clone();
+    accounts.sort_by_key(|(_, account)| Reverse(account.per_hour));
+    accounts.truncate(ACCOUNTS_MAX);
+
+    let by_node =
+        |(machine, account): (MachineIx, _)| (NodeId::new(problem.machines[machine].name.clone()), account);
+    kube.nodes.set_all(|node| &mut node.overspend, accounts.into_iter().map(by_node));
 }
 
 fn update_unneeded_timers(kube: &mut KubeMemory, problem: &Problem<'_>, decision: &Decision) {

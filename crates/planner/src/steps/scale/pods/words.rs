@@ -38,6 +38,9 @@ pub(super) fn report(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
     for &(machine, waste) in &decision.waste {
         question.serials[machine].into_iter().for_each(|serial| draft.wastes(serial, waste));
     }
+    for &(machine, overspend) in &decision.overspend {
+        question.serials[machine].into_iter().for_each(|serial| draft.overspends(serial, overspend));
+    }
     for offering in question.problem.offerings.iter().filter(|offering| offering.gone) {
         draft.note(Subject::Pool((&offering.id).into()), Severity::Warning, Reason::PoolGone);
         let known = draft.memory.known_offerings.get(&offering.id).map(|known| Offering {

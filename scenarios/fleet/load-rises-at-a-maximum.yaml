@@ -1,0 +1,16 @@
+# The drain of a replaced node is cancelled if its pods cannot get another node.
+end: 25min
+speed: {poll: 30s}
+providers:
+  cloud: {boots: 60s}
+workloads:
+  prod:
+    kind: kubernetes
+    pools:
+      old: {provider: cloud, resources: {cpu: 128}, max: 1, price: 6.00}
+      new: {provider: cloud, resources: {cpu: 16}, max: 2, price: 0.72}
+machines: {old: 1}
+timeline:
+  - {at: 0s, event: pods, app: api, replicas: 32, requests: {cpu: 1}, startup: 60s, min_available: 24}
+  - {at: 18min, event: pods, app: web, replicas: 6, requests: {cpu: 1}}
+expect: {waiting: 0, machines: {old: 1}}
