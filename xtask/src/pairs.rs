@@ -7,9 +7,23 @@ use ostler_generators::ray_pairs;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-/// Of the pairs of a law about bills, so many percent must be within the tolerance.
-const WITHIN_PERCENT: usize = 99;
-const TOLERANCE: f64 = 1.1;
+/// What the ratios of a law about bills must meet.
+struct Goal {
+    /// So many percent of them are within the tolerance.
+    percent: usize,
+    tolerance: f64,
+    highest_mean: f64,
+}
+
+impl Goal {
+    fn of(name: &str) -> Self {
+        match name {
+            // Its ratio is the higher price over the lower, so it is never below one.
+            "Kubernetes, Fleet" => Self { percent: 95, tolerance: 1.05, highest_mean: 1.03 },
+            _ => Self { percent: 99, tolerance: 1.1, highest_mean: 1.005 },
+        }
+    }
+}
 
 /// Seeds for which a property is known not to hold. `docs/limitations.md` names the causes.
 const EXPECTED_FAILURES: &[(&str, u64)] = &[("Kubernetes, Moves", 84)];
@@ -28,7 +42,7 @@ pub(crate) struct Pairs {
     /// How many seeds to play at a time.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
-    /// Only this law: consolidation, types, cronjob, restarts, served, moves, unrelated, headroom, offerings, fits, renames, group or setbacks.
+    /// Only this law: consolidation, types, cronjob, restarts, served, moves, unrelated, headroom, offerings, fleet, fits, renames, group or setbacks.
     #[arg(long)]
     law: Option<String>,
     /// Only this kind of workload.
@@ -99,15 +113,16 @@ fn holds(name: &str, results: &BTreeMap<u64, &Outcome>) -> bool {
     let Some((worst, seed, days)) = ratios.iter().max_by(|a, b| a.0.total_cmp(&b.0)) else {
         return failures.is_empty();
     };
+    let Goal { percent, tolerance, highest_mean } = Goal::of(name);
     let mean = ratios.iter().map(|(ratio, ..)| ratio).sum::<f64>() / ratios.len() as f64;
-    let within = ratios.iter().filter(|(ratio, ..)| *ratio <= TOLERANCE).count();
+    let within = ratios.iter().filter(|(ratio, ..)| *ratio <= tolerance).count();
     println!(
-        "  second bill over first: mean {mean:.3}, {within} within {TOLERANCE}, worst {worst:.3} (seed {seed})"
+        "  second bill over first: mean {mean:.3}, {within} within {tolerance}, worst {worst:.3} (seed {seed})"
     );
     let far_above: Vec<_> =
         ratios.iter().filter(|(ratio, ..)| *ratio > 1.2).map(|(_, seed, _)| seed).collect();
     println!("  {} above 1.2: {far_above:?}", far_above.len());
-    let is_cheap = mean < 1.005 && within * 100 >= ratios.len() * WITHIN_PERCENT;
+    let is_cheap = mean < highest_mean && within * 100 >= ratios.len() * percent;
     if !is_cheap {
         println!("---\n{}---\n{}", days[0], days[1]);
     }

@@ -1,5 +1,6 @@
 //! Random days of a small Kubernetes cluster, each played twice with one difference. More choice must never hurt.
 
+mod fleet;
 mod headroom;
 mod moves;
 mod offerings;
@@ -55,11 +56,13 @@ pub enum Law {
     /// Under a fault of the whole pool, a hundred offerings cause at most three times the launches and attempts of one,
     /// plus three. Some seeds simulate Ray.
     Offerings,
+    /// The same steady pods end at nearly the same hourly price, from any first fleet.
+    Fleet,
 }
 
 impl Law {
     /// All of them.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Consolidation,
         Self::Types,
         Self::CronJob,
@@ -69,6 +72,7 @@ impl Law {
         Self::Unrelated,
         Self::Headroom,
         Self::Offerings,
+        Self::Fleet,
     ];
 }
 
@@ -98,6 +102,8 @@ struct Choices {
 struct Day {
     text: String,
     score: Score,
+    /// What the machines cost per hour at the end.
+    last_price: Price,
     /// For each move of the steady pod, whether the bill was lower once the drains had ended.
     moves: Vec<bool>,
 }
@@ -130,6 +136,7 @@ impl Days {
             return match law {
                 Law::Headroom => headroom::pair(self.seed),
                 Law::Offerings => offerings::pair(self.seed),
+                Law::Fleet => fleet::pair(self.seed),
                 _ => unrelated::pair(self.seed),
             };
         };
@@ -147,7 +154,7 @@ impl Days {
                 }
                 None
             }
-            Law::Served | Law::Unrelated | Law::Headroom | Law::Offerings => None,
+            Law::Served | Law::Unrelated | Law::Headroom | Law::Offerings | Law::Fleet => None,
             Law::CronJob => Some(first.score.cost + price(TYPES[1]).times(HOURS)),
             Law::Consolidation | Law::Types | Law::Restarts => Some(first.score.cost),
         };
@@ -169,7 +176,7 @@ fn choices(law: Law, seed: u64) -> Option<[Choices; 2]> {
         Choices { consolidate: true, has_all_types: true, has_cron_job: false, restarts: false, max: None };
     let max = 1 + seed % 6;
     Some(match law {
-        Law::Unrelated | Law::Headroom | Law::Offerings => return None,
+        Law::Unrelated | Law::Headroom | Law::Offerings | Law::Fleet => return None,
         Law::Consolidation => [Choices { consolidate: false, ..usual }, usual],
         Law::Types => [Choices { has_all_types: false, ..usual }, usual],
         Law::CronJob | Law::Moves => [usual, Choices { has_cron_job: true, ..usual }],
@@ -194,8 +201,9 @@ fn play(text: String) -> Result<Day, String> {
         minutes.push(Minute::of(&simulation.world));
     }
 
+    let last_price = minutes.last().map_or(Price::ZERO, |minute| minute.bill);
     let moves = moves::of(&minutes);
-    Ok(Day { text, score: Score::of(&simulation.world), moves })
+    Ok(Day { text, score: Score::of(&simulation.world), last_price, moves })
 }
 
 fn price((cores, gib): (u64, u64)) -> Price {

@@ -100,12 +100,14 @@ fn kubernetes(random: &mut Random, features: &mut Features) -> String {
     let budgets = features.budgets();
     let (unneeded, unready) = (random.between(20, 60), random.between(40, 80));
     let (consolidate, outdated) = (random.chance(50), random.chance(30));
+    // Days are short, so nodes must pay for their moves within minutes.
+    let move_cost = unready % 5;
     let is_slow = features.setbacks.has_a_slow_successor();
     let outdated = outdated || is_slow;
     let drain = if is_slow { ", drain: {timeout: 30s}" } else { "" };
     format!(
         "scale_down: {{unneeded: {unneeded}s, unready: {unready}s, delay_after_add: 20s, delay_after_failure: 30s, \
-         consolidate: {consolidate}{budgets}}}, replace_outdated: {outdated}{drain}, {KUBERNETES}"
+         move_cost: {move_cost}s, consolidate: {consolidate}{budgets}}}, replace_outdated: {outdated}{drain}, {KUBERNETES}"
     )
 }
 

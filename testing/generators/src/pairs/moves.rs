@@ -11,7 +11,7 @@ const AFTER: usize = 10;
 pub(super) struct Minute {
     /// Where the steady pod runs.
     node: Option<NodeId>,
-    bill: Price,
+    pub(super) bill: Price,
     /// The replicas that all apps ask for. The CronJob is left out, because a move must leave room for it.
     load: usize,
     is_draining: bool,
