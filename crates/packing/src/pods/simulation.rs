@@ -23,8 +23,8 @@ pub(super) struct Simulation<'a> {
     pub(super) lost: Vec<bool>,
     /// So many nodes are not ready that none is given up for it.
     pub(super) too_many_unready: bool,
-    /// The drain of a machine that has a replacement is not cancelled to make room.
-    pub(super) finishes_replacements: bool,
+    /// A drain that is worth finishing is not cancelled to make room.
+    pub(super) finishes_drains: bool,
     /// Machines that take pods: up and ready, or coming.
     pub(super) takes: Vec<bool>,
     /// Machines in an order that does not depend on that of the lists.
@@ -102,7 +102,7 @@ impl<'a> Simulation<'a> {
             nodes,
             what,
             lost: problem.each_machine().map(is_lost).collect(),
-            finishes_replacements: false,
+            finishes_drains: false,
             too_many_unready,
             takes: alloc::vec![false; problem.machines.len()],
             order,

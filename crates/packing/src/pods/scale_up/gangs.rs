@@ -20,7 +20,7 @@ type GroupName<'a> = (&'a Arc<str>, &'a Arc<str>);
 pub(super) fn grow_whole_groups<'a>(
     problem: &'a Problem<'a>,
     shapes: &'a [PodSpec],
-    finishes_replacements: bool,
+    finishes_drains: bool,
 ) -> (Simulation<'a>, Grown) {
     let (cluster, mut waiting) = (problem.cluster, waiting(problem));
     let group = |spec: u32| {
@@ -34,7 +34,7 @@ pub(super) fn grow_whole_groups<'a>(
     let (mut left_out, mut attempts) = (Vec::new(), 0);
     loop {
         let mut sim = Simulation::of(problem, shapes);
-        sim.finishes_replacements = finishes_replacements;
+        sim.finishes_drains = finishes_drains;
         let mut grown = grow(&mut sim, &waiting);
         // A new machine can add a domain, after which the pods of a topology spread cannot keep their seats.
         let has_seats =

@@ -178,17 +178,27 @@ impl Moved {
     }
 }
 
+/// The drain has cost launches or all of its evictions already. A machine is no longer part of its replacement once its
+/// pods only have to stop.
+pub(super) fn is_worth_finishing(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+    let record = sim.machine(machine);
+    let has_moved_its_pods = record.stage == Stage::Draining
+        && record.leaving_for != Some(EndCause::Idle)
+        && sim.movable(machine).next().is_none();
+    record.is_being_replaced() || has_moved_its_pods
+}
+
 /// Its node is ready. Its end can be taken back, and was not asked for by a bound or a change of the configuration.
 fn can_stay(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     if sim.problem.node(machine).is_some_and(|node| !node.ready) {
         return false;
     }
 
-    let record = sim.machine(machine);
-    if sim.finishes_replacements && record.is_being_replaced() {
+    if sim.finishes_drains && is_worth_finishing(sim, machine) {
         return false;
     }
 
+    let record = sim.machine(machine);
     let drains_first = sim.problem.rules(machine).is_some_and(|rules| rules.drain_first);
     let makes_room = drains_first && record.offering.is_some_and(|offering| sim.supply.left(offering) == 0);
     let cause = record.leaving_for.filter(|&cause| !(makes_room && cause == EndCause::Consolidated));

@@ -59,11 +59,11 @@ pub(super) struct Grown {
     pub(super) requests: Vec<Provisioning>,
 }
 
-/// Pods that need room cancel a drain. But a replacement has cost launches already, so its drain goes on if further
-/// machines can take those pods for less.
+/// Pods that need room cancel a drain. But one that is worth finishing goes on if further machines
+/// can take those pods for less.
 pub(super) fn grow_whole<'a>(problem: &'a Problem<'a>, shapes: &'a [PodSpec]) -> (Simulation<'a>, Grown) {
     let cancelling = gangs::grow_whole_groups(problem, shapes, false);
-    if !cancelling.1.stays.iter().any(|&machine| problem.machines[machine].is_being_replaced()) {
+    if !cancelling.1.stays.iter().any(|&machine| leaving::is_worth_finishing(&cancelling.0, machine)) {
         return cancelling;
     }
 
