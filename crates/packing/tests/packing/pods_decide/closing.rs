@@ -18,19 +18,33 @@ const JOBS: &str = "policy unneeded=600
      node half large
      node lonely large
      node protected large held
-     node ripe small unneeded=600
-     node just-emptied small unneeded=500
+     node empty small unneeded=500
+     node just-emptied small unneeded=100
      node old small outdated
      pods 9 a cpu=2 mem=1 on=full job
      pods 5 b cpu=2 mem=1 on=half job
      pods 1 c cpu=2 mem=1 on=lonely unsafe
      pods 1 d cpu=2 mem=1 on=protected job
-     pods 1 e cpu=2 mem=1 on=old job
-     pods 1 f cpu=2 mem=1 on=ripe job";
+     pods 1 e cpu=2 mem=1 on=old job";
 
 #[test]
-fn nodes_that_should_go_are_closed_alike_and_only_once_their_wait_is_over() {
-    assert_eq!(closed(&World::of(JOBS)), [("half", 1), ("lonely", 1), ("ripe", 3), ("old", 3)]);
+fn overpriced_and_outdated_nodes_are_closed() {
+    assert_eq!(closed(&World::of(JOBS)), [("half", 1), ("lonely", 1), ("old", 3)]);
+}
+
+#[test]
+fn an_unneeded_node_is_closed_once_its_wait_is_over() {
+    let after = |seconds: u32| {
+        World::of(&format!(
+            "policy unneeded=600
+             pool small cpu=2 mem=8 price=1
+             node other small held
+             node busy small unneeded={seconds}
+             pods 1 a cpu=2 mem=1 on=busy job"
+        ))
+    };
+    assert_eq!(closed(&after(599)), []);
+    assert_eq!(closed(&after(600)), [("busy", 3)]);
 }
 
 #[test]
@@ -43,7 +57,7 @@ fn a_setting_turns_closing_off() {
 #[test]
 fn without_prices_no_node_is_overpriced() {
     let world = World::of(&JOBS.replace("price=10", "price=0").replace("price=1\n", "price=0\n"));
-    assert_eq!(closed(&world), [("ripe", 3), ("old", 3)]);
+    assert_eq!(closed(&world), [("old", 3)]);
 }
 
 #[test]
