@@ -21,7 +21,7 @@ use ostler_model::{NodeId, Offering, OfferingId, Timestamp};
 use ostler_packing::fleet::Stage;
 use ostler_packing::pods::problem::{Decision, Place};
 
-/// After so many of its offerings, a whole pool is ruled out for the pods.
+/// A pool is ruled out for the pods once this many of its offerings have failed to take them.
 const OFFERINGS_TRIED: usize = 3;
 /// A label that exists only in placement. Pods avoid the nodes that did not take them by it.
 const SOURCE_LABEL: &str = "ostler.dev/takes-pods-of";
