@@ -3,7 +3,7 @@
 use super::line;
 use ostler_config::scenario::load_scenario;
 use ostler_kube_sim::random::Random;
-use ostler_model::Millis;
+use ostler_model::{Millis, Price, Timestamp};
 use ostler_sim::START;
 use ostler_sim::{Broken, Simulation};
 use std::path::Path;
@@ -11,6 +11,9 @@ use std::path::Path;
 /// The pods change only within so many minutes.
 const BUSY_MINUTES: u64 = 20;
 const HOUR: Millis = Millis::secs(3600);
+/// The smallest saving takes a little over four hours to pay for its moves.
+const QUIET: Millis = Millis::secs(5 * 3600);
+const DAY: Millis = Millis::secs(24 * 3600);
 
 /// The scenario of a seed, with the default settings and without faults.
 pub fn scenario(seed: u64) -> String {
@@ -51,37 +54,76 @@ pub fn scenario(seed: u64) -> String {
 
 /// Plays it. Once all pods run, the cluster has an hour to settle, and is then watched until the end.
 ///
+/// Only nodes that have overspent their `move_cost` may be replaced later. That must lower the price and come to an end, and the same cluster must settle
+/// in time without it.
+///
 /// # Errors
 /// The first promise that did not hold.
 ///
 /// # Panics
 /// If the text is no scenario.
 pub fn play(text: &str, trace: bool) -> (Result<(), Broken>, Simulation) {
+    let mut simulation = load(text, trace);
+    (settles(&mut simulation, text), simulation)
+}
+
+fn load(text: &str, trace: bool) -> Simulation {
     let scenario =
         load_scenario(text, Path::new("scenario")).unwrap_or_else(|problems| panic!("{problems}\n{text}"));
     let mut simulation = Simulation::new(scenario);
     simulation.trace.wanted = trace;
-    (settles(&mut simulation), simulation)
+    simulation
 }
 
-fn settles(simulation: &mut Simulation) -> Result<(), Broken> {
+fn settles(simulation: &mut Simulation, text: &str) -> Result<(), Broken> {
+    let (deadline, price_then) = run(simulation)?;
+    if simulation.changed_at <= deadline {
+        return Ok(());
+    }
+
+    let text = text.replace("\n    pools:", "\n    scale_down: {move_cost: 1d}\n    pools:");
+    let without_payback = &mut load(&text, false);
+    let (deadline, _) = run(without_payback)?;
+    if without_payback.changed_at > deadline {
+        return Err(broken(without_payback, "the cluster still changes an hour after all pods ran"));
+    }
+
+    while simulation.world.now < simulation.changed_at + QUIET {
+        if simulation.changed_at > START + DAY {
+            return Err(broken(simulation, "the cluster still changes after a day"));
+        }
+        simulation.run_until(simulation.world.now + HOUR)?;
+    }
+    if price(simulation) >= price_then {
+        return Err(broken(simulation, "the changes after the first hour have saved nothing"));
+    }
+    Ok(())
+}
+
+/// Runs to the end of the scenario. Returns when the hour for settling was over, and the price to beat after it.
+fn run(simulation: &mut Simulation) -> Result<(Timestamp, Price), Broken> {
     let waits = |simulation: &Simulation| ostler_sim::Score::of(&simulation.world).waiting > 0;
-    let price =
-        |simulation: &Simulation| simulation.world.sites.values().map(|site| site.price.0).sum::<u64>();
     simulation.run_until(START + Millis::secs(BUSY_MINUTES * 60 + 30))?;
     while waits(simulation) && simulation.world.now < START + HOUR {
         simulation.run_until(simulation.world.now + Millis::secs(30))?;
     }
-    let (since, before) = (simulation.world.now, price(simulation));
+
+    let (deadline, before) = (simulation.world.now + HOUR, price(simulation));
+    simulation.run_until(deadline)?;
+    let after = price(simulation);
     simulation.run()?;
-    let what = match price(simulation) {
-        _ if simulation.changed_at > since + HOUR => {
-            "the cluster still changes an hour after all pods ran".to_owned()
-        }
-        after if after > before => {
-            format!("the settled cluster costs {after} millionths an hour, {before} before")
-        }
-        _ => return Ok(()),
-    };
-    Err(Broken { at: simulation.changed_at, check: "settles", what })
+
+    if after > before && simulation.changed_at <= deadline {
+        let what = format!("the settled cluster costs {} millionths an hour, {} before", after.0, before.0);
+        return Err(broken(simulation, &what));
+    }
+    Ok((deadline, after.min(before)))
+}
+
+fn price(simulation: &Simulation) -> Price {
+    simulation.world.sites.values().map(|site| site.price).sum()
+}
+
+fn broken(simulation: &Simulation, what: &str) -> Broken {
+    Broken { at: simulation.changed_at, check: "settles", what: what.to_owned() }
 }
