@@ -25,9 +25,6 @@ impl Goal {
     }
 }
 
-/// Seeds for which a property is known not to hold. `docs/limitations.md` names the causes.
-const EXPECTED_FAILURES: &[(&str, u64)] = &[("Kubernetes, Moves", 84)];
-
 /// A pair, or what did not hold and the scenario that shows it.
 type Outcome = Result<Pair, String>;
 
@@ -97,11 +94,10 @@ fn check<L: Copy + Debug + Sync>(
 
 /// Prints the result, and the scenarios of the worst pair if the law does not hold.
 fn holds(name: &str, results: &BTreeMap<u64, &Outcome>) -> bool {
-    let failed = results.values().filter(|result| result.is_err()).count();
     let failures: Vec<(u64, &str)> =
-        results.iter().filter_map(|(&seed, result)| Some((seed, unexpected(name, seed, result)?))).collect();
+        results.iter().filter_map(|(&seed, result)| Some((seed, result.as_ref().err()?.as_str()))).collect();
 
-    println!("{name}: {failed} of {} pairs failed; {} unexpected results", results.len(), failures.len());
+    println!("{name}: {} of {} pairs failed", failures.len(), results.len());
     for (seed, what) in &failures {
         println!("  seed {seed}: {}", what.lines().next().unwrap_or_default());
     }
@@ -127,30 +123,4 @@ fn holds(name: &str, results: &BTreeMap<u64, &Outcome>) -> bool {
         println!("---\n{}---\n{}", days[0], days[1]);
     }
     is_cheap && failures.is_empty()
-}
-
-/// An expected failure that passes is reported too, so that the list cannot hide a later fault.
-fn unexpected<'a>(name: &str, seed: u64, outcome: &'a Outcome) -> Option<&'a str> {
-    match (outcome, EXPECTED_FAILURES.contains(&(name, seed))) {
-        (Err(what), false) => Some(what),
-        (Ok(_), true) => Some("passes now: remove it from EXPECTED_FAILURES"),
-        _ => None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_listed_seeds_may_fail_and_they_must() {
-        let (name, seed) = EXPECTED_FAILURES[0];
-        let failed = Err("moved too often".to_owned());
-        let passed = Ok(Pair { ratio: None, days: Default::default() });
-
-        assert!(holds(name, &[(seed, &failed), (1000, &passed)].into()));
-        assert!(!holds(name, &[(1000, &failed)].into()));
-        assert!(!holds("Ray, Fits", &[(seed, &failed)].into()));
-        assert!(!holds(name, &[(seed, &passed)].into()));
-    }
 }

@@ -1,7 +1,8 @@
 //! Whether the moves of a day's steady pod have paid.
 
 use ostler_model::{NodeId, Price};
-use ostler_sim::World;
+use ostler_sim::{Site, World};
+use std::collections::BTreeMap;
 
 /// A replacement is launched up to so many minutes before the move.
 const BEFORE: usize = 5;
@@ -15,6 +16,8 @@ pub(super) struct Minute {
     /// The replicas that all apps ask for. The CronJob is left out, because a move must leave room for it.
     load: usize,
     is_draining: bool,
+    /// The price of each node that is up, and whether it is being drained.
+    nodes: BTreeMap<NodeId, (Price, bool)>,
 }
 
 impl Minute {
@@ -28,8 +31,23 @@ impl Minute {
             node: steady.and_then(|(_, pod)| pod.node.clone()),
             bill: world.sites.values().map(|site| site.price).sum(),
             is_draining: clusters().any(|cluster| cluster.is_draining()),
+            nodes: world.sites.values().flat_map(nodes).collect(),
         }
     }
+
+    /// The price of the nodes whose drains have been cancelled since the earlier minute.
+    fn cancelled_since(&self, earlier: &Self) -> Price {
+        let was_draining = |node: &NodeId| matches!(earlier.nodes.get(node), Some((_, true)));
+        let kept = self.nodes.iter().filter(|(node, (_, is_draining))| !is_draining && was_draining(node));
+        kept.map(|(_, &(price, _))| price).sum()
+    }
+}
+
+fn nodes(site: &Site) -> impl Iterator<Item = (NodeId, (Price, bool))> {
+    site.records.values().filter(|record| !record.state().name().is_final()).filter_map(|record| {
+        let price = site.pool(record.offering())?.price;
+        Some((record.state().node()?.clone(), (price, record.state().end_cause().is_some())))
+    })
 }
 
 /// For each move, whether the bill fell. A PodDisruptionBudget can make a drain last for as long as its pods take to start.
@@ -44,10 +62,13 @@ pub(super) fn of(minutes: &[Minute]) -> Vec<bool> {
     (1..minutes.len()).filter(has_moved).map(fell).collect()
 }
 
-/// What was added to the bill for new replicas between these minutes. A launch shows in the minute after its pods.
+/// What was launched or kept for new replicas between these minutes. That shows in the minute after its pods.
 fn growth(minutes: &[Minute], start: usize, end: usize) -> Price {
     let follows_new_load = |&at: &usize| at >= 2 && minutes[at - 1].load > minutes[at - 2].load;
-    let added = |at: usize| Price(minutes[at].bill.0.saturating_sub(minutes[at - 1].bill.0));
+    let added = |at: usize| {
+        Price(minutes[at].bill.0.saturating_sub(minutes[at - 1].bill.0))
+            + minutes[at].cancelled_since(&minutes[at - 1])
+    };
     (start + 1..=end).filter(follows_new_load).map(added).sum()
 }
 
@@ -69,6 +90,7 @@ mod tests {
                 bill: Price(bill),
                 load: 1,
                 is_draining,
+                nodes: BTreeMap::new(),
             })
         };
         stretches.into_iter().flat_map(stretch).collect()
@@ -85,6 +107,18 @@ mod tests {
         assert_eq!(with_launch(80, 2), [true]);
         assert_eq!(with_launch(80, 1), [false]);
         assert_eq!(with_launch(100, 2), [false]);
+    }
+
+    #[test]
+    fn only_a_drain_that_new_replicas_cancel_is_excused() {
+        let with_cancelled_drain = |load| {
+            let mut minutes = day(120, 0);
+            minutes[15..].iter_mut().for_each(|minute| minute.load = load);
+            minutes[15].nodes.insert(NodeId::new("second"), (Price(50), true));
+            minutes[16].nodes.insert(NodeId::new("second"), (Price(50), false));
+            of(&minutes)
+        };
+        assert_eq!([2, 1].map(with_cancelled_drain), [[true], [false]]);
     }
 
     #[test]
