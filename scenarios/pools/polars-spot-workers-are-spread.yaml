@@ -1,4 +1,4 @@
-# Spot workers should be spread over types of nearly the same price.
+# Spot workers should be spread so that no type has more than a third.
 end: 5min
 speed: {poll: 10s}
 providers:
@@ -15,4 +15,4 @@ workloads:
         - {key: karpenter.sh/capacity-type, operator: In, values: [spot]}
 timeline:
   - {at: 0s, event: query, workers: 6, lasts: 2h}
-expect: {machines: {general/m6i.xlarge-spot: 3, general/m5.xlarge-spot: 3}}
+expect: {machines: {general/m6i.xlarge-spot: 2, general/m5.xlarge-spot: 2, general/m7i.xlarge-spot: 2}}

@@ -65,6 +65,7 @@ codes! {
     NoMachine "C043" "No instance type meets the `requirements` of a pool, or it is not known which do. This is a warning if Karpenter or `prices_url` may know better.";
     BadPrices "C044" "A table of prices cannot be read. This is a warning for a line that is doubtful, such as a second price for the same machine.";
     NoConfigMap "C045" "Warning: the file is too large for the ConfigMap in which the chart installs it.";
+    OneSpotMarket "C046" "Warning: a pool has only one spot market, so all of its spot machines can be reclaimed at once.";
 }
 
 impl fmt::Display for Code {

@@ -131,6 +131,9 @@ settings! {
         terminate_timeout: Millis = "5min";
         /// Limits on the resources and the cost of all machines together.
         limits: Option<Totals> = ("no limits");
+        /// The largest percentage of a pool's cores that one instance type in one zone gets as spot machines. With `100`,
+        /// only prices decide.
+        max_spot_share: Option<u32> [5..=100] = ("a third");
         /// Tags for each machine, for example for cost reports. Machines that already exist keep the tags they have.
         tags: Tags = ("none");
         /// The pools of workers, each under a name of your choice, in order of preference.
@@ -270,7 +273,8 @@ pub(crate) fn cluster(
     };
     let offerings: Vec<OfferingConfig> = settings.pools.0.iter().cloned().map(offering).collect();
     let schedule = schedule::minimums(&settings.pools, |pool| &pool.schedule, &named, &offerings);
-    let policy = Policy { schedule, limits: settings.limits, ..policy };
+    let policy =
+        Policy { schedule, limits: settings.limits, max_spot_share: settings.max_spot_share, ..policy };
     limits::check(&policy, at, &offerings);
     check_total(&at.key("max_workers"), settings.max_workers, &offerings);
     WorkloadConfig {

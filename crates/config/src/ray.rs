@@ -45,6 +45,9 @@ settings! {
         idle_stop: Option<IdleStopConfig> = ("never");
         /// Limits on the resources and the cost of all machines together.
         limits: Option<Totals> = ("no limits");
+        /// The largest percentage of a pool's cores that one instance type in one zone gets as spot machines. With `100`,
+        /// only prices decide.
+        max_spot_share: Option<u32> [5..=100] = ("a third");
         /// Spare capacity that follows the growth of demand. Use it if tasks often wait for a boot.
         headroom: Option<Auto> = ("none");
         /// Tags for each machine, for example for cost reports. Machines that already exist keep the tags they have.
@@ -234,6 +237,7 @@ pub(crate) fn workload(
         start_timeouts,
         schedule,
         limits: settings.limits,
+        max_spot_share: settings.max_spot_share,
         ..policy(settings.policy, &at.key("policy"), &offerings)
     };
     reserve(&settings.pools, &named, &mut policy);

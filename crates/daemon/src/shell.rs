@@ -309,12 +309,13 @@ impl Shell {
             }
             Output::Run { workload, effect } => {
                 let idle = self.idle(&workload, &effect);
-                let snapshot = self
-                    .snapshots
-                    .get(&workload)
-                    .filter(|_| matches!(effect.act, ostler_lifecycle::Act::Launch { .. }));
-                let alternatives = snapshot.map(|snapshot| snapshot.alternatives_to(&effect.pool));
-                self.executor.run(workload, effect, idle, alternatives.unwrap_or_default());
+                let alternatives = match effect.act {
+                    ostler_lifecycle::Act::Launch { .. } => {
+                        self.engine.alternatives(&workload, &effect.instance)
+                    }
+                    _ => Vec::new(),
+                };
+                self.executor.run(workload, effect, idle, alternatives);
             }
             Output::Publish { workload, plan } => self.publish(&workload, &plan),
             Output::Reply { id, answer } => self.request_broker.reply(id, answer),

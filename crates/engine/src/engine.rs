@@ -10,8 +10,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Act, StateName};
 use ostler_model::{
-    CloudInstance, CloudPhase, EffectOutcome, EffectReport, EndCause, Millis, NodeId, Observed, ProviderId,
-    Scale, Timestamp, WorkloadId,
+    CloudInstance, CloudPhase, EffectOutcome, EffectReport, EndCause, InstanceId, Millis, NodeId, Observed,
+    Offering, ProviderId, Scale, Timestamp, WorkloadId,
 };
 use ostler_planner::Plan;
 
@@ -61,6 +61,12 @@ impl Engine {
     /// brings it, without waiting for a plan or for a write to the node.
     pub fn permitted_drains(&self, workload: &WorkloadId) -> BTreeMap<NodeId, EndCause> {
         self.sessions.get(workload).map(|session| session.permitted_drains(self.latest)).unwrap_or_default()
+    }
+
+    /// The other spot offerings that the provider may launch for this record.
+    pub fn alternatives(&mut self, workload: &WorkloadId, record: &InstanceId) -> Vec<Offering> {
+        let session = self.sessions.get_mut(workload);
+        session.map(|session| session.alternatives(self.latest, &self.listings, record)).unwrap_or_default()
     }
 
     /// The newest look at a workload.

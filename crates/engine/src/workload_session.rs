@@ -14,7 +14,7 @@ use ostler_model::{
     CloudInstance, EffectOutcome, EffectReport, EndCause, InstanceId, Millis, NodeId, Observed, Offering,
     ProviderId, Timestamp, WorkloadState,
 };
-use ostler_planner::{ActiveDrain, Listings, Memory, Plan, Shortlist, Snapshot, TargetStatus};
+use ostler_planner::{ActiveDrain, Listings, Memory, OpenClaims, Plan, Shortlist, Snapshot, TargetStatus};
 
 /// One workload: its records, the freshest look at it, and what is under way.
 #[derive(Debug)]
@@ -25,6 +25,7 @@ pub(crate) struct WorkloadSession {
     pub(crate) configured: Vec<Offering>,
     /// What the pools of `setup` have been narrowed for.
     shortlist: Shortlist,
+    open_claims: OpenClaims,
     pub(crate) version: u64,
     pub(crate) records: BTreeMap<InstanceId, Instance>,
     pub(crate) memory: Memory,
@@ -91,6 +92,7 @@ impl WorkloadSession {
         Self {
             configured: setup.offerings.clone(),
             shortlist: Shortlist::default(),
+            open_claims: OpenClaims::default(),
             setup,
             version: 0,
             records: BTreeMap::new(),
@@ -343,6 +345,21 @@ impl WorkloadSession {
             )
         };
         self.reports.retain(|report| waits(report) || !seen.contains(&key(report)));
+    }
+
+    pub(crate) fn alternatives(
+        &mut self,
+        now: Timestamp,
+        listings: &Listings,
+        record: &InstanceId,
+    ) -> Vec<Offering> {
+        let offering = self.records.get(record).map(Instance::offering);
+        let is_spot = self.setup.offerings.iter().any(|one| Some(&one.id) == offering && one.is_spot());
+        if is_spot && self.open_claims.of(record).is_none() {
+            let snapshot = self.snapshot(now, listings);
+            self.open_claims.update(&self.configured, &snapshot);
+        }
+        self.open_claims.of(record).unwrap_or_default().to_vec()
     }
 
     pub(crate) fn snapshot(

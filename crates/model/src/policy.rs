@@ -27,6 +27,9 @@ pub struct Policy {
     /// What all workers may have and cost together.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Totals>,
+    /// The largest percentage of a pool's cores in one spot market; `None` is a third.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_spot_share: Option<u32>,
     /// Higher minimums at certain hours.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub schedule: Vec<ScheduledMin>,
@@ -338,6 +341,7 @@ impl From<RayPolicy> for Policy {
             max_workers: None,
             limits: None,
             schedule: Vec::new(),
+            max_spot_share: None,
             auto_headroom: None,
             upscaling_speed_percent: 100,
             max_concurrent_launches: 10,

@@ -8,6 +8,7 @@ extern crate alloc;
 
 pub mod decision;
 pub mod fleet;
+pub mod markets;
 pub mod pods;
 pub mod polars;
 pub mod quote;

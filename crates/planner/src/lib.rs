@@ -57,7 +57,7 @@ pub use report::{
     DemandReport, HeldMachine, InstanceReport, PodsReport, PoolReport, Report, TargetReport, WouldChange,
 };
 pub use scale_request::{Refusal as ScaleRefusal, Verdict};
-pub use shortlist::Shortlist;
+pub use shortlist::{OpenClaims, Shortlist};
 pub use sizes::Measured;
 pub use snapshot::Snapshot;
 pub use supply::health::Shortage;

@@ -2,8 +2,8 @@
 
 use crate::world::{Site, World, split};
 use ostler_config::scenario::{
-    BadRecords, Bounds, CallFault, Calls, Event, Outage, ProviderCall, Refuse, RemovePool, Silence,
-    StoreTrouble,
+    BadRecords, Bounds, CallFault, Calls, Event, Kill, Outage, ProviderCall, Reclaim, Refuse, RemovePool,
+    Silence, StoreTrouble,
 };
 use ostler_model::kube::node_labels;
 use ostler_model::{
@@ -54,9 +54,9 @@ impl World {
                 }
                 return now + *lasts;
             }
-            Event::Kill(kill) => self.end_oldest(workload, &kill.pool, &kill.labels, kill.younger_than, None),
+            Event::Kill(kill) => self.kill(workload, kill),
             Event::Reclaim(reclaim) => {
-                self.end_oldest(workload, &reclaim.pool, &reclaim.labels, None, Some(now + reclaim.notice));
+                self.reclaim(workload, reclaim);
                 return now + reclaim.notice;
             }
             Event::BadRecords(BadRecords { lasts, .. }) | Event::Silence(Silence { lasts, .. }) => {
@@ -121,31 +121,49 @@ impl World {
         meant.map(|offering| offering.id.clone()).chain(labels.is_empty().then(|| name.clone())).collect()
     }
 
-    /// The oldest running machine of a pool ends, now or at an announced time.
-    fn end_oldest(
-        &mut self,
-        workload: &WorkloadId,
-        pool: &str,
-        labels: &Labels,
-        younger_than: Option<Millis>,
-        announced: Option<Timestamp>,
-    ) {
+    fn kill(&mut self, workload: &WorkloadId, kill: &Kill) {
+        let running = self.oldest_first(workload, &kill.pool, &kill.labels);
+        let is_young = |machine: &&CloudInstance| {
+            kill.younger_than.is_none_or(|age| machine.created_at > Some(self.now - age))
+        };
+
+        if let Some((provider, id)) = running.iter().find(is_young).and_then(|machine| split(&machine.id))
+            && let Some(cloud) = self.clouds.get_mut(&provider)
+        {
+            cloud.kill(&id);
+        }
+    }
+
+    fn reclaim(&mut self, workload: &WorkloadId, reclaim: &Reclaim) {
+        let running = self.oldest_first(workload, &reclaim.pool, &reclaim.labels);
+        let Some(oldest) = running.first() else { return };
+        let is_taken = |machine: &&CloudInstance| {
+            machine.id == oldest.id || reclaim.whole_market && machine.pool.market() == oldest.pool.market()
+        };
+
+        let at = Some(self.now + reclaim.notice);
+        for (provider, id) in running.iter().filter(is_taken).filter_map(|machine| split(&machine.id)) {
+            if let Some(cloud) = self.clouds.get_mut(&provider) {
+                cloud.announce(
+                    &id,
+                    EndNotice { at, reason: "spot interruption".to_owned(), is_request: false },
+                );
+            }
+        }
+    }
+
+    /// The running machines of the pool's offerings with these labels.
+    fn oldest_first(&mut self, workload: &WorkloadId, pool: &str, labels: &Labels) -> Vec<CloudInstance> {
         self.look_around();
         let offerings = self.offerings(workload, pool, labels);
-        let running = |m: &&CloudInstance| offerings.contains(&m.pool) && m.phase == CloudPhase::Running;
+        let is_meant = |machine: &&CloudInstance| {
+            offerings.contains(&machine.pool) && machine.phase == CloudPhase::Running
+        };
+
         let machines = self.sites.get(workload).into_iter().flat_map(|site| &site.machines);
-        let is_young =
-            |m: &&CloudInstance| younger_than.is_none_or(|age| m.created_at > Some(self.now - age));
-        let oldest = machines.filter(running).filter(is_young).min_by_key(|m| (m.created_at, m.id.clone()));
-        let Some((provider, id)) = oldest.and_then(|machine| split(&machine.id)) else { return };
-        let Some(cloud) = self.clouds.get_mut(&provider) else { return };
-        match announced {
-            Some(at) => cloud.announce(
-                &id,
-                EndNotice { at: Some(at), reason: "spot interruption".to_owned(), is_request: false },
-            ),
-            None => cloud.kill(&id),
-        }
+        let mut running: Vec<CloudInstance> = machines.filter(is_meant).cloned().collect();
+        running.sort_by_key(|machine| (machine.created_at, machine.id.clone()));
+        running
     }
 
     /// Every fault ends. Demand stays.

@@ -149,6 +149,9 @@ settings! {
         replace_outdated: bool = false;
         /// Limits on the resources and the cost of all machines together.
         limits: Option<Totals> = ("no limits");
+        /// The largest percentage of a pool's cores that one instance type in one zone gets as spot machines. With `100`,
+        /// only prices decide.
+        max_spot_share: Option<u32> [5..=100] = ("a third");
         /// Tags for each machine, for example for cost reports. Machines that already exist keep the tags they have.
         tags: Tags = ("none");
         /// The node pools, each under a name of your choice.
@@ -267,7 +270,8 @@ settings! {
         startup_taints: Vec<Taint> = ("none");
         /// Price of a node per hour, in any currency as long as it is the same for all pools.
         price: Price = 0;
-        /// The nodes are already paid for, as with reserved instances, so plans count them as free. Set `max` to their number.
+        /// The nodes are already paid for, as with a Savings Plan or Reserved Instances, so plans count them as free. Set
+        /// `limits` or `max` to what you have paid for.
         prepaid: bool = false;
         /// For spot nodes: interruptions per 100 nodes per month. Each costs `cost.per_interruption`.
         interruption_rate: u32 = 0;
@@ -434,6 +438,7 @@ pub(crate) fn workload(
         probes_shortages: probes_shortages(at),
         schedule,
         limits: settings.limits.clone(),
+        max_spot_share: settings.max_spot_share,
         auto_headroom: settings.headroom.map(|auto| auto.0),
         ..policy(&settings)
     };

@@ -25,7 +25,8 @@ use crate::ostler::ReadFile;
 use crate::providers::{ProviderConfig, Providers};
 use crate::settings::{Settings, settings};
 use ostler_catalogue::{
-    AWS, CAPACITY_TYPE, Excluded, GOOGLE, Label, Operator, Requirement, describes_type, ec2_type,
+    AWS, CAPACITY_TYPE, Capacity, Excluded, GOOGLE, Label, Operator, PricedType, Requirement, describes_type,
+    ec2_type,
 };
 use ostler_model::kube::{ARCH, INSTANCE_TYPE, ZONE};
 use std::collections::{BTreeMap, BTreeSet};
@@ -155,11 +156,15 @@ fn check_wish(wanted: &Wanted, at: &Cursor<'_>, provider: &ProviderConfig) {
             format!("{at}: {requirement} has no effect, because it says nothing about the machines");
         item(at, requirement, |at| at.warning(Code::NoEffect, message, suggest_label(&requirement.key)));
     }
-    let Err(excluded) = wanted.catalogue.offerings(&wanted.wish, &BTreeSet::new()) else {
-        return check_values(wanted, at);
+    let may_come = provider.prices().is_some_and(|prices| prices.prices_url.is_some());
+    let excluded = match wanted.catalogue.offerings(&wanted.wish, &BTreeSet::new()) {
+        Ok(offerings) => {
+            check_markets(&offerings, may_come, at);
+            return check_values(wanted, at);
+        }
+        Err(excluded) => excluded,
     };
     let message = format!("{at}: {excluded}");
-    let may_come = provider.prices().is_some_and(|prices| prices.prices_url.is_some());
     let report = |at: &Cursor<'_>| match &excluded {
         Excluded::NoTypes if may_come => {}
         Excluded::NoTypes => {
@@ -186,6 +191,20 @@ fn check_wish(wanted: &Wanted, at: &Cursor<'_>, provider: &ProviderConfig) {
         Excluded::By(requirement, _) => item(at, requirement, report),
         _ => report(at),
     }
+}
+
+fn check_markets(offerings: &[PricedType], zones_may_come: bool, at: &Cursor<'_>) {
+    let mut markets = offerings.iter().map(|one| &one.identity).filter(|one| one.capacity == Capacity::Spot);
+    let (Some(only), None) = (markets.next(), markets.next()) else { return };
+    if only.zone.is_empty() && zones_may_come {
+        return;
+    }
+
+    let message = format!(
+        "{at} allow only one spot market, of {}, so all spot machines can be reclaimed at once",
+        only.instance_type
+    );
+    at.warning(Code::OneSpotMarket, message, "allow at least three instance types or zones");
 }
 
 /// A misspelled value silently allows fewer machines than was meant, or more.

@@ -299,6 +299,8 @@ settings! {
         pool: String = required;
         /// Only those of its offerings that have these labels.
         labels: Labels = ("all offerings");
+        /// Take all machines of the oldest one's instance type and zone, each with its own notice.
+        whole_market: bool = false;
         /// Time between the announcement and the end.
         notice: Millis [0..=DAY] = "2min";
     }

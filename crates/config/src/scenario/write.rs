@@ -13,6 +13,7 @@ use std::path::Path;
 pub fn write_workload(name: &str, policy: &Policy, offerings: &[(Offering, Millis)]) -> String {
     let (kind, mut settings) = settings(policy);
     settings["limits"] = json!(policy.limits.as_ref().map(limits));
+    settings["max_spot_share"] = json!(policy.max_spot_share);
     settings["headroom"] =
         json!(policy.auto_headroom.map(|auto| json!({ "used_every": write_span(auto.used_every) })));
     let usual = default_policy(kind);

@@ -175,6 +175,7 @@ fn rays_variables_are_honoured() {
                 4,
             ),
             limits: None,
+            max_spot_share: None,
             schedule: [],
             auto_headroom: None,
             upscaling_speed_percent: 100,

@@ -261,3 +261,18 @@ fn the_first_node_is_expected_to_have_the_labels_of_its_cloud() {
         assert_eq!(labels.get(&*format!("{group}/{label}")), Some(&value.into()));
     }
 }
+
+#[test]
+fn a_single_spot_market_is_a_warning() {
+    let warnings = |types: &str| {
+        let pool = format!(
+            "requirements: [{{key: node.kubernetes.io/instance-type, operator: In, values: [{types}]}}, \
+             {{key: karpenter.sh/capacity-type, operator: In, values: [spot, on-demand]}}]"
+        );
+        let loaded =
+            general(&text("kubernetes", &pool, "type: kwok")).unwrap_or_else(|errors| panic!("{errors}"));
+        loaded.warnings.iter().map(|one| one.code.text()).collect::<Vec<_>>()
+    };
+    assert_eq!(warnings("m5.large"), ["OSTLER-C046"]);
+    assert_eq!(warnings("m5.large, m6a.large, m6i.large"), [""; 0]);
+}

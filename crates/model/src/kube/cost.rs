@@ -56,9 +56,9 @@ impl Default for CostPolicy {
 
 impl CostPolicy {
     /// What an hour of work on one more node of the pool costs. Zero means unknown, so a prepaid node costs a millionth.
-    pub fn of_node(&self, offering: &Offering) -> Price {
+    pub fn of_node(&self, offering: &Offering, price: Price) -> Price {
         let terms = offering.node.as_ref().map(|node| node.terms).unwrap_or_default();
-        let price = if terms.prepaid { Price(1) } else { offering.price };
+        let price = if terms.prepaid { Price(1) } else { price };
         if price.is_zero() {
             return price;
         }

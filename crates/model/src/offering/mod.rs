@@ -3,7 +3,7 @@
 mod format_1;
 
 use crate::id::{OfferingId, PoolName, PoolRef};
-use crate::kube::NodeTemplate;
+use crate::kube::{CAPACITY_TYPE, NodeTemplate};
 use crate::label::Labels;
 use crate::pool::{Pool, PoolKind};
 use crate::price::Price;
@@ -91,9 +91,22 @@ impl Offering {
         self.capacity_type.as_deref() == Some("spot")
     }
 
+    /// A listed offering is a spot market if it has Karpenter's label for that.
+    pub fn spot_market(&self) -> Option<&str> {
+        let capacity_type = self.capacity_type.as_ref().or_else(|| self.labels.get(CAPACITY_TYPE))?;
+        (&**capacity_type == "spot").then(|| self.id.market())
+    }
+
     /// What one machine counts toward the pool's limit on a resource.
     pub fn capacity(&self, resource: &str) -> Quantity {
         self.capacity.get(resource).max(self.resources.get(resource))
+    }
+}
+
+impl OfferingId {
+    /// Offerings that differ only in a label of the user's have one market.
+    pub fn market(&self) -> &str {
+        self.as_str().split_once('+').map_or(self.as_str(), |(market, _)| market)
     }
 }
 

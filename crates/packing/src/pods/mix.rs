@@ -13,7 +13,8 @@ use super::scale_up::has_room;
 use super::scale_up::probe::Probes;
 use super::simulation::Simulation;
 use super::tuning::SMALL_SAVING_PERCENT;
-use alloc::collections::BTreeMap;
+use crate::markets::Markets;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::rc::Rc;
 use alloc::vec::Vec;
 use ostler_model::kube::{Expander, HOSTNAME, LabelSelector, PodSpec, ZONE};
@@ -72,7 +73,9 @@ impl Mix {
 /// The mix of each spec that is part of one. `open` are the offerings that can launch a machine.
 pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> BTreeMap<u32, Rc<Mix>> {
     let problem = sim.problem;
-    if problem.policy.expander != Expander::Cost || !problem.tuning.buys_for_the_mix {
+    if !matches!(problem.policy.expander, Expander::Cost | Expander::Priority)
+        || !problem.tuning.buys_for_the_mix
+    {
         return BTreeMap::new();
     }
     // Jobs may use the machines of a mix, but they end and so do not shape it.
@@ -82,7 +85,7 @@ pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> 
         let count = u128::from(!problem.must_complete(pod));
         *counts.entry(pod.spec).or_default() += count;
         // An old pod stays on its node. The successors of a new one may soon come to others.
-        let is_new = pod.waits() || problem.now.since(pod.created_at) < problem.policy.cost.lifetime;
+        let is_new = pod.waits() || problem.is_new(pod);
         if is_new && problem.blocker(pod).is_some() {
             *pinned.entry(pod.spec).or_default() += count;
         }
@@ -100,13 +103,19 @@ pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> 
             (0..).zip(sim.ledger.request(spec)).filter(|(_, amount)| **amount > 0).map(|(n, _)| n).collect();
         classes.entry((offerings, resources)).or_default().push((spec, count));
     }
-    let mut mixes = BTreeMap::new();
+    let (mut mixes, markets) = (BTreeMap::new(), sim.markets());
     for ((offerings, _), pods) in classes {
         let waiting: u128 = pods.iter().filter_map(|(spec, _)| pending.get(spec)).sum();
         let is_base_load = 2 * waiting > pods.iter().map(|(_, count)| count).sum();
         let pinned = pods.iter().filter_map(|(spec, _)| pinned.get(spec)).sum();
-        let class =
-            Class { sim, probes, offerings: &offerings, pods: &merge_equal_requests(sim, &pods), pinned };
+        let class = Class {
+            sim,
+            probes,
+            markets: &markets,
+            offerings: &offerings,
+            pods: &merge_equal_requests(sim, &pods),
+            pinned,
+        };
         let Some((mix, best)) = class.mix(is_base_load) else { continue };
         let mix = Rc::new(mix);
         let fitting = pods.iter().filter(|(spec, _)| has_room(sim.ledger.request(*spec), &probes.free[best]));
@@ -137,6 +146,7 @@ pub(super) fn needs_hosts(spec: &PodSpec) -> bool {
 struct Class<'c, 'a> {
     sim: &'c Simulation<'a>,
     probes: &'c Probes,
+    markets: &'c Markets,
     offerings: &'c Bits,
     /// Specs, and how many pods each has.
     pods: &'c [(u32, u128)],
@@ -186,16 +196,17 @@ impl Load {
 
 impl Class<'_, '_> {
     /// Also returns the best offering. Prices differ between zones, and pods may need each zone, so each has its own best size.
+    /// So has each priority of pools.
     fn mix(&self, is_base_load: bool) -> Option<(Mix, OfferingIx)> {
         let mut zones: BTreeMap<_, Vec<OfferingIx>> = BTreeMap::new();
         for offering in self.offerings.iter() {
-            zones
-                .entry(self.sim.problem.offerings[offering].template.labels.get(ZONE))
-                .or_default()
-                .push(offering);
+            let zone = self.sim.problem.offerings[offering].template.labels.get(ZONE);
+            zones.entry((zone, self.sim.problem.priority(offering))).or_default().push(offering);
         }
+        let names: BTreeSet<_> = zones.keys().map(|&(zone, _)| zone).collect();
+
         // The last machine of each zone has room to spare, and so do about two more while the load changes.
-        let last_nodes = (2 + zones.len() as u128) * WHOLE_NODE;
+        let last_nodes = (2 + names.len() as u128) * WHOLE_NODE;
         let tuning = self.sim.problem.tuning;
         let unfilled_percent =
             if is_base_load { tuning.base_unfilled_percent } else { tuning.peak_unfilled_percent };
@@ -212,7 +223,9 @@ impl Class<'_, '_> {
             let bills: Vec<_> = offerings.iter().map(|&offering| (bill(offering), offering)).collect();
             let best_at = |unfilled_percent: u128| {
                 let unfilled = last_nodes * unfilled_percent / 100;
-                bills.iter().map(|&(bill, offering)| (bill + unfilled * self.price(offering), offering)).min()
+                self.cheapest(
+                    bills.iter().map(|&(bill, offering)| (bill + unfilled * self.price(offering), offering)),
+                )
             };
 
             let (lowest, best) = best_at(unfilled_percent)?;
@@ -227,6 +240,23 @@ impl Class<'_, '_> {
         (is_mixed && self.price(best) > 0).then_some((mix, best))
     }
 
+    /// A spot market without room for another node gives way to the next one, but never to on-demand nodes.
+    fn cheapest(
+        &self,
+        bills: impl Iterator<Item = (u128, OfferingIx)> + Clone,
+    ) -> Option<(u128, OfferingIx)> {
+        let markets = self.markets;
+        let has_room =
+            |offering| markets.target(offering) == 0 || markets.room(offering, markets.target(offering)) > 0;
+
+        let first = bills.clone().min()?;
+        if has_room(first.1) {
+            return Some(first);
+        }
+        let next = bills.filter(|&(_, offering)| has_room(offering)).min();
+        next.filter(|&(_, offering)| markets.may_spread(first.1, offering)).or(Some(first))
+    }
+
     /// Each pinned pod may keep a node of its own. This assumes that for a quarter of the time, the other pods need only a
     /// quarter of the nodes.
     fn kept_by_pinned_pods(&self, nodes: u128) -> u128 {
@@ -239,8 +269,8 @@ impl Class<'_, '_> {
         let when_full = |offering: OfferingIx| {
             load.cost_when_full(&self.probes.free[offering], self.sim.problem.offerings[offering].price)
         };
-        let on_best = when_full(best);
-        let permille = (when_full(base) * 1000 / on_best.max(1)).min(1000);
+        let (on_best, on_base) = (when_full(best), when_full(base));
+        let permille = (on_base * 1000 / on_best.max(1)).min(1000);
         mix.lasting_permille = mix.lasting_permille.max(permille as u64);
 
         let mut by_price: Vec<_> =
@@ -271,7 +301,7 @@ impl Class<'_, '_> {
 
             if self.sim.size_of(offering) > 0 {
                 let is_good_enough = cost * u128::from(100 - SMALL_SAVING_PERCENT) <= on_best * 100;
-                let worth = if is_good_enough { price } else { price * when_full(base) / cost };
+                let worth = if is_good_enough { price } else { price * on_base / cost };
                 mix.worth_when_full.insert(offering, u64::try_from(worth).unwrap_or(u64::MAX));
             }
         }

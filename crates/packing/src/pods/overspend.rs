@@ -40,7 +40,7 @@ impl Overspend {
             return None;
         }
 
-        // A small lead of one spot market does not last, and would gather all nodes there.
+        // A small lead of one spot market does not last.
         if record.is_spot {
             return None;
         }
@@ -50,9 +50,6 @@ impl Overspend {
         let tolerance = one_percent * i64::from(SMALL_SAVING_PERCENT);
         let per_hour = if price - target > tolerance { price - target } else { -tolerance };
         let known = record.overspend.filter(|known| known.per_hour > 0 || known.total_at(problem.now) > 0);
-        if known.is_none() && per_hour <= 0 {
-            return None;
-        }
 
         let current = Self {
             since: known.map_or(problem.now, |known| known.since),

@@ -5,14 +5,15 @@ use super::overspend::Overspend;
 use super::tuning::Tuning;
 use crate::decision::{Launch, Removal, Unfit};
 use crate::fleet::{MachineIx, Stage};
+use crate::markets::Markets;
 use crate::quote::Quote;
 use crate::supply::Allowance;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{
-    CLOSED_TAINTS, CORDON_TAINT, Cluster, Disruption, DrainRules, EvictionBlocker, KubeNode, KubePolicy, Pod,
-    PodSpec, PoolRules, Provisioning,
+    CLOSED_TAINTS, CORDON_TAINT, Cluster, Disruption, DrainRules, EvictionBlocker, Expander, KubeNode,
+    KubePolicy, Pod, PodSpec, PoolRules, Provisioning,
 };
 use ostler_model::{ChangeIx, EndCause, Millis, Motive, OfferingId, OfferingIx, Pool, Price, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -35,6 +36,8 @@ pub struct Problem<'a> {
     pub max_machines: Option<u64>,
     /// What the `limits` allow beside `machines`.
     pub allowances: Vec<Allowance>,
+    /// The spot markets, without any machines.
+    pub markets: Markets,
     /// Removals wait until then, because a node was added or could not be drained recently.
     pub quiet_until: Option<Timestamp>,
     /// So many nodes are out of touch that the fault is hardly theirs, so none of them goes.
@@ -84,6 +87,7 @@ impl<'a> Problem<'a> {
             tuning: Tuning::without(&policy.ablated_rules),
             max_machines: None,
             allowances: Vec::new(),
+            markets: Markets::default(),
             quiet_until: None,
             too_many_unready: policy.is_too_many_lost(cluster.lost_nodes(), cluster.nodes.len()),
             moves: BTreeMap::new(),
@@ -123,6 +127,24 @@ impl<'a> Problem<'a> {
 
     pub fn each_offering(&self) -> impl DoubleEndedIterator<Item = OfferingIx> + Clone + use<> {
         OfferingIx::all(self.offerings.len())
+    }
+
+    /// The priority of the offering's pool, if the expander follows priorities.
+    pub(super) fn priority(&self, offering: OfferingIx) -> i32 {
+        if self.policy.expander == Expander::Priority { self.offerings[offering].pool.priority } else { 0 }
+    }
+
+    pub(super) fn priority_of(&self, machine: MachineIx) -> Option<i32> {
+        self.machines[machine].offering.map(|offering| self.priority(offering))
+    }
+
+    /// What so many machines of each of these offerings cost.
+    pub(super) fn price_of(&self, machines: &[(OfferingIx, u64)]) -> Price {
+        machines.iter().map(|&(offering, count)| self.offerings[offering].price.times(count)).sum()
+    }
+
+    pub(super) fn is_new(&self, pod: &Pod) -> bool {
+        self.now.since(pod.created_at) < self.policy.cost.lifetime
     }
 
     /// Every machine.

@@ -5,7 +5,9 @@ use super::bound::BoundPod;
 use super::ledger::{Ledger, Mark, NodeIx};
 use super::problem::{Machine, Place, Problem};
 use crate::fleet::{MachineIx, Stage};
+use crate::markets::Markets;
 use crate::supply::Supply;
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::kube::PodSpec;
 use ostler_model::{LaunchCause, OfferingIx, PoolIx, Pools};
@@ -203,6 +205,13 @@ impl<'a> Simulation<'a> {
         node
     }
 
+    /// How many machines of each offering have been opened, from this one on.
+    pub(super) fn opened_since(&self, first: usize) -> BTreeMap<OfferingIx, u64> {
+        let mut counts = BTreeMap::new();
+        self.opened[first..].iter().for_each(|one| *counts.entry(one.offering).or_default() += 1);
+        counts
+    }
+
     /// A point to roll back to.
     pub(super) fn mark(&self) -> Checkpoint {
         Checkpoint {
@@ -227,6 +236,25 @@ impl<'a> Simulation<'a> {
     /// Machines of an offering that are there to stay, or come; new ones too.
     pub(super) fn size_of(&self, offering: OfferingIx) -> u64 {
         (self.there_of[offering] + self.new_of[offering]) as u64
+    }
+
+    /// The spot markets, with the machines that stay and the new ones.
+    pub(super) fn markets(&self) -> Markets {
+        let mut markets = self.problem.markets.clone();
+        if markets.is_empty() {
+            return markets;
+        }
+
+        let staying = self.problem.each_machine().filter(|&machine| self.stays(machine));
+        let old = staying.filter_map(|machine| self.machine(machine).offering);
+        for offering in old.chain(self.opened.iter().map(|one| one.offering)) {
+            markets.add(offering, 1);
+        }
+        markets
+    }
+
+    pub(super) fn stays(&self, machine: MachineIx) -> bool {
+        self.takes[machine] && !self.machine(machine).is_being_replaced()
     }
 
     /// Is a further machine of the offering allowed, and likely to come?

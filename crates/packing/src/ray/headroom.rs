@@ -12,6 +12,7 @@ use super::problem::Unplaced;
 use super::run::Way;
 use super::victims::is_busy;
 use super::world::World;
+use super::yielding::only_changes_markets;
 use crate::decision::Unfit;
 use crate::supply::Supply;
 use alloc::collections::BTreeMap;
@@ -214,6 +215,7 @@ impl Host {
         let pick = Pick { slot: offering, count: 1, takes: self.takes.clone() };
         let cost = |offering: OfferingIx| u128::from(world.cost(offering));
         cheaper(world, supply, ask, &pick)
+            .filter(|&other| !only_changes_markets(world, [(offering, 1)].into(), [(other, 1)].into()))
             .is_some_and(|other| cost(other) * 100 < cost(offering) * EXCHANGE_PERCENT)
     }
 }

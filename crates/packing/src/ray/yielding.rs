@@ -11,7 +11,7 @@ use crate::fleet::{MachineIx, Stage};
 use alloc::collections::BTreeMap;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use ostler_model::{EndCause, LaunchCause, Offering, OfferingIx};
+use ostler_model::{EndCause, LaunchCause, Offering, OfferingIx, Quantity};
 
 /// How many prices are tried in one plan, the highest first. Each costs a plan of its own.
 const PRICES: usize = 3;
@@ -35,6 +35,17 @@ pub(super) fn to_cheaper(world: &mut World<'_>, candidates: Candidates, plan: Pl
         let old: Vec<usize> = unused.iter().copied().filter(|&n| cost(world, n) >= price).collect();
         let other = without(world, candidates, &old).map(|other| beside(world, &plan, other, &old));
         let Some(mut other) = other.filter(|other| is_better(world, other, &plan)) else { continue };
+        let given_up =
+            old.iter().filter(|&&n| plan.needed[n] == Need::Floor && other.needed[n] != Need::Floor);
+        let new = other.launches.iter().filter(|((_, cause), _)| *cause == LaunchCause::Floor);
+        if only_changes_markets(
+            world,
+            given_up.filter_map(|&n| Some((world.offering_of[n]?, 1))).collect(),
+            new.map(|(&(offering, _), &count)| (offering, count)).collect(),
+        ) {
+            continue;
+        }
+
         let is_coming =
             |n: usize| other.needed[n] == Need::Floor && world.problem.machines[n].stage.is_coming();
         if other.launches.keys().any(|(_, cause)| *cause == LaunchCause::Floor)
@@ -45,6 +56,22 @@ pub(super) fn to_cheaper(world: &mut World<'_>, candidates: Candidates, plan: Pl
         return other;
     }
     plan
+}
+
+/// Whether spot machines would be exchanged for as many spot cores. The launches are [spread](crate::markets) afterwards,
+/// so they may end up in the old markets again.
+pub(super) fn only_changes_markets(
+    world: &World<'_>,
+    old: Vec<(OfferingIx, u64)>,
+    new: Vec<(OfferingIx, u64)>,
+) -> bool {
+    let spot_cores = |machines: Vec<(OfferingIx, u64)>| {
+        machines.into_iter().try_fold(Quantity::ZERO, |sum, (offering, count)| {
+            let offering = &world.problem.offerings[offering].offering;
+            offering.is_spot().then(|| sum + offering.resources.cpus().times(count))
+        })
+    };
+    !new.is_empty() && spot_cores(old).zip(spot_cores(new)).is_some_and(|(old, new)| new >= old)
 }
 
 /// The `other` plan with the `old` machines there after all. They take the place of new ones of their offerings.

@@ -9,9 +9,11 @@ mod needs;
 mod selected;
 mod suspects;
 
+pub use alternatives::OpenClaims;
+
 use crate::report::{PoolReport, Report};
 use crate::snapshot::Snapshot;
-use crate::supply::markets::is_near;
+use crate::supply::generations;
 use alloc::borrow::Cow;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -21,8 +23,6 @@ use ostler_model::{Offering, OfferingIx, PoolKind, Quantity};
 
 /// With fewer offerings in all, leaving some out saves no time.
 const FEWEST: usize = 100;
-/// So many unused spot offerings of nearly the same price stay in each zone, so that machines can be spread over them.
-const MARKETS: usize = 3;
 
 /// Remembers what the offerings of one configuration were last narrowed for.
 #[derive(Debug, Clone, Default)]
@@ -109,7 +109,8 @@ fn narrow(offerings: &[Offering], may_go: fn(&Offering) -> bool, needs: &Needs) 
     by_price.retain(|(_, offering)| {
         may_go(offering) && !needs.names(offering) && !offering.resources.0.is_empty()
     });
-    by_price.sort_by_key(|(_, offering)| offering.price);
+    let prices = generations::prices(offerings);
+    by_price.sort_by_key(|&(n, _)| prices[n]);
 
     let resemblance = needs.examples.among(offerings);
     let mut unbeaten: BTreeMap<_, Vec<Rival<'_>>> = BTreeMap::new();
@@ -120,7 +121,7 @@ fn narrow(offerings: &[Offering], may_go: fn(&Offering) -> bool, needs: &Needs) 
             .or_default();
         let own = Rival { offering, useful: needs.useful(offering) };
 
-        is_listed[n] = !own.is_beaten_by(rivals);
+        is_listed[n] = !own.is_beaten_by(rivals, needs.markets);
         if is_listed[n] && !offering.is_sold_out {
             rivals.push(own);
         }
@@ -140,14 +141,11 @@ struct Rival<'p> {
 }
 
 impl Rival<'_> {
-    fn is_beaten_by(&self, cheaper: &[Self]) -> bool {
+    /// One spot market can take only its share, so it takes several to make another one useless.
+    fn is_beaten_by(&self, cheaper: &[Self], markets: usize) -> bool {
+        let needed = if self.offering.spot_market().is_some() { markets } else { 1 };
         // The dearest rivals are the largest, so they beat the most.
-        let mut better = (1..).zip(cheaper.iter().rev().filter(|rival| rival.can_stand_in_for(self)));
-        better.any(|(count, rival)| {
-            !self.offering.is_spot()
-                || count == MARKETS
-                || !is_near(self.offering.price, rival.offering.price)
-        })
+        cheaper.iter().rev().filter(|rival| rival.can_stand_in_for(self)).nth(needed - 1).is_some()
     }
 
     fn can_stand_in_for(&self, other: &Self) -> bool {

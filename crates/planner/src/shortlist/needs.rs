@@ -19,6 +19,8 @@ pub(super) struct Needs {
     /// What providers have refused.
     refused: Vec<Scope>,
     pub(super) examples: Examples,
+    /// How many spot markets a pool needs to keep each within its share.
+    pub(super) markets: usize,
     /// The resources that the workload's `limits` count.
     limited: Vec<Arc<str>>,
     /// `None` for Ray and Polars. Their machines have few labels and resources, and all of them count.
@@ -52,6 +54,10 @@ impl Needs {
             named: named(snapshot),
             refused: refused(snapshot),
             examples: Examples::of(snapshot),
+            markets: snapshot
+                .policy
+                .max_spot_share
+                .map_or(3, |percent| 100_u32.div_ceil(percent.max(1)) as usize),
             limited: limited.cloned().collect(),
             pods: snapshot.policy.kubernetes().map(|policy| Pods::of(snapshot, policy)),
         }

@@ -1,6 +1,7 @@
 //! Any offering serves the minimum of a pool with `requirements`. Machines for work count first, and the cheapest offering that
 //! can be had gives the rest.
 
+use super::{generations, markets};
 use crate::draft::{Draft, Serial};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
@@ -24,6 +25,7 @@ pub(crate) fn lacking(draft: &Draft<'_>, planned: &[Launch], kept: &[Serial]) ->
         machines[launch.offering] += launch.count;
     }
 
+    let (markets, prices) = (markets::with_machines(draft, &machines), generations::prices(offerings));
     let mut launches = Vec::new();
     for (pool, members) in draft.pools.iter().filter(|(pool, _)| pool.min > 0) {
         let min = u64::from(pool.min);
@@ -33,15 +35,15 @@ pub(crate) fn lacking(draft: &Draft<'_>, planned: &[Launch], kept: &[Serial]) ->
         }
 
         let mut cheapest_first = members.to_vec();
-        cheapest_first.sort_by_cached_key(|&n| {
-            (draft.health(&offerings[n]).is_last_resort(), offerings[n].price, machines[n])
-        });
+        cheapest_first
+            .sort_by_cached_key(|&n| (draft.health(&offerings[n]).is_last_resort(), prices[n], machines[n]));
         for offering in cheapest_first {
             // The dear machine goes like any other idle one, once the cheap one is up.
             let too_dear = kept
                 .iter()
                 .filter(|serial| is_too_dear(draft, &draft.instances[serial], &offerings[offering]));
-            let lacks = (min + too_dear.count() as u64).saturating_sub(staying);
+            let exchanges = (too_dear.count() as u64).min(markets.room(offering, markets.share(offering)));
+            let lacks = (min + exchanges).saturating_sub(staying);
             if lacks == 0 {
                 break;
             }
@@ -53,7 +55,7 @@ pub(crate) fn lacking(draft: &Draft<'_>, planned: &[Launch], kept: &[Serial]) ->
             }
         }
     }
-    launches
+    markets::spread(draft, &launches, false, |offering| &offerings[offering].resources)
 }
 
 fn is_too_dear(draft: &Draft<'_>, record: &Instance, cheap: &Offering) -> bool {

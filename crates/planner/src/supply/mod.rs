@@ -1,5 +1,6 @@
 //! What may be launched, for all three workloads and for the launch step. [`health`] says which offerings give machines.
 
+pub(crate) mod generations;
 pub(crate) mod health;
 pub(crate) mod markets;
 pub(crate) mod minimum;

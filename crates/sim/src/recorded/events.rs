@@ -160,7 +160,13 @@ fn lost_machines(before: &Snapshot, now: &Snapshot) -> Events {
                 let notice = whole_seconds(at.since(now.now));
                 events.push((
                     now.now,
-                    Event::Reclaim(Reclaim { when: ONCE, pool, labels: Labels::new(), notice }),
+                    Event::Reclaim(Reclaim {
+                        when: ONCE,
+                        pool,
+                        labels: Labels::new(),
+                        whole_market: false,
+                        notice,
+                    }),
                 ));
             } else if still.is_none() && !by_us {
                 events.push((

@@ -11,6 +11,8 @@ mod spread;
 pub mod taints;
 mod volumes;
 
+pub(super) use volumes::is_exclusive;
+
 pub(super) use spread::Domains;
 
 use super::ledger::{Kind, Ledger, Node, NodeIx};

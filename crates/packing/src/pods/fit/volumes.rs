@@ -18,14 +18,15 @@ pub(super) fn all_there(question: &Question<'_, '_>) -> Verdict {
     Ok(())
 }
 
+pub(in crate::pods) const fn is_exclusive(need: &VolumeNeed) -> bool {
+    matches!(need, VolumeNeed::Bound { exclusive: true, .. } | VolumeNeed::Unbound { exclusive: true, .. })
+}
+
 /// A volume for one pod alone must not be in use, on any node.
 pub(super) fn not_in_use(question: &Question<'_, '_>) -> Verdict {
     for volume in &question.kind.volumes {
         let need = volume.need as usize;
-        let exclusive = matches!(
-            question.spec.volumes[need],
-            VolumeNeed::Bound { exclusive: true, .. } | VolumeNeed::Unbound { exclusive: true, .. }
-        );
+        let exclusive = is_exclusive(&question.spec.volumes[need]);
         // Nominated pods do not count: the scheduler looks no further unless a pod that is placed uses it.
         if exclusive && question.ledger.volume_uses[volume.volume as usize] > 0 {
             return Err(No::VolumeInUse(need));

@@ -48,19 +48,14 @@ fn is_passing(sim: &Simulation<'_>, machine: MachineIx, pod: &Pod, keep: &Keep) 
         Keep::Blocked { by: EvictionBlocker::MustComplete, .. } => true,
         // The other machines of its replacement use the budget up, one after the other.
         Keep::Blocked { by: EvictionBlocker::Budget, .. } if sim.machine(machine).is_being_replaced() => true,
-        Keep::Blocked { .. } => is_new(sim, pod),
+        Keep::Blocked { .. } => sim.problem.is_new(pod),
         _ => false,
     }
 }
 
 /// Are all pods on the machine new that may not be evicted, budgets aside?
 pub(in crate::pods) fn blockers_are_new(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    sim.movable(machine).all(|pod| pod.blocker.is_none() || is_new(sim, pod.whole(sim.problem)))
-}
-
-/// A pod that has run for as long as a node is expected to is likely to go on.
-fn is_new(sim: &Simulation<'_>, pod: &Pod) -> bool {
-    sim.problem.now.since(pod.created_at) < sim.problem.policy.cost.lifetime
+    sim.movable(machine).all(|pod| pod.blocker.is_none() || sim.problem.is_new(pod.whole(sim.problem)))
 }
 
 fn blockers<'f>(facts: &'f Facts<'_, '_>, machine: MachineIx) -> impl Iterator<Item = (&'f Pod, Keep)> {

@@ -456,19 +456,15 @@ impl Change {
         self.remove.iter().map(|&machine| sim.machine(machine).price).sum()
     }
 
-    fn new_price(&self, sim: &Simulation<'_>) -> Price {
-        self.add.iter().map(|&(offering, count)| sim.problem.offerings[offering].price.times(count)).sum()
-    }
-
     /// By how much it raises the hourly bill, which may be less than nothing.
     pub(super) fn rise(&self, sim: &Simulation<'_>) -> i128 {
-        i128::from(self.new_price(sim).0) - i128::from(self.price(sim).0)
+        i128::from(sim.problem.price_of(&self.add).0) - i128::from(self.price(sim).0)
     }
 
     /// Per hour, after the cost of the moves.
     pub(super) fn saving(&self, sim: &Simulation<'_>) -> Price {
         let moves = self.remove.iter().map(|&machine| sim.movable(machine).count()).sum();
-        self.price(sim) - self.new_price(sim) - sim.problem.policy.cost.of_moves(moves)
+        self.price(sim) - sim.problem.price_of(&self.add) - sim.problem.policy.cost.of_moves(moves)
     }
 
     /// Does it save this percentage, and keep to minimums and shares?

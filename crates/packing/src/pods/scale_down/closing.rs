@@ -228,7 +228,7 @@ fn emptiest(
             specs.into_iter().filter_map(|spec| Some(probes.mix(sim, spec)?.offerings.clone())).max()
         {
             let zone = clusters.entry(offerings).or_default().entry(node.labels.get(ZONE)).or_default();
-            zone.push((review.ranked_efficiency(sim, machine), &node.id, machine));
+            zone.push((review.emptying_rank(sim, machine), &node.id, machine));
         }
     }
     let large =

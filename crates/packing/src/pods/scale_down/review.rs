@@ -6,6 +6,7 @@ use super::target_price;
 use super::verdict::Verdict;
 use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
+use crate::markets::Markets;
 use crate::pods::keep::{self, Facts, drains::Drains, used};
 use crate::pods::overspend::Overspend;
 use crate::pods::problem::{Change, Closed, Decision, Keep, Overdue, Problem, Turn, Waste};
@@ -67,6 +68,7 @@ pub(super) struct RemovalOrder<'a> {
     lacks_replacement: bool,
     /// A pod that has only interrupted the machine's wait does not count.
     has_blocking_pod: bool,
+    priority: Option<i32>,
     efficiency: u64,
     unneeded_since: Option<Timestamp>,
     /// What the pods would lose of their preferred affinities and soft topology spread constraints.
@@ -78,6 +80,7 @@ pub(super) struct RemovalOrder<'a> {
 pub(super) struct Review<'a> {
     pub(super) machines: Vec<MachineState>,
     pub(super) worth: Worth,
+    markets: Markets,
     /// A reason that delays all replacements, and the removal of all machines that are not due.
     pub(super) global_delay: Option<Keep>,
     pub(super) parts: Parts,
@@ -133,6 +136,7 @@ impl<'a> Review<'a> {
             last_purchase: None,
             turn: Turn::default(),
             moved: Vec::new(),
+            markets: sim.markets(),
             worth,
         }
     }
@@ -146,6 +150,7 @@ impl<'a> Review<'a> {
             lacks_replacement: !record.is_being_replaced(),
             has_blocking_pod: self.machines[machine].blocker.is_some()
                 && !unneeded_since.is_some_and(|since| is_only_interrupted(sim, machine, since)),
+            priority: sim.problem.priority_of(machine),
             efficiency: self.ranked_efficiency(sim, machine),
             unneeded_since,
             preference_loss: node.map(|node| sim.ledger.loss(sim.specs_on(machine), node)),
@@ -153,8 +158,15 @@ impl<'a> Review<'a> {
         }
     }
 
-    /// Removals, taints and deletion costs all take the machine first that has the least of this.
-    pub(super) fn ranked_efficiency(&self, sim: &Simulation<'_>, machine: MachineIx) -> u64 {
+    /// Taints and deletion costs empty the machine first that has the least of this. They evict nothing, so they may also
+    /// empty a well-used node of a spot market that has grown too large.
+    pub(super) fn emptying_rank(&self, sim: &Simulation<'_>, machine: MachineIx) -> (Option<i32>, bool, u64) {
+        let is_crowded =
+            sim.machine(machine).offering.is_some_and(|offering| self.markets.is_above_share(offering));
+        (sim.problem.priority_of(machine), !is_crowded, self.ranked_efficiency(sim, machine))
+    }
+
+    fn ranked_efficiency(&self, sim: &Simulation<'_>, machine: MachineIx) -> u64 {
         let efficiency = self.machines[machine].efficiency;
 
         // Otherwise similar nodes would take turns at being unneeded, and none would be so for long enough.
@@ -180,7 +192,7 @@ impl<'a> Review<'a> {
             }
             _ => sim.machine(machine).stage == Stage::Up,
         });
-        order.sort_by_cached_key(|&machine| (!leaves_soon(machine), self.ranked_efficiency(sim, machine)));
+        order.sort_by_cached_key(|&machine| (!leaves_soon(machine), self.emptying_rank(sim, machine)));
         order
     }
 

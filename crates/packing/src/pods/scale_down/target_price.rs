@@ -84,6 +84,7 @@ fn cheaper_at_the_same_size(sim: &Simulation<'_>, probes: &Probes, own: Offering
     let is_better = |&other: &OfferingIx| {
         price(other) < price(own)
             && sim.can_launch(other)
+            && sim.problem.priority(other) >= sim.problem.priority(own)
             && has_room(&cpu_and_memory, &probes.free[other][..2])
     };
 

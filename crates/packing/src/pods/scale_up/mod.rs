@@ -24,6 +24,7 @@ pub(super) mod probe;
 mod requests;
 pub(super) mod seats;
 mod spares;
+mod spot;
 
 pub(super) use existing_nodes::has_room;
 pub(super) use headroom::{explain_headroom, shapes};

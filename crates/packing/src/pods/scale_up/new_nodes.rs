@@ -2,10 +2,12 @@
 
 use super::pending::PendingGroup;
 use super::probe::Probes;
-use super::{constrained, existing_nodes, preferred};
-use crate::pods::binpack::{self, Ask, Choice, Kind};
+use super::{constrained, existing_nodes, preferred, spot};
+use crate::pods::binpack::{self, Ask, Bits, Choice, Kind};
 use crate::pods::simulation::Simulation;
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use ostler_model::kube::Expander;
 use ostler_model::{LaunchCause, Millis, OfferingIx};
 
 /// Opens what the offerings lack of their minimums, as far as the bounds allow.
@@ -47,10 +49,13 @@ pub(in crate::pods) fn open(
             .cloned();
     }
 
-    constrained::open(sim, probes, pending, cause, search);
-    open_for_plain(sim, probes, pending, cause, search);
+    spot::spread(sim, probes, pending, |sim, probes, pending| {
+        constrained::open(sim, probes, pending, cause, search);
+        open_for_plain(sim, probes, pending, cause, search);
+    });
 }
 
+/// The pools of one priority are used up before the next, also with sizes that do not suit the mix.
 pub(super) fn open_for_plain(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
@@ -59,10 +64,35 @@ pub(super) fn open_for_plain(
     search: Option<Millis>,
 ) {
     if pending.iter().any(|group| group.among.is_some()) {
+        let mixes: Vec<Option<Bits>> = pending.iter_mut().map(|group| group.among.take()).collect();
+        for preferred in preferred_offerings(sim) {
+            for (group, mix) in pending.iter_mut().zip(&mixes) {
+                group.among.insert(preferred.clone()).intersect(mix.as_ref().unwrap_or(&preferred));
+            }
+            pack_plain(sim, probes, pending, cause, search);
+
+            pending.iter_mut().for_each(|group| group.among = Some(preferred.clone()));
+            pack_plain(sim, probes, pending, cause, search);
+        }
+
+        pending.iter_mut().zip(mixes).for_each(|(group, mix)| group.among = mix);
         pack_plain(sim, probes, pending, cause, search);
         pending.iter_mut().for_each(|group| group.among = None);
     }
     pack_plain(sim, probes, pending, cause, search);
+}
+
+/// The open offerings of each priority but the lowest, the highest first.
+fn preferred_offerings(sim: &Simulation<'_>) -> Vec<Bits> {
+    if sim.problem.policy.expander != Expander::Priority {
+        return Vec::new();
+    }
+
+    let mut by_priority: BTreeMap<i32, Bits> = BTreeMap::new();
+    for offering in sim.problem.each_offering().filter(|&offering| sim.can_launch(offering)) {
+        by_priority.entry(sim.problem.priority(offering)).or_default().set(offering);
+    }
+    by_priority.into_values().skip(1).rev().collect()
 }
 
 /// Plain groups go to machines on their way first; new machines are packed with the rest together.

@@ -19,6 +19,10 @@ pub(in crate::pods) struct Probes {
     classes: BTreeMap<u32, Vec<OfferingIx>>,
     /// Offerings whose labels, taints and features suit a nature of pods.
     suits: BTreeMap<u32, Bits>,
+    /// By spec.
+    holds: BTreeMap<u32, Bits>,
+    /// By spec: the offerings whose new machine would take such a pod, whatever runs on other nodes.
+    pub(super) takes_alone: BTreeMap<u32, Bits>,
     none: Bits,
     /// Offerings that could launch a machine when the probes were made.
     open: Bits,
@@ -43,7 +47,17 @@ impl Probes {
         }
 
         let open = problem.each_offering().filter(|&offering| sim.can_launch(offering)).collect();
-        Self { free, topology, classes, suits: BTreeMap::new(), none: Bits::default(), open, mixes: None }
+        Self {
+            free,
+            topology,
+            classes,
+            suits: BTreeMap::new(),
+            holds: BTreeMap::new(),
+            takes_alone: BTreeMap::new(),
+            none: Bits::default(),
+            open,
+            mixes: None,
+        }
     }
 
     /// The machines to buy for such a pod, if the scheduler mixes it with others.
@@ -62,8 +76,13 @@ impl Probes {
 
     /// Offerings that suit this spec, and whose machines are large enough for it.
     pub(in crate::pods) fn holds(&mut self, sim: &mut Simulation<'_>, spec: u32) -> Bits {
+        if let Some(known) = self.holds.get(&spec) {
+            return known.clone();
+        }
+
         let suits = self.suits(sim, spec).clone();
-        suits.iter().filter(|&offering| has_room(sim.ledger.request(spec), &self.free[offering])).collect()
+        let holds = suits.iter().filter(|&offering| has_room(sim.ledger.request(spec), &self.free[offering]));
+        self.holds.entry(spec).or_insert(holds.collect()).clone()
     }
 
     /// Offerings that suit the nature of this spec, room or not.

@@ -8,7 +8,7 @@ use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
 use crate::report::TargetReport;
 use crate::steps::overrides::hold_if_paused;
-use crate::supply::markets;
+use crate::supply::{generations, markets};
 use crate::target_status::TargetStatus;
 use alloc::vec::Vec;
 use ostler_model::Timestamp;
@@ -42,9 +42,10 @@ pub(crate) fn scale(draft: &mut Draft<'_>, seen_at: Timestamp) {
     for (&n, &cause) in &answer.removals {
         carry_out::remove(draft, serials[n], cause, seen_at);
     }
-    for launch in markets::spread(draft, &answer.launches, false, |offering| {
-        &draft.snapshot.offerings[offering].resources
-    }) {
+    let launches = generations::newest(draft, &answer.launches);
+    for launch in
+        markets::spread(draft, &launches, false, |offering| &draft.snapshot.offerings[offering].resources)
+    {
         carry_out::launch(draft, &launch);
     }
     say(draft, &answer);

@@ -44,7 +44,7 @@ pub(super) struct SearchOptions {
 impl SearchOptions {
     /// Whether a replacement may have machines of this offering.
     pub(super) fn admit(&self, sim: &Simulation<'_>, offering: OfferingIx) -> bool {
-        sim.can_launch(offering) && Some(sim.problem.offerings[offering].pool.priority) >= self.priority
+        sim.can_launch(offering) && Some(sim.problem.priority(offering)) >= self.priority
     }
 }
 
@@ -109,8 +109,7 @@ impl Finder<'_> {
         }
 
         let is_served = !rest.is_empty() && is_promising(&rest) && self.open(sim, &rest, options);
-        let mut add: BTreeMap<OfferingIx, u64> = BTreeMap::new();
-        sim.opened[opened..].iter().for_each(|one| *add.entry(one.offering).or_default() += 1);
+        let add = sim.opened_since(opened);
         inspect(sim, self.probes);
 
         self.mover.undo(sim, trial);
@@ -173,10 +172,13 @@ impl Finder<'_> {
         };
         let largest = add().map(|(offering, _)| offerings[offering].price.0).max().unwrap_or(0);
         let wanted = largest.min(for_a_peak.unwrap_or(u64::MAX)).min(budget.0 / 2);
-        let offering = holds
-            .iter()
-            .filter(will_do)
-            .min_by_key(|&offering| offerings[offering].price.0.abs_diff(wanted))?;
+        let markets = replacement.change.markets_after(sim);
+        let is_on_spot = add().any(|(offering, _)| markets.has_limit(offering));
+        let offering = holds.iter().filter(will_do).min_by_key(|&offering| {
+            let overfills_a_market = markets.room(offering, markets.share(offering)) == 0;
+            let leaves_spot = is_on_spot && !markets.has_limit(offering);
+            (leaves_spot, is_on_spot && overfills_a_market, offerings[offering].price.0.abs_diff(wanted))
+        })?;
 
         let mut counts: BTreeMap<OfferingIx, u64> = add().collect();
         *counts.entry(offering).or_default() += 1;
@@ -189,8 +191,8 @@ impl Finder<'_> {
         let group =
             |equal: &[Room]| PendingGroup::of_others(equal[0].0, equal.len() as u64).only_in(equal[0].1);
         let mut pending: Vec<PendingGroup> = rest.chunk_by(|a, b| a == b).map(group).collect();
-        for (offering, option) in OfferingIx::enumerate(&sim.problem.offerings) {
-            if Some(option.pool.priority) < options.priority {
+        for offering in sim.problem.each_offering() {
+            if Some(sim.problem.priority(offering)) < options.priority {
                 sim.supply.cap(offering, 0);
             }
         }

@@ -7,6 +7,7 @@ pub(super) mod followers;
 mod payback;
 mod renewal;
 mod savings;
+mod spot;
 mod unsettled;
 
 use super::change::Mover;
@@ -25,7 +26,6 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use finder::{Finder, Replacement, SearchOptions};
-use ostler_model::kube::Expander;
 use ostler_model::{EndCause, Millis, OfferingIx};
 
 pub(super) use unsettled::Unsettled;
@@ -245,10 +245,6 @@ fn gets_new_jobs(sim: &Simulation<'_>, machine: MachineIx) -> bool {
 
 /// With the expander `priority`, what was preferred is not given up for what is not, however cheap.
 fn same_priority(sim: &Simulation<'_>, old: &[MachineIx]) -> SearchOptions {
-    let offerings = old.iter().filter_map(|&machine| sim.machine(machine).offering);
-    let priority = offerings.map(|offering| sim.problem.offerings[offering].pool.priority).max();
-    SearchOptions {
-        priority: priority.filter(|_| sim.problem.policy.expander == Expander::Priority),
-        ..SearchOptions::default()
-    }
+    let priority = old.iter().filter_map(|&machine| sim.problem.priority_of(machine)).max();
+    SearchOptions { priority, ..SearchOptions::default() }
 }

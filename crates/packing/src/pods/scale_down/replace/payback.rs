@@ -63,7 +63,10 @@ impl Search<'_, '_> {
     }
 
     pub(super) fn saves_enough(&self, change: &Change) -> bool {
-        change.pays(self.sim, self.min_saving_percent(self.pay_for(&change.remove, change)))
+        let percent = self.min_saving_percent(self.pay_for(&change.remove, change));
+        change.pays(self.sim, percent)
+            && !change.only_follows_spot_prices(self.sim, percent)
+            && !change.gathers_spot_nodes(self.sim)
     }
 
     /// What the change saves beyond the least that it must.
@@ -92,9 +95,6 @@ impl Search<'_, '_> {
             }
         }
 
-        let offerings = &self.sim.problem.offerings;
-        let price: Price =
-            machines.iter().map(|&(offering, count)| offerings[offering].price.times(count)).sum();
-        load.cost_when_full(&room, price)
+        load.cost_when_full(&room, self.sim.problem.price_of(machines))
     }
 }

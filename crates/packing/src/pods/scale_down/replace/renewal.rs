@@ -72,9 +72,9 @@ impl Search<'_, '_> {
                     self.with_enough_room(cheapest)
                 })
                 .collect();
-            if let Some(replacement) =
-                replacements.into_iter().min_by_key(|replacement| replacement.change.rise(self.sim))
-            {
+            let rank =
+                |one: &Replacement| (one.change.markets_after(self.sim).excess(), one.change.rise(self.sim));
+            if let Some(replacement) = replacements.into_iter().min_by_key(rank) {
                 return Some(replacement);
             }
             batch.truncate(batch.len() * 2 / 3);

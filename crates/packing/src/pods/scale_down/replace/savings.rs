@@ -39,7 +39,26 @@ impl Search<'_, '_> {
         if ready == chosen.change.remove {
             found.push(chosen);
         }
-        self.best(found)
+        self.best(found).map(|best| self.without_equal_exchanges(best))
+    }
+
+    /// An old machine stays in place of a new one of its own offering, unless the other pods need its room.
+    fn without_equal_exchanges(&mut self, mut replacement: Replacement) -> Replacement {
+        for machine in replacement.change.remove.clone().into_iter().rev() {
+            let own = self.sim.machine(machine).offering;
+            let Some(at) = replacement.change.add.iter().position(|&(new, _)| Some(new) == own) else {
+                continue;
+            };
+
+            let mut smaller = Replacement { is_searched: false, ..replacement.clone() };
+            smaller.change.remove.retain(|&other| other != machine);
+            smaller.change.add[at].1 -= 1;
+            smaller.change.add.retain(|&(_, count)| count > 0);
+            if !smaller.change.add.is_empty() && self.first_stuck(&smaller).is_none() {
+                replacement = smaller;
+            }
+        }
+        replacement
     }
 
     /// The hosts that pin a spread go first, with as few wasteful ones as pay for that. The rest can then simply be removed.
@@ -153,7 +172,8 @@ impl Search<'_, '_> {
         let drain_first = old.len() == 1 && self.may_swap(old[0]);
         let options = SearchOptions { drain_first, search, sizes, ..same_priority(self.sim, old) };
         // Several machines that have paid may get larger nodes than the worth of their pods assumes.
-        let worth = |&(spec, _): &Room| u128::from(self.review.worth.of_pod(spec).unwrap_or(0));
+        let worth =
+            |&(spec, _): &Room| u128::from(self.review.worth.of_pod(spec, options.priority).unwrap_or(0));
         let is_promising = |rest: &[Room]| {
             price > 0 && (have_paid && old.len() > 1 || rest.iter().map(worth).sum::<u128>() <= most)
         };

@@ -1,6 +1,7 @@
 //! What all drafts of one purchase share: the pods, and the offerings that each could have.
 
 use crate::pods::binpack::Bits;
+use crate::pods::fit::is_exclusive;
 use crate::pods::ledger::NodeIx;
 use crate::pods::scale_up::existing_nodes::{self, has_room};
 use crate::pods::scale_up::pending::PendingGroup;
@@ -103,19 +104,24 @@ impl Demand {
         let cost = costs(sim, probes);
 
         let mut demand = Self { apps, sites: sites(sim, probes, &cost), cost, free: probes.free.clone() };
-        demand.check_volumes_and_ports(sim);
+        demand.check_volumes_and_ports(sim, probes);
         demand.find_followers(sim);
         demand.count_domains(sim, cause);
         demand
     }
 
     /// A volume may be in another zone, and a DaemonSet may have the port.
-    fn check_volumes_and_ports(&mut self, sim: &mut Simulation<'_>) {
+    fn check_volumes_and_ports(&mut self, sim: &mut Simulation<'_>, probes: &mut Probes) {
         let has_any = |app: &&mut App| {
             sim.ledger.spec(app.spec).is_some_and(|spec| !spec.volumes.is_empty() || !spec.ports.is_empty())
         };
-        let mut checked: Vec<_> =
-            self.apps.iter_mut().filter(has_any).map(|app| (app, <Bits>::default())).collect();
+        let mut checked = Vec::new();
+        for app in self.apps.iter_mut().filter(has_any) {
+            match probes.takes_alone.get(&app.spec) {
+                Some(known) => app.offerings.intersect(known),
+                None => checked.push((app, <Bits>::default())),
+            }
+        }
         if checked.is_empty() {
             return;
         }
@@ -130,6 +136,9 @@ impl Demand {
         }
         for (app, fitting) in checked {
             app.offerings.intersect(&fitting);
+            if !sim.ledger.spec(app.spec).is_some_and(|spec| spec.volumes.iter().any(is_exclusive)) {
+                probes.takes_alone.insert(app.spec, fitting);
+            }
         }
     }
 
@@ -190,9 +199,7 @@ impl Demand {
 }
 
 pub(super) fn tier(sim: &Simulation<'_>, offering: OfferingIx) -> Tier {
-    let option = &sim.problem.offerings[offering];
-    let priority = if sim.problem.policy.expander == Expander::Priority { option.pool.priority } else { 0 };
-    (option.recently_failed, Reverse(priority))
+    (sim.problem.offerings[offering].recently_failed, Reverse(sim.problem.priority(offering)))
 }
 
 fn sites(sim: &Simulation<'_>, probes: &Probes, cost: &[u64]) -> Vec<Site> {

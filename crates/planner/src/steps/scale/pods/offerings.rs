@@ -2,6 +2,7 @@
 
 use super::expected::Observations;
 use crate::draft::Draft;
+use crate::supply::generations;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, PodSpec, ZoneLabels};
@@ -15,8 +16,8 @@ pub(super) fn options(draft: &Draft<'_>, cluster: &Cluster) -> Vec<OfferingOptio
     let observations = Observations::of(draft, &draft.memory.kube.learned);
     let template = |offering: &Offering| observations.expected_of(offering).node(draft, offering, &zones);
 
-    let mut options: Vec<_> =
-        draft.snapshot.offerings.iter().map(|one| option(draft, one, template(one))).collect();
+    let priced = draft.snapshot.offerings.iter().zip(generations::prices(&draft.snapshot.offerings));
+    let mut options: Vec<_> = priced.map(|(one, price)| option(draft, one, price, template(one))).collect();
     for former in draft.former_offerings() {
         // An estimate is good enough for the limits, but not for placing pods.
         let id = former.offering.id;
@@ -44,11 +45,11 @@ pub(crate) fn could_take_pods_of(
     nodes.into_iter().filter(|&(node, _)| takes_one(node)).map(|(_, offering)| offering.clone()).collect()
 }
 
-fn option(draft: &Draft<'_>, offering: &Offering, template: KubeNode) -> OfferingOption {
+fn option(draft: &Draft<'_>, offering: &Offering, price: Price, template: KubeNode) -> OfferingOption {
     OfferingOption {
         id: offering.id.clone(),
         template,
-        price: cost(draft, offering),
+        price: cost(draft, offering, price),
         min: offering.min,
         max: offering.max,
         pool: offering.pool.clone(),
@@ -58,8 +59,8 @@ fn option(draft: &Draft<'_>, offering: &Offering, template: KubeNode) -> Offerin
     }
 }
 
-fn cost(draft: &Draft<'_>, offering: &Offering) -> Price {
-    draft.snapshot.policy.kubernetes().map_or(offering.price, |policy| policy.cost.of_node(offering))
+fn cost(draft: &Draft<'_>, offering: &Offering, price: Price) -> Price {
+    draft.snapshot.policy.kubernetes().map_or(price, |policy| policy.cost.of_node(offering, price))
 }
 
 /// An offering that is no longer configured: its nodes go, and none are launched.
@@ -68,7 +69,7 @@ fn gone_option(draft: &Draft<'_>, offering: &Offering, template: KubeNode) -> Of
         id: offering.id.clone(),
         pool: offering.pool.without_bounds().into(),
         template,
-        price: cost(draft, offering),
+        price: cost(draft, offering, offering.price),
         min: 0,
         max: 0,
         unavailable: true,

@@ -6,7 +6,7 @@ use crate::fleet;
 use crate::memory::UnneededTimer;
 use crate::memory::{KubeMemory, TakenTurn};
 use crate::steps::scale::trials;
-use crate::supply::{markets, minimum, places};
+use crate::supply::{minimum, places};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -17,6 +17,7 @@ use ostler_model::{
     ChangeIx, EndCause, LaunchCause, NodeId, Offering, OfferingId, OfferingIx, Price, Timestamp,
 };
 use ostler_packing::fleet::{MachineIx, Stage};
+use ostler_packing::markets::Markets;
 use ostler_packing::pods::problem::{Decision, Keep, Machine, OfferingOption, Problem, Turn};
 use ostler_packing::pods::tuning::Tuning;
 
@@ -34,7 +35,6 @@ pub(super) struct Question<'a> {
 pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &'q Cluster) -> Question<'q> {
     let snapshot = draft.snapshot;
     let mut offerings = offerings::options(draft, cluster);
-    markets::level_prices(&snapshot.offerings, &mut offerings);
     if cluster.pods.iter().any(|pod| pod.waits())
         && Tuning::without(&policy.ablated_rules).saves_the_last_places
     {
@@ -55,6 +55,7 @@ pub(super) fn question<'q>(draft: &Draft<'_>, policy: &'q KubePolicy, cluster: &
     let mut problem = Problem {
         max_machines: snapshot.policy.max_workers.map(u64::from),
         allowances: draft.allowances(|_| true),
+        markets: Markets::of(&snapshot.offerings, snapshot.policy.max_spot_share),
         quiet_until: newest.map(|at| at + policy.delay_after_add),
         too_many_unready: draft.memory.kube.partition.is_some(),
         moves: draft.memory.kube.moves(),
@@ -135,7 +136,7 @@ fn machines(
             },
             node,
             price,
-            is_spot: draft.offering(instance.offering()).is_some_and(Offering::is_spot),
+            is_spot: draft.offering(instance.offering()).and_then(Offering::spot_market).is_some(),
             outdated: is_outdated(draft, instance),
             broken: false,
             has_bounced_pods: false,

@@ -8,7 +8,7 @@ use crate::former_offerings::{self, FormerOffering};
 use crate::steps::nodes::awaits_setup;
 use crate::steps::scale::samples::Samples;
 use crate::steps::scale::trials;
-use crate::supply::{minimum, places};
+use crate::supply::{generations, minimum, places};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::cell::LazyCell;
@@ -97,8 +97,10 @@ pub(crate) fn problem(
         });
     }
     let samples = memory::samples(draft);
-    let with_head = |offering: &Offering| {
+    let prices = generations::prices(&draft.snapshot.offerings);
+    let with_head = |offering: &Offering, price| {
         let mut option = option(draft, policy, &samples, offering);
+        option.offering.price = price;
         if policy.scoring == Scoring::Ray && offering.min > 0 {
             // The minimum is one of workers, and the policy counts the head too.
             let heads =
@@ -121,7 +123,7 @@ pub(crate) fn problem(
     let problem = Problem {
         former_offerings: former.len(),
         offerings: offerings()
-            .map(|(_, offering)| with_head(offering))
+            .map(|(n, offering)| with_head(offering, prices[n]))
             .chain(former.into_iter().map(|former| former_option(draft, policy, &samples, former)))
             .collect(),
         allowances: draft.allowances(|_| true),
