@@ -3,7 +3,7 @@
     for_karpenter.py PORT DIRECTORY
 
 It writes the subnets, security group and images of the account to DIRECTORY/account.json. While DIRECTORY/no-spot-quota
-exists, the quota for spot instances is used up.
+exists, the quota for spot instances is used up. DIRECTORY/offered-types has the types of the last fleet, one a line.
 """
 
 import json
@@ -72,9 +72,12 @@ def create_fleet(request: Fleets) -> ActionResult:
         ]
         return ActionResult({"FleetId": "fleet-refused", "Errors": errors, "Instances": []})
 
-    # EC2 takes the cheapest on-demand type, but weighs spot by capacity. Here the second cheapest has more of that.
+    offered = {override["InstanceType"] for _, override in choices}
+    (DIRECTORY / "offered-types").write_text("\n".join(sorted(offered)))
+
+    # EC2 takes the cheapest on-demand type, but weighs spot by capacity. Here the most expensive has most of that.
     choices.sort(key=lambda choice: PRICES.get(choice[1]["InstanceType"], float("inf")))
-    template, override = choices[1 if is_spot and len(choices) > 1 else 0]
+    template, override = choices[-1 if is_spot else 0]
     name_security_groups(request)
     configs[:] = [{"LaunchTemplateSpecification": template, "Overrides": [override]}]
     with launching:

@@ -26,6 +26,7 @@ mod savings;
 mod scenario;
 mod setbacks;
 mod settings;
+mod spot_claims;
 mod starting;
 mod waste;
 

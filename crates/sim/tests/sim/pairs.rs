@@ -41,6 +41,11 @@ fn drains_hold_when_the_order_of_moves_matters_to_a_topology_spread() {
 }
 
 #[test]
+fn a_steady_pod_is_not_moved_to_an_equal_node() {
+    pairs(&mut [Days::new(22)], Law::Moves);
+}
+
+#[test]
 fn a_steady_pod_is_not_moved_by_drains_that_only_work_in_turn() {
     pairs(&mut [393, 1315].map(Days::new), Law::Moves);
 }

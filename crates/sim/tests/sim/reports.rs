@@ -58,6 +58,11 @@ fn the_bill_does_not_depend_on_the_first_nodes() {
 }
 
 #[test]
+fn spot_machines_are_spread_over_markets() {
+    check("spot", 15);
+}
+
+#[test]
 fn no_work_ends_without_a_deadline() {
     check("disruption", 10);
     check("drains", 10);

@@ -91,6 +91,8 @@ async fn ec2_may_choose_a_spot_type(account: &Account) {
     let claim = deploy(account, "api", json!({"cpu": "3"}), json!({})).await;
     let launched = &claim.labels()[INSTANCE_TYPE];
     assert_ne!(&claim.annotations()["ostler.dev/asked-for"], launched);
+    let offered = std::fs::read_to_string(account.path("offered-types")).expect("a fleet was requested");
+    assert!(offered.lines().count() >= 10, "{offered}");
 
     wait_until("a short status shows the type that came", PATIENCE, async || {
         let status = account.run("ostler status").await;

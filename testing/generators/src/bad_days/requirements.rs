@@ -13,6 +13,7 @@ pub(super) struct Requirements {
     random: Option<Random>,
     /// For faults of a whole pool, so that the rest of a day does not depend on them.
     faults: Random,
+    markets: Random,
     /// For pods that select a value of an open label.
     teams: Random,
     /// The workloads that have got such a pool.
@@ -24,6 +25,7 @@ impl Requirements {
         let mut random = Random::stream(seed, "requirements");
         Self {
             random: random.chance(SHARE).then_some(random),
+            markets: Random::stream(seed, "spot markets"),
             faults: Random::stream(seed, "pool faults"),
             teams: Random::stream(seed, "teams"),
             workloads: Vec::new(),
@@ -73,6 +75,12 @@ impl Requirements {
                         format_args!("  - {{at: {}s, event: {trouble}}}", random.between(0, TROUBLE_S - 120)),
                     );
                 }
+            }
+
+            if self.markets.chance(40) {
+                let at = self.markets.between(0, TROUBLE_S - 120);
+                let event = format!("reclaim, {pool}, labels: {SPOT}, whole_market: true, notice: 60s");
+                line(text, format_args!("  - {{at: {at}s, event: {event}}}"));
             }
 
             pool_faults(text, &mut self.faults, workload);

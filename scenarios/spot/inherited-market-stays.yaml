@@ -1,0 +1,25 @@
+# Inherited nodes in one market are not drained to spread them, but new ones go elsewhere.
+end: 3h
+speed: {poll: 30s}
+providers:
+  cloud:
+    boots: 60s
+    prices: |
+      m6a.2xlarge 0.10 spot
+      m6i.2xlarge 0.16 spot
+      m5.2xlarge 0.18 spot
+workloads:
+  prod:
+    kind: kubernetes
+    pools:
+      general:
+        provider: cloud
+        max: 100
+        requirements:
+        - {key: node.kubernetes.io/instance-type, operator: In, values: [m6a.2xlarge, m6i.2xlarge, m5.2xlarge]}
+        - {key: karpenter.sh/capacity-type, operator: In, values: [spot]}
+machines: {general/m6a.2xlarge-spot: 9}
+timeline:
+  - {at: 0s, event: pods, app: api, replicas: 63, requests: {cpu: 1, memory: 2Gi}}
+  - {at: 1h, event: pods, app: api, replicas: 77, requests: {cpu: 1, memory: 2Gi}}
+expect: {waiting: 0, evictions: 0, machines: {general: 11, general/m6a.2xlarge-spot: 9}}
