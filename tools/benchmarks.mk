@@ -56,7 +56,7 @@ ifndef OSTLER
 endif
 	@python3 tools/days/bench.py $(or $(OSTLER),$(BENCH)/ostler) $(if $(LIVE),--live) $(if $(PREDICT),--predict) $(if $(SMALLEST),--smallest) $(if $(KEEP),--keep) \
 		$(KIND:%=--kind %) $(HOURS:%=--hours %) $(SPEED:%=--speed %) $(POLICY:%=--policy %) $(FEATURE_GATES:%=--feature-gates %) \
-		$(if $(TAKE_OVER),--take-over) $(if $(DELETION_COSTS),--deletion-costs) $(if $(SEEDS),--seeds $(SEEDS))
+		$(if $(TAKE_OVER),--take-over) $(if $(SPOT),--spot) $(if $(DELETION_COSTS),--deletion-costs) $(if $(SEEDS),--seeds $(SEEDS))
 
 bench-ray: ray-env ## Time planning against Ray's own scheduler (QUICK=1 for a subset)
 	$(call step,building the benchmark)

@@ -24,6 +24,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--live", action="store_true", help="on real control planes, beside Karpenter")
     parser.add_argument("--predict", action="store_true", help="also predict Ostler's live day from Karpenter's")
     parser.add_argument("--take-over", action="store_true", help="start Ostler from the nodes that Karpenter launched")
+    parser.add_argument("--spot", action="store_true", help="allow spot machines, with and without their spread")
     parser.add_argument("--kind", choices=KINDS, help="default: all")
     parser.add_argument("--seeds", type=int, nargs="+", help="default: 1 2 3, or 1 if live")
     parser.add_argument("--hours", type=float, help="default: 24, or 12 if live")
@@ -38,6 +39,8 @@ def arguments() -> argparse.Namespace:
         parser.error("--predict needs --live")
     if args.take_over and not args.live and args.kind != "eks":
         parser.error("--take-over needs --live or --kind eks")
+    if args.spot and args.kind != "eks":
+        parser.error("--spot needs --kind eks")
     if args.live and args.kind == "eks":
         parser.error("the day eks can only be simulated")
     if args.hours is None:
@@ -58,6 +61,10 @@ def play(day: Day, args: argparse.Namespace, directory: Path) -> tuple[dict[str,
     recorder = str(args.ostler) if args.predict else ""
     settings = Settings(args.speed, args.policy, args.deletion_costs, recorder, args.take_over, args.feature_gates)
     directory.mkdir()
+    if args.spot:
+        unspread, _ = simulate(day, settings._replace(spot=True, spreads_spot=False), args.ostler, directory)
+        outcome, floor = simulate(day, settings._replace(spot=True), args.ostler, directory)
+        return {"Ostler": outcome, "no spread": unspread}, floor
     if not args.live:
         outcome, floor = simulate(day, settings, args.ostler, directory)
         return {"Ostler": outcome}, floor

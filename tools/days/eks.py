@@ -5,6 +5,7 @@ Its settings are what `ostler init --from-karpenter` writes, so the machines hav
 
 import json
 import math
+import random
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,6 +14,7 @@ from api import Json
 from generate import Day, Pod
 from machines import BOOT_S, ZONE, Shape
 from outcome import Failure
+from settings import Settings
 
 REGION = "us-east-1"
 FAMILIES = ["c6a", "c6i", "m5", "m5a", "m6a", "m6i", "m7i", "r5", "r6a"]
@@ -22,12 +24,15 @@ DAEMONS = [Shape(*amounts, 0) for amounts in [(50, 64), (100, 64), (30, 120), (1
 FEE = 0.03
 # A takeover begins with nodes of an older generation. The shape is 90 % of what one has beside the DaemonSets.
 INHERITED_TYPE, INHERITED_LOAD = "m5.4xlarge", Shape(13_700, 50_000, 0)
+# A spot price is about this part of the on-demand price. Its logarithm varies so much by family, by size and by zone.
+SPOT_PART, SPOT_DEVIATIONS = 0.37, (0.13, 0.20, 0.08)
+PRICES = Path(__file__).parents[2] / "crates/catalogue/data/ec2-prices.txt"
 
 
-def converted_workloads(day: Day, ostler: Path) -> str:
+def converted_workloads(day: Day, ostler: Path, settings: Settings) -> str:
     allowed = {
         "karpenter.k8s.aws/instance-family": FAMILIES,
-        "karpenter.sh/capacity-type": ["on-demand"],
+        "karpenter.sh/capacity-type": ["on-demand", "spot"] if settings.spot else ["on-demand"],
         ZONE: [REGION + zone for zone in day.zones],
     }
     spec = {
@@ -41,7 +46,20 @@ def converted_workloads(day: Day, ostler: Path) -> str:
     done = subprocess.run(command, input=json.dumps(pool), capture_output=True, text=True)
     if done.returncode:
         raise Failure(f"`ostler init --from-karpenter` exited with {done.returncode}:\n{done.stderr[-2000:]}")
-    return done.stdout.partition("\nproviders:")[0]
+
+    workloads = done.stdout.partition("\nproviders:")[0]
+    return workloads if settings.spreads_spot else f"{workloads}\n    max_spot_share: 100"
+
+
+def spot_prices(day: Day) -> Iterator[str]:
+    def factor(name: str, deviation: float) -> float:
+        return math.exp(deviation * max(-2, min(2, random.Random(f"{day.seed} {name}").gauss(0, 1))))
+
+    rows = [line.split() for line in PRICES.read_text().splitlines() if line.partition(".")[0] in FAMILIES]
+    for name, price in rows:
+        for zone in day.zones:
+            factors = map(factor, (name.partition(".")[0], name, name + zone), SPOT_DEVIATIONS)
+            yield f"{name} {float(price) * SPOT_PART * math.prod(factors):.4f} {REGION}{zone} spot"
 
 
 def inherited_machines(day: Day) -> dict[str, int]:
@@ -65,7 +83,7 @@ def deployment(pod: Pod) -> Json:
     return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": pod.app}, "spec": whole}
 
 
-def scenario(day: Day, events: Iterator[Json], ostler: Path, take_over: bool) -> str:
+def scenario(day: Day, events: Iterator[Json], ostler: Path, settings: Settings) -> str:
     singles = {pod.app: deployment(pod) for pod in day.pods if pod.app.startswith("single-")}
     timeline: list[Json] = [{"at": "0s", "event": "daemon_set", "requests": shape.quantities()} for shape in DAEMONS]
     timeline.append({"at": "0s", "event": "apply", "manifests": list(singles.values())})
@@ -76,7 +94,9 @@ def scenario(day: Day, events: Iterator[Json], ostler: Path, take_over: bool) ->
         "providers": {"karpenter": {"boots": f"{BOOT_S}s", "stops": "30s"}},
         "timeline": timeline,
     }
-    if take_over:
+    if settings.spot:
+        rest["providers"]["karpenter"]["prices"] = "\n".join(spot_prices(day))
+    if settings.take_over:
         rest["machines"] = inherited_machines(day)
     sections = (f"{key}: {json.dumps(value)}" for key, value in rest.items())
-    return "\n".join([converted_workloads(day, ostler), *sections, ""])
+    return "\n".join([converted_workloads(day, ostler, settings), *sections, ""])

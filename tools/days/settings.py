@@ -19,6 +19,9 @@ class Settings(NamedTuple):
     take_over: bool = False
     # These are Karpenter's, such as `PodDeletionCostManagement=true`.
     feature_gates: str = ""
+    # Whether the day `eks` allows spot machines, and whether they are spread over markets.
+    spot: bool = False
+    spreads_spot: bool = True
 
     def scale_down(self) -> Json:
         """Defaults are left out, because older releases would refuse a setting that they do not know."""

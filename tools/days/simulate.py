@@ -59,7 +59,7 @@ def simulate(
     """Returns the outcome and the floor."""
     file = directory / "scenario.yaml"
     if day.kind == "eks":
-        text, fee = eks.scenario(day, events(day), ostler, settings.take_over), eks.FEE
+        text, fee = eks.scenario(day, events(day), ostler, settings), eks.FEE
     else:
         text, fee = scenario(day, settings, boot_s), 0
     file.write_text(text)
