@@ -1,4 +1,5 @@
 //! A single pod gets the cheapest offering that a search through the whole catalogue finds, whatever it selects.
+//! Only a newer generation may cost one percent more.
 
 use crate::kube_world::KubeWorld;
 use ostler_kube_sim::random::Random;
@@ -34,6 +35,10 @@ fn holds((offering, labels): &(Offering, Labels), spec: &PodSpec) -> bool {
         && spec.requests.iter().all(|(name, amount)| offering.resources.get(name) >= amount)
 }
 
+fn generation(offering: &Offering) -> Option<u32> {
+    node_labels(offering).get("karpenter.k8s.aws/instance-generation")?.parse().ok()
+}
+
 #[test]
 #[ignore = "long tier: make test-days"]
 fn a_thousand_pods_each_get_the_cheapest_offering() {
@@ -45,8 +50,11 @@ fn a_thousand_pods_each_get_the_cheapest_offering() {
     let mut served = 0;
     for seed in 0..1000 {
         let app = pod(&mut Random::stream(seed, "pod"), &offerings);
-        let cheapest =
-            offerings.iter().filter(|one| holds(one, &app.spec)).map(|(offering, _)| offering.price).min();
+        let cheapest = offerings
+            .iter()
+            .filter(|one| holds(one, &app.spec))
+            .map(|(offering, _)| offering)
+            .min_by_key(|one| one.price);
 
         let mut world = KubeWorld::new();
         world.kube().new_pod_delay = Millis(0);
@@ -55,9 +63,14 @@ fn a_thousand_pods_each_get_the_cheapest_offering() {
         world.run(Millis::secs(5));
 
         let site = world.site();
-        let bought: Vec<_> =
-            site.records.values().filter_map(|one| Some(site.pool(one.offering())?.price)).collect();
-        assert_eq!(bought, Vec::from_iter(cheapest), "seed {seed}: {:?}", app.spec);
+        let bought: Vec<_> = site.records.values().filter_map(|one| site.pool(one.offering())).collect();
+        assert_eq!(bought.len(), cheapest.iter().count(), "seed {seed}: {:?}", app.spec);
+        if let Some(cheapest) = cheapest {
+            let premium =
+                if generation(bought[0]) > generation(cheapest) { cheapest.price.0 / 100 } else { 0 };
+            let prices = cheapest.price.0..=cheapest.price.0 + premium;
+            assert!(prices.contains(&bought[0].price.0), "seed {seed}: {} for {}", bought[0].id, cheapest.id);
+        }
         served += bought.len();
     }
     assert!(served > 700, "{served}");
