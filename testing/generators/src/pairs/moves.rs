@@ -16,7 +16,7 @@ pub(super) struct Minute {
     /// The replicas that all apps ask for. The CronJob is left out, because a move must leave room for it.
     load: usize,
     is_draining: bool,
-    /// The price of each node that is up, and whether it is being drained.
+    /// The price of each node that is up, and whether it is being drained or replaced.
     nodes: BTreeMap<NodeId, (Price, bool)>,
 }
 
@@ -35,10 +35,10 @@ impl Minute {
         }
     }
 
-    /// The price of the nodes whose drains have been cancelled since the earlier minute.
+    /// The price of the nodes whose removal has been cancelled since the earlier minute.
     fn cancelled_since(&self, earlier: &Self) -> Price {
-        let was_draining = |node: &NodeId| matches!(earlier.nodes.get(node), Some((_, true)));
-        let kept = self.nodes.iter().filter(|(node, (_, is_draining))| !is_draining && was_draining(node));
+        let was_leaving = |node: &NodeId| matches!(earlier.nodes.get(node), Some((_, true)));
+        let kept = self.nodes.iter().filter(|(node, (_, is_leaving))| !is_leaving && was_leaving(node));
         kept.map(|(_, &(price, _))| price).sum()
     }
 }
@@ -46,7 +46,9 @@ impl Minute {
 fn nodes(site: &Site) -> impl Iterator<Item = (NodeId, (Price, bool))> {
     site.records.values().filter(|record| !record.state().name().is_final()).filter_map(|record| {
         let price = site.pool(record.offering())?.price;
-        Some((record.state().node()?.clone(), (price, record.state().end_cause().is_some())))
+        let node = record.state().node()?;
+        let is_replaced = site.memory.kube.changes.iter().any(|change| change.old.contains(node));
+        Some((node.clone(), (price, is_replaced || record.state().end_cause().is_some())))
     })
 }
 
