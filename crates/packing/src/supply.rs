@@ -155,9 +155,7 @@ impl Supply {
 
     /// How many more machines the offering may have.
     pub fn left(&self, offering: OfferingIx) -> u64 {
-        let own = self.offerings[offering].own;
-        let pool = self.pool_count(offering).map_or(u64::MAX, Count::left);
-        let counted = own.left().min(pool).min(self.total.left());
+        let counted = self.left_in_offering(offering).min(self.left_in_pool(offering));
         self.allowances.iter().fold(counted, |left, allowance| left.min(allowance.room(offering)))
     }
 
@@ -179,6 +177,11 @@ impl Supply {
     /// The same by the offering's own maximum only.
     pub(crate) fn left_in_offering(&self, offering: OfferingIx) -> u64 {
         self.offerings[offering].own.left()
+    }
+
+    /// The same by the maximums that it shares with other offerings.
+    pub(crate) fn left_in_pool(&self, offering: OfferingIx) -> u64 {
+        self.pool_count(offering).map_or(u64::MAX, Count::left).min(self.total.left())
     }
 
     /// The same by the maximum over all offerings only.

@@ -42,18 +42,16 @@ pub(super) fn spread<'a>(
     };
     for _ in 0..ESTIMATES_MAX {
         start_over(sim, pending);
-        if !cheapest.repack(sim, probes, pending, &open) {
+        if !cheapest.repack(sim, probes, pending, &open) || cheapest.saves_scarce_places(sim, start.opened) {
             // No pod stays pending for the sake of a share.
             start_over(sim, pending);
             return open(sim, probes, pending);
         }
 
         let markets = sim.markets();
-        if cheapest
-            .machines
-            .keys()
-            .all(|&offering| cheapest.markets.target(offering) <= markets.share(offering))
-        {
+        let had_a_valid_cap =
+            |&offering: &OfferingIx| cheapest.markets.target(offering) <= markets.share(offering);
+        if cheapest.machines.keys().all(had_a_valid_cap) {
             return;
         }
         cheapest.markets = markets;
@@ -99,6 +97,13 @@ impl Cheapest {
             rise = next.max(margin.saturating_add(rise.saturating_sub(margin).saturating_mul(2)));
         }
         false
+    }
+
+    /// Whether the further machines of the spread plan take most of the places that this one leaves to later pods.
+    fn saves_scarce_places(&self, sim: &Simulation<'_>, first: usize) -> bool {
+        let further = ((sim.opened.len() - first) as u64).saturating_sub(self.machines.values().sum());
+        let mut spot = self.machines.keys().filter(|&&offering| self.markets.has_limit(offering));
+        spot.any(|&offering| further > sim.supply.left_in_pool(offering))
     }
 
     /// Caps each offering, and returns the former maximums. Only spot markets may get more than this plan gave them.
