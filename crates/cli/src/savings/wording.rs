@@ -196,16 +196,16 @@ impl Comparison {
     }
 }
 
-/// Live days have had from just over half of the simulated evictions to nearly all. A few drains leave little to chance.
+/// Live days have had more evictions than their simulations, and fewer. A few drains leave little to chance.
 fn predicted_evictions(count: usize) -> String {
     const FEW: usize = 20;
-    if count <= FEW { count.to_string() } else { format!("{}-{count}", count / 2) }
+    if count <= FEW { count.to_string() } else { format!("{}-{}", count - count / 5, count + count / 5) }
 }
 
 /// `docs/guides/recording.md` has the measurements.
 const fn measured_error(kind: Kind) -> &'static str {
     match kind {
-        Kind::Kubernetes => "In live tests, its bill was off by up to 10%.",
+        Kind::Kubernetes => "In live tests, its bill was off by up to 4%.",
         Kind::Ray => "In a live test, the two bills were off by up to 7%.",
         Kind::Polars => "Its error has not been measured for Polars.",
     }

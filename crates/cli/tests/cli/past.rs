@@ -63,7 +63,7 @@ fn an_hour_side_by_side_with_another_file() {
         Unserved work waited for longer than two boots, and never got a node.
         The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. -f uses the pools and settings of a file.
         In the first line, a pod runs on spot, Arm or burstable machines only if it did.
-        Ostler's figures are from a simulation. In live tests, its bill was off by up to 10%.
+        Ostler's figures are from a simulation. In live tests, its bill was off by up to 4%.
         --- exit 0
     "#]]);
 }
@@ -85,7 +85,7 @@ fn without_prices_core_hours_are_compared() {
         Unserved work waited for longer than two boots, and never got a node.
         To compare costs, pass --prices, or give each pool a price.
         The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. -f uses the pools and settings of a file.
-        Ostler's figures are from a simulation. In live tests, its bill was off by up to 10%.
+        Ostler's figures are from a simulation. In live tests, its bill was off by up to 4%.
         --- exit 0
     "#]]);
 }
@@ -231,7 +231,7 @@ fn gaps_and_damaged_files_cost_only_their_own_time() {
         Unserved work waited for longer than two boots, and never got a node.
         The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. -f uses the pools and settings of a file.
         In the first line, a pod runs on spot, Arm or burstable machines only if it did.
-        Ostler's figures are from a simulation. In live tests, its bill was off by up to 10%.
+        Ostler's figures are from a simulation. In live tests, its bill was off by up to 4%.
         --- exit 0
     "#]]);
 }
@@ -348,7 +348,7 @@ fn a_node_group_keeps_its_size_and_waiting_pods_wait() {
         Unserved work waited for longer than two boots, and never got a node.
         The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. -f uses the pools and settings of a file.
         In the first line, a pod runs on spot, Arm or burstable machines only if it did.
-        Ostler's figures are from a simulation. In live tests, its bill was off by up to 10%.
+        Ostler's figures are from a simulation. In live tests, its bill was off by up to 4%.
         --- exit 0
     "#]]);
 }
