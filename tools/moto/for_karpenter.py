@@ -75,9 +75,9 @@ def create_fleet(request: Fleets) -> ActionResult:
     offered = {override["InstanceType"] for _, override in choices}
     (DIRECTORY / "offered-types").write_text("\n".join(sorted(offered)))
 
-    # EC2 takes the cheapest on-demand type, but weighs spot by capacity. Here the most expensive has most of that.
+    # EC2 takes the cheapest on-demand type, but weighs spot by capacity. Here the second cheapest has more of that.
     choices.sort(key=lambda choice: PRICES.get(choice[1]["InstanceType"], float("inf")))
-    template, override = choices[-1 if is_spot else 0]
+    template, override = choices[1 if is_spot and len(choices) > 1 else 0]
     name_security_groups(request)
     configs[:] = [{"LaunchTemplateSpecification": template, "Overrides": [override]}]
     with launching:
