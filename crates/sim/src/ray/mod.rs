@@ -1,9 +1,9 @@
 //! A small model of a Ray cluster: nodes that join some seconds after their machine runs, work that the cluster
 //! places on them by itself, drains as Ray does them, and the ways in which all this goes wrong.
 //!
-//! It is a plain value in its own time, like the fake cloud. What it is not: a model of Ray's speed, of its object
-//! store, or of its choice among nodes.
+//! It is a plain value in its own time, like the fake cloud. It models neither Ray's speed nor its object store.
 
+mod hybrid;
 mod node;
 mod place;
 mod recorded;
@@ -16,6 +16,7 @@ pub use work::{Kind, Stage, Work};
 use crate::cluster::{Cluster, Killed, Progress, Request, running, take_oddity};
 use ostler_config::scenario::{Event, Habits, Speed};
 use ostler_engine::Setup;
+use ostler_kube_sim::random::Random;
 use ostler_model::demand::is_special;
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndCause, Failure, FailureClass, Labels, Millis, Node, NodeId,
@@ -39,6 +40,7 @@ pub struct VirtualRay {
     killed: Vec<Killed>,
     nodes: BTreeMap<NodeId, VirtualNode>,
     speed: Speed,
+    random: Random,
     pools: BTreeMap<OfferingId, (Offering, Habits)>,
     head_pool: Option<OfferingId>,
     reserved: BTreeSet<PoolName>,
@@ -78,6 +80,7 @@ impl VirtualRay {
             killed: Vec::new(),
             nodes: BTreeMap::new(),
             speed: speed.clone(),
+            random: Random::stream(0, "placement"),
             pools: BTreeMap::new(),
             head_pool: None,
             reserved: BTreeSet::new(),
@@ -244,7 +247,10 @@ impl VirtualRay {
         let over: Vec<NodeId> = self.nodes.values().filter(over).map(|node| node.id.clone()).collect();
         for id in over {
             let ended_for = self.nodes[&id].cloud.as_ref().and_then(|cloud| ended.get(cloud)).copied();
-            let by_us = ended_for.or_else(|| self.drained_for.get(&id).copied());
+            let was_taken_away = ended_for.is_none() && matches!(self.nodes[&id].life, Life::Lost { .. });
+            let drained_for = self.drained_for.get(&id).copied();
+            let by_us =
+                ended_for.or(drained_for.filter(|&cause| !was_taken_away && cause != EndCause::Reclaimed));
             self.die(&id, now, by_us);
         }
         let forgotten =
@@ -301,7 +307,13 @@ impl Cluster for VirtualRay {
                 .iter()
                 .take_while(|work| !matches!(work.stage, Stage::Waiting))
                 .count();
-            place::place(&mut self.work[self.started..], &mut self.nodes, self.turned_at, now);
+            place::place(
+                &mut self.work[self.started..],
+                &mut self.nodes,
+                &mut self.random,
+                self.turned_at,
+                now,
+            );
         }
         self.turned_at = now;
         for node in self.nodes.values_mut().filter(|node| node.running > 0 && !node.worked) {

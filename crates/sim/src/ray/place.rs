@@ -1,48 +1,52 @@
-//! The cluster's own scheduler: the first node that fits, oldest first. It knows nothing of Ostler.
+//! The cluster's own scheduler. It knows nothing of Ostler.
 
+use super::hybrid::Ranking;
 use super::node::VirtualNode;
 use super::work::{Kind, Stage, Work};
+use ostler_kube_sim::random::Random;
 use ostler_model::{NodeId, Shape, Strategy, Timestamp};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-type Nodes = BTreeMap<NodeId, VirtualNode>;
-
-/// Where the search for a task of a shape begins, `None` if there is no room: room only shrinks while work is placed.
-type Fronts = BTreeMap<Shape, Option<NodeId>>;
+pub(super) type Nodes = BTreeMap<NodeId, VirtualNode>;
 
 /// Starts whatever fits, in the order in which it was asked for. `before` is the time of the previous turn.
-pub(super) fn place(work: &mut [Work], nodes: &mut Nodes, before: Timestamp, now: Timestamp) {
-    let mut fronts = Fronts::new();
+pub(super) fn place(
+    work: &mut [Work],
+    nodes: &mut Nodes,
+    random: &mut Random,
+    before: Timestamp,
+    now: Timestamp,
+) {
+    // Room only shrinks while work is placed.
+    let mut without_room: BTreeSet<Shape> = BTreeSet::new();
+    let mut ranking: Option<Ranking> = None;
+
     for work in work.iter_mut().filter(|work| work.waits(now)) {
         let places = match &work.kind {
-            Kind::Task(shape) => first(nodes, shape, &mut fronts, now).map(|node| vec![node]),
+            Kind::Task(shape) if without_room.contains(shape) => continue,
+            Kind::Task(shape) => {
+                ranking.take_if(|ranking| ranking.shape != *shape);
+                let node = ranking.get_or_insert_with(|| Ranking::of(nodes, shape, now)).choose(random);
+                if node.is_none() {
+                    without_room.insert(shape.clone());
+                }
+                node.map(|node| vec![node])
+            }
             Kind::Gang { strategy, shape, count } => gang(nodes, *strategy, shape, *count, now),
             Kind::Floor { .. } => continue, // nothing of it ever runs
         };
         let Some(on) = places else { continue };
         for id in &on {
             if let Some(node) = nodes.get_mut(id) {
+                ranking.iter_mut().for_each(|ranking| ranking.remove(node));
                 node.take(work.shape());
+                ranking.iter_mut().for_each(|ranking| ranking.add(node));
             }
         }
         // Ray starts at once what has room, so the time until the simulator's next turn is no wait.
         work.started.get_or_insert(if work.arrives >= before { work.arrives } else { now });
         work.stage = Stage::Running { on, until: now + work.lasts };
     }
-}
-
-fn first(nodes: &Nodes, shape: &Shape, fronts: &mut Fronts, now: Timestamp) -> Option<NodeId> {
-    let fits = |node: &&VirtualNode| node.is_up(now) && node.fits(shape);
-    let found = match fronts.get(shape) {
-        Some(None) => return None,
-        Some(Some(front)) => nodes.range::<NodeId, _>(front..).map(|(_, node)| node).find(fits),
-        None => nodes.values().find(fits),
-    };
-    let found = found.map(|node| node.id.clone());
-    if fronts.get(shape) != Some(&found) {
-        fronts.insert(shape.clone(), found.clone());
-    }
-    found
 }
 
 fn gang(nodes: &Nodes, strategy: Strategy, shape: &Shape, count: u64, now: Timestamp) -> Option<Vec<NodeId>> {
