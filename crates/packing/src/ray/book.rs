@@ -120,7 +120,7 @@ pub(super) fn cheaper(
     let cost = |offering: OfferingIx| {
         let idle = world.has_idle_accelerators(offering, touched);
         let custom = world.has_idle_custom(offering, touched, elsewhere);
-        (idle && !world.has_prices, custom, world.price[offering], idle, world.weight[offering])
+        (idle, custom, world.price[offering], world.weight[offering])
     };
     let as_good = |offering: OfferingIx| {
         pick.takes.iter().all(|&(item, _)| {

@@ -113,10 +113,14 @@ impl Standing {
     fn leave(&mut self, world: &World<'_>, machine: usize) {
         self.stays[machine] = false;
         self.supply.give_back(world.offering_of[machine], 1);
-        let exists = world.problem.machines[machine].stage != Stage::Queued;
-        world.offering_of[machine]
-            .into_iter()
-            .for_each(|offering| self.supply.defer(offering, exists.into()));
+        let is_waited_for = match world.problem.machines[machine].stage {
+            Stage::Queued => false,
+            Stage::Ending => world.has_preferences,
+            _ => true,
+        };
+        if let Some(offering) = world.offering_of[machine] {
+            self.supply.defer(offering, is_waited_for.into());
+        }
     }
 
     fn drop(&mut self, world: &World<'_>, machine: usize, cause: EndCause) {

@@ -80,18 +80,16 @@ struct Goals {
     unproven_groups: usize,
     /// Machines that exist or are starting come before all preferences, or the next decision would launch again.
     launches: bool,
+    cost_of_idle_accelerators: u128,
     last_resorts: u64,
     ignored_label_preferences: u64,
     ignored_priorities: u64,
-    /// Prices tell what an accelerator costs. Without them, it counts as expensive.
-    unpriced_idle_accelerators: u64,
     idle_custom_resources: u64,
     groups_split_more_than_by_ray: usize,
     /// Fewer nodes are not worth more accelerators. This counts only if there are such groups.
     accelerators_beyond_rays: i128,
     nodes_of_packed_groups: u64,
     price: u128,
-    idle_accelerators: u64,
     size: i128,
 }
 
@@ -101,9 +99,9 @@ impl Goals {
             waiting_requests: plan.unplaced(),
             unproven_groups: plan.unproven.len(),
             launches: launches_for_demand(plan),
+            cost_of_idle_accelerators: plan.idle_accelerators,
             last_resorts: plan.deferred(),
             ignored_label_preferences: plan.passed_over,
-            unpriced_idle_accelerators: if world.has_prices { 0 } else { plan.idle_accelerators },
             idle_custom_resources: plan.idle_custom,
             ignored_priorities: ignored_priorities(world, plan, ray, by_priority),
             groups_split_more_than_by_ray: ray
@@ -118,7 +116,6 @@ impl Goals {
             },
             nodes_of_packed_groups: plan.group_nodes.values().copied().fold(0, u64::saturating_add),
             price: plan.price,
-            idle_accelerators: plan.idle_accelerators,
             size: plan.weight,
         }
     }

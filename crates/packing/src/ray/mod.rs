@@ -48,11 +48,14 @@ use crate::decision::Launch;
 use crate::fleet::Stage;
 use alloc::vec::Vec;
 use choose::Candidates;
-use ostler_model::{InstanceId, LaunchCause, NodeKind};
+use ostler_model::{InstanceId, LaunchCause, NodeKind, Price};
 use problem::{Decision, Machine, Problem};
 
 /// With more new machines than this, steps that examine each of them are skipped.
 const MOST_NEW: u64 = 100_000;
+
+/// To spare a custom resource, or the wait for a terminating machine, launches may cost so many times as much.
+const WORTH_OF_PREFERENCES: u64 = 2;
 
 /// Answers a problem. Total and deterministic; the order of the input decides only between requests and placement
 /// groups that are equal in all that they are sorted by.
@@ -99,7 +102,27 @@ fn carried_out(problem: &Problem, decision: &Decision) -> Problem {
 }
 
 fn decide_by(problem: &Problem, candidates: Candidates) -> Decision {
-    let mut world = world::World::of(problem);
+    let world = world::World::of(problem, true);
+    let preferences_matter =
+        world.names.custom != 0 || problem.machines.iter().any(|machine| machine.stage == Stage::Ending);
+    let preferred = decide_in(world, candidates);
+    if !preferences_matter || price(problem, &preferred).is_zero() {
+        return preferred;
+    }
+
+    let plain = decide_in(world::World::of(problem, false), candidates);
+    let is_far_cheaper = price(problem, &plain).times(WORTH_OF_PREFERENCES) < price(problem, &preferred);
+    let serves_the_same = plain.unplaced_tasks == preferred.unplaced_tasks
+        && plain.unplaced_gangs == preferred.unplaced_gangs
+        && plain.unmet_floors == preferred.unmet_floors;
+    if is_far_cheaper && serves_the_same { plain } else { preferred }
+}
+
+fn price(problem: &Problem, decision: &Decision) -> Price {
+    decision.launches.iter().map(|one| problem.offerings[one.offering].offering.price.times(one.count)).sum()
+}
+
+fn decide_in(mut world: world::World<'_>, candidates: Candidates) -> Decision {
     let (mut plan, idle, lacks) = settle(&mut world, candidates);
     let headroom_short = headroom::launch(&world, &mut plan, lacks);
     let mut decision = Decision { headroom_short, ..Decision::default() };

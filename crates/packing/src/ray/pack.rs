@@ -53,7 +53,14 @@ fn turn(world: &World<'_>, supply: &Supply, ask: &Ask) -> Vec<Batch> {
             let spec = &world.fresh[offering];
             let fits = fits(&world.requests.all[request], &spec.total);
             let rank = world.rank(request, spec.class).filter(|_| fits)?;
-            Some((rank, spec.has & world.special & !world.requests.all[request].mask != 0))
+            let asked = world.requests.all[request].mask;
+            // With prices, work may share the machines of those that need the accelerators.
+            let wastes_accelerators = !world.has_prices && world.has_idle_accelerators(offering, asked);
+            Some((
+                rank,
+                wastes_accelerators,
+                world.has_idle_custom(offering, asked, world.elsewhere[request]),
+            ))
         };
         let best = offerings.iter().filter_map(suits).min();
         Group {

@@ -77,6 +77,7 @@ pub(super) fn place(
     let (rest, mut supply) = (ask.clone(), whole.clone());
     if let Some(mut preferred) = supply.preferred() {
         placed.fresh = launch(world, way, &mut preferred, ask);
+        take_back_idle_accelerators(world, &mut placed.fresh, ask);
         placed.fresh.iter().for_each(|pick| supply.take(pick.slot, pick.count));
     }
     placed.fresh.extend(launch(world, way, &mut supply, ask));
@@ -87,6 +88,23 @@ pub(super) fn place(
         ask.items.iter_mut().for_each(|item| item.left = 0);
     }
     placed
+}
+
+/// A last resort is better than accelerators that nothing asks for, so the work of such machines is placed again.
+fn take_back_idle_accelerators(world: &World<'_>, fresh: &mut Vec<Pick<OfferingIx>>, ask: &mut Ask) {
+    for pick in core::mem::take(fresh) {
+        let requests = pick.takes.iter().map(|&(item, _)| &world.requests.all[ask.items[item].request]);
+        let touched = requests.fold(0, |mask, request| mask | request.mask);
+        if !world.has_idle_accelerators(pick.slot, touched) {
+            fresh.push(pick);
+            continue;
+        }
+
+        for (item, each) in pick.takes {
+            ask.items[item].left += each * pick.count;
+        }
+    }
+    ask.refresh(world);
 }
 
 /// Takes new machines from the supply. Exchanging them for cheaper ones may leave room for more.

@@ -50,8 +50,8 @@ pub(super) struct Plan {
     pub(super) passed_over: u64,
     /// New machines with custom resources that nothing on them asks for, though all of it could go elsewhere.
     pub(super) idle_custom: u64,
-    /// New machines with accelerators that nothing on them asks for.
-    pub(super) idle_accelerators: u64,
+    /// The cost of the new machines with accelerators that nothing on them asks for.
+    pub(super) idle_accelerators: u128,
     /// How many new nodes each PACK group with accelerators uses. Where it goes on the others is up to Ray.
     pub(super) group_nodes: BTreeMap<usize, u64>,
     /// What the new machines cost.
@@ -100,7 +100,8 @@ impl Plan {
             self.idle_custom += count;
         }
         if world.has_idle_accelerators(offering, touched) {
-            self.idle_accelerators += count;
+            let cost = u128::from(world.cost(offering).max(1)) * u128::from(count);
+            self.idle_accelerators = self.idle_accelerators.saturating_add(cost);
         }
     }
     /// Adds up what is launched.

@@ -110,16 +110,19 @@ impl Race<'_, '_> {
         }
         let mark = Mark::with(self.world, slot, spec, ask, &offer.takes);
         let has_gpu = self.world.names.gpu.is_some_and(|gpu| spec.total[gpu] > 0);
-        let idle_custom = match slot.kind {
-            Kind::Fresh(offering) => self.world.has_idle_custom(offering, mark.touched, mark.elsewhere),
-            Kind::Known(_) => false,
+        let (idle_accelerators, idle_custom) = match slot.kind {
+            Kind::Fresh(offering) => (
+                self.world.has_idle_accelerators(offering, mark.touched),
+                self.world.has_idle_custom(offering, mark.touched, mark.elsewhere),
+            ),
+            Kind::Known(_) => (self.world.problem.conserve_gpu && has_gpu, false),
         };
         let filled = Filled {
             spec,
             free,
             label: mark.label,
             suits: !idle_custom,
-            gpu_ok: !self.world.problem.conserve_gpu || !has_gpu || mark.gpu,
+            gpu_ok: !idle_accelerators || mark.gpu,
             touched: mark.touched,
         };
         self.queue.push((score(&filled), Reverse(n as u32), offer.version));

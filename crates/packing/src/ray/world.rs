@@ -38,8 +38,10 @@ pub(super) struct World<'a> {
     pub(super) requests: Requests<'a>,
     /// By request: some offering suits it that has nothing special that it does not ask for.
     pub(super) elsewhere: Vec<bool>,
-    /// Resources that are not to lie idle where it can be helped, as bits: custom ones, and without prices accelerators.
+    /// Work for these resources is packed before other work. They are the custom ones, and without prices the accelerators.
     pub(super) special: u128,
+    /// Plans avoid unused custom resources, and the wait for a terminating machine.
+    pub(super) has_preferences: bool,
     /// Does any offering have a price?
     pub(super) has_prices: bool,
     /// An empty machine of each offering.
@@ -68,7 +70,7 @@ pub(super) struct World<'a> {
 }
 
 impl<'a> World<'a> {
-    pub(super) fn of(problem: &'a Problem) -> Self {
+    pub(super) fn of(problem: &'a Problem, has_preferences: bool) -> Self {
         let names = Names::of(problem);
         let offerings: BTreeMap<&OfferingId, OfferingIx> = OfferingIx::all(problem.offerings.len())
             .rev()
@@ -81,6 +83,7 @@ impl<'a> World<'a> {
             requests: Requests::default(),
             elsewhere: Vec::new(),
             special: 0,
+            has_preferences,
             has_prices: problem.offerings.iter().any(|option| option.offering.price.0 > 0),
             fresh: Vec::new(),
             price: problem.offerings.iter().map(|option| option.offering.price.0).collect(),
@@ -231,18 +234,20 @@ impl<'a> World<'a> {
     fn find_special(&mut self) {
         let weights = weights(&self.names);
         self.weight = self.fresh.iter().map(|spec| weight(&spec.total, &weights)).collect();
-        let spared = self.problem.conserve_gpu && !self.has_prices;
-        let accelerators = if spared { self.names.accelerators() } else { 0 };
-        self.special = self.names.custom | accelerators;
+        let accelerators = if self.problem.conserve_gpu { self.names.accelerators() } else { 0 };
+        let spared = self.names.custom | accelerators;
+        self.special = if self.has_prices { self.names.custom } else { spared };
+
         let elsewhere = |asked: &Request| {
-            let has_no_more = |spec: &Spec| spec.has & self.special & !asked.mask == 0;
+            let has_no_more = |spec: &Spec| spec.has & spared & !asked.mask == 0;
             let suits = |spec: &Spec| fits(asked, &spec.total) && self.meets(asked, spec.class).is_some();
             let offerings = self
                 .fresh
                 .iter()
                 .zip(self.problem.configured())
                 .filter(|(_, option)| option.offering.max > 0);
-            offerings.map(|(spec, _)| spec).any(|spec| has_no_more(spec) && suits(spec))
+            self.has_preferences
+                && offerings.map(|(spec, _)| spec).any(|spec| has_no_more(spec) && suits(spec))
         };
         self.elsewhere = self.requests.all.iter().map(elsewhere).collect();
     }

@@ -8,9 +8,6 @@ use core::cmp::Reverse;
 use ostler_lifecycle::Instance;
 use ostler_model::{NodeStatus, Offering, Operator, Quantity, Resources, Selector, Shape, Task, Term};
 
-/// The work beside accelerators is divided into at most so many requests.
-const PIECES_MAX: u64 = 64;
-
 /// Requests for as much as is in use on each machine.
 pub(super) fn displaced(draft: &Draft<'_>) -> Vec<Task> {
     let request = |instance: &Instance| {
@@ -23,56 +20,41 @@ pub(super) fn displaced(draft: &Draft<'_>) -> Vec<Task> {
             (name.clone(), used.min(most))
         });
         let resources: Resources = used.filter(|(_, used)| !used.is_zero()).collect();
-        Some(likely_tasks(&draft.snapshot.offerings, offering, resources))
+        Some(likely_tasks(&draft.snapshot.offerings, offering, &resources))
     };
     draft
         .instances
         .values()
         .filter_map(request)
         .flatten()
-        .filter(|task| !task.shape.resources.0.is_empty())
+        .filter(|task| task.count > 0 && !task.shape.resources.0.is_empty())
         .collect()
 }
 
-/// Ray does not say which tasks run on a node, so they count as one. But tasks without accelerators also run on nodes that
-/// have some. What exceeds the share of the busy accelerators therefore goes to a cheaper type, if there is one.
-fn likely_tasks(offerings: &[Offering], old: &Offering, used: Resources) -> Vec<Task> {
-    let like_the_old = |resources: Resources| Task {
-        shape: Shape { selectors: likely_selectors(offerings, old, &resources), resources },
-        count: 1,
+/// Ray does not say which tasks run on a node. A guess that is too small costs a boot and an idle timeout, but one that is too
+/// large is paid for until the work ends. So each busy accelerator counts as a task, and so does each other busy CPU.
+fn likely_tasks(offerings: &[Offering], old: &Offering, used: &Resources) -> Vec<Task> {
+    let whole = |amount: Quantity| (amount.as_ten_thousandths() + 9_999) / 10_000;
+    let on_accelerators = whole(accelerators(used));
+    let all = whole(used.get("CPU")).max(on_accelerators).max(1);
+    let task = |resources: Resources, count: i128| {
+        let uses_the_type = accelerators(&resources).is_zero() == accelerators(&old.resources).is_zero();
+        let selectors = if uses_the_type { likely_selectors(offerings, old, &resources) } else { Vec::new() };
+        Task { shape: Shape { resources, selectors }, count: count.try_into().unwrap_or(u64::MAX) }
     };
-    let [busy, all] = [&used, &old.resources].map(|resources| accelerators(resources).as_ten_thousandths());
-    if busy == all {
-        return alloc::vec![like_the_old(used)];
+    if on_accelerators == 0 {
+        return alloc::vec![task(divided(used, all), all)];
     }
 
-    let share = scaled(&old.resources, busy, all);
-    let beyond = ["CPU", "memory"].map(|name| (name, used.get(name).saturating_sub(share.get(name))));
-    let beyond: Resources = beyond.into_iter().collect();
-    let Some(pieces) = without_accelerators(offerings, &beyond) else {
-        return alloc::vec![like_the_old(used)];
-    };
-
-    let rest = used.iter().map(|(name, amount)| (name.clone(), amount - beyond.get(name)));
-    alloc::vec![like_the_old(rest.filter(|(_, amount)| !amount.is_zero()).collect()), pieces]
+    let mut plain = divided(used, all);
+    plain.0.retain(|name, _| ["CPU", "memory"].contains(&&**name));
+    let mut special = divided(used, on_accelerators);
+    special.overwrite(&plain);
+    alloc::vec![task(special, on_accelerators), task(plain, all - on_accelerators)]
 }
 
-/// The fewest equal requests for these amounts that fit on a type without accelerators.
-fn without_accelerators(offerings: &[Offering], amounts: &Resources) -> Option<Task> {
-    let plain = || offerings.iter().filter(|one| one.max > 0 && accelerators(&one.resources).is_zero());
-
-    (1..=PIECES_MAX).find_map(|count| {
-        let resources = scaled(amounts, 1, count.into());
-        plain()
-            .any(|one| holds(one, &resources))
-            .then_some(Task { shape: Shape { resources, selectors: Vec::new() }, count })
-    })
-}
-
-fn scaled(amounts: &Resources, part: i128, whole: i128) -> Resources {
-    let scale = |amount: Quantity| {
-        Quantity::ten_thousandths(amount.as_ten_thousandths().saturating_mul(part) / whole)
-    };
+pub(super) fn divided(amounts: &Resources, parts: i128) -> Resources {
+    let scale = |amount: Quantity| Quantity::ten_thousandths(amount.as_ten_thousandths() / parts);
     amounts
         .iter()
         .map(|(name, amount)| (name.clone(), scale(amount)))
@@ -84,8 +66,8 @@ fn holds(offering: &Offering, amounts: &Resources) -> bool {
     amounts.iter().all(|(name, amount)| amount <= offering.resources.get(name))
 }
 
-/// Ray does not say which labels running work has selected. So the more labels a type shares with the old one, the better.
-fn likely_selectors(offerings: &[Offering], old: &Offering, used: &Resources) -> Vec<Selector> {
+/// The labels of an offering that the work on its nodes may have selected. Ray does not say which it has.
+pub(super) fn selectable_labels(offerings: &[Offering], old: &Offering) -> Vec<Term> {
     // Within a pool, Ostler has chosen the instance type, the zone and the market itself.
     let siblings = || offerings.iter().filter(|other| other.pool.name == old.pool.name);
     let is_telling = |term: &Term| match &*term.key {
@@ -98,8 +80,12 @@ fn likely_selectors(offerings: &[Offering], old: &Offering, used: &Resources) ->
         operator: Operator::In,
         values: [value.clone()].into(),
     });
-    let terms: Vec<Term> = terms.filter(is_telling).collect();
+    terms.filter(is_telling).collect()
+}
 
+/// The more labels a type shares with the old one, the better.
+fn likely_selectors(offerings: &[Offering], old: &Offering, used: &Resources) -> Vec<Selector> {
+    let terms = selectable_labels(offerings, old);
     let large_enough = offerings.iter().filter(|other| holds(other, used));
     let shared = |other: &Offering| {
         Selector(terms.iter().filter(|term| term.matches(&other.labels)).cloned().collect())

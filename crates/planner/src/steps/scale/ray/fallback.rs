@@ -58,7 +58,7 @@ fn after_recovery(draft: &Draft<'_>, problem: &Problem) -> Option<Problem> {
         let health = draft.health(offering);
         let may_recover = match health.refusals().max_by_key(|refusal| refusal.at) {
             Some(refusal) => is_retried_soon(draft, offering, refusal),
-            None => !problem.offerings[index].backing_off && problem.last_resort.contains(&index),
+            None => !problem.offerings[index].backing_off && health.is_last_resort(),
         };
         if may_recover && health.loses_machines().is_none() {
             let recovered = recovered.get_or_insert_with(|| problem.clone());
