@@ -92,7 +92,7 @@ settings! {
         pending_idle_timeout: Option<OrNever> = ("as `never`, but a node that nothing has needed for most of its boot is removed when it has joined");
         /// How many nodes of a type to launch at once, as a multiple of those that are running. At least one. It does not limit
         /// minimums, `request_resources` and placement groups.
-        upscaling_speed: Hundredths = "1.0";
+        upscaling_speed: Option<Hundredths> = ("no limit, or 1.0 with `ray-exact`");
         /// Maximum number of launches in progress, over all node types.
         max_concurrent_launches: u32 = 10;
         /// Replace machines that were launched with an older configuration of their node type.
@@ -303,7 +303,7 @@ fn policy(settings: PolicySettings, at: &Cursor<'_>, offerings: &[OfferingConfig
             ..RayPolicy::default()
         }),
         max_workers: settings.max_workers,
-        upscaling_speed_percent: settings.upscaling_speed.0,
+        upscaling_speed_percent: speed_percent(settings.upscaling_speed),
         max_concurrent_launches: settings.max_concurrent_launches,
         replace_outdated: settings.replace_outdated,
         availability_recovery: settings.availability_recovery,
@@ -314,6 +314,10 @@ fn policy(settings: PolicySettings, at: &Cursor<'_>, offerings: &[OfferingConfig
         timeouts: settings.timeouts,
         ..Policy::default()
     }
+}
+
+pub(crate) fn speed_percent(setting: Option<Hundredths>) -> u32 {
+    setting.map_or(Policy::NO_SPEED_LIMIT, |speed| speed.0.min(Policy::NO_SPEED_LIMIT - 1))
 }
 
 /// The same for a cluster file. Its `auth_mode` counts unless `auth.mode` is set.

@@ -35,8 +35,9 @@ settings! {
         auth_mode: Option<ray::RayAuthMode> = ("`$RAY_AUTH_MODE`, or a token if there is one");
         /// Maximum number of workers of all node types together.
         max_workers: u32 = 2;
-        /// How many nodes of a type to launch at once, as a multiple of those that are running. At least one.
-        upscaling_speed: Hundredths = "1.0";
+        /// How many nodes of a type to launch at once, as a multiple of those that are running. At least one. `ray up` fills in 1.0
+        /// by itself, so in its files that value counts as not set.
+        upscaling_speed: Option<Hundredths> = ("no limit, or 1.0 with `ray-exact`");
         /// Remove nodes that have been idle for this many minutes.
         idle_timeout_minutes: Minutes = 5;
         /// The node types, by name.
@@ -328,7 +329,9 @@ fn hash(settings: &RayCluster, own: &ClusterNodeType, is_head: bool) -> String {
 fn policy(settings: &RayCluster, head: Option<String>, file: &File<'_>) -> Policy {
     Policy {
         max_workers: Some(settings.max_workers),
-        upscaling_speed_percent: settings.upscaling_speed.0,
+        upscaling_speed_percent: ray::speed_percent(
+            settings.upscaling_speed.filter(|speed| !(settings.is_prepared() && speed.0 == 100)),
+        ),
         replace_outdated: settings.provider.replaces_outdated(),
         ..policy_from_variables(head.map(OfferingId::from), settings.idle_timeout_minutes.0, file)
     }

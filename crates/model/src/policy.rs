@@ -37,6 +37,7 @@ pub struct Policy {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_headroom: Option<AutoHeadroom>,
     /// Launches of one pool in one pass: `ceil(speed × running)`, at least one; in hundredths (100 is Ray's 1.0).
+    /// It is [`Self::NO_SPEED_LIMIT`] unless the user has set it.
     pub upscaling_speed_percent: u32,
     /// Instances in `Requested` at most, over all pools.
     pub max_concurrent_launches: u32,
@@ -205,6 +206,9 @@ impl Default for Timeouts {
 }
 
 impl Policy {
+    /// Only `ray-exact` then has a limit, which is Ray's default.
+    pub const NO_SPEED_LIMIT: u32 = u32::MAX;
+
     /// The settings of a Ray cluster, if this is one.
     pub const fn ray(&self) -> Option<&RayPolicy> {
         if let WorkloadPolicy::Ray(ray) = &self.workload { Some(ray) } else { None }

@@ -87,13 +87,14 @@ fn settings(policy: &Policy) -> (&'static str, Json) {
 
 fn ray(policy: &Policy, ray: &RayPolicy) -> Json {
     let timeouts = &policy.timeouts;
+    let speed = policy.upscaling_speed_percent;
     let or_never = |span: Option<Millis>| span.map_or_else(|| "never".to_owned(), write_span);
     json!({ "policy": {
         "scoring": ray.scoring,
         "max_workers": policy.max_workers,
         "idle_timeout": or_never(ray.idle_timeout),
         "pending_idle_timeout": (!ray.gives_up_unneeded).then(|| or_never(ray.pending_idle_timeout)),
-        "upscaling_speed": f64::from(policy.upscaling_speed_percent) / 100.0,
+        "upscaling_speed": (speed != Policy::NO_SPEED_LIMIT).then(|| f64::from(speed) / 100.0),
         "max_concurrent_launches": policy.max_concurrent_launches,
         "replace_outdated": policy.replace_outdated,
         "conserve_gpu": ray.conserve_gpu,

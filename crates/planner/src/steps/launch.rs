@@ -8,7 +8,7 @@ use crate::reason::{HoldReason, Reason};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::{LaunchCause, Offering, OfferingId, OfferingIx, Timestamp};
+use ostler_model::{LaunchCause, Offering, OfferingId, OfferingIx, Policy, Timestamp};
 use ostler_packing::decision::{Launch, Unfit};
 use ostler_packing::supply::Supply;
 
@@ -147,7 +147,11 @@ fn held(draft: &Draft<'_>, counts: &Counts<'_>, serial: Serial, offering: Offeri
         Some(LaunchCause::Gang) => !policy.is_ray_exact(),
         _ => false,
     };
-    let allowed = allowed_by_speed(policy.upscaling_speed_percent, of_offering.running);
+    let speed = match policy.upscaling_speed_percent {
+        Policy::NO_SPEED_LIMIT if policy.is_ray_exact() => 100,
+        speed => speed,
+    };
+    let allowed = allowed_by_speed(speed, of_offering.running);
     (!asked_for && of_offering.requested >= allowed).then_some(HoldReason::UpscalingSpeed { allowed })
 }
 

@@ -44,10 +44,8 @@ pub(super) fn remember_needed(
     question: &Question,
     decision: &Decision,
 ) {
-    let needed = decision
-        .kept
-        .iter()
-        .filter(|(_, keep)| matches!(keep, Keep::NeededByDemand | Keep::NeededByFloor | Keep::Headroom));
+    let needed =
+        decision.kept.iter().filter(|(_, keep)| matches!(keep, Keep::NeededByDemand | Keep::Headroom));
     let node = |(machine, _): &(MachineIx, Keep)| {
         Some(question.problem.machines[*machine].up.as_ref()?.node.clone())
     };
