@@ -9,6 +9,9 @@ use std::collections::BTreeMap;
 pub(crate) const STATE_ID: &str = "OSTLER_STATE_ID";
 /// Where that directory is, so that its machines are found again if it was removed.
 pub(crate) const STATE_DIR: &str = "OSTLER_STATE_DIR";
+/// A small number from which a machine can work out ports of its own.
+pub(crate) const SLOT: &str = "OSTLER_SLOT";
+
 /// A command ready to be started.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Start {
@@ -23,6 +26,7 @@ pub(crate) fn start(
     config: &LocalConfig,
     site: &str,
     id: &CloudId,
+    slot: u32,
     spec: &LaunchSpec,
     token: &LaunchToken,
 ) -> Result<Start, ProviderError> {
@@ -31,6 +35,7 @@ pub(crate) fn start(
     environment.extend(template.environment.0);
     environment.extend(spec.environment.clone());
     environment.extend(variables::of(id, spec, token));
+    environment.insert(SLOT.to_owned(), slot.to_string());
     environment.insert(STATE_ID.to_owned(), site.to_owned());
     if let Ok(dir) = std::path::absolute(&config.state_dir) {
         environment.insert(STATE_DIR.to_owned(), dir.display().to_string());
@@ -104,7 +109,7 @@ mod tests {
     fn started(template: serde_json::Value) -> Result<Start, ProviderError> {
         let mut config = LocalConfig::new("/tmp", Command::Shell("usual".into()));
         config.environment = Environment([("A".into(), "1".into()), ("B".into(), "1".into())].into());
-        start(&config, "site", &"local-i.2".into(), &spec(template), &"i.2".into())
+        start(&config, "site", &"local-i.2".into(), 3, &spec(template), &"i.2".into())
     }
 
     #[test]

@@ -11,7 +11,7 @@ use ostler_model::{CloudId, FailureClass, LaunchToken, Timestamp};
 use ostler_provider::{LaunchSpec, Listing, ProviderError, tags};
 use parking_lot::Mutex;
 use rustix::process::Signal;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, TryLockError};
 use std::io;
 use std::path::Path;
@@ -41,6 +41,12 @@ pub(crate) struct Host {
 }
 
 type Machines = BTreeMap<CloudId, Machine>;
+
+fn lowest_free_slot(machines: &Machines) -> u32 {
+    let living = machines.values().filter(|machine| !machine.record.has_ended());
+    let taken: BTreeSet<u32> = living.filter_map(|machine| machine.record.slot).collect();
+    (0..u32::MAX).find(|slot| !taken.contains(slot)).unwrap_or_default()
+}
 
 impl Host {
     /// Takes over a state directory and finds its machines again.
@@ -101,7 +107,8 @@ impl Host {
         if machines.contains_key(&id) {
             return Ok(id);
         }
-        let start = environment::start(config, &self.site, &id, spec, token)?;
+        let slot = lowest_free_slot(&machines);
+        let start = environment::start(config, &self.site, &id, slot, spec, token)?;
         let user = config.user.as_deref().map(|name| User::find(name).map_err(|error| no_user(name, &error)));
         let user = user.transpose()?;
         self.expect_room(&mut machines, config.max_machines)?;
@@ -110,6 +117,7 @@ impl Host {
             token: token.clone(),
             tags,
             asked_at: now(),
+            slot: Some(slot),
             leader: None,
             stage: Stage::Starting,
         };

@@ -20,6 +20,7 @@
 //! | `RAY_NODE_TYPE_NAME`, `OSTLER_POOL` | the pool |
 //! | `RAY_CLOUD_INSTANCE_TYPE_NAME` | the machine type |
 //! | `OSTLER_WORKLOAD`, `OSTLER_INSTANCE_ID`, `OSTLER_ATTEMPT` | for whom it was launched |
+//! | `OSTLER_SLOT` | the lowest number that no other living machine had at the launch |
 //! | `OSTLER_NODE_KIND` | `head` or `worker` |
 //! | `OSTLER_NUM_CPUS`, `OSTLER_NUM_GPUS` | amounts, `0` if none |
 //! | `OSTLER_MEMORY`, `OSTLER_OBJECT_STORE_MEMORY` | bytes; not set if the pool does not say |

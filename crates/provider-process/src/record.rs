@@ -19,6 +19,9 @@ pub(crate) struct Record {
     /// As a cloud would keep them; the site is the id of the state directory.
     pub(crate) tags: BTreeMap<String, String>,
     pub(crate) asked_at: Timestamp,
+    /// No two living machines have the same. Those of release 0.5 and earlier have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) slot: Option<u32>,
     /// The first process; `None` until it is known, or if it is not known any more.
     pub(crate) leader: Option<Leader>,
     pub(crate) stage: Stage,
@@ -70,7 +73,8 @@ impl Record {
         }
         tags::read(site, &tags)?.ok()?;
         let id = id_of(&token).ok()?;
-        Some(Self { id, token, tags, asked_at: now, leader: None, stage: Stage::Running })
+        let slot = variables.get(crate::environment::SLOT).and_then(|slot| slot.parse().ok());
+        Some(Self { id, token, tags, asked_at: now, slot, leader: None, stage: Stage::Running })
     }
 
     pub(crate) fn has_ended(&self) -> bool {

@@ -61,6 +61,30 @@ async fn launch(provider: &LocalProvider, instance: &str) -> CloudId {
 }
 
 #[tokio::test]
+async fn living_machines_have_different_slots_also_after_a_restart() {
+    let place = Place::new(SLEEP);
+    let slots = || {
+        let mut slots: Vec<_> = place
+            .processes()
+            .iter()
+            .filter_map(|(_, variables)| variables.get("OSTLER_SLOT").cloned())
+            .collect();
+        slots.sort();
+        slots
+    };
+    let first = launch(&place.open(), "a").await;
+
+    let provider = place.open();
+    launch(&provider, "b").await;
+    until("two slots", async || slots() == ["0", "1"]).await;
+
+    provider.terminate(&first).await.unwrap();
+    until("one machine", async || list(&provider).await.instances.len() == 1).await;
+    launch(&provider, "c").await;
+    until("the first slot again", async || slots() == ["0", "1"]).await;
+}
+
+#[tokio::test]
 async fn a_machine_may_end_gracefully() {
     let mut place = Place::new("");
     let (up, bye) = (place.path("up"), place.path("bye"));
