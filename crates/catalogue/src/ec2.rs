@@ -69,7 +69,7 @@ pub(crate) fn facts(name: &str) -> Option<&'static Facts> {
 }
 
 /// A few retired types have a price and no facts.
-pub(crate) fn price(name: &str) -> Option<Price> {
+pub fn price(name: &str) -> Option<Price> {
     PRICES.get(name).copied()
 }
 

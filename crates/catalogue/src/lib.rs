@@ -19,7 +19,7 @@ mod requirement;
 mod table;
 
 pub use catalogue::{Catalogue, Discount, Priced, Source};
-pub use ec2::{PRICES_OF as BUILT_IN_PRICES, machine as ec2_type};
+pub use ec2::{PRICES_OF as BUILT_IN_PRICES, machine as ec2_type, price as ec2_price};
 pub use expand::{Excluded, Identity, PricedType, Wish};
 pub use kubelet::{Kubelet, Reserved, Threshold};
 pub use live::{Live, NodeClass};

@@ -187,7 +187,7 @@ impl MachineType {
         capacity
     }
 
-    fn devices(&self) -> Resources {
+    pub fn devices(&self) -> Resources {
         let built_in = self.facts.and_then(|facts| facts.devices.as_ref());
         let built_in = built_in.and_then(|devices| Some((devices.resource()?, units(devices.count.into()))));
         let added = self.resources.iter().filter(|(name, _)| name.contains('/'));

@@ -66,6 +66,7 @@ codes! {
     BadPrices "C044" "A table of prices cannot be read. This is a warning for a line that is doubtful, such as a second price for the same machine.";
     NoConfigMap "C045" "Warning: the file is too large for the ConfigMap in which the chart installs it.";
     OneSpotMarket "C046" "Warning: a pool has only one spot market, so all of its spot machines can be reclaimed at once.";
+    EstimatedPrice "C047" "Warning: a Ray node type has no known price, so Ostler estimates one from its size.";
 }
 
 impl fmt::Display for Code {

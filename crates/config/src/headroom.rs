@@ -1,21 +1,15 @@
-//! Spare capacity: that of a pool, `headroom: auto`, and both in Ray's own files.
+//! Spare capacity: that of a pool, and `headroom: auto`.
 
-use crate::configuration::OfferingConfig;
 use crate::cursor::Cursor;
-use crate::diagnostic::{Code, suggest};
-use crate::file::File;
+use crate::diagnostic::Code;
 use crate::service::{DAY, SECOND};
 use crate::settings::{Range, Section, Settings, settings};
-use crate::value::{Named, Value};
-use crate::yaml::{self, Dialect};
+use crate::value::Value;
+use crate::yaml;
 use ostler_model::{
     AutoHeadroom, Millis, Offering, Policy, PoolHeadroom, Quantity, Resources, Timestamp, WorkloadPolicy,
 };
 use serde_json::{Value as Json, json};
-use std::path::Path;
-
-/// The annotation of a RayCluster that holds [`RayExtras`].
-pub(crate) const ANNOTATION: &str = "ostler.dev/settings";
 
 settings! {
     /// Keeps as much room free as demand has recently grown within one boot, in the shapes that arrived. `headroom: auto`
@@ -34,21 +28,6 @@ settings! {
         count: u32 = required;
         /// The resources of one of them, such as `{CPU: 4, GPU: 1}`.
         shape: Resources = required;
-    }
-
-    /// Settings of Ostler that Ray does not have. A RayCluster takes the same section in its annotation
-    /// `ostler.dev/settings`.
-    struct RayExtras("provider.ostler") {
-        /// Spare capacity that follows the growth of demand.
-        headroom: Option<Auto> = ("none");
-        /// Settings of node types or worker groups, by name.
-        pools: Named<PoolExtras> = ("none");
-    }
-
-    /// Settings of one node type or worker group.
-    struct PoolExtras("provider.ostler.pools.NAME") {
-        /// Spare capacity to keep free on its nodes.
-        headroom: Option<RayHeadroom> = ("none");
     }
 }
 
@@ -84,86 +63,39 @@ impl Value for Auto {
     }
 }
 
-/// Gives a Ray policy its headroom. `at` is the section with `headroom` and `pools`.
-pub(crate) fn apply<'s>(
-    auto: Option<Auto>,
-    of_pools: impl Iterator<Item = (&'s String, &'s Option<RayHeadroom>)>,
+pub(crate) fn apply_auto(Auto(auto): Auto, at: &Cursor<'_>, policy: &mut Policy) {
+    check_scoring(at, policy);
+    policy.auto_headroom = Some(auto);
+}
+
+pub(crate) fn apply_to_pool(
+    settings: &RayHeadroom,
+    offering: &Offering,
     at: &Cursor<'_>,
     policy: &mut Policy,
-    offerings: &[OfferingConfig],
 ) {
-    let is_exact = policy.is_ray_exact();
-    let check_scoring = |at: &Cursor<'_>| {
-        if is_exact {
-            let message =
-                format!("{at} has no effect, because `ray-exact` decides as Ray, which has no headroom");
-            at.file.warning(Code::NoEffect, at.key_at, message, "remove it, or use `scoring: ray`");
-        }
-    };
-    if let Some(Auto(auto)) = auto {
-        check_scoring(&at.key("headroom"));
-        policy.auto_headroom = Some(auto);
+    let headroom =
+        PoolHeadroom { pool: (&offering.id).into(), shape: settings.shape.clone(), count: settings.count };
+    check_scoring(at, policy);
+    check_shape(&at.key("shape"), &headroom.shape);
+    check(at, &headroom, &[offering], policy);
+
+    if let WorkloadPolicy::Ray(ray) = &mut policy.workload {
+        ray.headroom.push(headroom);
     }
-    let named = at.key("pools");
-    for (name, headroom) in of_pools {
-        let at = named.key(name);
-        let Some(configured) = offerings.iter().find(|one| one.offering.id.as_str() == name) else {
-            let hint = suggest(name, offerings.iter().map(|one| one.offering.id.as_str()));
-            at.file.error(Code::UnknownPool, at.key_at, format!("{at}: there is no such node type"), hint);
-            continue;
-        };
-        let Some(RayHeadroom { count, shape }) = headroom.clone() else { continue };
-        let (at, headroom) =
-            (at.key("headroom"), PoolHeadroom { pool: (&configured.offering.id).into(), shape, count });
-        check_scoring(&at);
-        check_shape(&at.key("shape"), &headroom.shape);
-        check(&at, &headroom, &[&configured.offering], policy);
-        if let WorkloadPolicy::Ray(ray) = &mut policy.workload {
-            ray.headroom.push(headroom);
-        }
+}
+
+fn check_scoring(at: &Cursor<'_>, policy: &Policy) {
+    if policy.is_ray_exact() {
+        let message =
+            format!("{at} has no effect, because `ray-exact` decides as Ray, which has no headroom");
+        at.file.warning(Code::NoEffect, at.key_at, message, "remove it, or use `scoring: ray`");
     }
 }
 
 fn check_shape(at: &Cursor<'_>, shape: &Resources) {
     if at.is_set() && shape.iter().all(|(_, amount)| amount.is_zero()) {
         at.error(Code::BadForm, format!("{at} asks for nothing"), "name a resource, such as `{CPU: 1}`");
-    }
-}
-
-/// Reads `provider.ostler` of a cluster file, or the same section elsewhere.
-pub(crate) fn apply_extras(at: &Cursor<'_>, policy: &mut Policy, offerings: &[OfferingConfig]) {
-    let Some(extras) = at.section::<RayExtras>(None) else { return };
-    apply(
-        extras.headroom,
-        extras.pools.0.iter().map(|(name, offering)| (name, &offering.headroom)),
-        at,
-        policy,
-        offerings,
-    );
-}
-
-/// An invalid annotation is ignored with a warning, because the cluster must still be scaled.
-pub(crate) fn apply_annotation(
-    text: &str,
-    file: &File<'_>,
-    policy: &mut Policy,
-    offerings: &[OfferingConfig],
-) {
-    let (inner, mut changed) = (file.beside(Path::new(ANNOTATION), text), policy.clone());
-    if let Some(root) = yaml::parse(text, Dialect::Ostler, &inner) {
-        apply_extras(&Cursor::root(&inner, Some(&root)), &mut changed, offerings);
-    }
-    let (problems, verdict) = match inner.verdict() {
-        Ok(warnings) => {
-            *policy = changed;
-            (warnings, "")
-        }
-        Err(errors) => (errors.all, " is ignored"),
-    };
-    for problem in problems {
-        let message = format!("annotation `{ANNOTATION}`{verdict}: {}", problem.message);
-        let hint = if problem.hint.is_empty() { "correct it in the RayCluster" } else { &problem.hint };
-        file.general_warning(problem.code, message, hint);
     }
 }
 

@@ -32,6 +32,8 @@ mod providers;
 mod quantity;
 mod ray;
 mod ray_cluster;
+mod ray_options;
+mod ray_prices;
 mod ray_provider;
 mod ray_up;
 mod ray_variables;

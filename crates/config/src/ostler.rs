@@ -11,6 +11,7 @@ use crate::polars::{self, Polars};
 use crate::providers::{Providers, provider};
 use crate::ray::{self, Ray};
 use crate::ray_cluster;
+use crate::ray_options::RayOptions;
 use crate::requirements;
 use crate::service;
 use crate::settings::{Settings, one_of, settings};
@@ -138,7 +139,12 @@ fn from_cluster_file(
     at.file.include(inner);
     let (mut workload, provider) = read?;
     idle_stop::apply(settings.idle_stop.as_ref(), at, &mut workload.policy);
-    crate::headroom::apply(settings.headroom, [].into_iter(), at, &mut workload.policy, &workload.offerings);
+    let options = RayOptions {
+        headroom: settings.headroom,
+        consolidate: settings.consolidate,
+        pools: Named(Vec::new()),
+    };
+    options.apply(at, &mut workload.policy, &mut workload.offerings, &mut Default::default());
     if settings.shadow {
         workload.policy.make_shadow();
     }

@@ -5,21 +5,21 @@ use crate::configuration::{OfferingConfig, RayAuth, RayConfig, WorkloadConfig, W
 use crate::cursor::Cursor;
 use crate::diagnostic::{Code, suggest};
 use crate::file::File;
-use crate::headroom::{self, Auto, RayHeadroom};
+use crate::headroom::Auto;
 use crate::idle_stop::{self, IdleStopConfig};
 use crate::limits;
-use crate::pools::{Tags, check_pool, check_total, probes_shortages, start_timeouts};
+use crate::pools::{Tags, check_pool, check_total, probes_shortages};
 use crate::providers::{ProviderConfig, Providers};
 use crate::quantity::check_ray_names;
+use crate::ray_options::{PoolOptions, RayOptions};
+use crate::ray_prices::Prices;
 use crate::requirements::Wishes;
-use crate::schedule::{self, Scheduled};
 use crate::service::{DAY, SECOND};
 use crate::settings::settings;
 use crate::value::{Address, Hundredths, Named, OrNever, Text, choices};
-use ostler_model::demand::is_special;
 use ostler_model::{
-    Labels, Millis, Offering, OfferingId, Policy, Pool, Price, RayPolicy, Resources, Scoring, Timeouts,
-    Totals, WorkloadId, WorkloadPolicy,
+    Labels, Millis, Offering, OfferingId, Policy, Pool, RayPolicy, Resources, Scoring, Timeouts, Totals,
+    WorkloadId, WorkloadPolicy,
 };
 use serde_json::Value as Json;
 use std::path::{Path, PathBuf};
@@ -50,6 +50,9 @@ settings! {
         max_spot_share: Option<u32> [5..=100] = ("a third");
         /// Spare capacity that follows the growth of demand. Use it if tasks often wait for a boot.
         headroom: Option<Auto> = ("none");
+        /// Drain nodes whose short tasks have fitted on other nodes, or on a cheaper type, for an idle timeout. Leave it off if
+        /// tasks return references to the results of other tasks.
+        consolidate: bool = false;
         /// Tags for each machine, for example for cost reports. Machines that already exist keep the tags they have.
         tags: Tags = ("none");
         /// The node types, each under a name of your choice.
@@ -129,28 +132,10 @@ settings! {
         labels: Labels = ("none");
         /// Minimum number of workers.
         min: u32 = 0;
-        /// Higher minimums by day and hour, each under a name of your choice. Use it to have machines ready before people or
-        /// nightly jobs need them.
-        schedule: Named<Scheduled> = ("none");
         /// Maximum number of workers, not counting the head.
         max: u32 = required;
-        /// Spare capacity to keep free on nodes of this type.
-        headroom: Option<RayHeadroom> = ("none");
-        /// Remove nodes of this type that have been idle for this long.
-        idle_timeout: Option<OrNever> = ("the policy's");
-        /// How long a machine of this type may take to join the cluster.
-        start_timeout: Option<Millis> = ("`timeouts.allocate` of the policy");
-        /// Higher values are preferred among node types that fit equally well.
-        priority: i32 = 0;
-        /// Launch this type only for work that asks for one of its GPUs, other accelerators or custom resources. Other
-        /// work may still run on its nodes.
-        reserved: bool = false;
-        /// Price of a machine per hour, in any currency as long as it is the same for all node types.
-        price: Price = 0;
-        /// The provider's name for this type of machine.
-        instance_type: Option<String> = ("none");
-        /// Tags for each machine of this type, in addition to those of the workload.
-        tags: Tags = ("none");
+        /// What cluster files and RayClusters can set too.
+        options: PoolOptions = flat;
         /// Settings for the provider. See the sections about templates.
         template: Json = ("the provider's defaults");
     }
@@ -208,42 +193,36 @@ pub(crate) fn workload(
 ) -> WorkloadConfig {
     let reached = connection(&settings, at.file);
     let named = at.key("pools");
-    let own = settings.pools.0.iter().map(|(name, pool)| (name.as_str(), pool.start_timeout));
-    let start_timeouts = start_timeouts(own);
     let offering = |(name, pool): (String, NodeType)| {
         let at = named.key(&name);
         let (provider, launch_hash) = check_pool(&at, &pool.provider, (pool.min, pool.max), providers);
         check_resources(&at, &pool, providers.get(&provider));
-        let (template, tags) = (pool.template, settings.tags.with(&pool.tags));
         let offering = Offering {
             resources: pool.resources,
             labels: pool.labels,
             min: pool.min,
             max: pool.max,
-            price: pool.price,
             launch_hash,
-            instance_type: pool.instance_type.unwrap_or_default(),
-            ..Offering::only_one_of(Pool {
-                priority: pool.priority,
-                idle_timeout: pool.idle_timeout.map(|limit| limit.0.unwrap_or(Millis::NEVER)),
-                ..Pool::new(name.into(), id.clone(), provider)
-            })
+            ..Offering::only_one_of(Pool::new(name.into(), id.clone(), provider))
         };
-        OfferingConfig { offering, template, tags }
+        OfferingConfig { offering, template: pool.template, tags: settings.tags.0.clone() }
     };
-    let offerings: Vec<OfferingConfig> = settings.pools.0.iter().cloned().map(offering).collect();
-    let schedule = schedule::minimums(&settings.pools, |pool| &pool.schedule, &named, &offerings);
+    let mut offerings: Vec<OfferingConfig> = settings.pools.0.iter().cloned().map(offering).collect();
     let mut policy = Policy {
-        start_timeouts,
-        schedule,
         limits: settings.limits,
         max_spot_share: settings.max_spot_share,
         ..policy(settings.policy, &at.key("policy"), &offerings)
     };
-    reserve(&settings.pools, &named, &mut policy);
+
+    let pools = Named(settings.pools.0.into_iter().map(|(name, pool)| (name, pool.options)).collect());
+    let options = RayOptions { headroom: settings.headroom, consolidate: settings.consolidate, pools };
+    let mut prices = Prices::default();
+    options.apply(at, &mut policy, &mut offerings, &mut prices);
     limits::check(&policy, at, &offerings);
-    let of_pools = settings.pools.0.iter().map(|(name, pool)| (name, &pool.headroom));
-    headroom::apply(settings.headroom, of_pools, at, &mut policy, &offerings);
+    let has_one_type =
+        |one: &&mut OfferingConfig| !named.key(one.offering.id.as_str()).key("requirements").is_set();
+    prices.complete(offerings.iter_mut().filter(has_one_type), at.file);
+
     idle_stop::apply(settings.idle_stop.as_ref(), at, &mut policy);
     if settings.shadow {
         policy.make_shadow();
@@ -251,30 +230,12 @@ pub(crate) fn workload(
     WorkloadConfig { id, kind: WorkloadKind::Ray(reached), policy, offerings, expansion: Default::default() }
 }
 
-fn reserve(pools: &Named<NodeType>, named: &Cursor<'_>, policy: &mut Policy) {
-    let WorkloadPolicy::Ray(ray) = &mut policy.workload else { return };
-    for (name, pool) in pools.0.iter().filter(|(_, pool)| pool.reserved) {
-        let at = named.key(name);
-        let is_declared = at.key("resources").is_set() && !at.key("requirements").is_set();
-        let at = at.key("reserved");
-        if ray.scoring == Scoring::RayExact {
-            let message = format!("{at} is set, but `ray-exact` knows no reservations");
-            at.error(Code::Conflict, message, "remove it, or use `scoring: ray`");
-        } else if is_declared && !pool.resources.iter().any(|(name, has)| is_special(name) && !has.is_zero())
-        {
-            let message = format!("{at} is set, but the pool has no accelerator and no custom resource");
-            at.error(Code::Conflict, message, "add the resource that its work asks for, such as `GPU: 1`");
-        }
-        ray.reserved.insert(name.as_str().into());
-    }
-}
-
 fn check_resources(pool: &Cursor<'_>, settings: &NodeType, provider: Option<&ProviderConfig>) {
     let at = pool.key("resources");
     check_ray_names(&at);
     let is_known = match provider {
         Some(ProviderConfig::Aws(config)) => {
-            aws::knows_size(config, &pool.key("template"), settings.instance_type.as_deref())
+            aws::knows_size(config, &pool.key("template"), settings.options.instance_type.as_deref())
         }
         _ => false,
     };

@@ -7,11 +7,12 @@ use crate::cursor::Cursor;
 use crate::diagnostic::{Code, suggest};
 use crate::file::File;
 use crate::hash::launch_hash;
-use crate::headroom;
 use crate::pools::{check_bounds, check_tag, check_total};
 use crate::providers::check_command;
 use crate::quantity::check_ray_names;
 use crate::ray;
+use crate::ray_options::RayOptions;
+use crate::ray_prices::{Prices, asks_for_spot};
 use crate::ray_provider::{RayLogin, RayProcess, RayProvider};
 use crate::ray_up;
 use crate::ray_variables::RayVariables;
@@ -173,7 +174,8 @@ pub(crate) fn cluster(
     provider.check_rest(&settings, root);
     provider.settle(&mut settings, root);
     let head = head_type(&settings, root);
-    let prices = match &provider {
+    let mut prices = Prices::default();
+    let own_prices = match &provider {
         RayProvider::Process(ours) => {
             check_required(&settings, ours, root);
             Some(&ours.prices)
@@ -200,27 +202,40 @@ pub(crate) fn cluster(
         if let Some(ProviderConfig::Process(process)) = &config {
             check_command(process.command.as_ref(), &at.key("node_config"), &at, most);
         }
-        let offering = Offering {
+        let mut offering = Offering {
             resources: node_type.resources.clone(),
             labels: node_type.labels.clone(),
             min: node_type.min_workers.min(most),
             max: most,
-            price: prices.and_then(|prices| prices.get(name.as_str())).copied().unwrap_or_default(),
             launch_hash: hash(&settings, node_type, is_head),
-            instance_type: provider.instance_type(node_type),
+            instance_type: instance_type(ray_up::provider_type(root), &node_type.node_config),
             ..Offering::only_one_of(Pool {
                 priority: node_type.priority,
                 idle_timeout: node_type.idle_timeout_s.map(|limit| limit.0),
                 ..Pool::new(PoolName::from(name.as_str()), id.clone(), maker.as_str().into())
             })
         };
+        if let Some(&price) = own_prices.and_then(|prices| prices.get(name.as_str())) {
+            prices.set(&mut offering, price);
+        }
+        if asks_for_spot(&node_type.node_config) {
+            prices.spot.insert(offering.id.clone());
+        }
         let (template, tags) = (provider.template(&settings, node_type), tags(&at.key("node_config")));
         OfferingConfig { offering, template, tags }
     };
-    let offerings: Vec<OfferingConfig> = settings.available_node_types.0.iter().map(offering).collect();
+    let mut offerings: Vec<OfferingConfig> = settings.available_node_types.0.iter().map(offering).collect();
     check_total(&root.key("max_workers"), Some(settings.max_workers), &offerings);
     let mut policy = policy(&settings, head, root.file);
-    headroom::apply_extras(&root.key("provider").key("ostler"), &mut policy, &offerings);
+
+    let in_provider = root.key("provider");
+    let at = in_provider.key("ostler");
+    if let Some(options) = at.section::<RayOptions>(None) {
+        options.apply(&at, &mut policy, &mut offerings, &mut prices);
+    }
+    prices.list_machines(&mut offerings);
+    prices.complete(offerings.iter_mut(), root.file);
+
     (
         WorkloadConfig {
             id,
@@ -231,6 +246,17 @@ pub(crate) fn cluster(
         },
         config.map(|config| (maker.as_str().into(), config)),
     )
+}
+
+/// The cloud's name for the machines of a node type.
+fn instance_type(provider: &str, config: &Json) -> String {
+    let name = match provider {
+        "aws" | "aliyun" => &config["InstanceType"],
+        "gcp" => &config["machineType"],
+        "azure" => &config["azure_arm_parameters"]["vmSize"],
+        _ => return String::new(),
+    };
+    name.as_str().unwrap_or_default().to_owned()
 }
 
 /// Where Ray has the tags of EC2 instances and the labels of GCP instances.

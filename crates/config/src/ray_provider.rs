@@ -3,9 +3,9 @@
 use crate::configuration::{ProcessConfig, ProviderConfig, StoreConfig};
 use crate::cursor::Cursor;
 use crate::diagnostic::Code;
-use crate::headroom::RayExtras;
 use crate::providers::{process, process_parts};
 use crate::ray_cluster::{ClusterNodeType, RayCluster};
+use crate::ray_options::RayOptions;
 use crate::ray_up;
 use crate::service::DAY;
 use crate::settings::{Range, Section, Settings, settings};
@@ -40,7 +40,7 @@ settings! {
         /// Price of a machine per hour for each node type, such as `{cpu.small: 0.19}`, in any currency.
         prices: BTreeMap<Arc<str>, Price> = ("none");
         /// Settings that Ray does not have. Every type of provider takes them.
-        ostler: Option<RayExtras> = ("none");
+        ostler: Option<RayOptions> = ("none");
         /// `false` replaces machines that were launched with an older configuration.
         disable_launch_config_check: bool = true;
         /// Has no effect, because these machines join the cluster by themselves.
@@ -54,7 +54,7 @@ settings! {
         /// The hosts of the workers.
         worker_ips: Vec<Arc<str>> = required;
         /// Settings that Ray does not have. Every type of provider takes them.
-        ostler: Option<RayExtras> = ("none");
+        ostler: Option<RayOptions> = ("none");
         /// For `ray up`.
         external_head_ip: Option<String> = ("none");
         /// Set by `ray up`. Ostler does not read it.
@@ -225,18 +225,6 @@ impl RayProvider {
             template["awaits_ray_up"] = json!(true);
         }
         template
-    }
-
-    /// The cloud's name for machines of a node type.
-    pub(crate) fn instance_type(&self, own: &ClusterNodeType) -> String {
-        let config = &own.node_config;
-        let name = match self {
-            Self::Nodes("aws" | "aliyun", _) => &config["InstanceType"],
-            Self::Nodes("gcp", _) => &config["machineType"],
-            Self::Nodes("azure", _) => &config["azure_arm_parameters"]["vmSize"],
-            _ => return String::new(),
-        };
-        name.as_str().unwrap_or_default().to_owned()
     }
 
     /// What in the provider determines what its machines are.

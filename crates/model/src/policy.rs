@@ -120,6 +120,9 @@ pub struct RayPolicy {
     /// Nobody has set that timeout, so a machine that nothing has needed for most of its boot goes as soon as it has joined.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub gives_up_unneeded: bool,
+    /// Drain busy nodes whose tasks fit elsewhere.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub consolidate: bool,
     /// Take machines with GPUs last for demand that asks for none.
     pub conserve_gpu: bool,
     /// A free node that does not take a pending task for this long no longer counts as capacity.
@@ -288,6 +291,11 @@ impl Policy {
         self.ray().is_some_and(|ray| ray.scoring == Scoring::RayExact)
     }
 
+    /// Whether this is a Ray cluster whose busy nodes may be drained to save money.
+    pub fn consolidates_tasks(&self) -> bool {
+        self.ray().is_some_and(|ray| ray.consolidate && ray.scoring == Scoring::Ray)
+    }
+
     /// Is nothing to be done, only said what would be?
     pub fn is_shadow(&self) -> bool {
         match &self.workload {
@@ -320,6 +328,7 @@ impl Default for RayPolicy {
             idle_timeout: Some(Millis::secs(300)),
             pending_idle_timeout: None,
             gives_up_unneeded: true,
+            consolidate: false,
             conserve_gpu: true,
             reserved: BTreeSet::new(),
             hosts_per_slice: BTreeMap::new(),

@@ -162,6 +162,22 @@ impl<'de> Deserialize<'de> for Quantity {
 pub struct Resources(pub SharedMap<Quantity>);
 
 impl Resources {
+    /// Keeps the larger amount of each resource.
+    pub fn raise_to(&mut self, other: &Self) {
+        for (name, amount) in other.iter() {
+            if amount > self.get(name) {
+                self.0.insert(name.clone(), amount);
+            }
+        }
+    }
+
+    /// The size of a Ray node in CPUs, weighed about as clouds price it: 8 GiB count as one, and an accelerator as 16.
+    pub fn ray_size(&self) -> Quantity {
+        let accelerators: Quantity = crate::demand::ACCELERATORS.iter().map(|name| self.get(name)).sum();
+        let memory = Quantity::ten_thousandths(self.get("memory").as_ten_thousandths() >> 33);
+        self.get("CPU") + memory + accelerators.times(16)
+    }
+
     /// By the name of Kubernetes or of Ray.
     pub fn cpus(&self) -> Quantity {
         self.get("cpu").max(self.get("CPU"))

@@ -13,6 +13,13 @@ const TPU_ACCELERATOR: &str = "cloud.google.com/gke-tpu-accelerator";
 const START_PARAMS: [(&str, &str); 3] = [("CPU", "num-cpus"), ("GPU", "num-gpus"), ("memory", "memory")];
 /// Of these, the operator takes only one from the container.
 const OTHER_ACCELERATORS: [&str; 3] = ["TPU", "NPU", "neuron_cores"];
+const SPOT_LABELS: [(&str, &str); 5] = [
+    ("karpenter.sh/capacity-type", "spot"),
+    ("eks.amazonaws.com/capacityType", "SPOT"),
+    ("cloud.google.com/gke-spot", "true"),
+    ("cloud.google.com/gke-preemptible", "true"),
+    ("kubernetes.azure.com/scalesetpriority", "spot"),
+];
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -49,6 +56,8 @@ struct PodSpec {
     containers: Vec<Container>,
     #[serde(default)]
     node_selector: BTreeMap<String, String>,
+    #[serde(default)]
+    affinity: Json,
 }
 
 #[derive(Deserialize)]
@@ -67,6 +76,27 @@ struct ContainerResources {
 impl Group {
     pub(super) fn hosts(&self) -> u32 {
         self.num_of_hosts.unwrap_or(1).max(1)
+    }
+
+    /// The value of a label on the nodes of its pods, if they accept only one.
+    pub(super) fn selected(&self, label: &str) -> Option<&str> {
+        let pod = &self.template.spec;
+        if let Some(value) = pod.node_selector.get(label) {
+            return Some(value);
+        }
+
+        let required = &pod.affinity["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
+        let [term] = required["nodeSelectorTerms"].as_array()?.as_slice() else { return None };
+        let rule = term["matchExpressions"]
+            .as_array()?
+            .iter()
+            .find(|rule| rule["key"] == label && rule["operator"] == "In")?;
+        let [value] = rule["values"].as_array()?.as_slice() else { return None };
+        value.as_str()
+    }
+
+    pub(super) fn selects_spot(&self) -> bool {
+        SPOT_LABELS.iter().any(|&(label, value)| self.selected(label) == Some(value))
     }
 
     /// The group's `resources` come first, then `rayStartParams`, and then the first container.

@@ -12,10 +12,12 @@ use crate::configuration::{
 use crate::cursor::Cursor;
 use crate::diagnostic::{Code, Diagnostic, Diagnostics};
 use crate::file::File;
+use crate::ray_prices::Prices;
 use crate::settings::{Settings, settings};
 use crate::value::OrNever;
-use crate::{Loaded, finish, headroom, ray, ray_cluster, service};
+use crate::{Loaded, finish, ray, ray_cluster, ray_options, service};
 use group::Group;
+use ostler_model::kube::INSTANCE_TYPE;
 use ostler_model::{Millis, Offering, Policy, Pool, Resources, WorkloadId, WorkloadPolicy};
 use serde::Deserialize;
 use serde_json::Value as Json;
@@ -178,13 +180,22 @@ fn read(cluster: &RayCluster, options: &KubeRayOptions, file: &File<'_>) -> Conf
         let sliced = groups.iter().filter(|group| group.hosts() > 1);
         ray.hosts_per_slice = sliced.map(|group| (group.group_name.as_str().into(), group.hosts())).collect();
     }
-    let offerings: Vec<OfferingConfig> = offerings
+    let mut offerings: Vec<OfferingConfig> = offerings
         .into_iter()
         .map(|offering| OfferingConfig { offering, template: Json::Null, tags: BTreeMap::new() })
         .collect();
-    if let Some(text) = cluster.metadata.annotations.as_ref().and_then(|all| all.get(headroom::ANNOTATION)) {
-        headroom::apply_annotation(text, file, &mut policy, &offerings);
+
+    let mut prices = Prices::default();
+    prices.spot.extend(
+        groups.iter().filter(|group| group.selects_spot()).map(|group| group.group_name.as_str().into()),
+    );
+    if let Some(text) = cluster.metadata.annotations.as_ref().and_then(|all| all.get(ray_options::ANNOTATION))
+    {
+        ray_options::apply_annotation(text, file, &mut policy, &mut offerings, &mut prices);
     }
+    prices.list_pods(&mut offerings);
+    prices.complete(offerings.iter_mut(), file);
+
     Configuration {
         workloads: vec![WorkloadConfig {
             id,
@@ -246,6 +257,7 @@ fn worker_pool(id: &WorkloadId, group: &Group, file: &File<'_>) -> Option<Offeri
     let (min, max) = if group.suspend { (0, 0) } else { (group.min_replicas.saturating_mul(hosts), max) };
     Some(Offering {
         labels: group.ray_labels(&resources),
+        instance_type: group.selected(INSTANCE_TYPE).unwrap_or_default().to_owned(),
         min: min.min(max),
         max,
         resources,

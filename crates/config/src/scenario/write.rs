@@ -89,7 +89,7 @@ fn ray(policy: &Policy, ray: &RayPolicy) -> Json {
     let timeouts = &policy.timeouts;
     let speed = policy.upscaling_speed_percent;
     let or_never = |span: Option<Millis>| span.map_or_else(|| "never".to_owned(), write_span);
-    json!({ "policy": {
+    json!({ "consolidate": ray.consolidate, "policy": {
         "scoring": ray.scoring,
         "max_workers": policy.max_workers,
         "idle_timeout": or_never(ray.idle_timeout),

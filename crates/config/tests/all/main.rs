@@ -13,6 +13,7 @@ mod kuberay;
 mod kubernetes;
 mod polars;
 mod ray_files;
+mod ray_options;
 mod ray_up;
 mod requirements;
 mod scenarios;
