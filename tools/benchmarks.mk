@@ -108,6 +108,11 @@ bench-libraries: ray-env ## Machine-seconds and time to the result of Data, Trai
 	$(bench-build) --bin ostler
 	$(SANDBOX) $(RAY)-libraries/bin/python tools/ray/libraries.py $(BENCH)/ostler $(if $(SMALLEST),--only tune --runs 1 --count 1 --seconds 3,$(RUNS:%=--runs %))
 
+bench-consolidation: ray-env ## Machine-seconds of a peak and a steady stream of tasks with `consolidate`, beside Ray's own autoscaler
+	$(call step,building ostler)
+	$(bench-build) --bin ostler
+	$(SANDBOX) $(RAY)/bin/python tools/ray/consolidation.py $(BENCH)/ostler $(if $(SMALLEST),--smallest)
+
 bench-prediction: ray-env ## Record a Ray job under Ray's own autoscaler, predict Ostler's machine time, and run it under Ostler
 	$(call step,building ostler)
 	$(bench-build) --bin ostler
@@ -148,4 +153,4 @@ bench-store: kube-lab ## Time commits to the store in ConfigMaps, with 10,000 ma
 .PHONY: fuzz-ray oracle-kube oracle-karpenter oracle-karpenter-live bench-karpenter bench-day bench-ray \
 	bench-kubernetes bench-kubernetes-load bench-kubernetes-idle bench-offerings bench-week bench-kuberay \
 	bench-page bench-latency bench-libraries bench-prediction bench-aws bench-handover bench-queries bench-idle \
-	bench-plan bench-polars bench-store
+	bench-plan bench-polars bench-store bench-consolidation

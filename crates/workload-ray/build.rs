@@ -1,7 +1,7 @@
 //! Compiles the protocol with a compiler in Rust, so that no `protoc` need be there.
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let files = ["proto/autoscaler.proto", "proto/gcs.proto"];
+    let files = ["proto/autoscaler.proto", "proto/gcs.proto", "proto/raylet.proto"];
     println!("cargo::rerun-if-changed=proto");
     let descriptors = protox::compile(files, ["proto"])?;
     tonic_prost_build::configure()

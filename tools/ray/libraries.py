@@ -18,7 +18,7 @@ from pathlib import Path
 from library_programs import PROGRAMS
 
 HERE = Path(__file__).resolve().parent
-PATIENCE = 300
+PATIENCE = 400
 NODE = "--node-ip-address=127.0.0.1 --min-worker-port=0 --max-worker-port=0 --object-store-memory=80000000"
 # Ray's autoscaler expects what `ray up` fills in.
 EMPTY_LISTS = ["initialization_commands", "setup_commands", "head_setup_commands", "worker_setup_commands"]
@@ -34,11 +34,12 @@ class Outcome:
 class Cluster:
     """A head without CPUs, and up to four workers with two each. `seconds` is their boot time and idle timeout."""
 
-    def __init__(self, home: Path, port: int, ostler: Path | None, seconds: int) -> None:
+    def __init__(self, home: Path, port: int, ostler: Path | None, seconds: int, *, consolidate: bool = False) -> None:
         self.home = home
         self.port = port
         self.ostler = ostler
         self.seconds = seconds
+        self.consolidate = consolidate
         self.environment = {
             "HOME": str(home),
             "PATH": f"{sys.prefix}/bin:{os.environ['PATH']}",
@@ -69,7 +70,8 @@ class Cluster:
             f" --address=$RAY_ADDRESS --num-cpus=2 --memory={4 << 30} {NODE} --temp-dir={self.home}/$$; exec sleep 1d"
         )
         rays = {"type": "external", "module": "process_provider.ProcessProvider", "disable_node_updaters": True}
-        provider = {"type": "ostler-process", "stop_grace_s": 0} if self.ostler else rays
+        ours = {"type": "ostler-process", "stop_grace_s": 0, "ostler": {"consolidate": self.consolidate}}
+        provider = ours if self.ostler else rays
         return {
             "cluster_name": "libraries",
             "max_workers": 4,
@@ -95,9 +97,12 @@ class Cluster:
         return sum(Path("/proc", file.name, "exe").exists() for file in (self.home / "pids").iterdir())
 
     def measure(self, library: str, count: int) -> Outcome:
-        """From no workers until there are none again."""
         call = f"run_path('{HERE}/library_programs.py')['run']('{library}', {count}, lambda: sleep({self.seconds}))"
-        driver = self.spawn(library, "python", "-c", f"from runpy import run_path; from time import sleep; {call}")
+        return self.measure_program(library, f"from runpy import run_path; from time import sleep; {call}")
+
+    def measure_program(self, name: str, program: str) -> Outcome:
+        """From no workers until there are none again."""
+        driver = self.spawn(name, "python", "-c", program)
 
         began = last = result = time.monotonic()
         machine_seconds = 0.0
@@ -109,9 +114,9 @@ class Cluster:
             if driver.returncode is None:
                 result = now
             if now - began > PATIENCE:
-                raise SystemExit(f"{library} still has machines or no result after {PATIENCE} s, see {self.home}")
+                raise SystemExit(f"{name} still has machines or no result after {PATIENCE} s, see {self.home}")
 
-        self.check(driver, library)
+        self.check(driver, name)
         return Outcome(machine_seconds, result - began)
 
 

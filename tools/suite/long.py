@@ -100,6 +100,7 @@ async def benchmarks(suite: Suite) -> None:
         "kubernetes-load": LIGHT,
         "latency": RAY,
         "libraries": 2 * RAY,
+        "consolidation": 2 * RAY,
         "prediction": 2 * RAY,
         "kubernetes-idle": LIGHT,
         "idle": LIGHT,

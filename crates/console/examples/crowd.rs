@@ -40,6 +40,7 @@ impl Crowd {
             instance_type: String::new(),
             activity: Vec::new(),
             is_stateful: false,
+            only_tasks: None,
         }
     }
 }

@@ -113,6 +113,7 @@ mod tests {
             id: id.into(),
             head: false,
             is_stateful: false,
+            only_tasks: None,
             status: NodeStatus::Idle,
             idle: Default::default(),
             total: amounts(total),

@@ -361,6 +361,7 @@ impl Shell {
 
         let mut letter =
             published(state, &plan.report, &snapshot.offerings, records.values().copied(), events);
+        letter.consolidates_tasks = snapshot.policy.consolidates_tasks();
         if let Some(policy) = config.map(|config| &config.policy).filter(|policy| policy.ray().is_some())
             && plan.report.hold.is_none()
         {

@@ -48,7 +48,7 @@ pub use id::{
 };
 pub use index::{ChangeIx, OfferingIx, PoolIx};
 pub use label::{Labels, Operator, Selector, Term};
-pub use node::{Node, NodeKind, NodeStatus};
+pub use node::{Node, NodeKind, NodeStatus, RunningTasks};
 pub use observation::{
     EffectOutcome, EffectReport, Failure, FailureClass, Observed, OtherAutoscaler, Scope, WorkloadState,
 };

@@ -38,6 +38,26 @@ pub struct Node {
     /// It has actors or bundles of a placement group, or that could not be ruled out. Ray only.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub is_stateful: bool,
+    /// Set if the node is known to hold nothing but tasks: no actor, bundle, driver or object. Ray is only asked for that
+    /// with `consolidate`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub only_tasks: Option<RunningTasks>,
+}
+
+/// The tasks on a Ray node.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct RunningTasks {
+    /// For how long the oldest has run.
+    pub longest: Millis,
+    /// The most that one of them uses of each resource.
+    pub largest: Resources,
+}
+
+impl RunningTasks {
+    pub fn add(&mut self, age: Millis, uses: &Resources) {
+        self.longest = self.longest.max(age);
+        self.largest.raise_to(uses);
+    }
 }
 
 /// What a node is doing.

@@ -246,6 +246,7 @@ fn node(n: usize, dead: bool, resources: &Resources) -> Node {
         instance_type: String::new(),
         activity: Vec::new(),
         is_stateful: false,
+        only_tasks: None,
     }
 }
 

@@ -46,7 +46,7 @@ pub use headroom::{Growth, HeadroomReport, Places};
 pub use memory::{
     ActiveChange, FailedDrains, Identity, Idle, KubeMemory, LastLaunch, LastMove, Learned, Memory,
     NodeMemory, Nodes, NotTaken, OfferingMemory, PassedOver, PolarsMemory, RayMemory, RefusedRequest,
-    Smaller, TakenTurn, Timers, UnneededTimer,
+    Smaller, TakenTurn, Timers, Underused, UnneededTimer,
 };
 pub use ostler_packing::pods::overspend::Overspend;
 pub use ostler_packing::pods::problem::{Keep as NodeStays, Waste};

@@ -199,6 +199,7 @@ impl World {
                 instance_type: String::new(),
                 activity: Vec::new(),
                 is_stateful: false,
+                only_tasks: None,
             });
         let state = WorkloadState {
             nodes: Arc::new(nodes.collect()),

@@ -203,5 +203,6 @@ fn node(machine: &CloudInstance, draining: &BTreeSet<NodeId>) -> Node {
         instance_type: String::new(),
         activity: Vec::new(),
         is_stateful: false,
+        only_tasks: None,
     }
 }

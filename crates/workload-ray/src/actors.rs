@@ -4,9 +4,9 @@ use crate::config::MESSAGE_BYTES_MAX;
 use crate::link::Caller;
 use crate::map::hex;
 use crate::proto::gcs::actor_info_gcs_service_client::ActorInfoGcsServiceClient;
-use crate::proto::gcs::{ActorFilters, GetAllActorInfoRequest};
+use crate::proto::gcs::{ActorFilters, ActorTableData, GetAllActorInfoRequest};
 use ostler_model::{Node, NodeId, NodeStatus};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -17,11 +17,17 @@ const LIVING: [i32; 3] = [1, 3, 2];
 const DEADLINE: Duration = Duration::from_secs(2);
 /// A listing is reused for this many times as long as it took, so a GCS with many actors is asked less often.
 const REUSE_FACTOR: u32 = 20;
+/// So many actors of a node are named, each with at most so many characters.
+const NAMED_MAX: usize = 3;
+const NAME_LENGTH_MAX: usize = 100;
+
+/// The names of the actors on each node.
+type Hosts = BTreeMap<NodeId, Vec<String>>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Actors {
     /// `None` if the last listing failed.
-    hosts: Option<BTreeSet<NodeId>>,
+    hosts: Option<Hosts>,
     reuse_until: Option<Instant>,
 }
 
@@ -40,15 +46,17 @@ impl Actors {
         }
 
         for node in nodes.iter_mut().filter(|node| is_in_doubt(node)) {
-            node.is_stateful = self.hosts.as_ref().is_none_or(|hosts| hosts.contains(&node.id));
+            let actors = self.hosts.as_ref().and_then(|hosts| hosts.get(&node.id));
+            node.is_stateful = self.hosts.is_none() || actors.is_some();
+            node.activity.extend(actors.map(|names| activity(names)));
         }
     }
 }
 
-async fn list_hosts(caller: &Caller) -> Option<BTreeSet<NodeId>> {
+async fn list_hosts(caller: &Caller) -> Option<Hosts> {
     let mut client =
         ActorInfoGcsServiceClient::new(caller.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let mut hosts = BTreeSet::new();
+    let mut hosts = Hosts::new();
 
     for state in LIVING {
         let request = GetAllActorInfoRequest { filters: Some(ActorFilters { state: Some(state) }) };
@@ -63,8 +71,24 @@ async fn list_hosts(caller: &Caller) -> Option<BTreeSet<NodeId>> {
             return None;
         }
 
-        let addresses = reply.actor_table_data.into_iter().filter_map(|actor| actor.address);
-        hosts.extend(addresses.map(|address| NodeId::new(hex(&address.node_id))));
+        for actor in &reply.actor_table_data {
+            let Some(address) = &actor.address else { continue };
+            hosts.entry(NodeId::new(hex(&address.node_id))).or_default().push(name(actor));
+        }
     }
+
+    hosts.values_mut().for_each(|names| names.sort());
     Some(hosts)
+}
+
+fn name(ActorTableData { name, class_name, .. }: &ActorTableData) -> String {
+    let whole = if name.is_empty() { class_name.clone() } else { format!("{name} ({class_name})") };
+    whole.chars().filter(|character| !character.is_control()).take(NAME_LENGTH_MAX).collect()
+}
+
+fn activity(names: &[String]) -> String {
+    match names.split_at(names.len().min(NAMED_MAX)) {
+        (named, []) => format!("Actors: {}.", named.join(", ")),
+        (named, others) => format!("Actors: {} and {} more.", named.join(", "), others.len()),
+    }
 }

@@ -25,7 +25,7 @@ const METRICS_KEY: &[u8] = b"AutoscalerMetricsAddress";
 const SESSION_NAMESPACE: &[u8] = b"session";
 
 /// The newest Ray that Ostler is tested with.
-const NEWEST: (u32, u32) = (2, 61);
+pub(crate) const NEWEST: (u32, u32) = (2, 61);
 
 /// The first two numbers of a version such as `2.61.0rc1`.
 pub(crate) fn release(version: &str) -> Option<(u32, u32)> {

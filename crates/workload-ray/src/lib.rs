@@ -18,7 +18,9 @@ mod monitor;
 mod others;
 pub mod proto;
 mod ray;
+mod raylets;
 pub mod report;
+mod survey;
 mod transport;
 
 pub use auth::{Token, TokenSource};

@@ -215,7 +215,7 @@ impl Trouble {
 }
 
 /// A channel that connects with its first call.
-fn channel(config: &Config) -> Result<Channel, WorkloadError> {
+pub(crate) fn channel(config: &Config) -> Result<Channel, WorkloadError> {
     let bad = |why: String| {
         permanent("ray.address", format!("{:?} is not HOST:PORT of a GCS: {why}", config.address))
     };

@@ -78,6 +78,7 @@ fn node(n: ray::NodeState) -> Result<Node, String> {
         id: NodeId::new(id),
         head: total.0.contains_key(HEAD),
         is_stateful: total.0.keys().any(|name| name.starts_with(BUNDLE)),
+        only_tasks: None,
         status: status(n.status),
         idle: Millis(n.idle_duration_ms.try_into().unwrap_or(0)),
         total,

@@ -16,7 +16,9 @@ use crate::proto::autoscaler::{
     DrainNodeReason, DrainNodeReply, DrainNodeRequest, GetClusterResourceStateRequest,
     ReportAutoscalingStateRequest, ReportClusterConfigRequest,
 };
+use crate::raylets;
 use crate::report::autoscaling_state;
+use crate::survey::Survey;
 use crate::transport::Transport;
 use async_trait::async_trait;
 use ostler_model::whereabouts::Head;
@@ -47,6 +49,8 @@ pub struct RayWorkload {
     version_warning: Mutex<Option<String>>,
     others: tokio::sync::Mutex<Others>,
     actors: tokio::sync::Mutex<Actors>,
+    /// Set while the plans consolidate nodes.
+    survey: Mutex<Option<Survey>>,
 }
 
 impl RayWorkload {
@@ -62,6 +66,7 @@ impl RayWorkload {
             version_warning: Mutex::default(),
             others: Default::default(),
             actors: Default::default(),
+            survey: Mutex::default(),
         }
     }
 
@@ -106,6 +111,11 @@ impl RayWorkload {
         if let Err(error) = self.link.call("ReportClusterConfig", send).await {
             tracing::debug!(%error, "could not tell Ray what the cluster can become");
         }
+    }
+
+    fn keep_survey(&self, is_wanted: bool) {
+        let mut survey = self.survey.lock();
+        *survey = is_wanted.then(|| survey.take().unwrap_or_default());
     }
 
     fn warn_of_version(&self, version: &str) {
@@ -164,7 +174,12 @@ impl Workload for RayWorkload {
         self.credentials.lock().clone_from(&session.credentials);
         self.warn_of_version(&session.greeting.ray_version);
 
-        self.actors.lock().await.mark(&session.caller, Arc::make_mut(&mut state.nodes).as_mut_slice()).await;
+        let nodes = Arc::make_mut(&mut state.nodes).as_mut_slice();
+        self.actors.lock().await.mark(&session.caller, nodes).await;
+        if let Some(survey) = self.survey.lock().as_mut() {
+            survey.mark(self.link.config(), &session, nodes);
+        }
+
         if let Some(owner) = &self.link.config().owner
             && self.link.config().access.may_write()
         {
@@ -188,6 +203,14 @@ impl Workload for RayWorkload {
     /// Ray's autoscaler ends busy nodes through another method, which kills what runs on them at once.
     async fn drain(&self, node: &NodeId, request: &DrainRequest) -> Result<DrainAnswer, WorkloadError> {
         let message = drain_request(node, request)?;
+        // Ray would accept such a drain whatever has arrived since the observation.
+        if request.cause == DrainCause::Saving {
+            let session = self.link.session().await?;
+            if let Some(why) = raylets::objection(self.link.config(), &session.caller, node).await {
+                return Ok(DrainAnswer::Rejected(why.to_owned()));
+            }
+        }
+
         let send = |session: Arc<Session>| {
             let request = session.caller.request(message.clone());
             async move { client(&session).drain_node(request).await }
@@ -216,6 +239,7 @@ impl Workload for RayWorkload {
 
     async fn publish(&self, status: &Published) -> Result<(), WorkloadError> {
         self.former_head.lock().clone_from(&status.former_head);
+        self.keep_survey(status.consolidates_tasks);
         if status.generation < self.told.fetch_max(status.generation, Ordering::Relaxed) {
             return Ok(());
         }

@@ -10,13 +10,14 @@ use tonic::codegen::{BoxFuture, Service, StdError};
 use tonic::transport::Channel;
 
 /// The methods that change nothing.
-const READS: [&str; 7] = [
+const READS: [&str; 8] = [
     "CheckAlive",
     "GetAllActorInfo",
     "GetAllNodeInfo",
     "GetClusterId",
     "GetClusterResourceState",
     "GetClusterStatus",
+    "GetNodeStats",
     "InternalKVGet",
 ];
 

@@ -36,6 +36,8 @@ pub struct Published {
     pub requests: Vec<(String, Provisioning)>,
     /// `HOST:PORT` of an earlier head's raylet. The next observations are to say whether it still listens.
     pub former_head: Option<String>,
+    /// The plans need to know which nodes hold nothing but tasks.
+    pub consolidates_tasks: bool,
     /// The whole status as text, for people; empty: nothing to say.
     pub status: String,
 }

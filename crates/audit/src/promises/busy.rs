@@ -14,6 +14,14 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
 
 fn broken(world: &World<'_>, id: &InstanceId, event: &Event, from: &State) -> Option<String> {
     match (event, from) {
+        (
+            Event::DrainRequested { cause: EndCause::Consolidated, deadline, .. },
+            State::Running { node, .. },
+        ) if world.snapshot.policy.ray().is_some() => {
+            let has_only_tasks = world.nodes.get(node).is_some_and(|node| node.only_tasks.is_some());
+            let is_safe = world.snapshot.policy.consolidates_tasks() && has_only_tasks && deadline.is_none();
+            (!is_safe).then(|| format!("{id} would be consolidated, although that could cost work"))
+        }
         (Event::DrainRequested { cause, .. }, State::Running { node, .. }) => {
             let allowed = matches!(
                 cause,

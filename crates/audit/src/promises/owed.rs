@@ -46,7 +46,9 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
                 let is_set = policy.auto_headroom.is_some() || !policy.pool_headroom().is_empty();
                 policy.kubernetes().is_some() || is_set && !policy.is_ray_exact()
             }
-            Some(LaunchCause::Replacement) => world.snapshot.policy.kubernetes().is_some(),
+            Some(LaunchCause::Replacement) => {
+                world.snapshot.policy.kubernetes().is_some() || world.snapshot.policy.consolidates_tasks()
+            }
             // The minimum of an offering that cannot be asked is given by another one.
             Some(LaunchCause::Target) => {
                 let has_min =

@@ -103,6 +103,7 @@ pub(super) fn node(id: &str, status: NodeStatus) -> Node {
         instance_type: String::new(),
         activity: Vec::new(),
         is_stateful: false,
+        only_tasks: None,
     }
 }
 

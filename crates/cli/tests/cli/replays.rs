@@ -215,6 +215,7 @@ fn ray(used: i64, waiting: u64) -> WorkloadState {
         instance_type: String::new(),
         activity: Vec::new(),
         is_stateful: false,
+        only_tasks: None,
     };
     let mut state = WorkloadState { nodes: vec![worker].into(), ..WorkloadState::default() };
     let shape = Shape { resources: cpus(1), selectors: Vec::new() };

@@ -217,6 +217,7 @@ pub(crate) fn node(id: &str, cloud: Option<&str>, status: NodeStatus) -> Node {
         instance_type: String::new(),
         activity: Vec::new(),
         is_stateful: false,
+        only_tasks: None,
     }
 }
 

@@ -14,7 +14,7 @@ pub use identity::Identity;
 pub use kube::{ActiveChange, KubeMemory, LastMove, Learned, NotTaken, TakenTurn};
 pub use nodes::{FailedDrains, NodeMemory, Nodes};
 pub use polars::{PolarsMemory, RefusedRequest};
-pub use ray::{Idle, PassedOver, RayMemory};
+pub use ray::{Idle, PassedOver, RayMemory, Underused};
 use retries::Retries;
 pub use timers::Timers;
 pub use unneeded::UnneededTimer;

@@ -3,7 +3,8 @@
 use super::{Retries, Timers};
 use crate::headroom::Growth;
 use alloc::collections::{BTreeMap, BTreeSet};
-use ostler_model::{InstanceId, NodeId, OfferingId, Shape, Timestamp};
+use ostler_model::{InstanceId, NodeId, OfferingId, Resources, Shape, Timestamp};
+use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RayMemory {
@@ -21,10 +22,20 @@ pub struct RayMemory {
     pub task_retries: Retries,
     /// Since when pending tasks have seemed to fit on the partly used accelerators of a node.
     pub fragmented_since: Timers<NodeId>,
+    /// The nodes whose tasks could run elsewhere. Only with `consolidate`.
+    pub underused: BTreeMap<NodeId, Underused>,
     /// How demand has grown recently.
     pub growth: Growth<Shape>,
     /// The whole cluster is idle. Only with `idle_stop`.
     pub idle: Option<Idle>,
+}
+
+/// A time in which the load of a node has always fitted on other nodes, or on a cheaper type.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Underused {
+    pub since: Timestamp,
+    /// The highest load for which the other nodes had no room. A replacement must hold it.
+    pub peak: Resources,
 }
 
 /// A time in which nothing ran or waited in a cluster.

@@ -132,10 +132,11 @@ impl RayMemory {
     #[rustfmt::skip]
     fn each_time(&mut self, visit: &mut impl FnMut(Counts, &mut Timestamp)) {
         let Self {
-            needed_until, unneeded_since, passed_over, fragmented_since, growth, idle,
+            needed_until, unneeded_since, passed_over, fragmented_since, underused, growth, idle,
             measured: _, needed: _, task_retries: _,
         } = self;
         fragmented_since.values_mut().chain(unneeded_since.values_mut())
+            .chain(underused.values_mut().map(|one| &mut one.since))
             .chain(passed_over.values_mut().map(|one| &mut one.since))
             .for_each(|time| visit(Counts::Observed, time));
         needed_until.values_mut().chain(growth.times_mut())

@@ -98,7 +98,7 @@ reasons! {
     Self::Removed { cause: E::Surplus } => "removed_surplus", "There were more workers than the scheduler requested.", "";
     Self::Removed { cause: E::Asked } => "removed_asked", "An operator asked to drain this node, or the Polars scheduler asked to delete this worker.", "";
     Self::Removed { cause: E::Underused } => "removed_underused", "The node was underutilized, and its pods fit on other nodes.", "";
-    Self::Removed { cause: E::Consolidated } => "removed_consolidated", "Its pods can run for less: on the other nodes, or on cheaper ones that replace it.", "";
+    Self::Removed { cause: E::Consolidated } => "removed_consolidated", "Its pods or tasks can run for less: on the other nodes, or on cheaper ones that replace it.", "";
     Self::Removed { cause: E::Unready } => "removed_unready", "The node was not ready for too long.", "";
     Self::Removed { cause: E::Reclaimed } => "removed_reclaimed", "The provider announced that it will take the machine away: a spot interruption, maintenance or a time limit.", "";
     Self::Removed { cause: E::Shutdown } => "removed_shutdown", "`ostler down` removes all nodes that Ostler launched.", "";

@@ -381,6 +381,7 @@ impl Vocabulary {
             (EndCause::Asked, _) => "drained at an operator's request",
             (EndCause::Surplus, _) => "more workers than requested",
             (EndCause::Underused, _) => "underutilized, and its pods fit on other nodes",
+            (EndCause::Consolidated, Self::Ray) => "its load fits on other nodes; running tasks finish first",
             (EndCause::Consolidated, _) => "its pods can run on other nodes for less",
             (EndCause::Unready, _) => "not ready for too long",
             (EndCause::Reclaimed, _) => "about to be taken away by its provider",

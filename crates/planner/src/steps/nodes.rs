@@ -134,7 +134,7 @@ fn is_left_by_its_node(draft: &Draft<'_>, serial: Serial, node: &Node, up: &BTre
         Some(_) if state.name() == StateName::Drained && was_there_before(draft, instance, node) => true,
         // A control plane that was replaced during the drain knows neither the old node nor the drain; what
         // started on the machine under it may be at work.
-        Some(cause) if cause.is_idle() || cause == EndCause::Reclaimed => {
+        Some(cause) if cause.is_idle() || matches!(cause, EndCause::Reclaimed | EndCause::Consolidated) => {
             matches!(state.name(), StateName::DrainRequested | StateName::Draining)
         }
         // Other machines that we want to end go, whatever starts on them again.

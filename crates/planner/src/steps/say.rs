@@ -7,7 +7,7 @@ use alloc::collections::BTreeSet;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::OfferingIx;
+use ostler_model::{EndCause, Millis, OfferingIx};
 
 /// Reports records that are wrong, and records that are stuck.
 pub(crate) fn say(draft: &mut Draft<'_>) {
@@ -61,13 +61,18 @@ fn say_faults(draft: &mut Draft<'_>) {
 /// reason that its record shows.
 fn say_stuck(draft: &mut Draft<'_>) {
     let (policy, warn) = (&draft.snapshot.policy, draft.snapshot.policy.timeouts.warn);
-    // It is normal for pods to wait for their disruption budgets.
-    let warn_of_drain = if policy.kubernetes().is_some() { warn.max(policy.drain_grace) } else { warn };
+    // It is normal for pods to wait for their disruption budgets, and for tasks to finish.
+    let warn_of_drain = |record: &Instance| match record.state().end_cause() {
+        _ if policy.kubernetes().is_some() => warn.max(policy.drain_grace),
+        Some(EndCause::Consolidated) => Millis::NEVER,
+        Some(cause) if !cause.is_idle() => warn.max(policy.drain_grace),
+        _ => warn,
+    };
     let waits = |i: &Instance| {
         use StateName::{Drained, Draining, InstallFailed, TerminationFailed, UndrainRequested};
         let state = i.state().name();
         matches!(state, Draining | UndrainRequested | Drained | InstallFailed | TerminationFailed)
-            && draft.snapshot.now.since(i.since()) > if state == Draining { warn_of_drain } else { warn }
+            && draft.snapshot.now.since(i.since()) > if state == Draining { warn_of_drain(i) } else { warn }
     };
     let stuck: Vec<Serial> = draft.serials(waits);
     for serial in stuck {

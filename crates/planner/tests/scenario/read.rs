@@ -510,6 +510,7 @@ fn node(id: &str, pool: Option<&str>, cloud: Option<&str>, words: &Words<'_>) ->
         instance_type: String::new(),
         activity: Vec::new(),
         is_stateful: false,
+        only_tasks: None,
     }
 }
 

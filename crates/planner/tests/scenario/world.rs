@@ -71,6 +71,7 @@ fn join(state: &mut WorkloadState, instances: &[Instance], offerings: &[ostler_m
             instance_type: String::new(),
             activity: Vec::new(),
             is_stateful: false,
+            only_tasks: None,
         });
     }
 }

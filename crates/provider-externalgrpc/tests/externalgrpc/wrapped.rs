@@ -63,6 +63,7 @@ async fn a_deletion_has_the_name_and_the_labels_of_the_node() {
         instance_type: String::new(),
         activity: Vec::new(),
         is_stateful: false,
+        only_tasks: None,
     };
     provider.nodes(&"w".into(), Some(&Arc::new(vec![node])));
     provider.nodes(&"w".into(), None);

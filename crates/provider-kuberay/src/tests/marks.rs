@@ -56,6 +56,7 @@ impl Sidecar {
             instance_type: String::new(),
             activity: Vec::new(),
             is_stateful: self.has_actors,
+            only_tasks: None,
         };
         self.marker.observed(
             Arc::new(self.world.pods("small").into_iter().enumerate().map(node).collect()),

@@ -35,6 +35,7 @@ impl VirtualKube {
                 instance_type: String::new(),
                 activity: Vec::new(),
                 is_stateful: false,
+                only_tasks: None,
             });
             cluster.nodes.push(kube);
         }

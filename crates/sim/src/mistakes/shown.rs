@@ -172,5 +172,6 @@ fn node(id: &str, address: &str) -> Node {
         instance_type: String::new(),
         activity: Vec::new(),
         is_stateful: false,
+        only_tasks: None,
     }
 }

@@ -292,5 +292,6 @@ fn node(id: &CloudId, worker: &Worker) -> Node {
         instance_type: String::new(),
         activity: Vec::new(),
         is_stateful: false,
+        only_tasks: None,
     }
 }

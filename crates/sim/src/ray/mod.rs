@@ -44,6 +44,8 @@ pub struct VirtualRay {
     pools: BTreeMap<OfferingId, (Offering, Habits)>,
     head_pool: Option<OfferingId>,
     reserved: BTreeSet<PoolName>,
+    /// Ostler asks the raylets for their tasks.
+    shows_tasks: bool,
     /// Machines that run, with the time at which their node joins (`None`: never).
     met: BTreeMap<CloudId, (OfferingId, Option<Timestamp>)>,
     /// Pools whose machines join only when Ostler sets them up.
@@ -84,6 +86,7 @@ impl VirtualRay {
             pools: BTreeMap::new(),
             head_pool: None,
             reserved: BTreeSet::new(),
+            shows_tasks: false,
             met: BTreeMap::new(),
             set_up_pools: BTreeSet::new(),
             set_up_for: BTreeMap::new(),
@@ -286,6 +289,7 @@ impl Cluster for VirtualRay {
             setup.offerings.iter().map(|offering| offering.id.clone()).filter(|id| setup.policy.sets_up(id)),
         );
         self.head_pool = setup.policy.head_pool().cloned();
+        self.shows_tasks = setup.policy.consolidates_tasks();
         self.reserved = setup.policy.ray().map(|ray| ray.reserved.clone()).unwrap_or_default();
         let (total, labels) = self.made_of(self.head_pool.as_ref());
         for head in self.nodes.values_mut().filter(|node| node.is_head() && node.running == 0) {
@@ -333,6 +337,13 @@ impl Cluster for VirtualRay {
         let hosts = work::hosts_of_gangs(&self.work);
         for node in nodes.iter_mut().filter(|node| node.status != NodeStatus::Dead) {
             node.is_stateful = hosts.contains(&node.id);
+        }
+        if self.shows_tasks {
+            let mut tasks = work::tasks_by_node(&self.work[self.open..], now);
+            for node in nodes.iter_mut().filter(|node| node.status.is_up()) {
+                let (count, tasks) = tasks.remove(&node.id).unwrap_or_default();
+                node.only_tasks = (count == self.nodes[&node.id].running).then_some(tasks);
+            }
         }
         let skipped = self.trouble.distort(now, &mut nodes);
         Ok(WorkloadState {

@@ -167,6 +167,7 @@ impl VirtualNode {
             instance_type: String::new(),
             activity: Vec::new(),
             is_stateful: false,
+            only_tasks: None,
         })
     }
 }

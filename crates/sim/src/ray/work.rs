@@ -3,8 +3,8 @@
 use ostler_config::scenario::{Event, PlacementGroup, RequestResources, Tasks};
 use ostler_model::demand::ACCELERATORS;
 use ostler_model::{
-    Bundle, Demand, Floor, Gang, GangId, Labels, Millis, NodeId, Operator, Quantity, Resources, Selector,
-    Shape, Strategy, Task, Term, Timestamp,
+    Bundle, Demand, Floor, Gang, GangId, Labels, Millis, NodeId, Operator, Quantity, Resources, RunningTasks,
+    Selector, Shape, Strategy, Task, Term, Timestamp,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -180,4 +180,17 @@ pub(super) fn hosts_of_gangs(work: &[Work]) -> BTreeSet<&NodeId> {
         }
     }
     hosts
+}
+
+/// How many tasks run on each node, and what they are like.
+pub(super) fn tasks_by_node(work: &[Work], now: Timestamp) -> BTreeMap<&NodeId, (u64, RunningTasks)> {
+    let mut found: BTreeMap<&NodeId, (u64, RunningTasks)> = BTreeMap::new();
+    for one in work {
+        if let (Kind::Task(shape), Stage::Running { on, until }) = (&one.kind, &one.stage) {
+            let (count, tasks) = found.entry(&on[0]).or_default();
+            *count += 1;
+            tasks.add(now.since(*until - one.lasts), &shape.resources);
+        }
+    }
+    found
 }

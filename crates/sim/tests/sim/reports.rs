@@ -47,6 +47,11 @@ fn work_gets_the_machines_that_it_needs_and_no_others() {
 }
 
 #[test]
+fn ray_clusters_pay_only_for_what_their_work_needs() {
+    check("ray", 15);
+}
+
+#[test]
 fn kubernetes_clusters_settle_on_cheap_nodes() {
     check("consolidation", 20);
     check("rules", 10);

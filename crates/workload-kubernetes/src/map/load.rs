@@ -102,6 +102,7 @@ pub(super) fn worker(
         instance_type: facts.instance_type().to_owned(),
         activity: load.activity(odd),
         is_stateful: false,
+        only_tasks: None,
     }
 }
 

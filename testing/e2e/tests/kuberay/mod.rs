@@ -1,5 +1,6 @@
 //! Ostler as the autoscaler of a RayCluster: a real control plane, the real KubeRay operator, and real Ray workers.
 
+mod consolidation;
 mod groups;
 mod layers;
 mod page;

@@ -4,12 +4,14 @@
 
 mod bad_input;
 mod check;
+mod consolidation;
 mod drain;
 mod faults;
 mod growth;
 mod idle_stop;
 mod kill;
 mod libraries;
+mod placement;
 mod quick_start;
 mod refused;
 mod shown;

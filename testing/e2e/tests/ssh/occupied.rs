@@ -51,6 +51,7 @@ pub(crate) fn node(id: &str, cloud: Option<&str>, address: &str) -> Node {
         instance_type: String::new(),
         activity: Vec::new(),
         is_stateful: false,
+        only_tasks: None,
     }
 }
 

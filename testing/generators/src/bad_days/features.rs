@@ -49,6 +49,7 @@ pub(super) struct Features {
     /// Set on days on which Ray's node types have priorities.
     priorities: Option<Random>,
     listings: Random,
+    pub(super) consolidates_tasks: bool,
 }
 
 impl Features {
@@ -66,6 +67,7 @@ impl Features {
             grace_periods: own.chance(40).then_some(own),
             priorities: priorities.chance(25).then_some(priorities),
             listings: Random::stream(seed, "listings"),
+            consolidates_tasks: Random::stream(seed, "consolidation").chance(40),
         }
     }
 

@@ -91,8 +91,10 @@ fn ray(random: &mut Random, features: &mut Features) -> String {
         String::new()
     };
     let (speed, outdated) = (random.pick(&["0", "1.0", "5.0"]), random.chance(30));
+    let consolidate =
+        if features.consolidates_tasks && scoring.is_empty() { "consolidate: true, " } else { "" };
     format!(
-        "policy: {{{scoring}{most}idle_timeout: {idle}s, upscaling_speed: {speed}, replace_outdated: {outdated}, {RAY}}}"
+        "{consolidate}policy: {{{scoring}{most}idle_timeout: {idle}s, upscaling_speed: {speed}, replace_outdated: {outdated}, {RAY}}}"
     )
 }
 

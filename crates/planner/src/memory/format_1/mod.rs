@@ -13,6 +13,7 @@ pub(super) use kube::StoredKube;
 
 use super::{
     Identity, Idle, LastLaunch, Memory, PassedOver, PolarsMemory, RayMemory, RefusedRequest, Retries, Timers,
+    Underused,
 };
 use crate::action::Overrides;
 use crate::attempts::FailedAttempts;
@@ -62,6 +63,8 @@ pub(super) struct StoredMemory {
     task_retries: Retries,
     #[serde(default, skip_serializing_if = "Timers::is_empty")]
     fragmented_since: Timers<NodeId>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    underused: BTreeMap<NodeId, Underused>,
     #[serde(default, skip_serializing_if = "Growth::is_empty")]
     growth: Growth<Shape>,
     missing_since: Timers<InstanceId>,
@@ -114,6 +117,7 @@ impl From<Memory> for StoredMemory {
             passed_over: memory.ray.passed_over,
             task_retries: memory.ray.task_retries,
             fragmented_since: memory.ray.fragmented_since,
+            underused: memory.ray.underused,
             growth: memory.ray.growth,
             missing_since: memory.missing_since,
             spending: memory.spending,
@@ -158,6 +162,7 @@ impl From<StoredMemory> for Memory {
                 passed_over: stored.passed_over,
                 task_retries: stored.task_retries,
                 fragmented_since: stored.fragmented_since,
+                underused: stored.underused,
                 growth: stored.growth,
                 idle: stored.idle,
             },

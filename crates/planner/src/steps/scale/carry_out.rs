@@ -87,13 +87,14 @@ fn release(draft: &Draft<'_>, serial: Serial, cause: EndCause, seen_at: Timestam
         // Nothing on the node would answer a drain.
         return Some(Event::NodeGone { cause });
     }
-    let is_empty = cause.is_idle() && policy.kubernetes().is_none();
+    let waits_for_all_work =
+        (cause.is_idle() || cause == EndCause::Consolidated) && policy.kubernetes().is_none();
     let end = draft.notices.get(&draft.instances[&serial]).and_then(|notice| notice.at);
     let end = end.filter(|at| *at > draft.snapshot.now).unwrap_or(Timestamp(u64::MAX));
     let lasts = match cause {
         EndCause::Reclaimed => policy.drain_grace.max(time_to_stop(draft, serial)),
         _ => policy.drain_grace,
     };
-    let deadline = (!is_empty).then(|| end.min(draft.snapshot.now + lasts));
+    let deadline = (!waits_for_all_work).then(|| end.min(draft.snapshot.now + lasts));
     Some(Event::DrainRequested { cause, deadline, starting: None })
 }

@@ -1,5 +1,6 @@
 //! Scales Ray clusters: asks `packing::ray` or `packing::ray_exact`, and turns the answer into events.
 
+mod consolidation;
 mod displaced;
 mod exact;
 mod fallback;
@@ -83,13 +84,15 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
         not_taken::notice(draft, policy, state, &startable);
     }
     if hold_if_paused(draft) {
+        draft.memory.ray.underused.clear();
         return;
     }
     let kept = removals(draft, &question, &decision, seen_at);
     overdue::warn(draft, &question);
 
     let mut launches = decision.launches.clone();
-    launches.extend(minimum::lacking(draft, &decision.launches, &kept));
+    launches.extend(consolidation::consolidate(draft, policy, &question, &decision, seen_at));
+    launches.extend(minimum::lacking(draft, &launches, &kept));
     let size = |offering: OfferingIx| &question.problem.offerings[offering].offering.resources;
     for launch in markets::spread(draft, &launches, selects_labels(&question.problem), size) {
         carry_out::launch(draft, &launch);

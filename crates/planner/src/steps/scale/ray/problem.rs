@@ -1,7 +1,7 @@
 //! Describes a Ray cluster as a question for `packing::ray`.
 
 use super::not_taken::NotTaken;
-use super::{displaced::displaced, fractions, give_up, memory, slices::Slices};
+use super::{consolidation, displaced::displaced, fractions, give_up, memory, slices::Slices};
 use crate::draft::{Draft, Serial};
 use crate::fleet::{is_outdated, stays};
 use crate::former_offerings::{self, FormerOffering};
@@ -93,6 +93,7 @@ pub(crate) fn problem(
             let record = &draft.instances[&serial];
             marked.contains(&serial)
                 || trials::is_on_trial(draft, record)
+                || consolidation::awaits(draft, record)
                 || minimum::is_coming_for(draft, record)
         });
     }

@@ -167,13 +167,13 @@ fn candidate<'q>(question: &'q Question, removal: &Removal) -> Option<(Serial, &
 /// How many machines each offering has above its minimum. The policies count a machine until it is gone, so without this
 /// another one could follow it below the minimum. A node that is up goes only if enough other nodes are up: a launch
 /// may still fail.
-struct Spare {
+pub(super) struct Spare {
     all: BTreeMap<OfferingId, u64>,
     up: BTreeMap<OfferingId, u64>,
 }
 
 impl Spare {
-    fn of(draft: &Draft<'_>, question: &Question) -> Self {
+    pub(super) fn of(draft: &Draft<'_>, question: &Question) -> Self {
         let foreign = question.problem.machines.iter().zip(&question.serials);
         let foreign: Vec<&OfferingId> =
             foreign.filter(|(_, serial)| serial.is_none()).map(|(machine, _)| &machine.offering).collect();
@@ -196,12 +196,12 @@ impl Spare {
     }
 
     /// An offering that the configuration no longer has needs none of its machines, and none needs a node that takes no work.
-    fn has(&self, machine: &Machine) -> bool {
+    pub(super) fn has(&self, machine: &Machine) -> bool {
         let spare = if machine.stage == Stage::Up { &self.up } else { &self.all };
         machine.takes_no_work() || spare.get(&machine.offering).is_none_or(|spare| *spare > 0)
     }
 
-    fn take(&mut self, machine: &Machine) {
+    pub(super) fn take(&mut self, machine: &Machine) {
         let take = |spare: &mut BTreeMap<OfferingId, u64>| {
             if let Some(spare) = spare.get_mut(&machine.offering) {
                 *spare = spare.saturating_sub(1);

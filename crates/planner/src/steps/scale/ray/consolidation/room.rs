@@ -1,0 +1,209 @@
+//! Where the next tasks of a drained node would run.
+
+use crate::draft::Draft;
+use crate::steps::scale::ray::displaced::{divided, selectable_labels};
+use crate::steps::scale::ray::fallback::accelerators;
+use crate::steps::scale::ray::problem::Question;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+use ostler_model::demand::is_special;
+use ostler_model::{Labels, Node, NodeId, NodeStatus, Offering, OfferingIx, Resources, Selector};
+use ostler_packing::fleet::Stage;
+use ostler_packing::ray::problem::{Decision, Keep, Problem, Up};
+use ostler_packing::supply::Supply;
+
+/// A replacement costs a boot and leaves less room for the next peak, so it may cost at most this percentage of the old node.
+const REPLACEMENT_PERCENT: i128 = 60;
+
+/// What the tasks on a node use.
+pub(super) struct Load<'a> {
+    node: &'a Node,
+    offering: &'a Offering,
+    pub(super) amounts: Resources,
+    /// It can be divided into so many equal pieces, none smaller than the largest task.
+    pieces: i128,
+    selector: Selector,
+}
+
+impl<'a> Load<'a> {
+    pub(super) fn of(
+        draft: &Draft<'_>,
+        node: &'a Node,
+        offering: &'a Offering,
+        at_least: &Resources,
+    ) -> Self {
+        let used = node
+            .total
+            .iter()
+            .map(|(name, total)| (name.clone(), total.saturating_sub(node.available.get(name))));
+        let mut amounts = at_least.clone();
+        amounts.raise_to(&used.collect());
+
+        let largest = node.only_tasks.as_ref().map_or(&amounts, |tasks| &tasks.largest);
+        let mut labels = selectable_labels(&draft.snapshot.offerings, offering);
+        if accelerators(&amounts).is_zero() {
+            labels.retain(|term| &*term.key != "ray.io/accelerator-type");
+        }
+        let pieces = times(largest, &amounts).unwrap_or(1).max(1);
+        Self { node, offering, amounts, pieces, selector: Selector(labels) }
+    }
+
+    /// Work must not keep accelerators or a reserved type that it has no use for.
+    fn may_go_to(&self, problem: &Problem, offering: Option<&Offering>, labels: &Labels) -> bool {
+        let Some(offering) = offering else { return self.selector.matches(labels) };
+        let wastes_accelerators =
+            accelerators(&self.amounts).is_zero() && !accelerators(&offering.resources).is_zero();
+        let is_refused = problem.reserved.contains(&offering.pool.name)
+            && !self.amounts.0.keys().any(|name| is_special(name));
+
+        offering.id == self.offering.id
+            || self.selector.matches(labels) && !wastes_accelerators && !is_refused
+    }
+}
+
+/// The nodes that stay. Those that are the least likely to be drained come first.
+pub(super) struct Room<'a> {
+    problem: &'a Problem,
+    hosts: Vec<Host<'a>>,
+    supply: Supply,
+}
+
+struct Host<'a> {
+    up: &'a Up,
+    offering: Option<&'a Offering>,
+    free: Resources,
+    has_taken_load: bool,
+}
+
+impl<'a> Room<'a> {
+    pub(super) fn of<'s: 'a, 'n>(
+        draft: &Draft<'s>,
+        question: &'a Question,
+        decision: &Decision,
+        candidates: impl Iterator<Item = &'n NodeId>,
+    ) -> Self {
+        let mut hosts = Vec::new();
+        for &(index, keep) in &decision.kept {
+            let machine = &question.problem.machines[index];
+            if let Some(up) =
+                machine.up.as_ref().filter(|_| machine.stage == Stage::Up && keep != Keep::Headroom)
+            {
+                let offering = draft.offering(&machine.offering);
+                hosts.push(Host { up, offering, free: up.available.clone(), has_taken_load: false });
+            }
+        }
+        let turns: BTreeMap<&NodeId, usize> = candidates.zip(0..).collect();
+        hosts.sort_by_key(|host| turns.get(&host.up.node).map(Reverse));
+
+        let mut room = Self { problem: &question.problem, hosts, supply: draft.supply(|_| true) };
+        for record in draft.instances.values().filter(|record| super::is_consolidated(record)) {
+            let node = draft.node_of(record).filter(|node| node.status != NodeStatus::Dead);
+            if let Some((node, offering)) = node.zip(draft.offering(record.offering())) {
+                room.take(&Load::of(draft, node, offering, &Resources::default()));
+            }
+        }
+        room
+    }
+
+    /// A draining node counts toward the maximums, and a task on it may yet wait for a task that needs its type. So the type must
+    /// keep a node, or have room for a launch.
+    pub(super) fn can_lose(&self, node: &Node, offering: &Offering) -> bool {
+        if self.hosts.iter().any(|host| host.up.node == node.id && host.has_taken_load) {
+            return false;
+        }
+
+        let others =
+            self.hosts.iter().filter(|host| host.up.node != node.id).filter_map(|host| host.offering);
+        let mut in_pool = others.filter(|other| other.pool.name == offering.pool.name);
+        let min = offering.pool.min as usize;
+        if in_pool.clone().take(min).count() < min {
+            return false;
+        }
+
+        let index = OfferingIx::find(self.problem.configured(), |option| option.offering.id == offering.id);
+        index.is_some_and(|index| self.supply.left(index) > 0) || in_pool.any(|other| other.id == offering.id)
+    }
+
+    pub(super) fn lose(&mut self, node: &Node) {
+        self.hosts.retain(|host| host.up.node != node.id);
+    }
+
+    /// Books room for the whole load, or returns false.
+    pub(super) fn take(&mut self, load: &Load<'_>) -> bool {
+        let piece = divided(&load.amounts, load.pieces);
+        if piece.0.is_empty() {
+            return true;
+        }
+
+        let mut left = load.pieces;
+        let mut shares = Vec::new();
+        for host in &mut self.hosts {
+            let count = times(&piece, &host.free).unwrap_or(0).min(left);
+            if count > 0 && host.accepts(self.problem, load) {
+                left -= count;
+                shares.push((host, count));
+            }
+        }
+        if left > 0 {
+            return false;
+        }
+
+        for (host, count) in shares {
+            host.has_taken_load = true;
+            for (name, amount) in piece.iter() {
+                let free = host.free.get(name) - amount.times(count as u64);
+                host.free.0.insert(name.clone(), free);
+            }
+        }
+        true
+    }
+
+    /// The cheapest type of which one node holds the load, if that saves enough.
+    pub(super) fn cheaper_type(&self, load: &Load<'_>) -> Option<OfferingIx> {
+        let problem = self.problem;
+        let ceiling = cost(problem, load.offering) * REPLACEMENT_PERCENT / 100;
+        let suitable = OfferingIx::enumerate(problem.configured()).filter(|(index, option)| {
+            let offering = &option.offering;
+            cost(problem, offering) < ceiling
+                && offering.max > 0
+                && !option.backing_off
+                && !problem.last_resort.contains(index)
+                && offering.pool.priority >= load.offering.pool.priority
+                && times(&load.amounts, &offering.resources) > Some(0)
+                && load.may_go_to(problem, Some(offering), &offering.labels)
+        });
+
+        let best = suitable
+            .min_by_key(|&(index, option)| (self.supply.left(index) == 0, cost(problem, &option.offering)));
+        best.map(|(index, _)| index)
+    }
+}
+
+impl Host<'_> {
+    /// An idle node that is more expensive had better reach its timeout.
+    fn accepts(&self, problem: &Problem, load: &Load<'_>) -> bool {
+        let is_dearer =
+            |own: &Offering| own.min == 0 && own.max > 0 && cost(problem, own) > cost(problem, load.offering);
+        self.up.node != load.node.id
+            && (self.up.busy || !self.offering.is_some_and(is_dearer))
+            && load.may_go_to(problem, self.offering, &self.up.labels)
+    }
+}
+
+/// The price of a node, or its size if there are no prices.
+pub(super) fn cost(problem: &Problem, offering: &Offering) -> i128 {
+    if problem.offerings.iter().all(|option| option.offering.price.is_zero()) {
+        return offering.resources.ray_size().as_ten_thousandths();
+    }
+    offering.price.0.into()
+}
+
+/// How often the part fits into the whole. `None` if it is empty.
+fn times(part: &Resources, whole: &Resources) -> Option<i128> {
+    part.iter()
+        .filter_map(|(name, amount)| {
+            whole.get(name).as_ten_thousandths().checked_div(amount.as_ten_thousandths())
+        })
+        .min()
+}

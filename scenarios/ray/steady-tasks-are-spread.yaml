@@ -1,0 +1,13 @@
+# Without `consolidate`, Ray spreads a load of 14 CPUs over all four nodes, and none becomes idle.
+end: 1h
+providers:
+  cloud: {boots: 90s, stops: 60s}
+workloads:
+  main:
+    kind: ray
+    pools:
+      cpu: {provider: cloud, resources: {CPU: 8}, max: 4, price: 0.4}
+timeline:
+  - {at: 0s, event: tasks, count: 4, shape: {CPU: 8}, lasts: 1min}
+  - {at: 3min, every: 10s, until: 1h, event: tasks, shape: {CPU: 2}, lasts: 70s}
+expect: {machines: {cpu: 4}, failed: 0, waiting: 0}
