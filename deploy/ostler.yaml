@@ -23,7 +23,12 @@ data:
       cloud: {type: externalgrpc, address: "cloud-provider.kube-system:8086"}
     # Records are in ConfigMaps, so that the second replica can go on with them.
     store: {kubernetes: {namespace: ostler, name: ostler}}
-    api: {listen: "0.0.0.0:8270", token_file: /etc/ostler-api/token}
+    api: {listen: "0.0.0.0:8270", token_file: /etc/ostler-api/token, admin_token_file: /run/ostler/admin-token}
+---
+# Ostler puts a random token for actions into it.
+apiVersion: v1
+kind: Secret
+metadata: {name: ostler-admin, namespace: ostler}
 ---
 # GKE admits pods of the system priority classes only in namespaces that have a quota for them. It is not meant to limit anything.
 apiVersion: v1
@@ -65,9 +70,14 @@ spec:
         - name: ostler
           image: ostler:0.5.0
           imagePullPolicy: IfNotPresent
-          args: [run, -f, /etc/ostler/ostler.yaml, --store, /var/lib/ostler/ostler.db, --log-format, json]
-          # For `ostler journal` and `ostler explain` in this container.
+          args: [run, -f, /etc/ostler/ostler.yaml, --store, /var/lib/ostler/ostler.db, --log-format, json,
+                 --admin-token-secret=ostler/ostler-admin]
           env:
+            # The standby forwards requests to this address of the leader.
+            - {name: OSTLER_POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            # For commands in this container.
+            - {name: OSTLER_API, value: "http://localhost:8270"}
+            - {name: OSTLER_TOKEN_FILE, value: /run/ostler/admin-token}
             - {name: OSTLER_STORE, value: "kubernetes:ostler/ostler"}
           ports:
             - {name: api, containerPort: 8270}
@@ -88,6 +98,7 @@ spec:
             - {name: config, mountPath: /etc/ostler, readOnly: true}
             - {name: api, mountPath: /etc/ostler-api, readOnly: true}
             - {name: store, mountPath: /var/lib/ostler}
+            - {name: admin-token, mountPath: /run/ostler}
       volumes:
         - name: config
           configMap: {name: ostler}
@@ -95,6 +106,8 @@ spec:
           secret: {secretName: ostler-api}
         - name: store
           emptyDir: {}
+        - name: admin-token
+          emptyDir: {medium: Memory}
 ---
 apiVersion: v1
 kind: Service
@@ -112,3 +125,20 @@ metadata: {name: ostler, namespace: ostler}
 spec:
   maxUnavailable: 1
   selector: {matchLabels: {app.kubernetes.io/name: ostler}}
+---
+# Roles for people, who run `ostler` with their own kubeconfig. See docs/guides/on-call.md.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: ostler-reader, namespace: ostler}
+rules:
+- {apiGroups: [""], resources: [pods], verbs: [list]}
+- {apiGroups: [""], resources: [pods/proxy], verbs: [get]}
+- {apiGroups: [""], resources: [secrets], resourceNames: [ostler-api], verbs: [get]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: ostler-operator, namespace: ostler}
+rules:
+- {apiGroups: [""], resources: [pods], verbs: [list]}
+- {apiGroups: [""], resources: [pods/proxy], verbs: [get, create]}
+- {apiGroups: [""], resources: [secrets], resourceNames: [ostler-api, ostler-admin], verbs: [get]}

@@ -109,6 +109,11 @@ rules:
     - ostler-records-7
     - ostler-provider-cloud
   verbs: [get, update]
+# The admin token.
+- apiGroups: [""]
+  resources: [secrets]
+  resourceNames: [ostler-admin]
+  verbs: [get, update]
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [create]

@@ -1,13 +1,14 @@
 //! `ostler pause`, `resume`, `drain`, `protect`, `cap` and their opposites: actions on a running Ostler.
 
 use crate::api::Api;
-use crate::args::{ApiArgs, Format, FormatArgs};
+use crate::args::{ApiArgs, Format, FormatArgs, TargetArgs};
 use crate::exit::{Exit, Trouble, say};
 use crate::out::Out;
 use crate::status::short;
 use crate::{files, progress};
 use clap::Args;
 use ostler_config::Overrides;
+use ostler_console::explain::kind_and_name;
 use ostler_lifecycle::StateName;
 use ostler_model::{InstanceId, OfferingId, WorkloadId};
 use ostler_planner::{Action, InstanceReport, Vocabulary};
@@ -24,10 +25,10 @@ const POLL: Duration = Duration::from_millis(500);
 #[command(mut_arg("token_file", |arg| arg.help("File with the admin token (`api.admin_token_file`)")))]
 struct Shared {
     /// The configuration that Ostler runs with, for the address of the API and the admin token
-    #[arg(short, long, value_name = "OSTLER.YAML")]
+    #[arg(short, long, value_name = "OSTLER.YAML", conflicts_with_all = ["context", "namespace", "release", "kubeconfig"])]
     file: Option<PathBuf>,
     #[command(flatten)]
-    api: ApiArgs,
+    target: TargetArgs,
     #[command(flatten)]
     format: FormatArgs,
 }
@@ -58,7 +59,7 @@ pub(crate) struct WorkloadArgs {
 /// Arguments of `ostler protect` and `unprotect`.
 #[derive(Debug, Args)]
 pub(crate) struct NodeArgs {
-    /// Names, addresses or ids, as `ostler status` shows them
+    /// Names, addresses or ids, as `ostler status` shows them, or `node/NAME`
     #[arg(value_name = "NODE", required = true)]
     nodes: Vec<String>,
     /// Search this workload only
@@ -148,7 +149,7 @@ pub(crate) fn uncap(args: &PoolArgs, out: &mut Out) -> Result<Exit, Trouble> {
 impl Shared {
     /// Flags and variables take precedence over the configuration.
     fn connect(&self) -> Result<Api, Trouble> {
-        let Some(path) = &self.file else { return Api::new(&self.api) };
+        let Some(path) = &self.file else { return Api::to_act(&self.target) };
         let env = |name: &str| std::env::var(name).ok();
         let read = crate::configuration::read_file;
         let overrides = Overrides { check_only: true, ..Overrides::default() };
@@ -157,10 +158,11 @@ impl Shared {
         if api.listen.ip().is_unspecified() {
             api.listen.set_ip(Ipv4Addr::LOCALHOST.into());
         }
-        let is_given = self.api.api != ApiArgs::DEFAULT_URL;
+        let given = &self.target.api;
+        let is_given = given.api != ApiArgs::DEFAULT_URL;
         Api::new(&ApiArgs {
-            api: if is_given { self.api.api.clone() } else { format!("http://{}", api.listen) },
-            token_file: self.api.token_file.clone().or(api.admin_token_file).or(api.token_file),
+            api: if is_given { given.api.clone() } else { format!("http://{}", api.listen) },
+            token_file: given.token_file.clone().or(api.admin_token_file).or(api.token_file),
         })
     }
 
@@ -186,9 +188,15 @@ impl Shared {
             Action::Uncap(_) => format!("{pool} {name} no longer capped"),
             Action::Adopt(_) => format!("machine {name} adopted"),
         };
+        let mut json = serde_json::json!({"workload": of.workload, "action": action});
+        let mut text = done;
+        if let Some(cluster) = api.cluster() {
+            text = format!("{text} by Ostler {cluster}");
+            json["cluster"] = cluster.into();
+        }
         match self.format.format {
-            Format::Json => out.json_line(&serde_json::json!({"workload": of.workload, "action": action}))?,
-            Format::Text => out.line(&done)?,
+            Format::Json => out.json_line(&json)?,
+            Format::Text => out.line(&text)?,
         }
         Ok(out.flush()?)
     }
@@ -212,7 +220,9 @@ impl NodeArgs {
         let status = leader_status(api)?;
         let workloads = searched(&status, self.workload.as_deref())?;
         let mut found = Vec::new();
-        for name in &self.nodes {
+        for given in &self.nodes {
+            let name =
+                kind_and_name(given).filter(|(kind, _)| *kind == "node").map_or(&**given, |(_, name)| name);
             let matches = workloads.iter().flat_map(|&of| records(of, name).map(move |one| (of, one)));
             let unique = |(of, one): &(&WorkloadStatus, &InstanceReport)| {
                 format!("{} of {}", one.instance, of.workload)
@@ -303,7 +313,7 @@ fn wait(api: &Api, mut nodes: Vec<Node<'_>>) -> Result<Exit, Trouble> {
         std::thread::sleep(POLL);
         let status = match api.status() {
             // Drains go on after a restart of Ostler.
-            Err(Trouble::NoAnswer { .. }) => continue,
+            Err(trouble) if trouble.may_pass() => continue,
             status => status?,
         };
         nodes.retain(|node| {

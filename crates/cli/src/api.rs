@@ -1,100 +1,204 @@
 //! The client of a running Ostler's API.
 
-use crate::args::ApiArgs;
+mod cluster;
+mod direct;
+mod discovery;
+
+use crate::args::{ApiArgs, TargetArgs};
 use crate::exit::{Trouble, say};
-use crate::files;
-use ostler_console::WARNING_HEADER;
-use ostler_http::Token;
+use cluster::InCluster;
+use direct::Direct;
+use http::{Response, StatusCode};
+use ostler_console::{EntryQuery, LEADER_HEADER, WARNING_HEADER};
 use ostler_model::WorkloadId;
 use ostler_planner::Action;
-use ostler_wire::Status;
-use std::time::Duration;
-use ureq::Agent;
+use ostler_store::{JournalQuery, JournalRecord};
+use ostler_wire::{Status, WorkloadStatus};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::ffi::OsStr;
+use std::time::{Duration, Instant};
 
-/// A status of 10,000 nodes has about 20 MB.
-const STATUS_BYTES_MAX: u64 = 512 * 1024 * 1024;
-/// Bytes of a file with a token.
-const TOKEN_BYTES_MAX: u64 = 64 * 1024;
 /// For the whole call.
 const DEADLINE: Duration = Duration::from_secs(10);
 /// Ostler gives an action 20 s to reach the store, and its answer says whether it did.
 const ACTION_DEADLINE: Duration = Duration::from_secs(30);
+/// A replica that has just taken over needs a moment to read the cluster.
+const FIRST_PLAN_WITHIN: Duration = Duration::from_secs(15);
+const POLL: Duration = Duration::from_millis(250);
 
 /// Asks a running Ostler again and again.
 #[derive(Debug)]
-pub(crate) struct Api {
-    agent: Agent,
-    url: String,
-    token: Option<Token>,
+pub(crate) struct Api(Route);
+
+#[derive(Debug)]
+enum Route {
+    Direct(Direct),
+    /// Through the API server of the cluster in which it runs.
+    Cluster(Box<InCluster>),
 }
+
+/// One request. With a body, it is an action.
+#[derive(Debug, Clone, Copy)]
+struct Call<'a> {
+    path: &'a str,
+    body: Option<&'a str>,
+}
+
+impl Call<'_> {
+    const fn deadline(self) -> Duration {
+        if self.body.is_some() { ACTION_DEADLINE } else { DEADLINE }
+    }
+}
+
+type Answer = Response<Vec<u8>>;
 
 impl Api {
     pub(crate) fn new(args: &ApiArgs) -> Result<Self, Trouble> {
-        if !args.api.starts_with("http://") {
-            return Err(Trouble::NoUrl { url: args.api.clone() });
+        Direct::new(args).map(|direct| Self(Route::Direct(direct)))
+    }
+
+    /// For a command that only reads. If it is told nothing and no Ostler runs on this host, it tries the kubeconfig.
+    pub(crate) fn to_read(args: &TargetArgs) -> Result<Self, Trouble> {
+        if args.cluster.is_given() {
+            return Self::in_cluster(args, cluster::Purpose::Read);
         }
-        let token = match &args.token_file {
-            Some(path) => Token::new(&files::text(path, TOKEN_BYTES_MAX)?),
-            None => None,
-        };
-        let config = Agent::config_builder()
-            .timeout_global(Some(DEADLINE))
-            .http_status_as_error(false)
-            .max_redirects(0)
-            // The proxy of the environment is for the world outside, not for our own API.
-            .proxy(None);
-        Ok(Self { agent: config.build().into(), url: args.api.trim_end_matches('/').to_owned(), token })
+
+        let is_untold = args.api.api == ApiArgs::DEFAULT_URL && args.api.token_file.is_none();
+        if is_untold
+            && direct::nothing_listens_by_default()
+            && let Some(found) = InCluster::in_current_context(&args.cluster)?
+        {
+            say(&format!("Asking {found}"));
+            return Ok(Self(Route::Cluster(Box::new(found))));
+        }
+        Self::new(&args.api)
+    }
+
+    /// For an action, which must never reach a cluster only because its context happens to be the current one.
+    pub(crate) fn to_act(args: &TargetArgs) -> Result<Self, Trouble> {
+        if args.cluster.names_a_place() {
+            return Self::in_cluster(args, cluster::Purpose::Act);
+        }
+        if args.cluster.is_given() {
+            return Err(Trouble::Usage("an action in a cluster needs --context or -n".to_owned()));
+        }
+        Self::new(&args.api)
+    }
+
+    fn in_cluster(args: &TargetArgs, purpose: cluster::Purpose) -> Result<Self, Trouble> {
+        // Variables may be left over from work with another Ostler, and give way to flags.
+        let is_flag = |value: &OsStr, variable| std::env::var_os(variable).is_none_or(|set| set != value);
+        let ApiArgs { api, token_file } = &args.api;
+        if api != ApiArgs::DEFAULT_URL && is_flag(api.as_ref(), "OSTLER_API") {
+            return Err(Trouble::Usage("use either --api, or the options for a cluster".to_owned()));
+        }
+        let token_file = token_file.as_deref().filter(|path| is_flag(path.as_os_str(), "OSTLER_TOKEN_FILE"));
+
+        let found = InCluster::open(&args.cluster, purpose, direct::token_in(token_file)?)?;
+        Ok(Self(Route::Cluster(Box::new(found))))
+    }
+
+    /// The Ostler and its cluster, if it is reached through a kubeconfig.
+    pub(crate) fn cluster(&self) -> Option<String> {
+        match &self.0 {
+            Route::Direct(_) => None,
+            Route::Cluster(cluster) => Some(cluster.to_string()),
+        }
     }
 
     /// Everything about it, as it is now.
     pub(crate) fn status(&self) -> Result<Status, Trouble> {
-        let url = &self.url;
-        let no_answer =
-            |error: ureq::Error| Trouble::NoAnswer { url: url.clone(), reason: error.to_string() };
-        let not_ostler = |reason: String| Trouble::NotOstler { url: url.clone(), reason };
-        let mut request = self.agent.get(format!("{url}/api/v1/status"));
-        if let Some(token) = &self.token {
-            request = request.header("authorization", format!("Bearer {}", token.expose()));
+        let begun = Instant::now();
+        loop {
+            let (status, _) = self.status_and_leader()?;
+            let is_unread = |one: &WorkloadStatus| one.report.is_none() && one.failure.is_none();
+            let is_starting = status.workloads.is_empty() || status.workloads.iter().any(is_unread);
+            if !is_starting || matches!(self.0, Route::Direct(_)) || begun.elapsed() > FIRST_PLAN_WITHIN {
+                return Ok(status);
+            }
+            std::thread::sleep(POLL);
         }
-        let mut answer = request.call().map_err(no_answer)?;
-        match answer.status().as_u16() {
-            200 => {}
-            401 => return Err(Trouble::Refused { url: url.clone() }),
-            status => return Err(not_ostler(format!("HTTP status {status}"))),
-        }
-        let text =
-            answer.body_mut().with_config().limit(STATUS_BYTES_MAX).read_to_string().map_err(no_answer)?;
-        read(&text).map_err(not_ostler)
+    }
+
+    /// The status at once, with the name of the leader if a standby has passed the request on.
+    pub(crate) fn status_and_leader(&self) -> Result<(Status, Option<String>), Trouble> {
+        let answer = self.fetch("/api/v1/status")?;
+        let status = read(&String::from_utf8_lossy(answer.body())).map_err(|why| self.not_ostler(why))?;
+        Ok((status, header(&answer, LEADER_HEADER).map(str::to_owned)))
+    }
+
+    pub(crate) fn journal(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, Trouble> {
+        self.get("/api/v1/entries", &EntryQuery::from(query))
     }
 
     /// Returns once the action is in the store. Needs the admin token.
     pub(crate) fn act(&self, workload: &WorkloadId, action: &Action) -> Result<(), Trouble> {
-        let url = &self.url;
-        let mut request = self.agent.post(format!("{url}/api/v1/admin/actions"));
-        if let Some(token) = &self.token {
-            request = request.header("authorization", format!("Bearer {}", token.expose()));
-        }
         let body = serde_json::json!({"workload": workload, "action": action}).to_string();
-        let answer = request.config().timeout_global(Some(ACTION_DEADLINE)).build().send(&body);
-        let mut answer =
-            answer.map_err(|error| Trouble::NoAnswer { url: url.clone(), reason: error.to_string() })?;
+        let answer = self.send(Call { path: "/api/v1/admin/actions", body: Some(&body) })?;
         if answer.status().is_success() {
-            if let Some(warning) = answer.headers().get(WARNING_HEADER).and_then(|text| text.to_str().ok()) {
+            if let Some(warning) = header(&answer, WARNING_HEADER) {
                 say(&format!("warning: {warning}"));
             }
             return Ok(());
         }
-        let text = answer.body_mut().read_to_string().unwrap_or_default();
-        let problem: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
-        let reason = problem["detail"].as_str().map_or_else(|| answer.status().to_string(), str::to_owned);
+
+        let reason = detail(&answer).unwrap_or_else(|| answer.status().to_string());
         // Only an Ostler that has an admin token asks for it.
-        let hint = if reason.contains("needs the token") {
+        let hint = if reason.contains("needs the token") && matches!(self.0, Route::Direct(_)) {
             " Pass it with --token-file, or -f OSTLER.YAML"
         } else {
             ""
         };
         Err(Trouble::ActionRefused { reason: reason + hint })
     }
+
+    fn get<T: DeserializeOwned>(&self, path: &str, query: &impl Serialize) -> Result<T, Trouble> {
+        let query = serde_urlencoded::to_string(query).map_err(|error| Trouble::Usage(error.to_string()))?;
+        let answer = self.fetch(&format!("{path}?{query}"))?;
+        serde_json::from_slice(answer.body()).map_err(|error| self.not_ostler(error.to_string()))
+    }
+
+    fn fetch(&self, path: &str) -> Result<Answer, Trouble> {
+        let answer = self.send(Call { path, body: None })?;
+        match (answer.status(), detail(&answer)) {
+            (StatusCode::OK, _) => Ok(answer),
+            (StatusCode::UNAUTHORIZED, _) => Err(Trouble::Refused { url: self.place() }),
+            (StatusCode::SERVICE_UNAVAILABLE, Some(why)) => Err(Trouble::DoesNotKnow { why }),
+            (status, _) => Err(self.not_ostler(format!("HTTP status {}", status.as_u16()))),
+        }
+    }
+
+    fn send(&self, call: Call<'_>) -> Result<Answer, Trouble> {
+        match &self.0 {
+            Route::Direct(direct) => direct.send(call),
+            Route::Cluster(cluster) => cluster.send(call),
+        }
+    }
+
+    fn place(&self) -> String {
+        match &self.0 {
+            Route::Direct(direct) => direct.url.clone(),
+            Route::Cluster(cluster) => cluster.to_string(),
+        }
+    }
+
+    fn not_ostler(&self, reason: String) -> Trouble {
+        Trouble::NotOstler { url: self.place(), reason }
+    }
+}
+
+fn header<'a>(answer: &'a Answer, name: &str) -> Option<&'a str> {
+    answer.headers().get(name)?.to_str().ok()
+}
+
+/// What a problem document says.
+fn detail(answer: &Answer) -> Option<String> {
+    if answer.status().is_success() {
+        return None;
+    }
+    let problem: serde_json::Value = serde_json::from_slice(answer.body()).ok()?;
+    problem["detail"].as_str().map(str::to_owned)
 }
 
 fn read(text: &str) -> Result<Status, String> {

@@ -23,6 +23,7 @@ use crate::starter::InitOrStarterArgs;
 use crate::status::StatusArgs;
 use crate::{examples, terminal};
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
+use ostler_daemon::AdminSecret;
 use ostler_model::Scoring;
 use std::net::SocketAddr;
 use std::ops::Deref;
@@ -150,6 +151,52 @@ impl ApiArgs {
     pub(crate) const DEFAULT_URL: &str = "http://127.0.0.1:8270";
 }
 
+/// Which running Ostler is meant: one at an address, or one in a Kubernetes cluster.
+#[derive(Debug, Args)]
+pub(crate) struct TargetArgs {
+    #[command(flatten)]
+    pub(crate) api: ApiArgs,
+    #[command(flatten)]
+    pub(crate) cluster: ClusterArgs,
+}
+
+/// How an Ostler in a Kubernetes cluster is found.
+#[derive(Debug, Args)]
+pub(crate) struct ClusterArgs {
+    /// Use the Ostler in the cluster of this kubeconfig context
+    #[arg(long, value_name = "NAME")]
+    pub(crate) context: Option<String>,
+    /// Use the Ostler that runs in this Kubernetes namespace
+    #[arg(short, long, value_name = "NAME", value_parser = namespace)]
+    pub(crate) namespace: Option<String>,
+    /// The Helm release, if there are several
+    #[arg(long, value_name = "NAME")]
+    pub(crate) release: Option<String>,
+    /// The kubeconfig [default: as for kubectl]
+    #[arg(long, value_name = "PATH")]
+    pub(crate) kubeconfig: Option<PathBuf>,
+}
+
+impl ClusterArgs {
+    /// Whether the user has said where the Ostler is, as an action requires.
+    pub(crate) const fn names_a_place(&self) -> bool {
+        self.context.is_some() || self.namespace.is_some()
+    }
+
+    pub(crate) const fn is_given(&self) -> bool {
+        self.names_a_place() || self.release.is_some() || self.kubeconfig.is_some()
+    }
+}
+
+/// The name becomes part of a URL.
+fn namespace(text: &str) -> Result<String, String> {
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    if text.is_empty() || !text.chars().all(is_allowed) {
+        return Err("the name of a namespace has only lowercase letters, digits and `-`".to_owned());
+    }
+    Ok(text.to_owned())
+}
+
 /// Where the store is.
 #[derive(Debug, Args)]
 pub(crate) struct StoreArgs {
@@ -191,6 +238,9 @@ pub(crate) struct RunArgs {
     /// Take over the workers that Ray's autoscaler launched, as `ostler start` does when it stops that autoscaler
     #[arg(long, conflicts_with = "file")]
     pub(crate) take_over: bool,
+    /// Copy the admin token from this Kubernetes Secret to `api.admin_token_file`. An empty Secret gets a random token
+    #[arg(long, value_name = "NAMESPACE/NAME", conflicts_with = "shadow")]
+    pub(crate) admin_token_secret: Option<AdminSecret>,
     /// Log format
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub(crate) log_format: Format,

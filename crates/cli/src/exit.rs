@@ -53,10 +53,19 @@ pub(crate) enum Trouble {
     #[error("cannot stop {what}: {reason} [OSTLER-U041]")]
     NotStopped { what: String, reason: String },
     #[error(
-        "cannot reach Ostler at {url}: {reason}. Is `ostler run` running? `--api` sets another address \
-         [OSTLER-U002]"
+        "cannot reach Ostler at {url}: {reason}. Is `ostler run` running? `--api` sets another address, \
+         and `--context` or `-n` finds an Ostler in a Kubernetes cluster [OSTLER-U002]"
     )]
     NoAnswer { url: String, reason: String },
+    #[error("{0} [OSTLER-U019]")]
+    NoLeader(String),
+    #[error(
+        "you may not {permission} of cluster {cluster}. The chart's Roles `RELEASE-reader` and `RELEASE-operator` have \
+         the permissions to read and to act [OSTLER-U020]"
+    )]
+    Forbidden { permission: String, cluster: String },
+    #[error("Ostler cannot answer now. {} [OSTLER-U021]", why.trim_end_matches('.'))]
+    DoesNotKnow { why: String },
     #[error("Ostler at {url} requires a valid token. Pass it with --token-file [OSTLER-U003]")]
     Refused { url: String },
     #[error(
@@ -114,6 +123,13 @@ pub(crate) enum Trouble {
     Store(#[from] StoreError),
     #[error("{0} [OSTLER-U009]")]
     Output(#[from] io::Error),
+}
+
+impl Trouble {
+    /// Whether a restart or a failover of Ostler may be the cause, so that a command which keeps watching should try again.
+    pub(crate) const fn may_pass(&self) -> bool {
+        matches!(self, Self::NoAnswer { .. } | Self::NoLeader(_) | Self::DoesNotKnow { .. })
+    }
 }
 
 /// Set once an error has been printed, so that the command cannot end with 0.

@@ -3,8 +3,9 @@
 mod gone;
 
 use crate::api::Api;
-use crate::args::{ApiArgs, Format, FormatArgs, StoreArgs};
+use crate::args::{Format, FormatArgs, StoreArgs, TargetArgs};
 use crate::exit::{Exit, Trouble, say};
+use crate::journal::Source;
 use crate::out::Out;
 use crate::store;
 use crate::table::columns;
@@ -13,6 +14,7 @@ use ostler_console::explain::{self, Because, Explanation, Found, LogEnd, SHOWN_M
 use ostler_console::{JournalLine, journal_line, utc};
 use ostler_model::WorkloadId;
 use ostler_store::{JournalQuery, Store, Subject};
+use ostler_wire::Status;
 use std::io;
 use std::path::PathBuf;
 
@@ -23,61 +25,85 @@ const JOURNAL_LINES: u32 = 5;
 #[derive(Debug, Args)]
 pub(crate) struct ExplainArgs {
     /// The name of a node, pod, pool, provider or workload, or the beginning of an id; also of nodes that no longer
-    /// exist. Or part of a pending request, such as `GPU`. `KIND:NAME` searches one kind only: `pool`, `instance`,
-    /// `node`, `pod`, `demand`, `provider` or `workload`
+    /// exist. Or part of a pending request, such as `GPU`. `pod/NAME`, `pod/NAMESPACE/NAME` and `node/NAME` search
+    /// one kind only, as does `KIND:NAME` for `pool`, `instance`, `demand`, `provider` and `workload`
     what: String,
+    /// The name, if WHAT is only a kind, as in `pod web-0`
+    name: Option<String>,
     /// Search this workload only
     #[arg(long, value_name = "NAME")]
     workload: Option<String>,
     #[command(flatten)]
-    api: ApiArgs,
+    target: TargetArgs,
     #[command(flatten)]
     store: StoreArgs,
     #[command(flatten)]
     format: FormatArgs,
 }
 
+impl ExplainArgs {
+    fn what(&self) -> Result<String, Trouble> {
+        let Some(name) = &self.name else { return Ok(self.what.clone()) };
+        let forms = ['/', ':'].map(|separator| format!("{}{separator}{name}", self.what));
+        let is_known = |what: &String| explain::kind_and_name(what).is_some_and(|(_, rest)| rest == name);
+        let usage = || Trouble::Usage(format!("`{}` is not a kind, such as `pod` or `node`", self.what));
+        forms.into_iter().find(is_known).ok_or_else(usage)
+    }
+}
+
 /// Explains everything that the words may mean.
 pub(crate) fn explain(args: &ExplainArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let status = Api::new(&args.api)?.status()?;
-    let wanted = Wanted::new(&args.what, args.workload.as_deref());
+    let what = args.what()?;
+    let wanted = Wanted::new(&what, args.workload.as_deref());
+    let api = Api::to_read(&args.target)?;
+    let status = api.status()?;
+    let store = store_to_read(args, &api)?;
+    let journal = store.as_deref().map_or(Source::Api(&api), Source::Store);
+
     let found = explain::find(&status, &wanted);
-    let journal = journal(args)?;
-    let shown = &found[..found.len().min(SHOWN_MAX)];
-    let mut explanations: Vec<Explanation> =
-        shown.iter().map(|one| explain::explanation(one, &status)).collect();
-    for explanation in &mut explanations {
-        explanation.log = explanation.details.as_deref().and_then(log_of);
+    let mut explanations = Vec::new();
+    for one in found.iter().take(SHOWN_MAX) {
+        let explanation = explain::explanation(one, &status);
+        let log = explanation.details.as_deref().and_then(log_of);
+        explanations.push(Explanation { log, journal: lately(&journal, one)?, ..explanation });
     }
-    if let (true, Some(store)) = (found.is_empty(), &journal) {
-        explanations = gone::explanations(&**store, &wanted, status.at)?;
+    if found.is_empty() {
+        explanations = gone::explanations(&journal, &wanted, &status)?;
     }
     if explanations.is_empty() {
-        let near = explain::nearest(&status, &wanted);
-        let near = near.map_or_else(String::new, |name| format!(" Did you mean `{name}`?"));
-        say(&format!(
-            "nothing found for `{}`.{near} `ostler status -v` lists all names [OSTLER-U010]",
-            args.what
-        ));
-        return Ok(Exit::No);
+        return nothing_found(&what, &wanted, &status);
     }
-    if let Some(store) = &journal {
-        for (explanation, found) in explanations.iter_mut().zip(shown) {
-            explanation.journal = lately(&**store, found)?;
-        }
+
+    // The paths in a cluster's answers are not those of this host.
+    if api.cluster().is_some() {
+        explanations.iter_mut().for_each(|explanation| explanation.log = None);
     }
     match args.format.format {
         Format::Json => out.json(&explanations)?,
         Format::Text => text(&explanations, out)?,
     }
-    if found.len() > shown.len() {
-        say(&format!("{} more matches: use a longer name", found.len() - shown.len()));
+    if found.len() > SHOWN_MAX {
+        say(&format!("{} more matches: use a longer name", found.len() - SHOWN_MAX));
     }
     Ok(Exit::Done)
 }
 
-/// The journal, if a store is named or there is one where stores usually are. One that is named must be there.
-fn journal(args: &ExplainArgs) -> Result<Option<Box<dyn Store>>, Trouble> {
+fn nothing_found(what: &str, wanted: &Wanted<'_>, status: &Status) -> Result<Exit, Trouble> {
+    if let Some(why) = wanted.blind_spot(status) {
+        return Err(Trouble::DoesNotKnow { why });
+    }
+
+    let near = explain::nearest(status, wanted);
+    let near = near.map_or_else(String::new, |name| format!(" Did you mean `{name}`?"));
+    say(&format!("nothing found for `{what}`.{near} `ostler status -v` lists all names [OSTLER-U010]"));
+    Ok(Exit::No)
+}
+
+/// A store that is named must be there. Without one on this host, the running Ostler is asked for its journal.
+fn store_to_read(args: &ExplainArgs, api: &Api) -> Result<Option<Box<dyn Store>>, Trouble> {
+    if api.cluster().is_some() {
+        return Ok(None);
+    }
     match store::open(&args.store) {
         Ok(store) => Ok(Some(store)),
         Err(trouble) if args.store.store.is_some() => Err(trouble),
@@ -85,7 +111,7 @@ fn journal(args: &ExplainArgs) -> Result<Option<Box<dyn Store>>, Trouble> {
     }
 }
 
-fn lately(store: &dyn Store, found: &Found<'_>) -> Result<Vec<JournalLine>, Trouble> {
+fn lately(journal: &Source<'_>, found: &Found<'_>) -> Result<Vec<JournalLine>, Trouble> {
     let mut lines = Vec::new();
     for (kind, id) in found.subjects() {
         let query = JournalQuery {
@@ -94,7 +120,7 @@ fn lately(store: &dyn Store, found: &Found<'_>) -> Result<Vec<JournalLine>, Trou
             limit: JOURNAL_LINES,
             ..JournalQuery::default()
         };
-        lines.extend(store.journal(&query)?.into_iter().map(journal_line));
+        lines.extend(journal.read_if_served(&query)?.into_iter().map(journal_line));
     }
     lines.sort_by_key(|line| std::cmp::Reverse(line.seq));
     lines.truncate(JOURNAL_LINES as usize);

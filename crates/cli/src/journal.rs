@@ -1,10 +1,16 @@
 //! `ostler journal`: what was decided and why.
 
-use crate::args::{Format, FormatArgs, StoreArgs};
+mod source;
+
+pub(crate) use source::Source;
+
+use crate::api::Api;
+use crate::args::{ApiArgs, Format, FormatArgs, StoreArgs, TargetArgs};
 use crate::exit::{Exit, Trouble};
 use crate::out::Out;
 use crate::store;
 use clap::Args;
+use ostler_console::explain::kind_and_name;
 use ostler_console::{JournalLine, journal_line, utc};
 use ostler_model::{Timestamp, WorkloadId};
 use ostler_store::{JournalQuery, MAX_QUERY_LIMIT, Order, Subject};
@@ -19,10 +25,12 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 pub(crate) struct JournalArgs {
     #[command(flatten)]
     store: StoreArgs,
+    #[command(flatten)]
+    target: TargetArgs,
     /// Show this workload only
     #[arg(long, value_name = "NAME")]
     workload: Option<String>,
-    /// Show one subject only: `instance:i-1`, `pool:cpu`, `node:…`, `provider:…`, `demand:…`, `workload`
+    /// Show one subject only: `pod/NAME`, `node/NAME`, `instance:i-1`, `pool:cpu`, `provider:…`, `demand:…`, `workload`
     #[arg(long, value_name = "KIND:ID", value_parser = subject)]
     subject: Option<Subject>,
     /// Show entries since a time (`2026-11-01T10:00:00Z`) or for the last `90s`, `10m`, `2h` or `1d`
@@ -40,7 +48,25 @@ pub(crate) struct JournalArgs {
 
 /// Shows the newest entries, oldest first, one on a line.
 pub(crate) fn journal(args: &JournalArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let store = store::open(&args.store)?;
+    let TargetArgs { api, cluster } = &args.target;
+    // A variable that is set for other commands does not replace a store, which can be read while Ostler is stopped.
+    let has_address =
+        api.api != ApiArgs::DEFAULT_URL && std::env::var("OSTLER_API").ok().as_ref() != Some(&api.api);
+    let ask_ostler = |out: &mut Out| list(&Source::Api(&Api::to_read(&args.target)?), args, out);
+    if has_address || cluster.is_given() {
+        return ask_ostler(out);
+    }
+
+    match store::open(&args.store) {
+        Err(no_store @ Trouble::NoStore { .. }) => match ask_ostler(out) {
+            Err(Trouble::NoAnswer { .. }) => Err(no_store),
+            listed => listed,
+        },
+        store => list(&Source::Store(&*store?), args, out),
+    }
+}
+
+fn list(source: &Source<'_>, args: &JournalArgs, out: &mut Out) -> Result<Exit, Trouble> {
     let mut query = JournalQuery {
         workload: args.workload.as_deref().map(WorkloadId::from),
         subject: args.subject.clone(),
@@ -48,7 +74,7 @@ pub(crate) fn journal(args: &JournalArgs, out: &mut Out) -> Result<Exit, Trouble
         limit: args.limit,
         ..JournalQuery::default()
     };
-    let mut newest = store.journal(&query)?;
+    let mut newest = source.read(&query)?;
     newest.reverse();
     query = JournalQuery { limit: MAX_QUERY_LIMIT, order: Order::OldestFirst, ..query };
     loop {
@@ -61,7 +87,10 @@ pub(crate) fn journal(args: &JournalArgs, out: &mut Out) -> Result<Exit, Trouble
             return Ok(Exit::Done);
         }
         sleep(LOOK_INTERVAL);
-        newest = store.journal(&query)?;
+        newest = match source.read(&query) {
+            Err(trouble) if trouble.may_pass() => Vec::new(),
+            read => read?,
+        };
     }
 }
 
@@ -79,7 +108,7 @@ fn text(line: &JournalLine) -> String {
 }
 
 fn subject(text: &str) -> Result<Subject, String> {
-    let (kind, id) = text.split_once(':').unwrap_or((text, ""));
+    let (kind, id) = kind_and_name(text).or(text.split_once(':')).unwrap_or((text, ""));
     if kind.is_empty() || (id.is_empty() && kind != "workload") {
         return Err("write KIND:ID, such as `pool:cpu`".to_owned());
     }

@@ -41,6 +41,12 @@ pub(crate) fn run(args: RunArgs) -> Result<Exit, Trouble> {
     let files = Arc::new(Files::new(args.configuration, overrides));
     let configuration = files.read().map_err(Trouble::Configuration)?;
     runtime()?.block_on(async {
+        if let Some(secret) = args.admin_token_secret {
+            let needs_file =
+                || Trouble::Usage("--admin-token-secret needs `api.admin_token_file`".to_owned());
+            let file = configuration.api.admin_token_file.clone().ok_or_else(needs_file)?;
+            secret.copy_to(file).await.map_err(trouble)?;
+        }
         let reloads = ostler_daemon::watch(files);
         daemon(Daemon {
             configuration,
@@ -95,7 +101,7 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
     let is_shadow = configuration.is_shadow();
     let store_config = configuration.store_to_run();
     let store_file = store_config.kubernetes.is_none().then(|| store_config.path.clone());
-    let standby = Arc::new(Standby::new(store_file));
+    let standby = Arc::new(Standby::new(address, store_file));
     if let Some(scraped) = crate::kuberay::metrics_listener(&configuration).await {
         tokio::spawn(ostler_console::serve_metrics(scraped, standby.clone(), until_true(stopped.clone())));
     }

@@ -1,7 +1,7 @@
 //! `ostler status`: the pools, nodes and demand of a running Ostler.
 
 use crate::api::Api;
-use crate::args::{ApiArgs, Format, FormatArgs};
+use crate::args::{Format, FormatArgs, TargetArgs};
 use crate::exit::{Exit, Trouble};
 use crate::out::Out;
 use crate::table::table;
@@ -27,7 +27,7 @@ const SHADOW: &str = "shadow";
 #[derive(Debug, Args)]
 pub(crate) struct StatusArgs {
     #[command(flatten)]
-    api: ApiArgs,
+    target: TargetArgs,
     /// List everything, and add each node's address, machine type, idle time, usage and activity
     #[arg(short, long)]
     verbose: bool,
@@ -41,13 +41,13 @@ pub(crate) struct StatusArgs {
 #[cfg(test)]
 impl StatusArgs {
     pub(crate) fn api_address(&self) -> &str {
-        &self.api.api
+        &self.target.api.api
     }
 }
 
 /// Shows it once, or again and again.
 pub(crate) fn status(args: &StatusArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let api = Api::new(&args.api)?;
+    let api = Api::to_read(&args.target)?;
     if !args.watch {
         show(&api, args, out)?;
         return Ok(Exit::Done);
@@ -60,7 +60,7 @@ pub(crate) fn status(args: &StatusArgs, out: &mut Out) -> Result<Exit, Trouble> 
         out.flush()?;
         match shown {
             // Ostler may be restarting: keep watching.
-            Err(trouble @ Trouble::NoAnswer { .. }) => crate::exit::say(&format!("error: {trouble}")),
+            Err(trouble) if trouble.may_pass() => crate::exit::say(&format!("error: {trouble}")),
             shown => shown?,
         }
         sleep(WATCH_INTERVAL);
@@ -69,7 +69,11 @@ pub(crate) fn status(args: &StatusArgs, out: &mut Out) -> Result<Exit, Trouble> 
 }
 
 fn show(api: &Api, args: &StatusArgs, out: &mut Out) -> Result<(), Trouble> {
-    let status = api.status()?;
+    let (status, leader) =
+        if api.cluster().is_some() { (api.status()?, None) } else { api.status_and_leader()? };
+    if let Some(leader) = leader.filter(|_| args.format.format == Format::Text) {
+        out.line(&format!("Standing by: {leader} leads, and this is its answer"))?;
+    }
     match args.format.format {
         Format::Json if args.watch => out.json_line(&status)?,
         Format::Json => out.json(&status)?,

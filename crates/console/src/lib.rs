@@ -21,6 +21,7 @@ mod read_model;
 mod routes;
 mod search;
 mod stage;
+mod standby;
 mod stream;
 mod view;
 mod wording;
@@ -28,9 +29,12 @@ mod words;
 
 pub use admin::{ActionError, Admin, WARNING_HEADER};
 pub use left_alone::{left_alone, shell_word, unowned_notice};
-pub use read_model::{Counters, JournalLine, LaunchCount, ReadModel, ShadowCount, ShadowSavings};
-pub use search::journal_line;
+pub use read_model::{
+    Counters, Journal, JournalLine, LaunchCount, ReadModel, Role, ShadowCount, ShadowSavings, journal_in_file,
+};
+pub use search::{EntryQuery, journal_line};
 pub use stage::{Act, Dial, PodKind, Scene, Stage, Trial};
+pub use standby::LEADER_HEADER;
 pub use view::{
     DemandView, MachineView, NodeView, PoolView, ProviderView, View, WorkloadView, demand_views, view,
 };

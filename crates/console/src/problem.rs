@@ -75,3 +75,14 @@ pub(crate) fn unconfirmed() -> Problem {
     let detail = "The store did not confirm the action. Check the journal, and try again.";
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "OSTLER-A012", detail)
 }
+
+pub(crate) fn not_forwarded(reason: &str) -> Problem {
+    let detail =
+        format!("The leader did not confirm the action: {reason}. Check the journal, and try again.");
+    Problem { detail, ..unconfirmed() }
+}
+
+pub(crate) fn standing_by(reason: &str) -> Problem {
+    let detail = format!("This replica does not know. {reason}.");
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "OSTLER-A013", detail)
+}

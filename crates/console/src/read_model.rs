@@ -4,10 +4,12 @@ use crate::admin::Admin;
 use crate::stage::Stage;
 use ostler_model::Timestamp;
 use ostler_model::kube::PodCounts;
+use ostler_store::{JournalQuery, JournalRecord, SqliteStore, Store, StoreError};
 use ostler_wire::Status;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -44,6 +46,16 @@ pub trait ReadModel: Send + Sync + Debug {
         None
     }
 
+    /// The stored journal, if there is one.
+    fn journal(&self) -> Option<Journal> {
+        self.store().map(journal_in_file)
+    }
+
+    /// Whether this replica leads.
+    fn role(&self) -> Role {
+        Role::Leader { name: String::new() }
+    }
+
     /// Who takes actions, if this Ostler leads.
     fn admin(&self) -> Option<&dyn Admin> {
         None
@@ -53,6 +65,29 @@ pub trait ReadModel: Send + Sync + Debug {
     fn stage(&self) -> Option<&dyn Stage> {
         None
     }
+}
+
+/// Reads a stored journal. Its calls block.
+pub type Journal = Box<dyn Fn(&JournalQuery) -> Result<Vec<JournalRecord>, StoreError>>;
+
+/// The journal of the store in this file.
+pub fn journal_in_file(path: PathBuf) -> Journal {
+    Box::new(move |query| SqliteStore::open_to_read(&path)?.journal(query))
+}
+
+/// The part that a replica plays. Names are those of the processes, as the Lease has them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Role {
+    Leader {
+        name: String,
+    },
+    /// It knows nothing of the cluster.
+    Standby {
+        /// What it waits for, as a sentence.
+        notice: String,
+        /// The leader's name, and the address of its API.
+        leader: Option<(String, SocketAddr)>,
+    },
 }
 
 /// One event of the journal.

@@ -5,10 +5,11 @@ use crate::explain::explained;
 use crate::guard::guard;
 use crate::language::Language;
 use crate::page;
-use crate::read_model::ReadModel;
+use crate::read_model::{ReadModel, Role};
+use crate::search::EntryQuery;
 use crate::stream::{self, PAGE, Pictures};
 use crate::view::view;
-use crate::{Tokens, admin, metrics, problem, search};
+use crate::{Tokens, admin, metrics, problem, search, standby};
 use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, Path, Query, State};
 use axum::http::StatusCode;
@@ -70,6 +71,7 @@ pub(crate) fn router(model: Arc<dyn ReadModel>, tokens: Tokens, stopped: watch::
         .route("/api/v1/history", get(history))
         .route("/api/v1/history/{at}", get(past))
         .route("/api/v1/journal", get(journal))
+        .route("/api/v1/entries", get(entries))
         .route("/api/v1/stream", get(stream))
         .route("/api/v1/explain", get(explain))
         .route("/api/v1/demo", post(act))
@@ -83,6 +85,7 @@ pub(crate) fn router(model: Arc<dyn ReadModel>, tokens: Tokens, stopped: watch::
         .fallback(async || problem::not_found())
         .method_not_allowed_fallback(async || problem::wrong_method())
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
+        .layer(from_fn_with_state(shared.clone(), standby::route))
         .layer(from_fn_with_state(shared.clone(), guard))
         .with_state(shared)
 }
@@ -140,12 +143,21 @@ struct Search {
 
 /// Past decisions, newest first: of the store if there is one, otherwise the latest.
 async fn journal(State(shared): Model, Query(search): Query<Search>) -> Result<Response, Problem> {
-    let found = tokio::task::spawn_blocking(move || match shared.model.store() {
-        Some(store) => {
+    let found = tokio::task::spawn_blocking(move || match shared.model.journal() {
+        Some(journal) => {
             let picture = shared.pictures.newest(&*shared.model);
-            search::stored(&store, &search.text, search.before, |workload| picture.vocabulary(workload))
+            search::stored(&journal, &search.text, search.before, |workload| picture.vocabulary(workload))
         }
         None => Ok(search::recent(shared.model.recent(), &search.text)),
+    });
+    let found = found.await.map_err(|error| problem::internal(error.to_string()))?;
+    Ok(Json(found.map_err(failed)?).into_response())
+}
+
+/// The entries of the journal as they are stored, for the command line.
+async fn entries(State(shared): Model, Query(query): Query<EntryQuery>) -> Result<Response, Problem> {
+    let found = tokio::task::spawn_blocking(move || {
+        shared.model.journal().map_or(Ok(Vec::new()), |journal| journal(&query.into()))
     });
     let found = found.await.map_err(|error| problem::internal(error.to_string()))?;
     Ok(Json(found.map_err(failed)?).into_response())
@@ -194,7 +206,8 @@ async fn in_words(State(shared): Model) -> Response {
 
 async fn healthz(State(shared): Model) -> Result<Response, Problem> {
     shared.model.alive().map_err(problem::not_alive)?;
-    Ok(Json(json!({"alive": true})).into_response())
+    let leads = matches!(shared.model.role(), Role::Leader { .. });
+    Ok(Json(json!({"alive": true, "leads": leads})).into_response())
 }
 
 async fn readyz(State(shared): Model) -> Result<Response, Problem> {

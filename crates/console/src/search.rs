@@ -1,29 +1,69 @@
 //! Past decisions, found by their words.
 
 use crate::language::Language;
-use crate::read_model::JournalLine;
+use crate::read_model::{Journal, JournalLine};
 use crate::wording::sentence;
 use ostler_lifecycle::Event;
+use ostler_model::{Timestamp, WorkloadId};
 use ostler_planner::{Reason, Vocabulary};
-use ostler_store::{JournalQuery, JournalRecord, MAX_QUERY_LIMIT, SqliteStore, Store, StoreError};
-use serde::Deserialize;
+use ostler_store::{JournalQuery, JournalRecord, MAX_QUERY_LIMIT, Order, StoreError, Subject};
+use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
-use std::path::Path;
 
 /// Entries on one page.
 const PAGE: u32 = 200;
 /// Batches that a search in Japanese reads, which is all of a journal of the default size.
 const BATCHES_MAX: usize = 10;
 
+/// A [`JournalQuery`] as the parameters of a URL.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct EntryQuery {
+    workload: Option<WorkloadId>,
+    kind: Option<String>,
+    id: Option<String>,
+    since: Option<Timestamp>,
+    /// Follows the journal from this number on, oldest first.
+    after: Option<u64>,
+    limit: Option<u32>,
+}
+
+impl From<&JournalQuery> for EntryQuery {
+    fn from(query: &JournalQuery) -> Self {
+        let (kind, id) = query.subject.clone().map(|subject| (subject.kind, subject.id)).unzip();
+        let after = (query.order == Order::OldestFirst).then_some(query.after_seq);
+        Self {
+            workload: query.workload.clone(),
+            kind,
+            id,
+            since: query.since,
+            after,
+            limit: Some(query.limit),
+        }
+    }
+}
+
+impl From<EntryQuery> for JournalQuery {
+    fn from(EntryQuery { workload, kind, id, since, after, limit }: EntryQuery) -> Self {
+        Self {
+            workload,
+            subject: kind.map(|kind| Subject { kind, id: id.unwrap_or_default() }),
+            since,
+            after_seq: after.unwrap_or(0),
+            limit: limit.unwrap_or(PAGE),
+            order: if after.is_some() { Order::OldestFirst } else { Order::NewestFirst },
+            ..Self::default()
+        }
+    }
+}
+
 /// Entries of a store with this text, newest first, from before the one with this number. `words` are the terms of a
 /// workload by its name.
 pub(crate) fn stored(
-    store: &Path,
+    journal: &Journal,
     text: &str,
     before_seq: Option<u64>,
     words: impl Fn(&str) -> Vocabulary,
 ) -> Result<Vec<JournalLine>, StoreError> {
-    let store = SqliteStore::open_to_read(store)?;
     let translated = |record: JournalRecord| {
         let ja = japanese(&record, words(record.workload.as_str())).unwrap_or_default();
         JournalLine { ja, ..journal_line(record) }
@@ -31,14 +71,14 @@ pub(crate) fn stored(
     if text.is_ascii() {
         let text = Some(text.trim().to_owned()).filter(|text| !text.is_empty());
         let query = JournalQuery { text, before_seq, limit: PAGE, ..JournalQuery::default() };
-        return Ok(store.journal(&query)?.into_iter().map(translated).collect());
+        return Ok(journal(&query)?.into_iter().map(translated).collect());
     }
     // The store holds only the English sentence. Most entries repeat another one, so each is judged once.
     let text = text.trim().to_lowercase();
     let mut query = JournalQuery { before_seq, limit: MAX_QUERY_LIMIT, ..JournalQuery::default() };
     let (mut judged, mut found) = (HashMap::new(), Vec::new());
     for _ in 0..BATCHES_MAX {
-        for record in store.journal(&query)? {
+        for record in journal(&query)? {
             query.before_seq = Some(record.seq);
             let has_it =
                 judged.entry((record.workload.clone(), record.entry.message.clone())).or_insert_with(|| {

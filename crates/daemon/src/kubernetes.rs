@@ -119,6 +119,7 @@ pub async fn lead(
             holder: process_name(),
             lasts: duration(lease.duration),
             release: configuration.store.kubernetes.as_ref().map(|store| store.name.clone()),
+            api: standby.api,
         };
         tracing::info!(workload = %workload.id, lease = %lease.name, "waiting to become the leader");
         let heartbeat = heartbeat.clone();

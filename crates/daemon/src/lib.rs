@@ -8,6 +8,7 @@
 //! ```
 
 mod admin;
+mod admin_token;
 mod aws;
 mod calls;
 mod ceiling;
@@ -54,6 +55,7 @@ mod teardown;
 mod words;
 mod wrong_cluster;
 
+pub use admin_token::AdminSecret;
 pub use changes::record_changes;
 pub use connect::RealOutside;
 pub use connections::{Connect, Connected, Connections, Providers};

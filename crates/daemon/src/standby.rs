@@ -2,19 +2,27 @@
 
 use crate::clock::now;
 use crate::status_store::StatusStore;
-use ostler_console::{Admin, Counters, JournalLine, ReadModel};
+use crate::store_writer::{host_name, process_name};
+use ostler_console::{Admin, Counters, Journal, JournalLine, ReadModel, Role, journal_in_file};
 use ostler_model::Timestamp;
 use ostler_wire::Status;
 use ostler_workload_kubernetes::lease::Wait;
 use parking_lot::Mutex;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
+
+/// The variable with the address of a replica that listens on all of its addresses.
+const POD_IP: &str = "OSTLER_POD_IP";
 
 /// Answers for a replica from its start: first that it is standing by, then what the leader's main loop knows.
 #[derive(Debug)]
 pub struct Standby {
     started_at: Timestamp,
-    leader: Mutex<Option<String>>,
+    /// Where the other replicas reach the API of this one.
+    pub(crate) api: Option<SocketAddr>,
+    /// The leader's name, and the address of its API.
+    leader: Mutex<Option<(String, Option<SocketAddr>)>>,
     failure: Mutex<Option<String>>,
     status: OnceLock<Arc<StatusStore>>,
     store: Option<PathBuf>,
@@ -24,6 +32,7 @@ impl Default for Standby {
     fn default() -> Self {
         Self {
             started_at: now(),
+            api: None,
             leader: Mutex::default(),
             failure: Mutex::default(),
             status: OnceLock::new(),
@@ -33,17 +42,22 @@ impl Default for Standby {
 }
 
 impl Standby {
-    /// For a replica with its store in this file, if it is in one.
-    pub fn new(store: Option<PathBuf>) -> Self {
-        Self { store, ..Self::default() }
+    /// For a replica that listens on this address, with its store in this file if it is in one.
+    pub fn new(listen: SocketAddr, store: Option<PathBuf>) -> Self {
+        let pod_address = || Some(SocketAddr::new(std::env::var(POD_IP).ok()?.parse().ok()?, listen.port()));
+        let api = if listen.ip().is_unspecified() { pod_address() } else { Some(listen) };
+        Self { api, store, ..Self::default() }
     }
 
     /// Records why this Ostler does not lead yet.
     pub(crate) fn note(&self, wait: Wait) {
         match wait {
-            Wait::Holder(leader) => {
-                tracing::info!(%leader, "standing by");
-                *self.leader.lock() = Some(leader);
+            Wait::Holder { name, api } => {
+                tracing::info!(leader = %name, "standing by");
+                // The loopback address of another host would lead a caller's token to a stranger on this one.
+                let is_on_this_host = name.rsplitn(3, '-').nth(2) == Some(&host_name());
+                let api = api.filter(|api| is_on_this_host || !api.ip().is_loopback());
+                *self.leader.lock() = Some((name, api));
                 *self.failure.lock() = None;
             }
             Wait::Failure(error) => {
@@ -69,7 +83,7 @@ impl Standby {
         }
 
         match &*self.leader.lock() {
-            Some(leader) => format!("Standing by: {leader} leads"),
+            Some((leader, _)) => format!("Standing by: {leader} leads"),
             None => "Starting".to_owned(),
         }
     }
@@ -115,6 +129,18 @@ impl ReadModel for Standby {
     /// Before this Ostler leads, the file may not be there.
     fn store(&self) -> Option<PathBuf> {
         self.store.clone()
+    }
+
+    fn journal(&self) -> Option<Journal> {
+        self.store().map(journal_in_file).or_else(|| self.status.get()?.journal())
+    }
+
+    fn role(&self) -> Role {
+        if self.status.get().is_some() {
+            return Role::Leader { name: process_name() };
+        }
+        let leader = self.leader.lock().clone().and_then(|(name, api)| Some((name, api?)));
+        Role::Standby { notice: self.notice(), leader }
     }
 
     fn admin(&self) -> Option<&dyn Admin> {

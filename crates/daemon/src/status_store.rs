@@ -6,8 +6,9 @@ use crate::connections::Connections;
 use crate::heartbeat::Heartbeat;
 use crate::savings::{self, History};
 use crate::shadow::Counted;
+use crate::store_writer::JournalReader;
 use ostler_config::WorkloadConfig;
-use ostler_console::{Counters, JournalLine, ReadModel, Wording, left_alone};
+use ostler_console::{Counters, Journal, JournalLine, ReadModel, Wording, left_alone};
 use ostler_engine::Input;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::kube::Cluster;
@@ -19,8 +20,8 @@ use ostler_savings::{Question, Savings};
 use ostler_wire::{NodeStatusLine, ProviderStatus, Status, WorkloadStatus};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
@@ -29,6 +30,7 @@ use tokio::sync::mpsc;
 pub struct StatusStore {
     pub(crate) connections: Arc<Connections>,
     pub(crate) actions: mpsc::Sender<ActionRequest>,
+    pub(crate) journal: OnceLock<Arc<JournalReader>>,
     heartbeat: Heartbeat,
     started_at: Timestamp,
     state: Mutex<State>,
@@ -77,6 +79,7 @@ impl StatusStore {
         Self {
             connections,
             actions,
+            journal: OnceLock::new(),
             heartbeat,
             started_at: now(),
             state: Mutex::default(),
@@ -466,6 +469,11 @@ impl ReadModel for StatusStore {
 
     fn recent(&self) -> Vec<JournalLine> {
         self.state.lock().recent.iter().cloned().collect()
+    }
+
+    fn journal(&self) -> Option<Journal> {
+        let reader = self.journal.get()?.clone();
+        Some(Box::new(move |query| reader.read(query)))
     }
 
     fn ready(&self) -> Result<(), String> {

@@ -14,13 +14,16 @@ use ostler_engine::Input;
 use ostler_lifecycle::Instance;
 use ostler_model::{Access, Millis, WorkloadId};
 use ostler_planner::{Memory, Plan};
-use ostler_store::{Commit, CommitError, LeaderError, SqliteStore, Store, StoreError, Term};
+use ostler_store::{
+    Commit, CommitError, JournalQuery, JournalRecord, LeaderError, SqliteStore, Store, StoreError, Term,
+};
 use ostler_store_kubernetes::KubernetesStore;
 use ostler_wire::{memory_to_text, record_to_text, restore};
 use ostler_workload_kubernetes::lease::Held;
+use parking_lot::Mutex;
 use std::fmt::Display;
 use std::sync::mpsc as sync;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
 
@@ -46,13 +49,35 @@ pub(crate) fn host_name() -> String {
 enum Job {
     Load(WorkloadId),
     Commit { workload: WorkloadId, expected_version: u64, plan: Arc<Plan>, wording: Wording },
+    Read { query: JournalQuery, answer: sync::SyncSender<Result<Vec<JournalRecord>, StoreError>> },
     Stop,
+}
+
+/// Reads the journal between two commits. A store in a cluster is in the writer's memory, so that takes no second copy.
+#[derive(Debug)]
+pub(crate) struct JournalReader(Mutex<Weak<sync::Sender<Job>>>);
+
+impl JournalReader {
+    pub(crate) fn read(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, StoreError> {
+        // Readers take turns, so that a commit waits for one of them at most.
+        let turn = self.0.lock();
+        let (answer, answered) = sync::sync_channel(1);
+        if let Some(jobs) = turn.upgrade() {
+            let _ = jobs.send(Job::Read { query: query.clone(), answer });
+        } else {
+            drop(answer);
+        }
+
+        let stopped =
+            |_| StoreError::Other { path: "journal".into(), detail: "Ostler is stopping".to_owned() };
+        answered.recv().map_err(stopped)?
+    }
 }
 
 /// The store, from the loop's side.
 #[derive(Debug)]
 pub(crate) struct StoreWriter {
-    jobs: sync::Sender<Job>,
+    jobs: Arc<sync::Sender<Job>>,
     thread: Option<std::thread::JoinHandle<()>>,
 }
 
@@ -68,6 +93,8 @@ impl StoreWriter {
         inputs: mpsc::Sender<Input>,
     ) -> Result<(Self, oneshot::Receiver<DaemonError>), DaemonError> {
         let (jobs, queue) = sync::channel();
+        let jobs = Arc::new(jobs);
+        let _ = status.journal.set(Arc::new(JournalReader(Mutex::new(Arc::downgrade(&jobs)))));
         let (lost, lost_rx) = oneshot::channel();
         let thread = std::thread::Builder::new()
             .name("store-writer".to_owned())
@@ -216,6 +243,7 @@ impl Work {
                 Ok(Job::Commit { workload, expected_version, plan, wording }) => {
                     self.commit(workload, expected_version, &plan, &wording)?;
                 }
+                Ok(Job::Read { query, answer }) => _ = answer.send(self.store.journal(&query)),
                 Ok(Job::Stop) | Err(sync::RecvTimeoutError::Disconnected) => {
                     return self.store.release(self.term).map_err(DaemonError::from);
                 }

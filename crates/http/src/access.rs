@@ -2,13 +2,16 @@
 
 use crate::follow::{FileError, Followed};
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, Request, header};
+use axum::http::{HeaderMap, HeaderValue, Request, header};
 use ipnet::IpNet;
 use std::fmt;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use subtle::ConstantTimeEq;
+
+/// Carries the token in place of `Authorization`, which a Kubernetes API server keeps for itself when it is the proxy.
+pub const TOKEN_HEADER: &str = "ostler-token";
 
 /// Who sent a request.
 #[derive(Debug, Clone, Copy)]
@@ -33,7 +36,7 @@ pub enum Secured {
 /// What callers need.
 #[derive(Debug, Clone)]
 pub struct Access {
-    /// `Authorization: Bearer TOKEN`.
+    /// `Authorization: Bearer TOKEN`, or the token in [`TOKEN_HEADER`].
     pub token: Option<Arc<Followed<Token>>>,
     /// An address in one of these networks. Empty means any address.
     pub networks: Vec<IpNet>,
@@ -112,10 +115,14 @@ fn is_known(authority: &Option<Authority>, names: &[String]) -> bool {
 }
 
 fn sends(headers: &HeaderMap, token: &Token) -> bool {
-    let value = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-    value.and_then(|value| value.split_once(' ')).is_some_and(|(scheme, sent)| {
-        scheme.eq_ignore_ascii_case("bearer") && token.0.as_bytes().ct_eq(sent.trim().as_bytes()).into()
-    })
+    let authorization = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
+    let bearer = authorization
+        .and_then(|value| value.split_once(' '))
+        .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"))
+        .map(|(_, sent)| sent.trim().as_bytes());
+
+    let sent = headers.get(TOKEN_HEADER).map(HeaderValue::as_bytes).or(bearer);
+    sent.is_some_and(|sent| token.0.as_bytes().ct_eq(sent).into())
 }
 
 /// A bearer token. It is never printed.
@@ -216,6 +223,8 @@ mod tests {
         let send = |value| check(&access, "10.0.0.1", &[("authorization", value), ("host", "any.example")]);
         assert_eq!(send("Bearer s3cret"), Ok(()));
         assert_eq!(send("bearer s3cret"), Ok(()));
+        assert_eq!(check(&access, "10.0.0.1", &[(TOKEN_HEADER, "s3cret")]), Ok(()));
+        assert_eq!(check(&access, "10.0.0.1", &[(TOKEN_HEADER, "s3cre")]), Err(Refusal::Token));
         for value in
             ["", "s3cret", "Basic s3cret", "Bearer", "Bearer s3cre", "Bearer s3crets", "Bearer S3cret"]
         {

@@ -7,15 +7,17 @@ mod access;
 mod client;
 mod connections;
 mod follow;
+mod forward;
 mod problem;
 mod server;
 mod stream;
 mod tls;
 
-pub use access::{Access, Caller, Refusal, Secured, Token};
+pub use access::{Access, Caller, Refusal, Secured, TOKEN_HEADER, Token};
 pub use client::Client;
 pub use connections::ConnectionLimit;
 pub use follow::{FileError, Followed};
+pub use forward::forward;
 pub use ipnet::IpNet;
 pub use problem::{Problem, disconnect};
 pub use server::serve;

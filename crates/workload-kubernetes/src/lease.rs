@@ -17,6 +17,7 @@ use ostler_kube_client::{reason, retry_after, status};
 use ostler_model::FailureClass;
 use ostler_workload::WorkloadError;
 use rustix::time::{ClockId, clock_gettime};
+use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
@@ -30,6 +31,9 @@ const LOOK: Duration = Duration::from_secs(1);
 /// The annotation that says which release a Lease belongs to.
 pub(crate) const RELEASE: &str = "ostler.dev/release";
 
+/// The annotation with the holder's name and the address of its API. Older versions leave it as it is when they take over.
+const API: &str = "ostler.dev/api";
+
 /// Which Lease, and for whom.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lease {
@@ -42,6 +46,8 @@ pub struct Lease {
     /// The installation that the holder is a replica of, if that is known. A Lease never passes to another one, which would
     /// have other records and other pools.
     pub release: Option<String>,
+    /// Where the other replicas reach the holder's API.
+    pub api: Option<SocketAddr>,
 }
 
 /// Ours until then unless it is renewed before, or lost. A time since boot: other clocks stop while the host sleeps, and
@@ -66,7 +72,7 @@ pub enum Loss {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Wait {
     /// This other holder renews it.
-    Holder(String),
+    Holder { name: String, api: Option<SocketAddr> },
     /// The API server cannot be asked, for this reason.
     Failure(String),
 }
@@ -132,6 +138,7 @@ impl Drop for Held {
 struct Seen {
     version: Option<String>,
     holder: String,
+    api: Option<SocketAddr>,
     ends: Instant,
 }
 
@@ -169,7 +176,7 @@ impl Lease {
                 Ok(Some(object)) => return Ok(self.keep(leases, object, asked, alive)),
                 Ok(None) => {
                     if let Some(seen) = &seen {
-                        report(Wait::Holder(seen.holder.clone()));
+                        report(Wait::Holder { name: seen.holder.clone(), api: seen.api });
                     }
                 }
                 Err(error) if matches!(status(&error), Some(401 | 403 | 404 | 422)) => {
@@ -199,6 +206,9 @@ impl Lease {
 
     fn sign(&self, object: &mut Object) {
         object.annotations_mut().extend(self.release.clone().map(|release| (RELEASE.to_owned(), release)));
+        object
+            .annotations_mut()
+            .extend(self.api.map(|api| (API.to_owned(), format!("{} {api}", self.holder))));
     }
 
     /// One try. `seen` is the Lease as it was at the last one.
@@ -214,6 +224,7 @@ impl Lease {
             self.sign(&mut new);
             return taken(leases.create(&PostParams::default(), &new).await);
         };
+        let api = api_of_holder(&object);
         let spec = object.spec.unwrap_or_default();
         let version = object.metadata.resource_version.clone();
         let holder = spec.holder_identity.as_deref().unwrap_or_default();
@@ -222,7 +233,7 @@ impl Lease {
             Some(known) if known.version == version => known.ends,
             _ => {
                 let ends = Instant::now() + Duration::from_secs(lasts);
-                seen.insert(Seen { version, holder: holder.to_owned(), ends }).ends
+                seen.insert(Seen { version, holder: holder.to_owned(), api, ends }).ends
             }
         };
         let free = holder.is_empty() || holder == self.holder || Instant::now() >= ends;
@@ -265,6 +276,12 @@ impl Lease {
         });
         Held { term, claim: Claim(claim), stop: Some(stop), renewing }
     }
+}
+
+fn api_of_holder(lease: &Object) -> Option<SocketAddr> {
+    let holder = lease.spec.as_ref()?.holder_identity.as_deref()?;
+    let (name, address) = lease.annotations().get(API)?.rsplit_once(' ')?;
+    address.parse().ok().filter(|_| name == holder)
 }
 
 /// Somebody else was quicker: no error.

@@ -41,11 +41,12 @@ persistence:
   storageClassName: ""             # the cluster's default
   accessMode: ReadWriteOncePod     # ReadWriteOnce, if the storage does not support it
 
-# The API with the status page, health checks and metrics. It replaces `api` in the configuration.
+# The API with the web console, health checks and metrics. It replaces `api` in the configuration.
+# The token for actions is in the Secret RELEASE-admin, which Ostler fills (docs/guides/on-call.md).
 api:
   listen: "0.0.0.0:8270"           # "[::]:8270" in an IPv6 cluster
-  tokenSecret: ""                  # a Secret with the key `token`; the chart creates one if this is empty
-                                   # Argo CD and `helm template` need it: they would render a new token each time
+  tokenSecret: ""                  # a Secret with the key `token`, for reading; the chart creates one if this is empty
+                                   # Argo CD and `helm template` render a new token each time without it
 
 serviceAccount:
   annotations: {}                  # eks.amazonaws.com/role-arn: arn:aws:iam::111122223333:role/ostler

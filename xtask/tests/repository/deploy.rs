@@ -30,7 +30,11 @@ fn the_chart_gives_the_rights_of_the_manifest_and_no_more() {
     assert!(plain.len() > 20, "{plain:?}");
     let chart = rules("deploy/helm/ostler/templates/rbac.yaml");
     // The chart has these names from its values.
-    let names = [("{{ $leases }}", "[ostler]"), (r#" {{ include "ostler.records" . }}"#, "")];
+    let names = [
+        ("{{ $leases }}", "[ostler]"),
+        ("{{ .Release.Name }}", "ostler"),
+        (r#" {{ include "ostler.records" . }}"#, ""),
+    ];
     let named = |line: &String| names.iter().fold(line.clone(), |line, (from, to)| line.replace(from, to));
     let chart: Vec<_> = chart.iter().map(named).collect();
     assert_eq!(plain, chart);
@@ -244,7 +248,10 @@ fn values_are_honoured() {
     assert_eq!(container["volumeMounts"][3], json!({"name": "tls", "mountPath": "/tls", "readOnly": true}));
     assert!(!chart.contains_key("PersistentVolumeClaim mine/ostler"));
     assert!(!chart.contains_key("Secret mine/ostler-api"), "there is one already");
-    assert_eq!(config["api"], json!({"listen": "[::]:9000", "token_file": "/etc/ostler-api/token"}));
+    assert_eq!(
+        config["api"],
+        json!({"listen": "[::]:9000", "token_file": "/etc/ostler-api/token", "admin_token_file": "/run/ostler/admin-token"})
+    );
     assert_eq!(container["ports"][0]["containerPort"], json!(9000));
 
     assert_eq!(chart["Deployment mine/ostler"]["spec"]["replicas"], json!(3));
@@ -260,7 +267,10 @@ fn values_are_honoured() {
     let names: Vec<_> = names.iter().filter_map(|rule| rule.get("resourceNames")).collect();
     let records: Vec<_> = (0..8).map(|n| format!("ostler-records-{n}")).collect();
     let records = [vec!["ostler-records".to_owned()], records, vec!["ostler-provider-p".to_owned()]].concat();
-    assert_eq!(names, [&json!(["ostler-status"]), &json!(records), &json!(["first", "ostler"])]);
+    assert_eq!(
+        names,
+        [&json!(["ostler-status"]), &json!(records), &json!(["ostler-admin"]), &json!(["first", "ostler"])]
+    );
     assert_eq!(chart["ClusterRoleBinding /ostler"]["subjects"][0]["namespace"], json!("mine"));
 
     let alone = helm.renders("mine", Some("{replicas: 1, config: 'workloads: {a: {kind: ray}}'}"));
@@ -292,7 +302,7 @@ fn variables_and_a_cloud_identity_apply_in_every_mode() {
     let proxy =
         json!({"name": "HTTPS_PROXY", "valueFrom": {"secretKeyRef": {"name": "proxy", "key": "url"}}});
 
-    for (mode, count) in [("shadow: false", 2), ("shadow: true", 1), ("record: true", 1)] {
+    for (mode, count) in [("shadow: false", 5), ("shadow: true", 4), ("record: true", 1)] {
         let values = format!("{mode}\nenv: [{proxy}]\nserviceAccount: {{annotations: {annotations}}}");
         let chart = helm.renders("mine", Some(&values));
         let container = &chart["Deployment mine/ostler"]["spec"]["template"]["spec"]["containers"][0];
@@ -308,6 +318,22 @@ fn variables_and_a_cloud_identity_apply_in_every_mode() {
 fn with_its_own_token_the_chart_always_renders_the_same() {
     let helm = Helm::new();
     assert_eq!(helm.renders("mine", Some(VALUES)), helm.renders("mine", Some(VALUES)));
+}
+
+/// A sync must not overwrite the token that Ostler has put there, and only operators may read it.
+#[test]
+fn the_admin_token_has_a_secret_that_the_chart_leaves_empty() {
+    let helm = Helm::new();
+    for values in [None, Some(VALUES)] {
+        let chart = helm.renders("mine", values);
+        let secret = &chart["Secret mine/ostler-admin"];
+        assert_eq!((secret.get("data"), secret.get("stringData")), (None, None));
+        assert!(chart["Role mine/ostler-operator"].to_string().contains("ostler-admin"));
+        assert!(!chart["Role mine/ostler-reader"].to_string().contains("ostler-admin"));
+    }
+
+    let shadow = helm.renders("mine", Some("shadow: true"));
+    assert!(shadow.values().all(|object| !object.to_string().contains("ostler-admin")));
 }
 
 #[test]

@@ -11,6 +11,8 @@ use std::collections::{HashMap, HashSet};
 pub struct Wanted<'a> {
     kind: Option<&'a str>,
     name: &'a str,
+    /// All of `pod/NAME` or `node/NAME`, which could also be a pod with its namespace or an offering with its pool.
+    literal: Option<&'a str>,
     workload: Option<&'a str>,
 }
 
@@ -33,13 +35,23 @@ pub enum Found<'s> {
 
 const KINDS: [&str; 7] = ["pool", "instance", "node", "pod", "demand", "provider", "workload"];
 
+/// Splits `KIND:NAME`, or kubectl's `pod/NAME` or `node/NAME`.
+pub fn kind_and_name(what: &str) -> Option<(&str, &str)> {
+    match what.split_once('/') {
+        Some(("pod" | "pods" | "po", name)) => Some(("pod", name)),
+        Some(("node" | "nodes" | "no", name)) => Some(("node", name)),
+        _ => what.split_once(':').filter(|(kind, _)| KINDS.contains(kind)),
+    }
+}
+
 impl<'a> Wanted<'a> {
-    /// `KIND:NAME`, or a name of any kind; of one workload, or of all.
+    /// A [kind and a name](kind_and_name), or a name of any kind; of one workload, or of all.
     pub fn new(what: &'a str, workload: Option<&'a str>) -> Self {
-        match what.split_once(':').filter(|(kind, _)| KINDS.contains(kind)) {
-            Some((kind, name)) => Self { kind: Some(kind), name, workload },
-            None => Self { kind: None, name: what, workload },
-        }
+        let Some((kind, name)) = kind_and_name(what) else {
+            return Self { kind: None, name: what, literal: None, workload };
+        };
+        let literal = what.strip_suffix(name).is_some_and(|kind| kind.ends_with('/')).then_some(what);
+        Self { kind: Some(kind), name, literal, workload }
     }
 
     /// The name that was given.
@@ -52,13 +64,42 @@ impl<'a> Wanted<'a> {
         self.workload
     }
 
-    fn kind(&self, kind: &str) -> bool {
+    /// Why Ostler cannot tell what exists in the workloads that are searched, if it cannot.
+    pub fn blind_spot(&self, status: &Status) -> Option<String> {
+        if status.workloads.is_empty() {
+            let notice =
+                status.notices.first().map_or("It has not observed any workload yet", String::as_str);
+            return Some(notice.to_owned());
+        }
+
+        let mut searched = status.workloads.iter().filter(|one| self.searches(one.workload.as_str()));
+        searched.find_map(|one| match (&one.failure, &one.report) {
+            (Some(failure), _) => Some(format!("Workload {} cannot be observed: {failure}", one.workload)),
+            (None, None) => Some(format!("Workload {} has not been planned yet", one.workload)),
+            (None, Some(_)) => None,
+        })
+    }
+
+    pub(crate) fn searches(&self, workload: &str) -> bool {
+        self.workload.is_none_or(|name| name == workload)
+    }
+
+    /// Whether things of this kind are searched.
+    pub fn kind(&self, kind: &str) -> bool {
         self.kind.is_none_or(|wanted| wanted == kind)
     }
 }
 
 /// Everything that has the name; if there is none, everything whose name begins with it or whose words have it.
 pub fn find<'s>(status: &'s Status, wanted: &Wanted<'_>) -> Vec<Found<'s>> {
+    if let Some(name) = wanted.literal {
+        let any_kind = Wanted { kind: None, name, literal: None, workload: wanted.workload };
+        let found = matching(status, &any_kind, &|text| text == name, &|_| false);
+        if !found.is_empty() {
+            return found;
+        }
+    }
+
     let exact = matching(status, wanted, &|text| text == wanted.name, &|demand| {
         demand.what == wanted.name || wanted.name.parse() == Ok(demand.index)
     });
@@ -95,9 +136,7 @@ fn matching<'s>(
     asked: &dyn Fn(&DemandView) -> bool,
 ) -> Vec<Found<'s>> {
     let mut found = Vec::new();
-    let of =
-        |workload: &&WorkloadStatus| wanted.workload.is_none_or(|name| workload.workload.as_str() == name);
-    for workload in status.workloads.iter().filter(of) {
+    for workload in status.workloads.iter().filter(|one| wanted.searches(one.workload.as_str())) {
         if wanted.kind("workload") && named(workload.workload.as_str()) {
             found.push(Found::Workload(workload));
         }

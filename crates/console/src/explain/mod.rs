@@ -6,7 +6,7 @@ mod find;
 mod pod;
 
 pub use facts::explanation;
-pub use find::{Found, Wanted, find, nearest};
+pub use find::{Found, Wanted, find, kind_and_name, nearest};
 
 use crate::japanese;
 use crate::language::Language;

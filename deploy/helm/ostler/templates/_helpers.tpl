@@ -40,6 +40,9 @@ as well. Every template includes this first. The first release ran one replica, 
 {{- $_ := set $config "store" (set (default dict $config.store) "kubernetes" $records) }}
 {{- end }}
 {{- $_ := set $config "api" (dict "listen" .Values.api.listen "token_file" "/etc/ostler-api/token") }}
+{{- if not .Values.shadow }}
+{{- $_ := set $config.api "admin_token_file" "/run/ostler/admin-token" }}
+{{- end }}
 {{- toYaml $config }}
 {{- end }}
 

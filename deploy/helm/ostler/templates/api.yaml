@@ -24,6 +24,15 @@ metadata:
 data:
   token: {{ dig "data" "token" (randAlphaNum 40 | b64enc) $old }}
 {{- end }}
+{{- if not .Values.shadow }}
+---
+# Ostler puts a random token into it. One from the chart would change with each sync of Argo CD.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ .Release.Name }}-admin
+  namespace: {{ .Release.Namespace }}
+{{- end }}
 {{- if gt (include "ostler.replicas" . | int) 1 }}
 ---
 apiVersion: policy/v1

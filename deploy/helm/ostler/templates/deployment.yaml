@@ -72,17 +72,21 @@ spec:
             - json
             {{- if .Values.shadow }}
             - --shadow
+            {{- else }}
+            - --admin-token-secret={{ .Release.Namespace }}/{{ .Release.Name }}-admin
             {{- end }}
-          {{- if or (include "ostler.in_cluster" .) .Values.env }}
           env:
+            # The standby forwards requests to this address of the leader.
+            - {name: OSTLER_POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            # For commands in this container.
+            - {name: OSTLER_API, value: "http://localhost:{{ include "ostler.port" . }}"}
+            - {name: OSTLER_TOKEN_FILE, value: {{ ternary "/etc/ostler-api/token" "/run/ostler/admin-token" .Values.shadow }}}
             {{- if include "ostler.in_cluster" . }}
-            # For `ostler journal` and `ostler explain` in this container.
             - {name: OSTLER_STORE, value: "kubernetes:{{ .Release.Namespace }}/{{ .Release.Name }}"}
             {{- end }}
             {{- with .Values.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-          {{- end }}
           ports:
             - {name: api, containerPort: {{ include "ostler.port" . }}}
           livenessProbe:
@@ -98,6 +102,7 @@ spec:
             {{- with .Values.volumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+            - {name: admin-token, mountPath: /run/ostler}
       volumes:
         - name: config
           configMap: {name: {{ .Release.Name }}}
@@ -112,4 +117,6 @@ spec:
         {{- with .Values.volumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
+        - name: admin-token
+          emptyDir: {medium: Memory}
 {{- end }}

@@ -103,6 +103,13 @@ rules:
   resourceNames: {{ include "ostler.records" . }}
   verbs: [get, update]
 {{- end }}
+{{- if not .Values.shadow }}
+# The admin token.
+- apiGroups: [""]
+  resources: [secrets]
+  resourceNames: [{{ .Release.Name }}-admin]
+  verbs: [get, update]
+{{- end }}
 {{- $leases := include "ostler.leases" . }}
 {{- if ne $leases "[]" }}
 - apiGroups: [coordination.k8s.io]

@@ -105,6 +105,7 @@ async fn a_claim_ends_by_our_own_clock() {
         holder: "sleeper".into(),
         lasts: Duration::from_secs(6),
         release: None,
+        api: None,
     };
     // A busy API server may miss a renewal. Then the Lease is rightly lost, and is taken again.
     let (config, begun) = (world.config(), Instant::now());
@@ -133,6 +134,7 @@ async fn one_leads_at_a_time_and_the_term_rises() {
         holder: holder.into(),
         lasts: Duration::from_secs(9),
         release: None,
+        api: None,
     };
     let first = lease("a").hold(&config, |_| (), || true).await.expect("the Lease");
     let waiting =

@@ -43,6 +43,7 @@ async fn replica(world: &World, release: &str) -> Ostler {
     config["workloads"]["prod"]["kubeconfig"] = account.clone();
     config["store"]["kubernetes"]["kubeconfig"] = account;
     config["api"]["token_file"] = json!(ostler.path("token"));
+    config["api"]["admin_token_file"] = json!(ostler.path("token"));
     ostler.configure(config);
     ostler.start(&[]);
     for path in ["/healthz", "/readyz", "/metrics"] {
@@ -59,7 +60,7 @@ async fn a_release_scales_the_cluster_and_a_second_one_is_not_installed() {
     install(&world, "first", false).expect("it is installed");
     let mut leader = replica(&world, "first").await;
     world.ostler = replica(&world, "first").await;
-    assert!(world.ostler.get("/api/v1/status").expect("a status").contains("Standing by"));
+    assert!(world.ostler.get("/healthz").expect("an answer").contains(r#""leads":false"#));
     world.deploy(Deployment::of("web", 1, "3")).await;
     world.until("the leader adds a node", |seen| seen.running("web") == 1).await;
     leader.stop();

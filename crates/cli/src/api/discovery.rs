@@ -1,0 +1,123 @@
+//! Finds the pods of an Ostler in a Kubernetes cluster.
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{Api, ListParams};
+use kube::{Client, ResourceExt};
+use ostler_kube_client::status;
+use std::collections::BTreeMap;
+use std::fmt;
+
+const SELECTOR: &str = "app.kubernetes.io/name=ostler";
+const RELEASE: &str = "app.kubernetes.io/instance";
+/// The name of the release in the plain manifests, and the namespace that the manual uses.
+const USUAL_NAME: &str = "ostler";
+/// The name of the container's port, and of the volume with the token for reading.
+const API: &str = "api";
+const PODS_MAX: u32 = 500;
+
+/// One installation of Ostler.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Release {
+    pub(super) namespace: String,
+    pub(super) name: String,
+}
+
+impl fmt::Display for Release {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.namespace, self.name)
+    }
+}
+
+/// A pod that serves the API.
+#[derive(Debug, Clone)]
+pub(super) struct Replica {
+    pub(super) pod: String,
+    pub(super) port: i32,
+    pub(super) is_running: bool,
+    /// The names of Secrets. They are read only from the pod's own namespace, so that a pod which poses as Ostler gets no
+    /// token that it could not have mounted.
+    pub(super) read_secret: Option<String>,
+    pub(super) admin_secret: Option<String>,
+}
+
+pub(super) type Releases = BTreeMap<Release, Vec<Replica>>;
+
+/// Searches one namespace, or all of them. For a user who may not list all pods, it tries the likely namespaces.
+pub(super) async fn releases(client: &Client, namespace: Option<&str>) -> Result<Releases, kube::Error> {
+    if let Some(namespace) = namespace {
+        return list(Api::namespaced(client.clone(), namespace)).await;
+    }
+    let refusal = match list(Api::all(client.clone())).await {
+        Err(error) if status(&error) == Some(403) => error,
+        listed => return listed,
+    };
+
+    let mut found = Releases::new();
+    for namespace in [client.default_namespace(), USUAL_NAME] {
+        found.extend(list(Api::namespaced(client.clone(), namespace)).await.unwrap_or_default());
+    }
+    if found.is_empty() { Err(refusal) } else { Ok(found) }
+}
+
+async fn list(pods: Api<Pod>) -> Result<Releases, kube::Error> {
+    let mut releases = Releases::new();
+    for pod in pods.list(&ListParams::default().labels(SELECTOR).limit(PODS_MAX)).await? {
+        let Some(replica) = replica(&pod) else { continue };
+        let name = pod.labels().get(RELEASE).map_or(USUAL_NAME, String::as_str).to_owned();
+        releases
+            .entry(Release { namespace: pod.namespace().unwrap_or_default(), name })
+            .or_default()
+            .push(replica);
+    }
+    Ok(releases)
+}
+
+/// Returns `None` for a pod without an API, such as a recorder.
+fn replica(pod: &Pod) -> Option<Replica> {
+    let spec = pod.spec.as_ref()?;
+    let container = spec.containers.iter().find(|container| container.name == USUAL_NAME)?;
+    let port = container.ports.iter().flatten().find(|port| port.name.as_deref() == Some(API))?;
+
+    let volume = spec.volumes.iter().flatten().find(|volume| volume.name == API);
+    let mut arguments = container.args.iter().flatten();
+    let admin_secret =
+        arguments.find_map(|argument| argument.strip_prefix("--admin-token-secret=")?.split_once('/'));
+
+    Some(Replica {
+        pod: pod.name_any(),
+        port: port.container_port,
+        is_running: pod.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Running")),
+        read_secret: volume
+            .and_then(|volume| volume.secret.as_ref()?.secret_name.clone())
+            .filter(|name| is_name(name)),
+        admin_secret: admin_secret.map(|(_, name)| name.to_owned()).filter(|name| is_name(name)),
+    })
+}
+
+/// The name becomes part of a URL, where a slash could lead to another namespace.
+fn is_name(text: &str) -> bool {
+    text.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn admin_secret(argument: &str) -> Option<String> {
+        let container = json!({
+            "name": "ostler",
+            "args": [format!("--admin-token-secret={argument}")],
+            "ports": [{"name": "api", "containerPort": 8270}],
+        });
+        let pod = serde_json::from_value(json!({"metadata": {}, "spec": {"containers": [container]}}));
+        replica(&pod.expect("a pod")).expect("a replica").admin_secret
+    }
+
+    #[test]
+    fn a_pod_names_only_secrets_of_its_own_namespace() {
+        assert_eq!(admin_secret("other/ostler-admin").as_deref(), Some("ostler-admin"));
+        assert_eq!(admin_secret("own/../../other/secrets/ostler-admin"), None);
+    }
+}

@@ -1,0 +1,28 @@
+//! Where the journal is read: in a store, or through a running Ostler.
+
+use crate::api::Api;
+use crate::exit::Trouble;
+use ostler_store::{JournalQuery, JournalRecord, Store};
+
+#[derive(Debug)]
+pub(crate) enum Source<'a> {
+    Store(&'a dyn Store),
+    Api(&'a Api),
+}
+
+impl Source<'_> {
+    pub(crate) fn read(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, Trouble> {
+        match self {
+            Self::Store(store) => Ok(store.journal(query)?),
+            Self::Api(api) => api.journal(query),
+        }
+    }
+
+    /// The same for a command that can do without the journal, which an older Ostler does not serve.
+    pub(crate) fn read_if_served(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, Trouble> {
+        match self.read(query) {
+            Err(Trouble::NotOstler { .. } | Trouble::DoesNotKnow { .. }) => Ok(Vec::new()),
+            read => read,
+        }
+    }
+}
