@@ -107,6 +107,11 @@ rules:
     - ostler-records-5
     - ostler-records-6
     - ostler-records-7
+    - ostler-archive-0
+    - ostler-archive-1
+    - ostler-archive-2
+    - ostler-archive-3
+    - ostler-archive-4
     - ostler-provider-cloud
   verbs: [get, update]
 # The admin token.

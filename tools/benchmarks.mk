@@ -150,7 +150,12 @@ bench-store: kube-lab ## Time commits to the store in ConfigMaps, with 10,000 ma
 	$(bench-build) --example store_load
 	$(BENCH)/examples/store_load $(if $(SMALLEST),200 3,$(MACHINES))
 
+bench-evictions: kube-lab ## Time the search for an eviction, with 1,000 nodes and a month of 2,000 evictions a day
+	$(call step,building ostler and the benchmark)
+	$(bench-build) --bin ostler --example evictions
+	OSTLER_BIN=$(BENCH)/ostler $(BENCH)/examples/evictions $(if $(SMALLEST),3 100)
+
 .PHONY: fuzz-ray oracle-kube oracle-karpenter oracle-karpenter-live bench-karpenter bench-day bench-ray \
 	bench-kubernetes bench-kubernetes-load bench-kubernetes-idle bench-offerings bench-week bench-kuberay \
 	bench-page bench-latency bench-libraries bench-prediction bench-aws bench-handover bench-queries bench-idle \
-	bench-plan bench-polars bench-store bench-consolidation
+	bench-plan bench-polars bench-store bench-evictions bench-consolidation

@@ -51,6 +51,7 @@ async def kubernetes(suite: Suite) -> None:
     await suite.run(
         *on_control_planes("kubernetes", system, system.module("kubernetes"), 3),
         *(module("kubernetes", system, name, share) for name, share in cores.items()),
+        replace(module("kubernetes", system, "on_call", CONTROL_PLANE), user="namespace-root"),
         Job("kubernetes", "oracle-karpenter", ["make", "oracle-karpenter", "SMALLEST=1"]),
     )
 
@@ -106,6 +107,7 @@ async def benchmarks(suite: Suite) -> None:
         "idle": LIGHT,
         "polars": LIGHT,
         "store": LIGHT,
+        "evictions": LIGHT,
         "offerings": LIGHT,
         "page": RAY,
         "ray": 0,

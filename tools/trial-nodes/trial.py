@@ -15,6 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import apps
+import on_call
 from cluster import Failure, Object, get, is_ready, kubectl, name_of, run, start_control_plane, wait_until
 from machines import Machine, Provider, create_network, serve
 
@@ -49,7 +50,7 @@ def leader() -> Object:
 
 
 def status() -> str:
-    return kubectl("exec", NAMESPACE, name_of(leader()), "--", "ostler", "status", "--token-file=/etc/ostler-api/token")
+    return kubectl("exec", NAMESPACE, name_of(leader()), "--", "ostler", "status")
 
 
 class Trial:
@@ -57,6 +58,7 @@ class Trial:
         self.provider = Provider(disks)
         self.helm = helm
         self.image = image
+        self.evicted_pod = ""
 
     def install(self) -> None:
         """The chart starts two replicas of Ostler."""
@@ -103,6 +105,7 @@ class Trial:
 
     def replace(self) -> None:
         """The last node is replaced by a cheaper one under traffic."""
+        self.evicted_pod = name_of(apps.ready_pods("pair")[0])
         with apps.no_failed_request():
             self.wait_for_termination(self.release_machine_of("lone"))
         self.expect_machines(["small"], launches=4)
@@ -137,11 +140,20 @@ class Trial:
         apps.wait_until_serving()
         self.expect_machines(["small"], launches=6)
 
+    def answer_questions(self) -> None:
+        """The commands of the on-call page work from the host. The node that they drain is replaced."""
+        machine = self.machine_of("lone")
+        on_call.run_page(self.evicted_pod, machine.name, "small")
+
+        self.wait_for_termination(machine)
+        apps.wait_until_serving()
+        self.expect_machines(["small"], launches=7)
+
     def shrink(self) -> None:
         """Without pods, no node is left."""
         kubectl("delete", "deployments", "--all")
         wait_until("the nodes are gone", lambda: [name_of(one) for one in get("nodes")] == ["system"])
-        self.expect_machines([], launches=6)
+        self.expect_machines([], launches=7)
 
     def machine_of(self, app: str) -> Machine:
         return self.provider.running()[apps.ready_pods(app)[0]["spec"]["nodeName"]]
@@ -190,7 +202,7 @@ def main() -> int:
         print(time.strftime("%M:%S ", time.gmtime(time.monotonic() - began)), text, flush=True)
 
     try:
-        for step in [trial.install, trial.grow, *moves, *faults, trial.shrink]:
+        for step in [trial.install, trial.grow, *moves, *faults, trial.answer_questions, trial.shrink]:
             say(step.__doc__)
             step()
     except Failure as failure:

@@ -9,6 +9,7 @@ use crate::exit::{Trouble, say};
 use cluster::InCluster;
 use direct::Direct;
 use http::{Response, StatusCode};
+use ostler_console::explain::Past;
 use ostler_console::{EntryQuery, LEADER_HEADER, WARNING_HEADER};
 use ostler_model::WorkloadId;
 use ostler_planner::Action;
@@ -130,6 +131,14 @@ impl Api {
 
     pub(crate) fn journal(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, Trouble> {
         self.get("/api/v1/entries", &EntryQuery::from(query))
+    }
+
+    /// The disruptions that a name may mean. An older Ostler keeps none.
+    pub(crate) fn past(&self, what: &str, workload: Option<&str>) -> Result<Option<Past>, Trouble> {
+        match self.get("/api/v1/disruptions", &[("what", Some(what)), ("workload", workload)]) {
+            Err(Trouble::NotOstler { .. }) => Ok(None),
+            past => past.map(Some),
+        }
     }
 
     /// Returns once the action is in the store. Needs the admin token.

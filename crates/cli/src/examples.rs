@@ -77,26 +77,31 @@ const EXAMPLES: &[(&str, &str)] = &[
     (
         "status",
         "ostler status
+         # The Ostler in a Kubernetes cluster
+         ostler status --context prod
          # List every node
          ostler status -v
          ostler status --json | jq .providers",
     ),
     (
         "explain",
-        "# Why is this pod pending?
-         ostler explain pod:default/web-0
+        "# Why is this pod pending, or who evicted it?
+         ostler explain pod/shop/web-0 --context prod
+         ostler explain node/ip-10-0-3-21.ec2.internal -n ostler
          # Why does this pool not grow?
          ostler explain pool:gpu",
     ),
     (
         "journal",
         "ostler journal --since 2h --subject pool:gpu
+         ostler journal --subject pod/web-0 --context prod
          ostler journal -f",
     ),
     (
         "pause",
         "ostler pause -f ostler.yaml
-         ostler pause --only-disruption -f ostler.yaml
+         # Stop all evictions in a Kubernetes cluster
+         ostler pause --only-disruption --context prod
          ostler pause train --api http://10.0.0.5:8270 --token-file admin-token",
     ),
     ("resume", "ostler resume --all -f ostler.yaml"),

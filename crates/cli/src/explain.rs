@@ -10,7 +10,7 @@ use crate::out::Out;
 use crate::store;
 use crate::table::columns;
 use clap::Args;
-use ostler_console::explain::{self, Because, Explanation, Found, LogEnd, SHOWN_MAX, Wanted};
+use ostler_console::explain::{self, Because, Explanation, Found, LogEnd, Past, SHOWN_MAX, Wanted};
 use ostler_console::{JournalLine, journal_line, utc};
 use ostler_model::WorkloadId;
 use ostler_store::{JournalQuery, Store, Subject};
@@ -60,18 +60,21 @@ pub(crate) fn explain(args: &ExplainArgs, out: &mut Out) -> Result<Exit, Trouble
     let store = store_to_read(args, &api)?;
     let journal = store.as_deref().map_or(Source::Api(&api), Source::Store);
 
-    let found = explain::find(&status, &wanted);
+    let has_pods = status.workloads.iter().any(|workload| workload.kind == "kubernetes");
+    let past = if has_pods && Past::may_have(&wanted) { api.past(&what, wanted.workload())? } else { None };
+    let (found, disruptions) = explain::find_with_past(&status, past.as_ref(), &wanted);
     let mut explanations = Vec::new();
     for one in found.iter().take(SHOWN_MAX) {
         let explanation = explain::explanation(one, &status);
         let log = explanation.details.as_deref().and_then(log_of);
         explanations.push(Explanation { log, journal: lately(&journal, one)?, ..explanation });
     }
-    if found.is_empty() {
+    if found.is_empty() && !past.as_ref().is_some_and(|past| past.has_a_pod(&wanted)) {
         explanations = gone::explanations(&journal, &wanted, &status)?;
     }
+    explanations.extend(disruptions);
     if explanations.is_empty() {
-        return nothing_found(&what, &wanted, &status);
+        return nothing_found(&what, &wanted, &status, past.as_ref());
     }
 
     // The paths in a cluster's answers are not those of this host.
@@ -88,14 +91,21 @@ pub(crate) fn explain(args: &ExplainArgs, out: &mut Out) -> Result<Exit, Trouble
     Ok(Exit::Done)
 }
 
-fn nothing_found(what: &str, wanted: &Wanted<'_>, status: &Status) -> Result<Exit, Trouble> {
+fn nothing_found(
+    what: &str,
+    wanted: &Wanted<'_>,
+    status: &Status,
+    past: Option<&Past>,
+) -> Result<Exit, Trouble> {
     if let Some(why) = wanted.blind_spot(status) {
         return Err(Trouble::DoesNotKnow { why });
     }
 
     let near = explain::nearest(status, wanted);
     let near = near.map_or_else(String::new, |name| format!(" Did you mean `{name}`?"));
-    say(&format!("nothing found for `{what}`.{near} `ostler status -v` lists all names [OSTLER-U010]"));
+    let when =
+        past.map(|past| format!(": not now, and not in {}", past.reach(status.at))).unwrap_or_default();
+    say(&format!("nothing found for `{what}`{when}.{near} `ostler status -v` lists all names [OSTLER-U010]"));
     Ok(Exit::No)
 }
 

@@ -1,5 +1,7 @@
 //! `ostler status`: the pools, nodes and demand of a running Ostler.
 
+mod days;
+
 use crate::api::Api;
 use crate::args::{Format, FormatArgs, TargetArgs};
 use crate::exit::{Exit, Trouble};
@@ -77,7 +79,10 @@ fn show(api: &Api, args: &StatusArgs, out: &mut Out) -> Result<(), Trouble> {
     match args.format.format {
         Format::Json if args.watch => out.json_line(&status)?,
         Format::Json => out.json(&status)?,
-        Format::Text => text(&view(&status), args.verbose, out)?,
+        Format::Text => {
+            text(&view(&status), args.verbose, out)?;
+            days::text(&status, args.verbose, out)?;
+        }
     }
     Ok(())
 }

@@ -7,6 +7,8 @@
 
 mod admin;
 mod chronicle;
+mod costs;
+mod disruptions;
 pub mod explain;
 mod guard;
 mod japanese;
@@ -28,6 +30,8 @@ mod wording;
 mod words;
 
 pub use admin::{ActionError, Admin, WARNING_HEADER};
+pub use costs::{DayView, PoolDay, day_views, hourly_price};
+pub use disruptions::Moment;
 pub use left_alone::{left_alone, shell_word, unowned_notice};
 pub use read_model::{
     Counters, Journal, JournalLine, LaunchCount, ReadModel, Role, ShadowCount, ShadowSavings, journal_in_file,

@@ -6,6 +6,7 @@ use ostler_model::Timestamp;
 use ostler_model::kube::PodCounts;
 use ostler_store::{JournalQuery, JournalRecord, SqliteStore, Store, StoreError};
 use ostler_wire::Status;
+use ostler_wire::archive::Archive;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -49,6 +50,11 @@ pub trait ReadModel: Send + Sync + Debug {
     /// The stored journal, if there is one.
     fn journal(&self) -> Option<Journal> {
         self.store().map(journal_in_file)
+    }
+
+    /// Past disruptions as they are now, and that time.
+    fn archive(&self) -> Option<(Archive, Timestamp)> {
+        None
     }
 
     /// Whether this replica leads.
@@ -135,6 +141,8 @@ pub struct Counters {
     pub terminations_failed: BTreeMap<(String, String), u64>,
     /// Drains that the workload refused, by workload.
     pub drains_rejected: BTreeMap<String, u64>,
+    /// What machines have cost, in millionths, by workload and pool.
+    pub costs: BTreeMap<(String, String), u64>,
     /// Evictions and waits, by Kubernetes workload.
     pub pods: BTreeMap<String, PodCounts>,
     /// How long ago each kind of object was last known to be current, by workload.

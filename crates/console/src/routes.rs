@@ -1,7 +1,7 @@
 //! The paths of the API. `docs/reference/api.md` documents them.
 
 use crate::chronicle::{self, Chronicle};
-use crate::explain::explained;
+use crate::explain::{Past, Wanted, explained};
 use crate::guard::guard;
 use crate::language::Language;
 use crate::page;
@@ -9,7 +9,7 @@ use crate::read_model::{ReadModel, Role};
 use crate::search::EntryQuery;
 use crate::stream::{self, PAGE, Pictures};
 use crate::view::view;
-use crate::{Tokens, admin, metrics, problem, search, standby};
+use crate::{Tokens, admin, disruptions, metrics, problem, search, standby};
 use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, Path, Query, State};
 use axum::http::StatusCode;
@@ -74,6 +74,7 @@ pub(crate) fn router(model: Arc<dyn ReadModel>, tokens: Tokens, stopped: watch::
         .route("/api/v1/entries", get(entries))
         .route("/api/v1/stream", get(stream))
         .route("/api/v1/explain", get(explain))
+        .route("/api/v1/disruptions", get(disrupted))
         .route("/api/v1/demo", post(act))
         .route("/api/v1/admin/actions", post(admin::act))
         .route("/api/v1/admin/log", get(admin::log))
@@ -144,9 +145,11 @@ struct Search {
 /// Past decisions, newest first: of the store if there is one, otherwise the latest.
 async fn journal(State(shared): Model, Query(search): Query<Search>) -> Result<Response, Problem> {
     let found = tokio::task::spawn_blocking(move || match shared.model.journal() {
-        Some(journal) => {
+        Some(_) => {
             let picture = shared.pictures.newest(&*shared.model);
-            search::stored(&journal, &search.text, search.before, |workload| picture.vocabulary(workload))
+            search::stored(&*shared.model, &search.text, search.before, |workload| {
+                picture.vocabulary(workload)
+            })
         }
         None => Ok(search::recent(shared.model.recent(), &search.text)),
     });
@@ -156,9 +159,7 @@ async fn journal(State(shared): Model, Query(search): Query<Search>) -> Result<R
 
 /// The entries of the journal as they are stored, for the command line.
 async fn entries(State(shared): Model, Query(query): Query<EntryQuery>) -> Result<Response, Problem> {
-    let found = tokio::task::spawn_blocking(move || {
-        shared.model.journal().map_or(Ok(Vec::new()), |journal| journal(&query.into()))
-    });
+    let found = tokio::task::spawn_blocking(move || disruptions::entries(&*shared.model, &query.into()));
     let found = found.await.map_err(|error| problem::internal(error.to_string()))?;
     Ok(Json(found.map_err(failed)?).into_response())
 }
@@ -169,6 +170,7 @@ fn failed(error: StoreError) -> Problem {
 
 #[derive(Deserialize)]
 struct What {
+    #[serde(default)]
     what: String,
     workload: Option<String>,
     #[serde(default)]
@@ -182,6 +184,15 @@ async fn explain(
     let found =
         tokio::task::spawn_blocking(move || explained(&*shared.model, &what, workload.as_deref(), lang));
     Ok(Json(found.await.map_err(|error| problem::internal(error.to_string()))?).into_response())
+}
+
+async fn disrupted(State(shared): Model, Query(query): Query<What>) -> Result<Response, Problem> {
+    let found = tokio::task::spawn_blocking(move || {
+        let (archive, now) = shared.model.archive()?;
+        Some(Past::search(&archive, &Wanted::new(&query.what, query.workload.as_deref()), now))
+    });
+    let found = found.await.map_err(|error| problem::internal(error.to_string()))?;
+    Ok(Json(found.ok_or_else(problem::not_found)?).into_response())
 }
 
 /// A button of a demo.

@@ -1,7 +1,8 @@
 //! Past decisions, found by their words.
 
+use crate::disruptions::{Moment, entries};
 use crate::language::Language;
-use crate::read_model::{Journal, JournalLine};
+use crate::read_model::{JournalLine, ReadModel};
 use crate::wording::sentence;
 use ostler_lifecycle::Event;
 use ostler_model::{Timestamp, WorkloadId};
@@ -59,7 +60,7 @@ impl From<EntryQuery> for JournalQuery {
 /// Entries of a store with this text, newest first, from before the one with this number. `words` are the terms of a
 /// workload by its name.
 pub(crate) fn stored(
-    journal: &Journal,
+    model: &dyn ReadModel,
     text: &str,
     before_seq: Option<u64>,
     words: impl Fn(&str) -> Vocabulary,
@@ -71,14 +72,14 @@ pub(crate) fn stored(
     if text.is_ascii() {
         let text = Some(text.trim().to_owned()).filter(|text| !text.is_empty());
         let query = JournalQuery { text, before_seq, limit: PAGE, ..JournalQuery::default() };
-        return Ok(journal(&query)?.into_iter().map(translated).collect());
+        return Ok(entries(model, &query)?.into_iter().map(translated).collect());
     }
     // The store holds only the English sentence. Most entries repeat another one, so each is judged once.
     let text = text.trim().to_lowercase();
     let mut query = JournalQuery { before_seq, limit: MAX_QUERY_LIMIT, ..JournalQuery::default() };
     let (mut judged, mut found) = (HashMap::new(), Vec::new());
     for _ in 0..BATCHES_MAX {
-        for record in journal(&query)? {
+        for record in entries(model, &query)? {
             query.before_seq = Some(record.seq);
             let has_it =
                 judged.entry((record.workload.clone(), record.entry.message.clone())).or_insert_with(|| {
@@ -114,6 +115,9 @@ fn japanese(record: &JournalRecord, words: Vocabulary) -> Option<String> {
     struct Data {
         reason: Reason,
         event: Option<Event>,
+    }
+    if let Ok(moment) = serde_json::from_str::<Moment>(&record.entry.data) {
+        return Some(moment.text(Language::Japanese));
     }
     let Data { reason, event } = serde_json::from_str(&record.entry.data).ok()?;
     let said = |language| sentence(&reason, event.as_ref(), words, record.entry.at, language);

@@ -38,7 +38,7 @@ impl Admin for StatusStore {
         match tokio::time::timeout(Duration::from_millis(PATIENCE.0), answered).await {
             Ok(Ok(Outcome::Accepted)) => {
                 tracing::info!(workload = %line.workload, subject = %line.subject, "{} [{}]", line.message, line.code);
-                self.acted(line);
+                self.show(line);
                 Ok(())
             }
             Ok(Ok(Outcome::Refused(why))) => Err(ActionError::Impossible(why)),

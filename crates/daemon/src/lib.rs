@@ -9,6 +9,7 @@
 
 mod admin;
 mod admin_token;
+mod archive;
 mod aws;
 mod calls;
 mod ceiling;

@@ -1,6 +1,7 @@
 //! The loop: one input at a time into the engine, each output to whoever does it.
 
 use crate::admin::ACTIONS_MAX;
+use crate::archive::{Saver, Scene};
 use crate::clock::{now, until};
 use crate::connections::Connections;
 use crate::error::DaemonError;
@@ -88,6 +89,7 @@ pub async fn run(
         status.clone(),
         sender.clone(),
     )?;
+    let saver = Saver::start(options.connections.config(), status.clone(), options.claims.clone()).await;
     on_status(status.clone());
     let _savings = crate::savings::follow(status.clone());
     let (request_broker, mut requests) = RequestBroker::new();
@@ -141,12 +143,14 @@ pub async fn run(
                 shell.wake_at = None;
                 shell.handle(Input::Tick);
             }
-            _ = beat.tick() => {}
+            _ = beat.tick() => shell.status.keep_archive(),
             error = &mut lost => break Err(error.unwrap_or(DaemonError::Part("the thread that writes the store"))),
             () = &mut shutdown => break Ok(()),
         }
     };
     inputs.close();
+    shell.status.keep_archive();
+    saver.stop().await;
     let connections = shell.connections.clone();
     let store_writer = shell.stop();
     if ended.is_ok() {
@@ -304,6 +308,8 @@ impl Shell {
                 self.planning.plan(snapshot, move |took| status.planned(took));
             }
             Output::Commit { workload, expected_version, plan } => {
+                // The evictions that have led to this plan go into the journal with it.
+                self.status.keep_archive();
                 let wording = self.connections.wording(&workload, &plan);
                 self.store_writer.commit(workload, expected_version, plan, wording);
             }
@@ -348,12 +354,18 @@ impl Shell {
         if config.is_some_and(|config| config.policy.is_shadow()) {
             return; // the workload's users would take what would be for what is
         }
+        self.status.archivist.follow_prices(workload, &plan.report);
         self.executor.cancel_launches(workload, &plan.report.unneeded_launches);
         // A plan names demand by its place in the observation that it was made from. A newer one has other places.
         let Some(snapshot) = snapshot else { return };
         let Some((state, _)) = snapshot.seen() else {
             return; // nobody there to be told
         };
+        if let Some(cluster) = &state.cluster {
+            let changes = &plan.memory.as_ref().unwrap_or(&snapshot.memory).kube.changes;
+            let scene = Scene { workload, cluster, records: &records, changes, report: &plan.report };
+            self.status.archivist.follow_drains(&scene).into_iter().for_each(|line| self.status.show(line));
+        }
         if let Some(config) = config {
             self.idle_hooks.follow(config, &plan.report);
         }

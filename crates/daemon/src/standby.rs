@@ -6,6 +6,7 @@ use crate::store_writer::{host_name, process_name};
 use ostler_console::{Admin, Counters, Journal, JournalLine, ReadModel, Role, journal_in_file};
 use ostler_model::Timestamp;
 use ostler_wire::Status;
+use ostler_wire::archive::Archive;
 use ostler_workload_kubernetes::lease::Wait;
 use parking_lot::Mutex;
 use std::net::SocketAddr;
@@ -133,6 +134,10 @@ impl ReadModel for Standby {
 
     fn journal(&self) -> Option<Journal> {
         self.store().map(journal_in_file).or_else(|| self.status.get()?.journal())
+    }
+
+    fn archive(&self) -> Option<(Archive, Timestamp)> {
+        self.status.get()?.archive()
     }
 
     fn role(&self) -> Role {

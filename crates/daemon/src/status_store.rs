@@ -1,6 +1,7 @@
 //! What is known, for everybody who asks.
 
 use crate::admin::ActionRequest;
+use crate::archive::Archivist;
 use crate::clock::now;
 use crate::connections::Connections;
 use crate::heartbeat::Heartbeat;
@@ -17,6 +18,7 @@ use ostler_model::{
 };
 use ostler_planner::{InstanceReport, Plan, Reason, Report, Step};
 use ostler_savings::{Question, Savings};
+use ostler_wire::archive::Archive;
 use ostler_wire::{NodeStatusLine, ProviderStatus, Status, WorkloadStatus};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -30,6 +32,7 @@ use tokio::sync::mpsc;
 pub struct StatusStore {
     pub(crate) connections: Arc<Connections>,
     pub(crate) actions: mpsc::Sender<ActionRequest>,
+    pub(crate) archivist: Archivist,
     pub(crate) journal: OnceLock<Arc<JournalReader>>,
     heartbeat: Heartbeat,
     started_at: Timestamp,
@@ -79,6 +82,7 @@ impl StatusStore {
         Self {
             connections,
             actions,
+            archivist: Archivist::default(),
             journal: OnceLock::new(),
             heartbeat,
             started_at: now(),
@@ -191,8 +195,19 @@ impl StatusStore {
         );
     }
 
-    /// An action is in the store.
-    pub(crate) fn acted(&self, line: JournalLine) {
+    /// Records the evictions since the last call, and counts the cost until now.
+    pub(crate) fn keep_archive(&self) {
+        for (id, connected) in self.connections.workloads() {
+            self.archivist.count_costs(&id);
+            for eviction in connected.workload.take_evictions() {
+                let plan = self.state.lock().workloads.get(&id).and_then(|known| known.plan.clone());
+                self.show(self.archivist.evicted(&id, eviction, plan.as_ref().map(|plan| &plan.report)));
+            }
+        }
+    }
+
+    /// Adds a line that is not part of a plan, such as that of an action.
+    pub(crate) fn show(&self, line: JournalLine) {
         let mut state = self.learn();
         // The plan that follows from it may have been quicker.
         let place = state.recent.partition_point(|later| later.at >= line.at);
@@ -410,6 +425,7 @@ impl ReadModel for StatusStore {
         let savings: BTreeMap<_, _> =
             state.savings.iter().map(|(id, history)| (id.clone(), history.lines.clone())).collect();
         drop(state);
+        notices.extend(self.archivist.notice());
         notices.extend(self.unread_scales());
         notices.extend(self.connections.warnings());
         let whole = |Known { status, nodes, cluster, plan }: Known| {
@@ -440,6 +456,7 @@ impl ReadModel for StatusStore {
             notices,
             workloads,
             providers,
+            days: self.archivist.days(),
         }
     }
 
@@ -453,7 +470,12 @@ impl ReadModel for StatusStore {
             .workloads
             .keys()
             .filter_map(|id| Some((id.to_string(), self.connections.workload(id)?.workload.ages())));
-        Counters { pods: pods.collect(), ages: ages.collect(), ..state.counters.clone() }
+        Counters {
+            pods: pods.collect(),
+            ages: ages.collect(),
+            costs: self.archivist.costs(),
+            ..state.counters.clone()
+        }
     }
 
     fn alive(&self) -> Result<(), String> {
@@ -469,6 +491,10 @@ impl ReadModel for StatusStore {
 
     fn recent(&self) -> Vec<JournalLine> {
         self.state.lock().recent.iter().cloned().collect()
+    }
+
+    fn archive(&self) -> Option<(Archive, Timestamp)> {
+        Some((self.archivist.archive(), now()))
     }
 
     fn journal(&self) -> Option<Journal> {

@@ -294,10 +294,16 @@ impl Work {
             tracing::warn!(%workload, "plan discarded: another Ostler may be the leader now [OSTLER-D014]");
             return Ok(()); // who waits for the Lease to be lost hears of it
         }
-        let commit = encode(&workload, expected, self.term, plan, wording);
+        let mut commit = encode(&workload, expected, self.term, plan, wording);
+        let status = self.trouble.status.clone();
+        let earlier = status.archivist.unjournalled(&workload);
+        let count = earlier.len();
+        commit.journal.splice(..0, earlier);
+
         let input = match self.store.commit(&commit) {
             Ok(version) => {
                 self.trouble.is_over();
+                status.archivist.journalled(&workload, count);
                 Input::Committed { workload, version }
             }
             Err(CommitError::TermLost { .. }) => {

@@ -334,7 +334,7 @@ impl Play {
             at: now,
             notices: Vec::new(),
             workloads: vec![status],
-            providers: Vec::new(),
+            ..Status::default()
         }
     }
 }

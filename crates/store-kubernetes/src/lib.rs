@@ -14,13 +14,16 @@
 //! | `NAME-provider-PROVIDER` | what a provider must remember ([`Document`]) |
 //!
 //! All together stay below 7 MiB. That is enough for the records of about 40,000 machines and 5,000 journal entries.
+//! The archive of disruptions and costs takes up to 4.4 MiB more, in `NAME-archive-0` to `-4` ([`ClusterPages`]).
 
 mod config_maps;
 mod document;
 mod format;
+mod pages;
 mod permissions;
 mod store;
 
 pub use document::Document;
+pub use pages::ClusterPages;
 pub use permissions::check_permissions;
 pub use store::KubernetesStore;

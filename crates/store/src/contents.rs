@@ -102,14 +102,22 @@ fn has_text(entry: &JournalEntry, text: &str) -> bool {
 
 fn matches(query: &JournalQuery, record: &JournalRecord) -> bool {
     record.seq > query.after_seq
-        && query.workload.as_ref().is_none_or(|workload| *workload == record.workload)
-        && query.subject.as_ref().is_none_or(|subject| is_about(&record.entry, subject))
-        && query.since.is_none_or(|since| record.entry.at >= since)
         && query.before_seq.is_none_or(|before| record.seq < before)
-        && query.text.as_ref().is_none_or(|text| has_text(&record.entry, text))
+        && query.selects(&record.workload, &record.entry)
 }
 
-/// What happens to the offerings and the machines of a pool concerns the pool too.
+impl JournalQuery {
+    /// Whether an entry is asked for, whatever its number.
+    pub fn selects(&self, workload: &WorkloadId, entry: &JournalEntry) -> bool {
+        self.workload.as_ref().is_none_or(|wanted| wanted == workload)
+            && self.subject.as_ref().is_none_or(|subject| is_about(entry, subject))
+            && self.since.is_none_or(|since| entry.at >= since)
+            && self.text.as_ref().is_none_or(|text| has_text(entry, text))
+    }
+}
+
+/// What happens to the offerings and the machines of a pool concerns the pool too, and so does every entry that names a
+/// node concern that node. A pod is also found without its namespace.
 fn is_about(entry: &crate::JournalEntry, subject: &crate::Subject) -> bool {
     let id = &subject.id;
     match (&*subject.kind, &*entry.subject.kind) {
@@ -118,6 +126,8 @@ fn is_about(entry: &crate::JournalEntry, subject: &crate::Subject) -> bool {
         ("pool", "instance") => {
             ['"', '/'].iter().any(|end| entry.data.contains(&format!("\"pool\":\"{id}{end}")))
         }
+        ("pod", "pod") => entry.subject.id.split_once('/').is_some_and(|(_, name)| name == id),
+        ("node", _) => entry.data.contains(&format!("\"node\":\"{id}\"")),
         _ => false,
     }
 }

@@ -18,6 +18,7 @@ mod error;
 mod history;
 mod lease;
 mod memory;
+mod pages;
 mod sqlite;
 
 pub use contents::Contents;
@@ -29,4 +30,5 @@ pub use error::{CommitError, LeaderError, StoreError};
 pub use history::{HISTORY_BYTES_MAX, HISTORY_KEPT, History};
 pub use lease::ForeignLease;
 pub use memory::MemoryStore;
+pub use pages::{FilePages, Pages};
 pub use sqlite::{DEFAULT_JOURNAL_ENTRIES, SqliteStore};

@@ -26,6 +26,24 @@ pub struct Status {
     pub workloads: Vec<WorkloadStatus>,
     /// Its providers, by name.
     pub providers: Vec<ProviderStatus>,
+    /// Cost and evictions of the last days, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub days: Vec<Day>,
+}
+
+/// What one pool cost on one day, and how many pods Ostler evicted from its nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Day {
+    /// The midnight in UTC with which it begins.
+    pub day: Timestamp,
+    /// The workload of the pool.
+    pub workload: WorkloadId,
+    /// The pool, with all of its offerings.
+    pub pool: String,
+    /// In millionths, at the prices that Ostler knew.
+    pub cost: u64,
+    /// Evictions that the API server accepted.
+    pub evictions: u64,
 }
 
 /// One workload.

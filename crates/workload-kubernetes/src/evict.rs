@@ -7,9 +7,10 @@ use crate::now;
 use crate::publish::{Events, Line, On};
 use kube::Client;
 use kube::api::Api;
-use ostler_drain::{Answer, DrainPod, Evictor, Step};
+use ostler_drain::{Answer, DrainPod, Evictor, Permits, Step};
 use ostler_kube_client::{evict, reason, retry_after, status};
 use ostler_model::{EndCause, Millis, NodeId};
+use ostler_workload::Eviction;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,14 +35,20 @@ pub(crate) async fn run(client: Client, cache: Arc<Cache>, events: Events, confi
     let mut evictor = Evictor::default();
     let mut under_way = JoinSet::new();
     loop {
-        let steps = decide(&mut evictor, &cache, &config);
+        let mut permits = cache.permits();
+        let steps = decide(&mut evictor, &cache, &config, &mut permits);
         let is_draining = steps.is_some();
 
         let mut asked = BTreeSet::new();
         for step in steps.into_iter().flatten() {
             match step {
                 Step::AskToLeave { pod, .. } => _ = asked.insert((pod.spec.namespace.clone(), pod.pod.name)),
-                step => _ = under_way.spawn(calls.clone().carry_out(step)),
+                Step::Evict { ref node, .. }
+                | Step::Mark { ref node, .. }
+                | Step::Cancel { ref node, .. } => {
+                    let cause = permits.get(node).copied().unwrap_or(EndCause::Asked);
+                    under_way.spawn(calls.clone().carry_out(step, cause));
+                }
             }
         }
         cache.ask_to_leave(asked);
@@ -59,9 +66,8 @@ pub(crate) async fn run(client: Client, cache: Arc<Cache>, events: Events, confi
 }
 
 /// Returns `None` if no node is being drained.
-fn decide(evictor: &mut Evictor, cache: &Cache, config: &Config) -> Option<Vec<Step>> {
+fn decide(evictor: &mut Evictor, cache: &Cache, config: &Config, permits: &mut Permits) -> Option<Vec<Step>> {
     let is_current = cache.is_current_enough_to_evict();
-    let mut permits = cache.permits();
 
     cache.read(|facts| {
         let drains = facts.drains(facts.pods.good.values());
@@ -70,15 +76,15 @@ fn decide(evictor: &mut Evictor, cache: &Cache, config: &Config) -> Option<Vec<S
         }
 
         let is_draining = !drains.is_empty();
-        let steps = evictor.step(&config.drain, drains, facts, &permits, is_current, now());
+        let steps = evictor.step(&config.drain, drains, facts, permits, is_current, now());
         is_draining.then_some(steps)
     })?
 }
 
 impl Calls {
-    async fn carry_out(self, step: Step) -> (Step, Answer) {
+    async fn carry_out(self, step: Step, cause: EndCause) -> (Step, Answer) {
         let result = match &step {
-            Step::Evict { pod, .. } => self.evict(pod).await,
+            Step::Evict { node, pod } => self.evict(node, pod, cause).await,
             Step::Mark { node, marks } => self.nodes.mark(node, marks).await.inspect_err(|error| {
                 tracing::warn!(%node, %error, "cannot note the drain's progress on the node, trying again later");
             }),
@@ -88,16 +94,30 @@ impl Calls {
         (step, result.map_or_else(|error| answer(&error), |()| Answer::Accepted))
     }
 
-    async fn evict(&self, pod: &DrainPod) -> Result<(), kube::Error> {
+    async fn evict(&self, node: &NodeId, pod: &DrainPod, cause: EndCause) -> Result<(), kube::Error> {
         let pods = Api::namespaced(self.client.clone(), &pod.spec.namespace);
         let result = evict(&pods, &pod.pod.name, &pod.pod.uid).await;
         match result.as_ref().map_err(status) {
-            Ok(()) => self.cache.counts().pods.evicted += 1,
+            Ok(()) => self.report(node, pod, cause),
             // There was no answer, or the pod was already gone.
             Err(None | Some(404 | 409)) => {}
             Err(Some(_)) => self.cache.counts().pods.evictions_refused += 1,
         }
         result
+    }
+
+    fn report(&self, node: &NodeId, DrainPod { pod, spec, .. }: &DrainPod, cause: EndCause) {
+        let name = format!("{}/{}", spec.namespace, pod.name);
+        let owner = pod.owner.as_ref().map(|owner| format!("{}/{}", owner.kind, owner.name));
+        let text = format!(
+            "Ostler evicted this pod to remove node {node} (reason: {cause}). `ostler explain pod/{name}` says more"
+        );
+        self.cache.counts().evicted(Eviction { at: now(), node: node.clone(), cause, pod: name, owner });
+
+        // The drain does not wait for the event.
+        let on = On::Pod { namespace: spec.namespace.clone(), name: pod.name.clone(), uid: pod.uid.clone() };
+        let events = self.events.clone();
+        tokio::spawn(async move { events.tell(&on, &Line::normal("Evicted", text)).await });
     }
 
     async fn cancel(&self, node: &NodeId, why: &str) -> Result<(), kube::Error> {

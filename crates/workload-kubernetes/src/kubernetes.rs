@@ -19,7 +19,7 @@ use ostler_drain::Permits;
 use ostler_model::kube::{HandoverAnswer, PodCounts};
 use ostler_model::{NodeId, WorkloadState};
 use ostler_workload::{
-    Capabilities, ChangeSignal, DrainAnswer, DrainRequest, Published, Workload, WorkloadError,
+    Capabilities, ChangeSignal, DrainAnswer, DrainRequest, Eviction, Published, Workload, WorkloadError,
 };
 use parking_lot::Mutex;
 use std::fmt;
@@ -143,6 +143,10 @@ impl Workload for KubernetesWorkload {
 
     fn pod_counts(&self) -> Option<PodCounts> {
         Some(self.cache.counts().pods)
+    }
+
+    fn take_evictions(&self) -> Vec<Eviction> {
+        std::mem::take(&mut self.cache.counts().evictions)
     }
 
     fn ages(&self) -> Vec<(&'static str, Duration)> {

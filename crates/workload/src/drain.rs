@@ -1,7 +1,7 @@
 //! Letting a node go, and what the workload says to it.
 
 use ostler_drain::Marks;
-use ostler_model::{EndCause, Millis, Motive, OfferingId, Policy, Timestamp};
+use ostler_model::{EndCause, Millis, Motive, NodeId, OfferingId, Policy, Timestamp};
 
 /// Why and how a node is to go.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -102,4 +102,19 @@ pub enum DrainAnswer {
     Accepted,
     /// The node stays at work, for this reason (the workload's words).
     Rejected(String),
+}
+
+/// An eviction that the API server has accepted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Eviction {
+    /// When the answer came.
+    pub at: Timestamp,
+    /// The node that is being drained.
+    pub node: NodeId,
+    /// Why it is drained.
+    pub cause: EndCause,
+    /// `NAMESPACE/NAME`.
+    pub pod: String,
+    /// The pod's controller, as `KIND/NAME`.
+    pub owner: Option<String>,
 }

@@ -17,7 +17,7 @@ mod read_only;
 mod scale_requests;
 
 pub use change_signal::ChangeSignal;
-pub use drain::{DrainAnswer, DrainCause, DrainRequest};
+pub use drain::{DrainAnswer, DrainCause, DrainRequest, Eviction};
 pub use error::WorkloadError;
 pub use publish::{
     Closing, Event, FailedLaunch, NodeNews, NodeNotice, PendingInstance, PendingLaunch, PodNews, PodNotice,
@@ -111,6 +111,11 @@ pub trait Workload: Send + Sync + Debug {
     /// What happened to pods, if the workload has any. Answers at once.
     fn pod_counts(&self) -> Option<PodCounts> {
         None
+    }
+
+    /// The evictions since the last call, oldest first. Answers at once.
+    fn take_evictions(&self) -> Vec<Eviction> {
+        Vec::new()
     }
 
     /// How long ago each kind of cached object was last known to be current. Answers at once.

@@ -10,6 +10,7 @@ mod kuberay;
 mod kubernetes;
 mod kwok;
 mod machines;
+mod on_call;
 mod polars_workers;
 mod ray;
 mod ray_client;

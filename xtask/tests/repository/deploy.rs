@@ -265,7 +265,10 @@ fn values_are_honoured() {
 
     let names = chart["Role mine/ostler"]["rules"].as_array().expect("rules");
     let names: Vec<_> = names.iter().filter_map(|rule| rule.get("resourceNames")).collect();
-    let records: Vec<_> = (0..8).map(|n| format!("ostler-records-{n}")).collect();
+    let records: Vec<_> = (0..8)
+        .map(|n| format!("ostler-records-{n}"))
+        .chain((0..5).map(|n| format!("ostler-archive-{n}")))
+        .collect();
     let records = [vec!["ostler-records".to_owned()], records, vec!["ostler-provider-p".to_owned()]].concat();
     assert_eq!(
         names,
@@ -431,10 +434,10 @@ fn alerts_and_dashboard_use_metrics_that_exist() {
 
 #[test]
 fn every_alert_has_advice() {
-    let page = text("docs/guides/monitoring.md");
+    let page = text("docs/guides/on-call.md");
     let alerts = text("deploy/helm/ostler/monitoring/alerts.yaml");
     for alert in alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
-        assert!(page.contains(&format!("`{alert}`")), "docs/guides/monitoring.md does not name {alert}");
+        assert!(page.contains(&format!("`{alert}`")), "docs/guides/on-call.md does not name {alert}");
     }
 }
 

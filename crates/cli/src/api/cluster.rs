@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
-/// A standby takes over within the 15 s of the usual Lease.
+/// A standby takes over within the 10 s of the usual Lease.
 const FAILOVER_WITHIN: Duration = Duration::from_secs(30);
 const PROBE_WITHIN: Duration = Duration::from_secs(5);
 

@@ -92,6 +92,17 @@ impl<'a> Wanted<'a> {
 
 /// Everything that has the name; if there is none, everything whose name begins with it or whose words have it.
 pub fn find<'s>(status: &'s Status, wanted: &Wanted<'_>) -> Vec<Found<'s>> {
+    let exact = find_exactly(status, wanted);
+    if !exact.is_empty() || wanted.name.is_empty() {
+        return exact;
+    }
+    let part = wanted.name.to_lowercase();
+    matching(status, wanted, &|text| text.starts_with(wanted.name), &|demand| {
+        demand.what.to_lowercase().contains(&part)
+    })
+}
+
+pub(super) fn find_exactly<'s>(status: &'s Status, wanted: &Wanted<'_>) -> Vec<Found<'s>> {
     if let Some(name) = wanted.literal {
         let any_kind = Wanted { kind: None, name, literal: None, workload: wanted.workload };
         let found = matching(status, &any_kind, &|text| text == name, &|_| false);
@@ -100,15 +111,8 @@ pub fn find<'s>(status: &'s Status, wanted: &Wanted<'_>) -> Vec<Found<'s>> {
         }
     }
 
-    let exact = matching(status, wanted, &|text| text == wanted.name, &|demand| {
+    matching(status, wanted, &|text| text == wanted.name, &|demand| {
         demand.what == wanted.name || wanted.name.parse() == Ok(demand.index)
-    });
-    if !exact.is_empty() || wanted.name.is_empty() {
-        return exact;
-    }
-    let part = wanted.name.to_lowercase();
-    matching(status, wanted, &|text| text.starts_with(wanted.name), &|demand| {
-        demand.what.to_lowercase().contains(&part)
     })
 }
 

@@ -3,10 +3,12 @@
 mod advice;
 mod facts;
 mod find;
+mod past;
 mod pod;
 
 pub use facts::explanation;
 pub use find::{Found, Wanted, find, kind_and_name, nearest};
+pub use past::{Past, find_with_past};
 
 use crate::japanese;
 use crate::language::Language;
@@ -115,7 +117,10 @@ pub(crate) fn explained(
     language: Language,
 ) -> Vec<Explanation> {
     let (status, recent) = (model.status(), model.recent());
-    let found = find(&status, &Wanted::new(what, workload));
+    let wanted = Wanted::new(what, workload);
+    let archive = Past::may_have(&wanted).then(|| model.archive()).flatten();
+    let past = archive.map(|(archive, now)| Past::search(&archive, &wanted, now));
+    let (found, disruptions) = past::find_with_past_in(&status, past.as_ref(), &wanted, language);
     let lately = |one: &Found<'_>| -> Vec<JournalLine> {
         let subjects: Vec<String> =
             one.subjects().into_iter().map(|(kind, id)| format!("{kind}:{id}")).collect();
@@ -127,5 +132,6 @@ pub(crate) fn explained(
     };
     let each = found.iter().take(SHOWN_MAX);
     each.map(|one| Explanation { journal: lately(one), ..facts::explanation_in(one, &status, language) })
+        .chain(disruptions)
         .collect()
 }

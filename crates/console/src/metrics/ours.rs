@@ -3,7 +3,6 @@
 use super::Kind::{Counter, Gauge, Histogram};
 use super::{Facts, Metric, Samples};
 use crate::view::demand_views;
-use ostler_lifecycle::StateName;
 use ostler_model::kube::PodCounts;
 use ostler_model::{NodeStatus, Price};
 use ostler_planner::Reason;
@@ -145,11 +144,12 @@ metrics! {
         pools(f, s, |s, names, pool| s.add(&names, f64::from(pool.backing_off_until.is_some())));
     };
     "ostler_price_per_hour" Gauge ["workload", "pool"] "What the pool's machines cost in an hour, from the configured prices." => |f, s| {
-        pools(f, s, |s, names, pool| {
-            let machines = pool.states.iter().filter(|(state, _)| !BEFORE_A_MACHINE.contains(state));
-            let price = pool.price.times(machines.map(|(_, &count)| u64::from(count)).sum());
-            s.add(&names, price.0 as f64 / 1_000_000.0);
-        });
+        pools(f, s, |s, names, pool| s.add(&names, crate::hourly_price(pool).0 as f64 / 1_000_000.0));
+    };
+    "ostler_cost" Counter ["workload", "pool"] "What the pool's machines have cost while this replica led, with all of its offerings." => |f, s| {
+        for ((workload, pool), &cost) in &f.counters.costs {
+            s.add(&[workload, pool], cost as f64 / 1_000_000.0);
+        }
     };
     "ostler_last_launch_cost_per_hour" Gauge ["workload"] "What the machines of the last launch for demand cost in an hour." => |f, s| last_launch(f, s, |last| last.quote.cost);
     "ostler_last_launch_bound_per_hour" Gauge ["workload"] "No machines for the same demand cost less than this; 0 if nothing was proven." => |f, s| last_launch(f, s, |last| last.quote.bound);
@@ -213,8 +213,6 @@ metrics! {
 }
 
 /// States in which there is no machine to pay for yet.
-const BEFORE_A_MACHINE: &[StateName] = &[StateName::Queued, StateName::Requested];
-
 /// Adds up a value of each machine that is left alone, by reason.
 fn held(facts: &Facts, samples: &mut Samples, value: fn(Price) -> f64) {
     for workload in &facts.status.workloads {

@@ -43,6 +43,7 @@ export const japanese = {
   time: "履歴", timeSpan: "期間", spans: { hour: "1時間", day: "1日", month: "30日" }, lookBack: "見る時点",
   present: "現在", asItWas: (moment) => `${moment} の様子`, back: "現在に戻る",
   charts: { machines: "ノード", waits: "Pending", wait: "待ち時間", price: "1時間あたりの費用" },
+  days: "直近7日間の費用と退避", dayHeads: ["日付 (UTC)", "プール", "費用", "退避"], total: "合計",
   spent: (price) => `合計 ${price}`, waited: (median, most) => `p50 ${median} · p95 ${most}`,
   older: "もっと前", soldOut: "在庫切れ", refusals: "断られた起動", advice: "どうすれば変わるか", capped: (n) => `${n} 台に制限中`,
   token: "API トークン", signIn: "サインイン", adminToken: "管理トークン", maximum: "最大台数", cancel: "キャンセル",

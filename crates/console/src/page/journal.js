@@ -17,7 +17,7 @@ const SIGNS = [
   { codes: /^action$/, mark: "›", kind: "action" },
   { codes: /^launch_/, mark: "+", kind: "coming" },
   { codes: /^node_joined/, mark: "✓", kind: "ready" },
-  { codes: /^removed/, mark: "−", kind: "leaving" },
+  { codes: /^removed|^disruption$|^evicted$/, mark: "−", kind: "leaving" },
   { codes: /^/, mark: "·", kind: "" },
 ];
 const sign = (line) => SIGNS.find(({ codes }) => codes.test(line.code));
@@ -91,12 +91,14 @@ function begin(place) {
 }
 
 /** What it is about, and what happened. */
-export function about({ subject, message: text, ja, workload }) {
+export function about({ subject, code, message: text, ja, workload }) {
   const message = { text, ja };
   if (/^workload:?$/.test(subject)) return [workload, message];
   const [kind, id] = [subject.slice(0, subject.indexOf(":")), subject.slice(subject.indexOf(":") + 1)];
   // The message of a step begins with the pool of the machine.
   if (kind === "instance") return [machineName(subject), { text: text.replace(/^\S+: /, ""), ja }];
+  // The message of a disruption has the names in it.
+  if (code === "disruption" || code === "evicted") return ["", message];
   const pod = kind === "demand" && /^pods? (?:like )?(\S+) /.exec(id);
   return [pod ? podName(pod[1]) : kind === "node" ? machineName(subject) : id, message];
 }

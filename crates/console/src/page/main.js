@@ -7,7 +7,7 @@ import { drawJournal } from "./journal.js";
 import { drawMachines, ticks } from "./machines.js";
 import { drawStage } from "./stage.js";
 import { drawThen, drawTime, past } from "./time.js";
-import { drawProblems, drawSummary } from "./summary.js";
+import { drawDays, drawProblems, drawSummary } from "./summary.js";
 import { drawWaiting } from "./waiting.js";
 import { closeWhy, openWhy, refresh } from "./why.js";
 import { applyLanguage, clock, names, switchLanguage, t } from "./words.js";
@@ -71,6 +71,7 @@ function paint() {
   drawMachines(byId("machines"), shown, why);
   drawWaiting(byId("waiting"), shown.head, why);
   drawTime(byId("time"), state, draw);
+  drawDays(byId("days"), shown.head);
   drawThen(byId("then"), draw);
   byId("journal").redraw = draw;
   drawJournal(byId("journal"), { pools: shown.head.pools, log: state.log.filter((line) => line.at <= shown.at || shown === state) });

@@ -23,3 +23,18 @@ export function drawProblems(place, head) {
     ...notes.map((text) => el("p", { className: "note" }, text)),
   ]);
 }
+
+/** Cost and evictions of the last week, with a row for each day and pool. */
+export function drawDays(place, { days = [] }) {
+  place.hidden = days.length === 0;
+  const row = (name, pool, { cost, evictions }) => el("tr", null, el("th", { scope: "row" }, name),
+    [pool, price(cost), evictions.toLocaleString(t.locale)].map((text) => el("td", null, text)));
+  const sum = (name) => days.reduce((all, day) => all + day[name], 0);
+  renew(place, [days, t.language], () => [
+    el("div", { className: "title" }, el("h2", null, t.days)),
+    el("table", { className: "days" },
+      el("thead", null, el("tr", null, t.dayHeads.map((text) => el("th", { scope: "col" }, text)))),
+      el("tbody", null, days.flatMap((day) => day.pools.map((pool) => row(day.date, pool.name, pool)))),
+      el("tfoot", null, row(t.total, "", { cost: sum("cost"), evictions: sum("evictions") }))),
+  ]);
+}

@@ -47,6 +47,7 @@ const english = {
   present: "now", asItWas: (moment) => `as it was at ${moment}`, back: "Back to now",
   charts: { machines: "Nodes", waits: "Pending", wait: "Waiting time", price: "Cost per hour" },
   spent: (price) => `${price} in total`, waited: (median, most) => `p50 ${median} · p95 ${most}`,
+  days: "Cost and evictions of the last 7 days", dayHeads: ["Day (UTC)", "Pool", "Cost", "Evictions"], total: "Total",
   older: "Older", soldOut: "sold out", refusals: "Refused launches", advice: "What would change this", capped: (n) => `capped at ${n}`,
   token: "API token", signIn: "Sign in", adminToken: "Admin token", maximum: "Maximum number of nodes", cancel: "Cancel",
   emptyLog: "The log is empty.", noLog: "Ostler has no log of this machine. Its provider may have one.",

@@ -4,6 +4,7 @@ mod machines;
 mod notes;
 mod waiting;
 
+use crate::costs::{DayView, day_views};
 use crate::language::{Coded, Text};
 use crate::read_model::{Counters, JournalLine, ReadModel};
 use crate::stage::Scene;
@@ -13,7 +14,7 @@ pub(crate) use machines::{Machine, Phase};
 use ostler_lifecycle::StateName;
 use ostler_model::{Millis, Timestamp};
 use ostler_planner::{PoolReport, Vocabulary};
-use ostler_wire::{ProviderStatus, WorkloadStatus};
+use ostler_wire::{ProviderStatus, Status, WorkloadStatus};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,6 +47,9 @@ pub(crate) struct Head {
     pools: Vec<Pool>,
     waiting: Vec<Waiting>,
     providers: Vec<Provider>,
+    /// The last week.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    days: Vec<DayView>,
     /// For a world to play with.
     scene: Option<Scene>,
 }
@@ -182,11 +186,25 @@ pub(crate) fn picture(model: &dyn ReadModel, before: Option<&Picture>, takes_act
         pools: pools.into_iter().take(LISTED_MAX).collect(),
         waiting: waiting.into_iter().take(LISTED_MAX).collect(),
         providers: status.providers.iter().map(provider).collect(),
+        days: week(&status),
         ostler: status.ostler,
         started_at: status.started_at,
         scene,
     };
     Picture { at: status.at, head: Arc::new(head), machines, log: model.recent() }
+}
+
+/// Costs are cut to hundredths, or the head would change and be sent again all the time.
+fn week(status: &Status) -> Vec<DayView> {
+    let mut days = day_views(status, 7);
+    for day in &mut days {
+        day.pools.truncate(LISTED_MAX);
+        for cost in day.pools.iter_mut().map(|pool| &mut pool.cost).chain([&mut day.cost]) {
+            *cost -= *cost % 10_000;
+        }
+    }
+    days.retain(|day| day.cost > 0 || day.evictions > 0);
+    days
 }
 
 fn counts(machines: &BTreeMap<String, Machine>, pools: &[Pool], waiting: &[Waiting]) -> Counts {

@@ -38,6 +38,8 @@ pub(super) fn select(connection: &Connection, query: &JournalQuery) -> rusqlite:
         "SELECT seq, workload, at_ms, subject_kind, subject_id, code, message, data FROM journal
          WHERE seq > ?1 AND (?2 IS NULL OR workload = ?2) AND (?3 IS NULL OR subject_kind = ?3 AND subject_id = ?4
                 OR ?3 = 'pool' AND subject_kind = 'pool' AND instr(subject_id, ?4 || '/') = 1
+                OR ?3 = 'pod' AND subject_kind = 'pod' AND substr(subject_id, instr(subject_id, '/') + 1) = ?4
+                OR ?3 = 'node' AND instr(data, '\"node\":\"' || ?4 || '\"')
                 OR ?3 = 'pool' AND subject_kind = 'instance'
                    AND (instr(data, '\"pool\":\"' || ?4 || '\"') OR instr(data, '\"pool\":\"' || ?4 || '/')))
            AND at_ms >= ?5 AND (?6 IS NULL OR seq < ?6)

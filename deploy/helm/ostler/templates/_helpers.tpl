@@ -60,10 +60,11 @@ as well. Every template includes this first. The first release ran one replica, 
 {{- if not (or .Values.persistence.enabled .Values.shadow) }}yes{{ end -}}
 {{- end }}
 
-{{/* ConfigMaps with records: those of the store, and one for each provider that must remember something. As a list in JSON. */}}
+{{/* ConfigMaps with records: those of the store and of its archive, and one for each provider that must remember something. As a list in JSON. */}}
 {{- define "ostler.records" -}}
 {{- $names := list (printf "%s-records" .Release.Name) -}}
 {{- range until 8 }}{{ $names = append $names (printf "%s-records-%d" $.Release.Name .) }}{{ end -}}
+{{- range until 5 }}{{ $names = append $names (printf "%s-archive-%d" $.Release.Name .) }}{{ end -}}
 {{- range $name, $provider := (fromYaml (include "ostler.config" .)).providers -}}
 {{- if eq $provider.type "externalgrpc" }}{{ $names = append $names (printf "%s-provider-%s" $.Release.Name $name) }}{{ end -}}
 {{- end -}}

@@ -16,6 +16,8 @@ use std::time::{Duration, Instant};
 pub(crate) struct Ostler {
     dir: tempfile::TempDir,
     pub(crate) api: String,
+    /// More variables for `ostler run`.
+    pub(crate) env: Vec<(&'static str, String)>,
     child: Option<Child>,
 }
 
@@ -23,7 +25,7 @@ impl Ostler {
     /// One that does not run yet.
     pub(crate) fn new() -> Self {
         let dir = tempfile::tempdir().expect("a directory");
-        Self { dir, api: free_address().to_string(), child: None }
+        Self { dir, api: free_address().to_string(), env: Vec::new(), child: None }
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
@@ -51,7 +53,7 @@ impl Ostler {
     pub(crate) fn start(&mut self, arguments: &[&str]) {
         let log = OpenOptions::new().create(true).append(true).open(self.path("log")).expect("a log");
         let mut command = Command::new(ostler_binary());
-        command.args(["run", "-f"]).arg(self.path("ostler.yaml")).args(arguments);
+        command.args(["run", "-f"]).arg(self.path("ostler.yaml")).args(arguments).envs(self.env.clone());
         command.stdin(Stdio::null()).stdout(Stdio::null());
         self.child = Some(command.stderr(log).spawn().expect("Ostler starts"));
     }

@@ -133,6 +133,7 @@ async fn several_nodes_become_one_cheaper() {
         .await;
     world.deploy(Deployment::of("web", 1, "2")).await;
     world.until("the small one fits beside it", |seen| seen.running("web") == 1).await;
+    let pod = world.see(|seen| seen.app("web")[0].metadata.name.clone()).expect("a name");
     world.scale("wide", 0).await;
     world
         .until("it moves to a small node", |seen| {
@@ -140,6 +141,22 @@ async fn several_nodes_become_one_cheaper() {
         })
         .await;
     world.throughout(Duration::from_secs(5), "and stays there", |seen| seen.pool("small").len() == 1).await;
+
+    // The record of the replacement outlasts the process.
+    world.ostler.stop();
+    world.start();
+    let new = world.see(|seen| seen.nodes.keys().next().cloned()).expect("a node");
+    for fact in [
+        "evicted by Ostler",
+        "(large), removed",
+        &format!("{new} (small)"),
+        "0.6 per hour",
+        "ReplicaSet/web-",
+    ] {
+        world.until_ostler_says(&format!("explain pod/{pod}"), fact).await;
+    }
+    world.until_ostler_says(&format!("explain node/{new}"), "launched to replace").await;
+    world.ostler.until_metric(r#"ostler_cost_total{workload="prod",pool="small"}"#, 0.000_001..1.0).await;
     world.finish(&[]).await;
 }
 

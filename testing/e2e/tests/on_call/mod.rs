@@ -1,0 +1,5 @@
+//! What an operator does with the chart and only a kubeconfig. It needs `tools/suite/sandbox.sh --as namespace-root`.
+
+mod page;
+mod permissions;
+mod release;
