@@ -1,20 +1,18 @@
 //! `ostler pause`, `resume`, `drain`, `protect`, `cap` and their opposites: actions on a running Ostler.
 
 use crate::api::Api;
-use crate::args::{ApiArgs, Format, FormatArgs, TargetArgs};
+use crate::args::{Format, FormatArgs, TargetArgs};
 use crate::exit::{Exit, Trouble, say};
 use crate::out::Out;
-use crate::status::short;
-use crate::{files, progress};
+use crate::status::beginning;
+use crate::{nearby, progress};
 use clap::Args;
-use ostler_config::Overrides;
 use ostler_console::explain::kind_and_name;
 use ostler_lifecycle::StateName;
 use ostler_model::{InstanceId, OfferingId, WorkloadId};
 use ostler_planner::{Action, InstanceReport, Vocabulary};
 use ostler_wire::{Status, WorkloadStatus};
 use std::collections::HashSet;
-use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -147,23 +145,11 @@ pub(crate) fn uncap(args: &PoolArgs, out: &mut Out) -> Result<Exit, Trouble> {
 }
 
 impl Shared {
-    /// Flags and variables take precedence over the configuration.
     fn connect(&self) -> Result<Api, Trouble> {
-        let Some(path) = &self.file else { return Api::to_act(&self.target) };
-        let env = |name: &str| std::env::var(name).ok();
-        let read = crate::configuration::read_file;
-        let overrides = Overrides { check_only: true, ..Overrides::default() };
-        let loaded = ostler_config::load(&files::config(path)?, path, &env, &read, &overrides);
-        let mut api = loaded.map_err(|all| Trouble::Configuration(all.to_string()))?.configuration.api;
-        if api.listen.ip().is_unspecified() {
-            api.listen.set_ip(Ipv4Addr::LOCALHOST.into());
+        match &self.file {
+            Some(path) => Api::new(&nearby::api_of(path, &self.target.api, true)?),
+            None => Api::to_act(&self.target),
         }
-        let given = &self.target.api;
-        let is_given = given.api != ApiArgs::DEFAULT_URL;
-        Api::new(&ApiArgs {
-            api: if is_given { given.api.clone() } else { format!("http://{}", api.listen) },
-            token_file: given.token_file.clone().or(api.admin_token_file).or(api.token_file),
-        })
     }
 
     fn act(
@@ -263,7 +249,7 @@ fn records<'s>(of: &'s WorkloadStatus, name: &str) -> impl Iterator<Item = &'s I
         one.instance.as_str() == name
             || one.cloud.as_ref().is_some_and(|id| id.as_str() == name)
             || one.node.as_ref().is_some_and(|id| {
-                id.as_str() == name || short(id.as_str()) == name || at_address.contains(id)
+                id.as_str() == name || beginning(id.as_str()) == name || at_address.contains(id)
             })
     })
 }

@@ -6,6 +6,7 @@ mod discovery;
 
 use crate::args::{ApiArgs, TargetArgs};
 use crate::exit::{Trouble, say};
+use crate::nearby;
 use cluster::InCluster;
 use direct::Direct;
 use http::{Response, StatusCode};
@@ -18,6 +19,7 @@ use ostler_wire::{Status, WorkloadStatus};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::ffi::OsStr;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// For the whole call.
@@ -59,13 +61,19 @@ impl Api {
         Direct::new(args).map(|direct| Self(Route::Direct(direct)))
     }
 
-    /// For a command that only reads. If it is told nothing and no Ostler runs on this host, it tries the kubeconfig.
-    pub(crate) fn to_read(args: &TargetArgs) -> Result<Self, Trouble> {
+    /// For a command that only reads. If it is told nothing, it tries `./ostler.yaml`, the usual address, and the kubeconfig.
+    pub(crate) fn to_read(args: &TargetArgs, configuration: Option<&Path>) -> Result<Self, Trouble> {
+        if let Some(path) = configuration {
+            return Self::new(&nearby::api_of(path, &args.api, false)?);
+        }
         if args.cluster.is_given() {
             return Self::in_cluster(args, cluster::Purpose::Read);
         }
 
         let is_untold = args.api.api == ApiArgs::DEFAULT_URL && args.api.token_file.is_none();
+        if is_untold && let Some(nearby) = nearby::api() {
+            return Self::new(&nearby);
+        }
         if is_untold
             && direct::nothing_listens_by_default()
             && let Some(found) = InCluster::in_current_context(&args.cluster)?

@@ -21,7 +21,7 @@ use crate::snapshot::SnapshotArgs;
 use crate::start::StopArgs;
 use crate::starter::InitOrStarterArgs;
 use crate::status::StatusArgs;
-use crate::{examples, terminal};
+use crate::{examples, nearby, overview, terminal};
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use ostler_daemon::AdminSecret;
 use ostler_model::Scoring;
@@ -42,7 +42,7 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
-/// In the order of `--help`: set up, observe, act, experiment.
+/// In the order of the reference: set up, observe, act, experiment.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Write a first configuration, or convert that of your autoscaler
@@ -110,14 +110,14 @@ pub(crate) enum Command {
 
 /// The whole command line, with its examples.
 pub(crate) fn command() -> clap::Command {
-    Cli::command().mut_subcommands(examples::added)
+    overview::grouped(Cli::command().mut_subcommands(examples::added))
 }
 
 pub(crate) fn parse() -> Result<Cli, clap::Error> {
     Cli::from_arg_matches(&command().try_get_matches()?)
 }
 
-/// The file that a command reads, as `FILE` or as `-f FILE`.
+/// The file that a command reads, as `FILE` or as `-f FILE`. Where a command makes it optional, it is `./ostler.yaml`.
 #[derive(Debug, Args)]
 #[group(id = "input", required = true, multiple = false)]
 pub(crate) struct FileArg {
@@ -132,7 +132,7 @@ impl Deref for FileArg {
     type Target = Path;
 
     fn deref(&self) -> &Path {
-        self.path.as_deref().or(self.file.as_deref()).expect("the arguments require one of the two")
+        self.path.as_deref().or(self.file.as_deref()).unwrap_or(Path::new(nearby::FILE))
     }
 }
 
@@ -200,8 +200,8 @@ fn namespace(text: &str) -> Result<String, String> {
 /// Where the store is.
 #[derive(Debug, Args)]
 pub(crate) struct StoreArgs {
-    /// Path of the store, or `kubernetes:NAMESPACE/NAME` for one in a cluster [default: the only one in
-    /// ~/.local/state/ostler]
+    /// Path of the store, or `kubernetes:NAMESPACE/NAME` for one in a cluster [default: that of ./ostler.yaml, else
+    /// the only one in ~/.local/state/ostler]
     #[arg(long, value_name = "PATH", env = "OSTLER_STORE")]
     pub(crate) store: Option<PathBuf>,
 }

@@ -17,18 +17,19 @@ use std::path::PathBuf;
 
 /// Arguments of `ostler check`.
 #[derive(Debug, Args)]
-#[command(mut_arg("path", |arg| arg.help("The configuration, or a RayCluster, RayJob or RayService; `-` reads stdin")))]
+#[command(mut_arg("path", |arg| arg.help("The configuration, or a RayCluster, RayJob or RayService; `-` reads stdin [default: ./ostler.yaml]")))]
+#[command(mut_group("input", |group| group.required(false)))]
 pub(crate) struct CheckArgs {
     #[command(flatten)]
     file: FileArg,
     /// The file is a Ray cluster file
-    #[arg(long)]
+    #[arg(long, requires = "input")]
     ray: bool,
     /// Also connect to every provider and workload, and report what cannot be used
     #[arg(long)]
     live: bool,
     /// Also launch, list and terminate one machine for each pool with your own command or webhook, or Slurm
-    #[arg(long, requires = "live")]
+    #[arg(long, requires_all = ["live", "input"])]
     launch: bool,
     #[command(flatten)]
     format: FormatArgs,

@@ -51,7 +51,8 @@ const EXAMPLES: &[(&str, &str)] = &[
     ),
     (
         "check",
-        "ostler check -f ostler.yaml
+        "# Check ./ostler.yaml
+         ostler check
          # Also try the credentials and addresses in it
          ostler check -f ostler.yaml --live
          ostler check --ray cluster.yaml",

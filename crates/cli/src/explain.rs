@@ -33,6 +33,9 @@ pub(crate) struct ExplainArgs {
     /// Search this workload only
     #[arg(long, value_name = "NAME")]
     workload: Option<String>,
+    /// The configuration that Ostler runs with, for the address of the API and its token [default: ./ostler.yaml]
+    #[arg(short, long, value_name = "OSTLER.YAML", conflicts_with_all = ["context", "namespace", "release", "kubeconfig"])]
+    file: Option<PathBuf>,
     #[command(flatten)]
     target: TargetArgs,
     #[command(flatten)]
@@ -55,7 +58,7 @@ impl ExplainArgs {
 pub(crate) fn explain(args: &ExplainArgs, out: &mut Out) -> Result<Exit, Trouble> {
     let what = args.what()?;
     let wanted = Wanted::new(&what, args.workload.as_deref());
-    let api = Api::to_read(&args.target)?;
+    let api = Api::to_read(&args.target, args.file.as_deref())?;
     let status = api.status()?;
     let store = store_to_read(args, &api)?;
     let journal = store.as_deref().map_or(Source::Api(&api), Source::Store);
@@ -111,7 +114,7 @@ fn nothing_found(
 
 /// A store that is named must be there. Without one on this host, the running Ostler is asked for its journal.
 fn store_to_read(args: &ExplainArgs, api: &Api) -> Result<Option<Box<dyn Store>>, Trouble> {
-    if api.cluster().is_some() {
+    if api.cluster().is_some() || args.file.is_some() && args.store.store.is_none() {
         return Ok(None);
     }
     match store::open(&args.store) {

@@ -52,7 +52,7 @@ pub(crate) fn journal(args: &JournalArgs, out: &mut Out) -> Result<Exit, Trouble
     // A variable that is set for other commands does not replace a store, which can be read while Ostler is stopped.
     let has_address =
         api.api != ApiArgs::DEFAULT_URL && std::env::var("OSTLER_API").ok().as_ref() != Some(&api.api);
-    let ask_ostler = |out: &mut Out| list(&Source::Api(&Api::to_read(&args.target)?), args, out);
+    let ask_ostler = |out: &mut Out| list(&Source::Api(&Api::to_read(&args.target, None)?), args, out);
     if has_address || cluster.is_given() {
         return ask_ostler(out);
     }

@@ -19,7 +19,8 @@ const GIB: f64 = (1 << 30) as f64;
 
 /// Arguments of `ostler offerings`.
 #[derive(Debug, Args)]
-#[command(mut_arg("path", |arg| arg.help("The configuration; `-` reads stdin")))]
+#[command(mut_arg("path", |arg| arg.help("The configuration; `-` reads stdin [default: ./ostler.yaml]")))]
+#[command(mut_group("input", |group| group.required(false)))]
 pub(crate) struct OfferingsArgs {
     #[command(flatten)]
     file: FileArg,

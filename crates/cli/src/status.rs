@@ -15,6 +15,7 @@ use ostler_console::{
 use ostler_lifecycle::StateName;
 use ostler_model::counted;
 use std::io;
+use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -28,6 +29,9 @@ const SHADOW: &str = "shadow";
 /// Arguments of `ostler status`.
 #[derive(Debug, Args)]
 pub(crate) struct StatusArgs {
+    /// The configuration that Ostler runs with, for the address of the API and its token [default: ./ostler.yaml]
+    #[arg(short, long, value_name = "OSTLER.YAML", conflicts_with_all = ["context", "namespace", "release", "kubeconfig"])]
+    file: Option<PathBuf>,
     #[command(flatten)]
     target: TargetArgs,
     /// List everything, and add each node's address, machine type, idle time, usage and activity
@@ -49,7 +53,7 @@ impl StatusArgs {
 
 /// Shows it once, or again and again.
 pub(crate) fn status(args: &StatusArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let api = Api::to_read(&args.target)?;
+    let api = Api::to_read(&args.target, args.file.as_deref())?;
     if !args.watch {
         show(&api, args, out)?;
         return Ok(Exit::Done);
@@ -272,9 +276,14 @@ fn demand(one: &DemandView) -> Vec<String> {
     vec![one.what.clone(), one.count.to_string(), state]
 }
 
-/// Ids of Ray's nodes have 56 characters, of which twelve tell them apart well enough to ask on with. Names that
-/// people chose stay whole.
-pub(crate) fn short(id: &str) -> String {
+/// Ids of Ray's nodes have 56 characters, of which twelve tell them apart well enough to ask on with. Names stay
+/// whole, because those of one pool differ only at their ends.
+fn short(id: &str) -> String {
+    if id.bytes().all(|byte| byte.is_ascii_hexdigit()) { beginning(id) } else { id.to_owned() }
+}
+
+/// The first twelve characters of a long id.
+pub(crate) fn beginning(id: &str) -> String {
     id.char_indices().nth(12).filter(|_| id.len() > 40).map_or(id, |(end, _)| &id[..end]).to_owned()
 }
 
@@ -284,4 +293,14 @@ fn or_dash(text: Option<&String>) -> String {
 
 fn dash(text: &str) -> String {
     if text.is_empty() { "-".to_owned() } else { text.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_the_ids_of_ray_are_shortened() {
+        let name = "ip-10-0-123-45.eu-west-1.compute.internal";
+        assert_eq!(super::short(name), name);
+        assert_eq!(super::short(&"0a".repeat(28)), "0a".repeat(6));
+    }
 }

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 
 /// The store that is meant, opened for reading.
 pub(crate) fn open(args: &StoreArgs) -> Result<Box<dyn Store>, Trouble> {
-    let path = match &args.store {
-        Some(path) => path.clone(),
+    let path = match args.store.clone().or_else(crate::nearby::store) {
+        Some(path) => path,
         None => only_one(&usual_place())?,
     };
     let in_cluster = path.to_str().and_then(|path| path.strip_prefix("kubernetes:")?.split_once('/'));

@@ -2,6 +2,7 @@
 
 use crate::diagnostic::{Code, Place, any_of, suggest};
 use crate::file::File;
+use crate::karpenter_hints;
 use crate::settings::{Default, Range, Section, Setting, Settings, Spec};
 use crate::slips::number_hint;
 use crate::value::Value;
@@ -121,7 +122,9 @@ impl<'a> Cursor<'a> {
             for entry in
                 entries.filter(|entry| known().all(|name| name != entry.key) && !is_extension(entry.key))
             {
-                let (message, hint) = (format!("unknown setting {entry}"), suggest(entry.key, known()));
+                let message = format!("unknown setting {entry}");
+                let hint = karpenter_hints::for_key(entry.key, known())
+                    .unwrap_or_else(|| suggest(entry.key, known()));
                 if is_for_another(entry.key) {
                     self.file.warning(
                         Code::NoEffect,

@@ -19,6 +19,7 @@ mod file;
 mod hash;
 mod headroom;
 mod idle_stop;
+mod karpenter_hints;
 mod kuberay;
 mod kubernetes;
 mod limits;

@@ -8,7 +8,7 @@ pub(crate) fn number_hint(text: &str) -> Option<String> {
     if !matches!(crate::yaml::resolve(text), crate::yaml::Value::Text(_) | crate::yaml::Value::Null) {
         return Some("remove the quotes".to_owned());
     }
-    let bare = text.trim_matches(|c: char| c.is_whitespace() || "$€£¥".contains(c));
+    let bare = text.trim_matches(|c: char| c.is_whitespace() || "$€£¥%".contains(c));
     let bare = bare.strip_suffix("USD").or_else(|| bare.strip_suffix("EUR")).unwrap_or(bare);
     let digits: String = bare.chars().filter(|c| !c.is_whitespace() && *c != '\'').collect();
     let number = digits.parse::<f64>().ok().filter(|number| number.is_finite() && number.abs() < 1e18);

@@ -447,6 +447,11 @@ pub(crate) trait Text: Sized {
     const EXAMPLE: &'static str;
     const SCHEMA: fn() -> Json = || json!({ "type": "string" });
     fn parse(text: &str) -> Option<Self>;
+
+    /// What to write in place of a value that has the form of another program.
+    fn instead_of(_value: &Json) -> Option<String> {
+        None
+    }
 }
 
 macro_rules! texts {
@@ -462,6 +467,9 @@ macro_rules! texts {
             }
             fn read(at: &$crate::cursor::Cursor<'_>) -> Option<Self> {
                 use $crate::value::Text;
+                if let Some(hint) = at.node.and_then(|node| Self::instead_of(&node.to_json())) {
+                    return at.mismatch("text", &hint);
+                }
                 let text = at.scalar()?;
                 Self::parse(&text).or_else(|| {
                     let message = format!("{at}: `{text}` is not a valid {}", Self::NAME);

@@ -15,6 +15,7 @@ mod journal;
 mod kuberay;
 mod kubernetes;
 mod leaks;
+mod newcomers;
 mod offerings;
 mod ownership;
 mod past;

@@ -21,13 +21,20 @@ pub fn load_kuberay_manifests(
     let clusters: Vec<Json> = manifests.iter().filter_map(|one| cluster_of(&one.object)).collect();
     if clusters.is_empty() {
         let file = File::new(path, text, &|_| None, overrides);
-        let hint = "`ostler check` reads an ostler.yaml, a Ray cluster file (with --ray), or a RayCluster, RayJob or RayService";
-        file.error(
-            Code::BadForm,
-            Place::START,
-            "none of these Kubernetes objects defines a Ray cluster".to_owned(),
-            hint,
-        );
+        let is_of_karpenter =
+            |object: &Json| object["apiVersion"].as_str().is_some_and(|api| api.starts_with("karpenter."));
+        let (message, hint) = if manifests.iter().any(|one| is_of_karpenter(&one.object)) {
+            (
+                "these are Karpenter's objects, and not a configuration of Ostler",
+                crate::karpenter_hints::CONVERT,
+            )
+        } else {
+            (
+                "none of these Kubernetes objects defines a Ray cluster",
+                "`ostler check` reads an ostler.yaml, a Ray cluster file (with --ray), or a RayCluster, RayJob or RayService",
+            )
+        };
+        file.error(Code::BadForm, Place::START, message.to_owned(), hint);
         return Some(file.verdict().map(|_| Vec::new()));
     }
 

@@ -382,6 +382,9 @@ texts! { Taint Share }
 impl Text for Taint {
     const NAME: &'static str = "taint";
     const EXAMPLE: &'static str = "dedicated=special:NoSchedule";
+    fn instead_of(value: &Json) -> Option<String> {
+        crate::karpenter_hints::for_taint(value)
+    }
     fn parse(text: &str) -> Option<Self> {
         let (name, effect) = text.rsplit_once(':')?;
         let effect = match effect {
