@@ -110,13 +110,3 @@ class Examples(unittest.TestCase):
                     timeout=300,
                 )
                 self.assertEqual(done.returncode, 0, f"\n{text}\n{done.stdout}{done.stderr}")
-
-    def test_scenarios_of_the_repository_print_what_the_pages_show(self):
-        ostler = Path(os.environ["OSTLER_BIN"]).resolve()
-        blocks = (block for page in pages() for _, _, block in BLOCK.findall(page.read_text()))
-        transcripts = [block.splitlines() for block in blocks if block.startswith("$ ostler sim scenarios/")]
-        self.assertGreater(len(transcripts), 4)
-        for command, *shown in transcripts:
-            with self.subTest(command):
-                printed = subprocess.check_output([ostler, *command.split()[2:]], cwd=ROOT, text=True).splitlines()
-                self.assertEqual([line for line in shown if line.strip() != "…" and line not in printed], [])

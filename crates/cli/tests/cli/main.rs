@@ -8,6 +8,7 @@ mod calling;
 mod check;
 mod clusters;
 mod convert;
+mod days;
 mod encodings;
 mod hostile;
 mod japanese;

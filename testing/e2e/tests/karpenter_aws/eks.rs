@@ -102,6 +102,7 @@ impl Terminal<'_> {
             .kubectl("-n ostler get configmap ostler -o jsonpath={.data.ostler\\.yaml}")
             .replace("http://karpenter.kube-system:8080/metrics", &account.prices_url)
             .replace("0.0.0.0:8270", &self.api)
+            .replace("/run/ostler/", "")
             .replace("/etc/ostler-api/", "");
         std::fs::write(account.path("pod.yaml"), configuration).expect("a file");
         std::fs::write(account.path("token"), "0123456789abcdef0123456789abcdef").expect("a file");

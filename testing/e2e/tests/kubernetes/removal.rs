@@ -155,6 +155,8 @@ async fn several_nodes_become_one_cheaper() {
     ] {
         world.until_ostler_says(&format!("explain pod/{pod}"), fact).await;
     }
+    world.until_ostler_says(&format!("journal --subject pod/{pod}"), "evicted pod").await;
+    world.until_ostler_says(&format!("journal --subject node/{new}"), "node_joined").await;
     world.until_ostler_says(&format!("explain node/{new}"), "launched to replace").await;
     world.ostler.until_metric(r#"ostler_cost_total{workload="prod",pool="small"}"#, 0.000_001..1.0).await;
     world.finish(&[]).await;

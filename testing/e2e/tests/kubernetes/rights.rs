@@ -48,7 +48,9 @@ async fn the_rights_of_the_manifest_are_enough_and_all_needed() {
     let mut world = World::without_ostler(&pools).await;
     let (lab, before, mut config) = as_the_account(&world, &pools).await;
     // As if it had never been there.
-    for object in ["lease/ostler", "configmap/ostler-status", "configmap/ostler-records"] {
+    for object in
+        ["lease/ostler", "configmap/ostler-status", "configmap/ostler-records", "secret/ostler-admin"]
+    {
         lab.kubectl(&["delete", "-n", "ostler", object, "--ignore-not-found"]);
     }
     config["workloads"]["prod"]["lease"] = json!({"name": "ostler"});
@@ -69,8 +71,12 @@ async fn the_rights_of_the_manifest_are_enough_and_all_needed() {
         let spec = json!({"scalableRef": like, "replicas": 0});
         world.apply(buffer(&format!("like-a-{}", kind.to_lowercase()), spec)).await;
     }
+    lab.kubectl(&["create", "secret", "generic", "-n", "ostler", "ostler-admin"]);
+    let account = config["workloads"]["prod"]["kubeconfig"].as_str().expect("a path");
+    world.ostler.env.push(("KUBECONFIG", account.to_owned()));
+    config["api"]["admin_token_file"] = json!(world.ostler.path("admin-token"));
     world.ostler.configure(config);
-    world.start();
+    world.ostler.start(&["--admin-token-secret=ostler/ostler-admin"]);
     world.deploy(Deployment::of("worker", 1, "64").annotated("ostler.dev/worker", "busy")).await;
     world.deploy(Deployment::of("ballast", 2, "2200m")).await;
     world.until("two nodes", |seen| seen.running("ballast") == 2 && seen.nodes.len() == 2).await;

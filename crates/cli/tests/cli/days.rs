@@ -1,0 +1,57 @@
+//! Cost and evictions by day and pool in `ostler status`.
+
+use crate::world::World;
+use expect_test::expect;
+use ostler_console::{Counters, ReadModel};
+use ostler_model::Timestamp;
+use ostler_wire::{Day, Status};
+use std::sync::Arc;
+
+const DAY_MS: u64 = 86_400_000;
+const TODAY: u64 = 20_759;
+
+#[derive(Debug)]
+struct Month;
+
+impl ReadModel for Month {
+    fn status(&self) -> Status {
+        let row = |(age, pool, cost, evictions): (u64, &str, u64, u64)| Day {
+            day: Timestamp((TODAY - age) * DAY_MS),
+            workload: "prod".into(),
+            pool: pool.to_owned(),
+            cost,
+            evictions,
+        };
+        let mut rows =
+            vec![(7, "general", 9_000_000, 9), (6, "general", 41_470_000, 12), (6, "gpu", 88_130_000, 0)];
+        rows.extend(
+            ["a", "b", "c", "d", "e"].into_iter().zip(1..).map(|(pool, n)| (0, pool, n * 1_000_000, n)),
+        );
+
+        let at = Timestamp(TODAY * DAY_MS + 5000);
+        let days = rows.into_iter().map(row).collect();
+        Status {
+            format: Status::FORMAT,
+            ostler: "1".to_owned(),
+            started_at: at,
+            at,
+            days,
+            ..Status::default()
+        }
+    }
+
+    fn counters(&self) -> Counters {
+        Counters::default()
+    }
+
+    fn ready(&self) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+#[test]
+fn status_shows_the_week_and_on_request_everything() {
+    let world = World::serving_this(Arc::new(Month), None);
+    world.check("status", expect![""]);
+    world.check("status -v", expect![""]);
+}
