@@ -177,7 +177,7 @@ impl Shared {
         let mut json = serde_json::json!({"workload": of.workload, "action": action});
         let mut text = done;
         if let Some(cluster) = api.cluster() {
-            text = format!("{text} by Ostler {cluster}");
+            text = format!("{text} (Ostler {cluster})");
             json["cluster"] = cluster.into();
         }
         match self.format.format {

@@ -137,8 +137,14 @@ impl Api {
         Ok((status, header(&answer, LEADER_HEADER).map(str::to_owned)))
     }
 
-    pub(crate) fn journal(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, Trouble> {
-        self.get("/api/v1/entries", &EntryQuery::from(query))
+    pub(crate) fn journal(
+        &self,
+        query: &JournalQuery,
+        archived: bool,
+    ) -> Result<Vec<JournalRecord>, Trouble> {
+        let mut query = EntryQuery::from(query);
+        query.archived = archived;
+        self.get("/api/v1/entries", &query)
     }
 
     /// The disruptions that a name may mean. An older Ostler keeps none.

@@ -100,8 +100,10 @@ fn nothing_found(
     status: &Status,
     past: Option<&Past>,
 ) -> Result<Exit, Trouble> {
-    if let Some(why) = wanted.blind_spot(status) {
-        return Err(Trouble::DoesNotKnow { why });
+    match wanted.blind_spot(status) {
+        Some(why) if status.workloads.is_empty() => return Err(Trouble::DoesNotKnow { why }),
+        Some(why) => say(&format!("warning: it may exist without Ostler knowing. {why}")),
+        None => {}
     }
 
     let near = explain::nearest(status, wanted);
@@ -136,6 +138,8 @@ fn lately(journal: &Source<'_>, found: &Found<'_>) -> Result<Vec<JournalLine>, T
         lines.extend(journal.read_if_served(&query)?.into_iter().map(journal_line));
     }
     lines.sort_by_key(|line| std::cmp::Reverse(line.seq));
+    // An entry may concern both the machine and its node.
+    lines.dedup();
     lines.truncate(JOURNAL_LINES as usize);
     Ok(lines)
 }

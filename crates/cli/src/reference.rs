@@ -47,7 +47,7 @@ const ERRORS: &[(&str, &str)] = &[
     ),
     ("OSTLER-U019", "The leader of an Ostler was not found or reached through the kubeconfig."),
     ("OSTLER-U020", "Kubernetes denies a permission that the command needs. The message names it."),
-    ("OSTLER-U021", "Ostler does not know the answer, because it stands by or cannot observe the cluster."),
+    ("OSTLER-U021", "Ostler does not know the answer, because it stands by or has just started."),
     (
         "OSTLER-U030",
         "A manifest or a list of prices cannot be used. The message names the place and the cause.",

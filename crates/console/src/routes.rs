@@ -159,7 +159,10 @@ async fn journal(State(shared): Model, Query(search): Query<Search>) -> Result<R
 
 /// The entries of the journal as they are stored, for the command line.
 async fn entries(State(shared): Model, Query(query): Query<EntryQuery>) -> Result<Response, Problem> {
-    let found = tokio::task::spawn_blocking(move || disruptions::entries(&*shared.model, &query.into()));
+    let found = tokio::task::spawn_blocking(move || match shared.model.journal() {
+        Some(journal) if !query.archived => journal(&query.into()),
+        _ => disruptions::entries(&*shared.model, &query.into()),
+    });
     let found = found.await.map_err(|error| problem::internal(error.to_string()))?;
     Ok(Json(found.map_err(failed)?).into_response())
 }

@@ -26,6 +26,9 @@ pub struct EntryQuery {
     /// Follows the journal from this number on, oldest first.
     after: Option<u64>,
     limit: Option<u32>,
+    /// Goes on in the archive of disruptions where the journal ends, which takes longer.
+    #[serde(default)]
+    pub archived: bool,
 }
 
 impl From<&JournalQuery> for EntryQuery {
@@ -39,12 +42,13 @@ impl From<&JournalQuery> for EntryQuery {
             since: query.since,
             after,
             limit: Some(query.limit),
+            archived: false,
         }
     }
 }
 
 impl From<EntryQuery> for JournalQuery {
-    fn from(EntryQuery { workload, kind, id, since, after, limit }: EntryQuery) -> Self {
+    fn from(EntryQuery { workload, kind, id, since, after, limit, .. }: EntryQuery) -> Self {
         Self {
             workload,
             subject: kind.map(|kind| Subject { kind, id: id.unwrap_or_default() }),

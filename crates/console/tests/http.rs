@@ -99,7 +99,7 @@ async fn the_view_says_it_in_words() {
 #[tokio::test]
 async fn health_and_readiness_say_what_is_missing() {
     let address = well(None).await;
-    check(address, "GET /healthz", "", expect![[r#"200 {"alive":true}"#]]).await;
+    check(address, "GET /healthz", "", expect![[r#"200 {"alive":true,"leads":true}"#]]).await;
     check(address, "GET /readyz", "", expect![[r#"200 {"ready":true}"#]]).await;
     let (ready, alive) = (Err("workload batch has not been seen".to_owned()), Err("for 31 s".to_owned()));
     let address = served(None, Fixture { ready: ready.clone(), alive }).await;
@@ -123,7 +123,7 @@ async fn without_an_admin_token_nobody_can_act_or_read_logs() {
 #[tokio::test]
 async fn with_a_token_nothing_but_health_is_open() {
     let address = well(Some("s3cret")).await;
-    check(address, "GET /healthz", "", expect![[r#"200 {"alive":true}"#]]).await;
+    check(address, "GET /healthz", "", expect![[r#"200 {"alive":true,"leads":true}"#]]).await;
     check(address, "GET /readyz", "", expect![[r#"200 {"ready":true}"#]]).await;
     for path in ["/api/v1/status", "/api/v1/view", "/metrics", "/nothing", "/api/v1/status?token=s3cret"] {
         for fields in [
@@ -396,6 +396,9 @@ async fn metrics_for_a_scraper() {
         ostler_price_per_hour{workload="demo",pool="head"} 0.0
         ostler_price_per_hour{workload="demo",pool="cpu"} 0.0
         ostler_price_per_hour{workload="demo",pool="gpu"} 0.0
+        # HELP ostler_cost What the pool's machines have cost while this replica led, with all of its offerings.
+        # TYPE ostler_cost counter
+        ostler_cost_total{workload="demo",pool="cpu"} 1.25
         # HELP ostler_last_launch_cost_per_hour What the machines of the last launch for demand cost in an hour.
         # TYPE ostler_last_launch_cost_per_hour gauge
         ostler_last_launch_cost_per_hour{workload="demo"} 0.42

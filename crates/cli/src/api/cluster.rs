@@ -79,7 +79,7 @@ impl Cluster {
         let (config, client) = connected.map_err(|error| Trouble::NoLeader(error.message))?;
         let server = address(&config.cluster_url);
         let name =
-            connection.context_name().map_or_else(|| server.clone(), |name| format!("{name} ({server})"));
+            connection.context_name().map_or_else(|| server.clone(), |name| format!("{name} at {server}"));
         Ok(Self { client, name, runtime })
     }
 

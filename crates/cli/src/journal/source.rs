@@ -11,16 +11,18 @@ pub(crate) enum Source<'a> {
 }
 
 impl Source<'_> {
+    /// A running Ostler adds older entries from its archive of disruptions.
     pub(crate) fn read(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, Trouble> {
         match self {
             Self::Store(store) => Ok(store.journal(query)?),
-            Self::Api(api) => api.journal(query),
+            Self::Api(api) => api.journal(query, true),
         }
     }
 
-    /// The same for a command that can do without the journal, which an older Ostler does not serve.
+    /// Only the journal itself, for a command that can do without it, because an older Ostler does not serve it.
     pub(crate) fn read_if_served(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, Trouble> {
-        match self.read(query) {
+        let Self::Api(api) = self else { return self.read(query) };
+        match api.journal(query, false) {
             Err(Trouble::NotOstler { .. } | Trouble::DoesNotKnow { .. }) => Ok(Vec::new()),
             read => read,
         }

@@ -133,12 +133,12 @@ fn status_again_and_again() {
 fn nobody_answers() {
     World::new().check("status", expect![[r#"
         --- stderr
-        error: cannot reach Ostler at API: io: Connection refused (os error 111). Is `ostler run` running? `--api` sets another address [OSTLER-U002]
+        error: cannot reach Ostler at API: io: Connection refused (os error 111). Is `ostler run` running? `--api` sets another address, and `--context` or `-n` finds an Ostler in a Kubernetes cluster [OSTLER-U002]
         --- exit 3
     "#]]);
     World::new().check("explain cpu", expect![[r#"
         --- stderr
-        error: cannot reach Ostler at API: io: Connection refused (os error 111). Is `ostler run` running? `--api` sets another address [OSTLER-U002]
+        error: cannot reach Ostler at API: io: Connection refused (os error 111). Is `ostler run` running? `--api` sets another address, and `--context` or `-n` finds an Ostler in a Kubernetes cluster [OSTLER-U002]
         --- exit 3
     "#]]);
     World::new().check(
@@ -461,6 +461,7 @@ fn explain_what_is_not_there() {
         "explain tpu",
         expect![[r#"
             --- stderr
+            warning: it may exist without Ostler knowing. Workload batch cannot be observed: 10.0.9.1:6379 does not answer (transient)
             nothing found for `tpu`. `ostler status -v` lists all names [OSTLER-U010]
             --- exit 1
         "#]],

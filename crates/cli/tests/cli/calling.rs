@@ -120,38 +120,25 @@ fn help_and_version_are_results() {
 
         Usage: ostler <COMMAND>
 
-        Commands:
-          init                Write a first configuration, or convert that of your autoscaler
-          check               Check a configuration file
-          offerings           List the machines and prices that the `requirements` of pools expand to
-          savings             Show what the nodes of a cluster would cost under Ostler, now or over a recorded time
-          record              Record what a Kubernetes or Ray cluster does, for `ostler savings --from`, without changing anything
-          handover            Move a cluster from Karpenter or Cluster Autoscaler to Ostler, or back
-          run                 Run the autoscaler
-          start               Run the autoscaler in the background, in place of Ray's own or of an Ostler that runs
-          stop                Stop the Ostler of this host, and give a Ray cluster back to Ray's autoscaler
-          status              Show the problems, nodes and pending demand of a running Ostler
-          explain             Explain why a node, pod or request is waiting, kept, removed or refused
-          journal             Show past decisions and their reasons
-          pause               Stop launching and removing nodes
-          resume              Launch and remove nodes again
-          drain               Move the work off nodes, and terminate them
-          protect             Keep nodes from being scaled down
-          unprotect           Let protected nodes be scaled down again
-          cap                 Lower the maximum of a pool, without editing the configuration
-          uncap               Restore the configured maximum of a pool
-          adopt               Manage machines that Ostler leaves alone because they may belong to another cluster
-          down                Drain and terminate every machine that Ostler launched
-          sim                 Run scenarios in a simulated cluster, and compare what settings would cost
-          snapshot            Take a plan snapshot of a Ray cluster for `ostler plan`, without changing anything
-          plan                Show what Ostler would do for a plan snapshot, without changing anything
-          replay              Plan again from plan snapshots, and show which plans differ
-          demo                Try a simulated cluster in the browser
-          kuberay-autoscaler  Scale a RayCluster of KubeRay, in place of Ray's own autoscaler
-          completions         Print a completion script for a shell
-          man                 Print or install the man pages
-          version             Print the version
-          help                Print this message or the help of the given subcommand(s)
+        Try:
+          demo      Try a simulated cluster in the browser
+          savings   Show what the nodes of a cluster would cost under Ostler, now or over a recorded time
+
+        Set up:
+          init      Write a first configuration, or convert that of your autoscaler
+          check     Check a configuration file
+          run       Run the autoscaler
+          handover  Move a cluster from Karpenter or Cluster Autoscaler to Ostler, or back
+
+        Operate:
+          status    Show the problems, nodes and pending demand of a running Ostler
+          explain   Explain why a node, pod or request is waiting, kept, removed or refused
+          journal   Show past decisions and their reasons
+          pause     Stop launching and removing nodes
+
+        Other commands:
+          offerings, record, start, stop, resume, drain, protect, unprotect, cap, uncap,
+          adopt, down, sim, snapshot, plan, replay, kuberay-autoscaler, completions, man, version
 
         Options:
           -h, --help     Print help

@@ -52,6 +52,38 @@ impl ReadModel for Month {
 #[test]
 fn status_shows_the_week_and_on_request_everything() {
     let world = World::serving_this(Arc::new(Month), None);
-    world.check("status", expect![""]);
-    world.check("status -v", expect![""]);
+    world.check(
+        "status",
+        expect![[r#"
+        Ostler 1, running for 0.0 s
+
+        DAY (UTC)   POOL      COST    EVICTIONS
+        2026-10-27  gpu       88.13   0
+        2026-10-27  general   41.47   12
+        2026-11-02  e         5.00    5
+        2026-11-02  d         4.00    4
+        2026-11-02  c         3.00    3
+        2026-11-02  2 others  3.00    3
+        total                 144.60  27
+        --- exit 0
+    "#]],
+    );
+    world.check(
+        "status -v",
+        expect![[r#"
+        Ostler 1, running for 0.0 s
+
+        DAY (UTC)   POOL     COST    EVICTIONS
+        2026-10-26  general  9.00    9
+        2026-10-27  gpu      88.13   0
+        2026-10-27  general  41.47   12
+        2026-11-02  e        5.00    5
+        2026-11-02  d        4.00    4
+        2026-11-02  c        3.00    3
+        2026-11-02  b        2.00    2
+        2026-11-02  a        1.00    1
+        total                153.60  36
+        --- exit 0
+    "#]],
+    );
 }

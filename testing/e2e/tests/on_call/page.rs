@@ -43,7 +43,7 @@ async fn run_page(release: &mut Release, user: &Path, (evicted, its_node): &(Str
             names.iter().fold(line.clone(), |line, (placeholder, name)| line.replace(placeholder, name));
         let said = release.ostler(user, &command);
 
-        let changed = format!("by Ostler {}/ostler in cluster lab", release.world.namespace);
+        let changed = format!("(Ostler {}/ostler in cluster lab", release.world.namespace);
         let expected: &[&str] = match line.split(' ').collect::<Vec<_>>()[..2] {
             ["status", _] => &["Workload prod", "EVICTIONS"],
             ["explain", "pod/EVICTED_POD"] => {
