@@ -5,7 +5,7 @@ use crate::read_model::Role;
 use crate::routes::Shared;
 use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::Method;
+use axum::http::{HeaderValue, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use std::net::SocketAddr;
@@ -36,7 +36,7 @@ pub(crate) async fn route(State(shared): State<Arc<Shared>>, request: Request, n
             return next.run(request).await;
         }
         Role::Standby { notice, leader } if meant_for.is_none() => (notice, leader),
-        _ => return problem::standing_by("The leader has changed").into_response(),
+        _ => return problem::standing_by("The leader is changing").into_response(),
     };
     let has_notice = WITH_NOTICE.contains(&path.as_str());
 
@@ -50,15 +50,16 @@ pub(crate) async fn route(State(shared): State<Arc<Shared>>, request: Request, n
     let is_action = request.method() == Method::POST;
     let (head, body) = request.into_parts();
     match forward(Request::from_parts(head.clone(), body), &name, address).await {
-        Ok(response) => response,
-        Err(_) if has_notice => next.run(Request::from_parts(head, Body::empty())).await,
+        // A replica that holds the Lease is unavailable until it has opened the store.
+        Ok(response) if !has_notice || response.status() != StatusCode::SERVICE_UNAVAILABLE => response,
         Err(why) if is_action => problem::not_forwarded(&why).into_response(),
-        Err(why) => problem::standing_by(&format!("{notice}, but {why}")).into_response(),
+        Err(why) if !has_notice => problem::standing_by(&format!("{notice}, but {why}")).into_response(),
+        _ => next.run(Request::from_parts(head, Body::empty())).await,
     }
 }
 
 async fn forward(mut request: Request, name: &str, address: SocketAddr) -> Result<Response, String> {
-    let name: axum::http::HeaderValue = name.parse().map_err(|_| "its name is not valid".to_owned())?;
+    let name: HeaderValue = name.parse().map_err(|_| "its name is not valid".to_owned())?;
     let patience = if request.method() == Method::POST { ACT_WITHIN } else { READ_WITHIN };
     request.headers_mut().insert(LEADER_HEADER, name.clone());
 

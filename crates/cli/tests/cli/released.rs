@@ -90,8 +90,10 @@ fn commands(names: &mut Names) {
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
     let overview = help("");
-    let listed = overview.lines().skip_while(|line| *line != "Commands:").skip(1);
-    for command in listed.map_while(|line| line.split_whitespace().next()).filter(|name| *name != "help") {
+    let (common, others) = overview.split_once("Other commands:").expect("two lists");
+    let common = common.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    let others = others.split([' ', ',', '\n']).take_while(|word| *word != "Options:");
+    for command in common.chain(others.filter(|word| !word.is_empty())) {
         names.insert(format!("command {command}"));
         for line in
             help(command).lines().filter(|line| line.starts_with("  -") || line.starts_with("      --"))

@@ -83,7 +83,7 @@ fn man_pages_and_version() {
         .SH NAME
         ostler\-uncap \- Restore the configured maximum of a pool
         .SH SYNOPSIS
-        \fBostler uncap\fR [\fB\-\-workload\fR] [\fB\-f\fR|\fB\-\-file\fR] [\fB\-\-api\fR] [\fB\-\-token\-file\fR] [\fB\-o\fR|\fB\-\-format\fR] [\fB\-\-json\fR] [\fB\-h\fR|\fB\-\-help\fR] <\fIPOOL\fR> 
+        \fBostler uncap\fR [\fB\-\-workload\fR] [\fB\-f\fR|\fB\-\-file\fR] [\fB\-\-api\fR] [\fB\-\-token\-file\fR] [\fB\-\-context\fR] [\fB\-n\fR|\fB\-\-namespace\fR] [\fB\-\-release\fR] [\fB\-\-kubeconfig\fR] [\fB\-o\fR|\fB\-\-format\fR] [\fB\-\-json\fR] [\fB\-h\fR|\fB\-\-help\fR] <\fIPOOL\fR> 
         .SH DESCRIPTION
         Restore the configured maximum of a pool
         .SH OPTIONS
@@ -99,6 +99,18 @@ fn man_pages_and_version() {
         .TP
         \fB\-\-token\-file\fR \fI<PATH>\fR
         File with the admin token (`api.admin_token_file`)
+        .TP
+        \fB\-\-context\fR \fI<NAME>\fR
+        Use the Ostler in the cluster of this kubeconfig context
+        .TP
+        \fB\-n\fR, \fB\-\-namespace\fR \fI<NAME>\fR
+        Use the Ostler that runs in this Kubernetes namespace
+        .TP
+        \fB\-\-release\fR \fI<NAME>\fR
+        The Helm release, if there are several
+        .TP
+        \fB\-\-kubeconfig\fR \fI<PATH>\fR
+        The kubeconfig [default: as for kubectl]
         .TP
         \fB\-o\fR, \fB\-\-format\fR \fI<FORMAT>\fR [default: text]
         Output format
