@@ -18,11 +18,14 @@ pub(super) struct Ranking {
     ranks: BTreeSet<Rank>,
     /// Ray picks one of so many best nodes at random.
     top: usize,
+    now: Timestamp,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     has_unwanted_gpus: bool,
+    /// Real nodes never join at the same moment, so waiting tasks fill one new node before the next is there.
+    turn_to_join: Option<u64>,
     utilization: i128,
     /// Among equals, Ray prefers the driver's node, which is the head.
     is_worker: bool,
@@ -36,7 +39,7 @@ impl Ranking {
         let up = nodes.values().filter(|node| node.is_up(now));
         let top = (up.clone().count() * TOP_PERCENT / 100).max(1);
 
-        let mut ranking = Self { shape: shape.clone(), ranks: BTreeSet::new(), top };
+        let mut ranking = Self { shape: shape.clone(), ranks: BTreeSet::new(), top, now };
         up.for_each(|node| ranking.add(node));
         ranking
     }
@@ -57,8 +60,10 @@ impl Ranking {
             return Some(best.node.clone());
         }
 
-        let top = self.ranks.iter().take(self.top);
-        let top: Vec<&Rank> = top.filter(|rank| rank.has_unwanted_gpus == best.has_unwanted_gpus).collect();
+        let is_equal = |rank: &&Rank| {
+            rank.has_unwanted_gpus == best.has_unwanted_gpus && rank.turn_to_join == best.turn_to_join
+        };
+        let top: Vec<&Rank> = self.ranks.iter().take(self.top).filter(is_equal).collect();
         Some(random.pick(&top).node.clone())
     }
 
@@ -68,12 +73,14 @@ impl Ranking {
             (total - node.free.get(name).as_ten_thousandths()) * 1000 / total.max(1)
         };
         let utilization = used_share("CPU").max(used_share("memory"));
+        let lot = Random::stream(0, node.id.as_str()).next();
 
         Rank {
             has_unwanted_gpus: self.shape.resources.get("GPU").is_zero() && !node.total.get("GPU").is_zero(),
+            turn_to_join: (!node.worked && node.idle_since == self.now).then_some(lot),
             utilization: if utilization < SPREAD_THRESHOLD { 0 } else { utilization },
             is_worker: !node.is_head(),
-            lot: Random::stream(0, node.id.as_str()).next(),
+            lot,
             node: node.id.clone(),
         }
     }
