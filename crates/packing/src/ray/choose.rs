@@ -95,15 +95,20 @@ struct Goals {
 
 impl Goals {
     fn of(world: &World<'_>, plan: &Plan, ray: &Plan, by_priority: &[OfferingIx]) -> Self {
+        let ignored_priorities = ignored_priorities(world, plan, ray, by_priority);
+        // The user's own wishes come first, so a plan gains nothing by ignoring them to spare accelerators.
+        let ignores_the_user = ignored_priorities > 0 || plan.passed_over > ray.passed_over;
+        let at_least = if ignores_the_user { ray.idle_accelerators } else { 0 };
+
         Self {
             waiting_requests: plan.unplaced(),
             unproven_groups: plan.unproven.len(),
             launches: launches_for_demand(plan),
-            cost_of_idle_accelerators: plan.idle_accelerators,
+            cost_of_idle_accelerators: plan.idle_accelerators.max(at_least),
             last_resorts: plan.deferred(),
             ignored_label_preferences: plan.passed_over,
             idle_custom_resources: plan.idle_custom,
-            ignored_priorities: ignored_priorities(world, plan, ray, by_priority),
+            ignored_priorities,
             groups_split_more_than_by_ray: ray
                 .group_nodes
                 .iter()

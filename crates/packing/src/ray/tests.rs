@@ -104,14 +104,13 @@ fn launches_come_with_a_lower_bound() {
     assert_eq!((quote.machines, quote.cost, quote.bound), (3, Price(700_000), Price(700_000)));
 }
 
-/// The price says whether a GPU may lie idle.
 #[test]
-fn a_cheaper_gpu_machine_may_take_plain_tasks() {
+fn plain_tasks_get_no_gpu_machine_at_any_price() {
     let launches = |gpu| {
         let offerings = [priced("plain", "CPU 8", 300), priced("gpu", "CPU 8, GPU 1", gpu)];
         says(&problem(offerings.into(), Vec::new(), [wants(8, "CPU 1")].into()))
     };
-    assert_eq!(launches(200), "1 gpu");
+    assert_eq!(launches(200), "1 plain");
     assert_eq!(launches(300), "1 plain");
 }
 
@@ -129,7 +128,7 @@ fn at_equal_prices_the_score_decides() {
 fn a_machine_with_a_custom_resource_that_nothing_asks_for_is_the_last_choice() {
     for price in [0, 100] {
         let offerings = || {
-            Vec::from([priced("plain", "CPU 16", 3 * price), priced("licensed", "CPU 4, license 1", price)])
+            Vec::from([priced("plain", "CPU 16", 2 * price), priced("licensed", "CPU 4, license 1", price)])
         };
         let launches = |offerings, tasks: &[Task]| says(&problem(offerings, Vec::new(), tasks.to_vec()));
         assert_eq!(launches(offerings(), &[wants(1, "CPU 1")]), "1 plain");
@@ -139,6 +138,12 @@ fn a_machine_with_a_custom_resource_that_nothing_asks_for_is_the_last_choice() {
         full[0].offering.max = 0;
         assert_eq!(launches(full, &[wants(1, "CPU 1")]), "1 licensed");
     }
+}
+
+#[test]
+fn sparing_a_custom_resource_may_at_most_double_the_price() {
+    let offerings = [priced("plain", "CPU 16", 201), priced("licensed", "CPU 4, license 1", 100)];
+    assert_eq!(says(&problem(offerings.into(), Vec::new(), [wants(1, "CPU 1")].into())), "1 licensed");
 }
 
 #[test]
