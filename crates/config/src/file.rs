@@ -160,6 +160,8 @@ impl<'a> File<'a> {
         all.retain(|one| {
             one.code != Code::Unlikely || line(one).is_none_or(|line| !with_error.contains(&line))
         });
+        // A price that is missing may be the one that has the error.
+        all.retain(|one| one.code != Code::EstimatedPrice || !self.refused.get());
         // From top to bottom; what is outside of files comes last.
         all.sort_by_key(|one| (one.place.is_none(), one.file.clone(), one.place));
         if self.refused.get() { Err(Diagnostics { all, left_off: self.left_off.get() }) } else { Ok(all) }

@@ -13,6 +13,7 @@ use crate::providers::{ProviderConfig, Providers};
 use crate::quantity::check_ray_names;
 use crate::ray_options::{PoolOptions, RayOptions};
 use crate::ray_prices::Prices;
+use crate::requirements::Expansion;
 use crate::requirements::Wishes;
 use crate::service::{DAY, SECOND};
 use crate::settings::settings;
@@ -227,7 +228,13 @@ pub(crate) fn workload(
     if settings.shadow {
         policy.make_shadow();
     }
-    WorkloadConfig { id, kind: WorkloadKind::Ray(reached), policy, offerings, expansion: Default::default() }
+    WorkloadConfig {
+        id,
+        kind: WorkloadKind::Ray(reached),
+        policy,
+        offerings,
+        expansion: Expansion::of_ray(prices),
+    }
 }
 
 fn check_resources(pool: &Cursor<'_>, settings: &NodeType, provider: Option<&ProviderConfig>) {

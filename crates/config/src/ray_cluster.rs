@@ -16,6 +16,7 @@ use crate::ray_prices::{Prices, asks_for_spot};
 use crate::ray_provider::{RayLogin, RayProcess, RayProvider};
 use crate::ray_up;
 use crate::ray_variables::RayVariables;
+use crate::requirements::Expansion;
 use crate::service;
 use crate::settings::{Settings, settings};
 use crate::value::{Address, Hundredths, Minutes, Named, Seconds, check_name, valid_name};
@@ -242,7 +243,7 @@ pub(crate) fn cluster(
             kind: WorkloadKind::Ray(reached),
             policy,
             offerings,
-            expansion: Default::default(),
+            expansion: Expansion::of_ray(prices),
         },
         config.map(|config| (maker.as_str().into(), config)),
     )

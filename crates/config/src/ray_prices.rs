@@ -1,6 +1,6 @@
 //! The prices of Ray's node types: the user's own, EC2's list prices, or an estimate. Only a `price` of 0 is free.
 
-use crate::configuration::OfferingConfig;
+use crate::configuration::{OfferingConfig, WorkloadConfig};
 use crate::diagnostic::Code;
 use crate::file::File;
 use ostler_catalogue::{ec2_price, ec2_type};
@@ -13,10 +13,29 @@ const SPOT_SHARE: f64 = 0.5;
 /// About what the large clouds ask for a unit of [`size`], in millionths of a dollar per hour.
 const USUAL_RATE: f64 = 32_000.0;
 
-#[derive(Default, Clone)]
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(crate) struct Prices {
     known: BTreeSet<OfferingId>,
     pub(crate) spot: BTreeSet<OfferingId>,
+}
+
+impl WorkloadConfig {
+    /// Gives the provider's price to each offering that has none, or only an estimate. Those of Ray that are left are
+    /// estimated again.
+    pub fn learn_prices(&mut self, of_provider: impl Fn(&OfferingId) -> Option<Price>) {
+        let (is_ray, prices) = (self.policy.ray().is_some(), &mut self.expansion.ray_prices);
+        for OfferingConfig { offering, .. } in &mut self.offerings {
+            let is_open = offering.price.is_zero()
+                || is_ray && !offering.is_from_catalogue() && !prices.known.contains(&offering.id);
+            if let Some(price) = of_provider(&offering.id).filter(|price| is_open && !price.is_zero()) {
+                prices.set(offering, price);
+            }
+        }
+
+        if is_ray {
+            prices.estimate(self.offerings.iter_mut());
+        }
+    }
 }
 
 impl Prices {
@@ -55,35 +74,39 @@ impl Prices {
         }
     }
 
-    /// Estimates the missing prices at the highest rate of the other types. If there is nothing but size to compare, all
-    /// types stay without a price.
+    /// Estimates the missing prices, with a warning for each.
     pub(crate) fn complete<'o>(
         &self,
         offerings: impl Iterator<Item = &'o mut OfferingConfig>,
         file: &File<'_>,
     ) {
+        for Offering { id, price, .. } in self.estimate(offerings) {
+            let message = format!("`{id}` has no known price, so it is estimated at {price} per hour");
+            file.general_warning(Code::EstimatedPrice, message, "set its `price`, which may be 0");
+        }
+    }
+
+    /// Returns the types that it has priced at the highest rate of the others. If there is nothing but size to compare,
+    /// all types stay without a price.
+    fn estimate<'o>(&self, offerings: impl Iterator<Item = &'o mut OfferingConfig>) -> Vec<&'o mut Offering> {
+        let is_known = |one: &&mut Offering| one.is_from_catalogue() || self.known.contains(&one.id);
         let (known, mut missing): (Vec<_>, Vec<_>) =
-            offerings.map(|config| &mut config.offering).partition(|one| self.known.contains(&one.id));
+            offerings.map(|config| &mut config.offering).partition(is_known);
         missing.retain(|one| one.max > 0);
 
         let highest = known.iter().map(|one| one.price).max().unwrap_or_default();
         let spot_types = missing.iter().filter(|one| self.spot.contains(&one.id)).count();
         if highest.is_zero() && !(1..missing.len()).contains(&spot_types) {
-            return;
+            return Vec::new();
         }
 
         let rates = known.iter().filter_map(|one| Some(one.price.0 as f64 / self.discount(one) / size(one)?));
         let rate = rates.filter(|&rate| rate > 0.0).reduce(f64::max).unwrap_or(USUAL_RATE);
-        for offering in missing {
+        for offering in &mut missing {
             let on_demand = size(offering).map_or(rate.max(highest.0 as f64), |size| size * rate);
             offering.price = Price((on_demand * self.discount(offering)).ceil() as u64);
-
-            let message = format!(
-                "`{}` has no known price, so it is estimated at {} per hour",
-                offering.id, offering.price
-            );
-            file.general_warning(Code::EstimatedPrice, message, "set its `price`, which may be 0");
         }
+        missing
     }
 
     fn discount(&self, offering: &Offering) -> f64 {

@@ -33,14 +33,14 @@ pub(crate) fn complete(mut config: Configuration, offers: &Offers) -> Configurat
         let is_ray = matches!(workload.kind, WorkloadKind::Ray(_));
         for offering in workload.offerings.iter_mut().map(|one| &mut one.offering) {
             let Some(offer) = offers.get(&(workload.id.clone(), offering.id.clone())) else { continue };
-            if offering.price.is_zero() {
-                offering.price = offer.price;
-            }
             if is_ray && offering.resources.0.is_empty() {
                 offering.resources =
                     ray_resources(offer.cpus, offer.gpus, offer.accelerator.as_deref(), offer.memory);
             }
         }
+
+        let id = workload.id.clone();
+        workload.learn_prices(|pool| Some(offers.get(&(id.clone(), pool.clone()))?.price));
     }
     config
 }
@@ -182,5 +182,19 @@ mod tests {
             .map(|one| format!("{} for {}", one.offering.resources, one.offering.price))
             .collect();
         assert_eq!(told, ["CPU 2, GPU 1, accelerator_type:L4 1, memory 6012954213 for 0.096", "CPU 1 for 2"]);
+    }
+
+    #[test]
+    fn a_type_that_the_provider_cannot_price_is_not_free() {
+        let config = configuration(
+            "workloads: {w: {kind: ray, address: '127.0.0.1:1', pools: {\
+             a: {provider: aws, max: 3, instance_type: m5.large, resources: {CPU: 2}}, \
+             b: {provider: aws, max: 3, instance_type: m5.xlarge, resources: {CPU: 4}}}}}\n\
+             providers: {aws: {type: aws, region: us-west-2, image: ami-1}}",
+        );
+        let offers = [(("w".into(), "a".into()), Offer { price: Price(96_000), ..Offer::default() })].into();
+
+        let pools = complete(config, &offers).workloads.remove(0).offerings;
+        assert_eq!(Vec::from_iter(pools.iter().map(|one| one.offering.price.0)), [96_000, 192_000]);
     }
 }

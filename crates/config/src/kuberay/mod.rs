@@ -13,6 +13,7 @@ use crate::cursor::Cursor;
 use crate::diagnostic::{Code, Diagnostic, Diagnostics};
 use crate::file::File;
 use crate::ray_prices::Prices;
+use crate::requirements::Expansion;
 use crate::settings::{Settings, settings};
 use crate::value::OrNever;
 use crate::{Loaded, finish, ray, ray_cluster, ray_options, service};
@@ -202,7 +203,7 @@ fn read(cluster: &RayCluster, options: &KubeRayOptions, file: &File<'_>) -> Conf
             kind: WorkloadKind::Ray(reached),
             policy,
             offerings,
-            expansion: Default::default(),
+            expansion: Expansion::of_ray(prices),
         }],
         providers: BTreeMap::from([(PROVIDER.into(), ProviderConfig::KubeRay(provider))]),
         call_limits: BTreeMap::from([(PROVIDER.into(), limits)]),

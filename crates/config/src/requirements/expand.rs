@@ -3,6 +3,7 @@
 use super::wanted::Wanted;
 use super::wanted::with_labels;
 use crate::configuration::{OfferingConfig, WorkloadConfig};
+use crate::ray_prices::Prices;
 use ostler_catalogue::VARIANTS_MAX;
 use ostler_catalogue::{Catalogue, Identity, Live, PricedType};
 use ostler_model::kube::{DeviceClasses, PodSpec};
@@ -19,6 +20,8 @@ pub struct Expansion {
     pub problems: Vec<String>,
     /// [`WorkloadConfig::expanded`] takes this into account.
     pub selected: Selected,
+    /// Which prices of Ray's node types are not estimates.
+    pub(crate) ray_prices: Prices,
     catalogue: Option<Catalogue>,
     written: Option<Arc<Written>>,
 }
@@ -47,6 +50,10 @@ pub(super) fn first(mut workload: WorkloadConfig, wanted: BTreeMap<OfferingId, W
 }
 
 impl Expansion {
+    pub(crate) fn of_ray(ray_prices: Prices) -> Self {
+        Self { ray_prices, ..Self::default() }
+    }
+
     /// The pools that have `requirements`, as they were read.
     pub fn pools(&self) -> impl Iterator<Item = &Offering> {
         self.wanted().map(|(offering, _)| offering)
@@ -132,6 +139,7 @@ impl WorkloadConfig {
             expansion: Expansion {
                 written: Some(written.clone()),
                 selected: self.expansion.selected.clone(),
+                ray_prices: self.expansion.ray_prices.clone(),
                 ..Expansion::default()
             },
         };
@@ -146,6 +154,8 @@ impl WorkloadConfig {
                 None => workload.offerings.push(configured.clone()),
             }
         }
+
+        workload.learn_prices(|_| None);
         workload
     }
 
