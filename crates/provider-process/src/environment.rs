@@ -131,6 +131,7 @@ mod tests {
             OSTLER_NUM_GPUS=0
             OSTLER_POOL=p
             OSTLER_RESOURCES={"TPU":0.5,"node_a":1.0}
+            OSTLER_SLOT=3
             OSTLER_STATE_DIR=/tmp
             OSTLER_STATE_ID=site
             OSTLER_WORKLOAD=w

@@ -92,5 +92,11 @@ fn giving_up_deleted_nodes_early_is_found() {
 
 #[test]
 fn the_consolidation_of_a_node_with_unknown_work_is_found() {
-    check(|_| {}, |snapshot, plan| drain(snapshot, plan, "i1", EndCause::Consolidated), expect![[""]]);
+    check(
+        |_| {},
+        |snapshot, plan| drain(snapshot, plan, "i1", EndCause::Consolidated),
+        expect![[r#"
+        i1 would be consolidated, although that could cost work [busy_nodes_stay]
+    "#]],
+    );
 }

@@ -46,18 +46,15 @@ fn a_timeline() {
               0:00:30  ● tasks: count 10, shape {CPU: 1}, lasts 2min
               0:00:31    3 × spot: new node for pending tasks and actors
               0:00:31    1 × spot: launch failed: refused, as the scenario says [OSTLER-P002] (out_of_capacity)
-              0:00:31    2 × spot cancelled: its node type is backing off after a failure
-              0:00:31    3 × on-demand: new node for pending tasks and actors
-              0:01:03    1 × on-demand: node joined the cluster
-              0:01:05    1 × on-demand: node joined the cluster
-              0:01:07    1 × on-demand: node joined the cluster
-              0:04:03    1 × on-demand removed: idle for longer than the idle timeout
-              0:04:05    1 × on-demand removed: idle for longer than the idle timeout
-              0:04:07    1 × on-demand removed: idle for longer than the idle timeout
+              0:00:31    1 × on-demand: new node for pending tasks and actors
+              0:00:31    2 × spot: launch failed: refused, as the scenario says [OSTLER-P002] (out_of_capacity)
+              0:00:31    2 × on-demand: new node for pending tasks and actors
+              0:01:03    3 × on-demand: node joined the cluster
+              0:04:03    3 × on-demand removed: idle for longer than the idle timeout
 
             simulated  10 min
             requests   10 served, 0 waiting
-            wait       median 34.4 s, p95 36.4 s, max 36.4 s, mean 34 s
+            wait       median 32.4 s, p95 32.4 s, max 32.4 s, mean 32.4 s
             machines   3 launched, 669 machine-seconds, cost 0.0372
             failures   0 by Ostler, 0 by others
             in use     44 %
@@ -113,13 +110,13 @@ fn a_directory() {
             passed  s/good.yaml
             FAILED  s/more/wrong.yaml
                     machines in pool spot: 0, expected 3
-                    longest wait: 36.4 s, expected at most 1 s
+                    longest wait: 32.4 s, expected at most 1 s
             1 passed, 2 failed
             --- exit 1
         "#]],
     );
     world.check("sim s/good.yaml --format json", expect![[r#"
-        {"file":"s/good.yaml","passed":true,"problems":[],"score":{"simulated":600000,"served":10,"waiting":0,"timed_out":0,"wait_mean":34000,"wait_p50":34400,"wait_p95":36400,"wait_max":36400,"machines":3,"machine_seconds":669,"cost":37210,"evictions":0,"utilization":44,"failures_by_us":0,"failures_by_world":0},"machines":{}}
+        {"file":"s/good.yaml","passed":true,"problems":[],"score":{"simulated":600000,"served":10,"waiting":0,"timed_out":0,"wait_mean":32400,"wait_p50":32400,"wait_p95":32400,"wait_max":32400,"machines":3,"machine_seconds":669,"cost":37190,"evictions":0,"utilization":44,"failures_by_us":0,"failures_by_world":0},"machines":{}}
         --- exit 0
     "#]]);
     world.check("sim missing.yaml", expect![[r#"
@@ -153,7 +150,7 @@ workloads:
         spot.yaml
           SETTINGS                                   COST    WAIT (MEAN)  WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
           ray-exact                                  0.0047  487.3 s      487.4 s        489.4 s      0         3         0        60 %
-          policy.idle_timeout=5min+pools.spot.max=0  0.0772  33.3 s       33.4 s         35.4 s       0         3         3        21 %
+          policy.idle_timeout=5min+pools.spot.max=0  0.0772  32.2 s       32.2 s         32.2 s       0         3         3        21 %
           other.yaml                                 0.1158  32.2 s       32.2 s         32.2 s       0         1         1        16 %
 
         --- exit 0
@@ -202,8 +199,8 @@ fn what_does_not_apply() {
         expect![[r#"
             spot.yaml
               SETTINGS     COST    WAIT (MEAN)  WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
-              baseline     0.0372  34 s         34.4 s         36.4 s       0         3         3        44 %
-              least-waste  0.0372  34 s         34.4 s         36.4 s       0         3         3        44 %
+              baseline     0.0372  32.4 s       32.4 s         32.4 s       0         3         3        44 %
+              least-waste  0.0372  32.4 s       32.4 s         32.4 s       0         3         3        44 %
 
             --- stderr
             warning: `least-waste` has no effect: spot.yaml has no workload of kind `kubernetes`
@@ -244,8 +241,8 @@ workloads:
         expect![[r#"
             recorded
               SETTINGS     COST    WAIT (MEAN)  WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
-              as recorded  0.0451  32.4 s       32.5 s         32.5 s       0         3         3        54 %
-              other.yaml   0.0851  32.3 s       32.2 s         32.5 s       0         3         3        29 %
+              as recorded  0.0455  32.2 s       32.2 s         32.2 s       0         3         3        54 %
+              other.yaml   0.0855  32 s         32 s           32 s         0         3         3        29 %
 
             --- stderr
             note: The recording has only plan snapshots, so whatever happened between them is missing
@@ -266,9 +263,7 @@ workloads:
               pool-2: {max: 8, price: 0.2, provider: provider-1, resources: {CPU: 4}, template: {boot: 30s}}
         timeline:
           - {at: 30s, event: refuse, pool: pool-1, error: out_of_capacity, lasts: 630s}
-          - {at: 31s, event: tasks, count: 4, shape: {CPU: 1}, lasts: 3min}
-          - {at: 31s, event: tasks, count: 4, shape: {CPU: 1}, lasts: 178s}
-          - {at: 31s, event: tasks, count: 2, shape: {CPU: 1}, lasts: 176s}
+          - {at: 31s, event: tasks, count: 10, shape: {CPU: 1}, lasts: 3min}
         --- exit 0
     "#]]);
 }

@@ -56,7 +56,10 @@ fn defaults_are_those_of_the_model() {
     let text = "workloads:\n  w:\n    kind: ray\n";
     let configuration = general(text).unwrap_or_else(|errors| panic!("{errors}")).configuration;
     let workload = &configuration.workloads[0];
-    assert_eq!(workload.policy, Policy::default());
+    assert_eq!(
+        workload.policy,
+        Policy { upscaling_speed_percent: Policy::NO_SPEED_LIMIT, ..Policy::default() }
+    );
     let WorkloadKind::Ray(ray) = &workload.kind else { panic!("a Ray cluster") };
     assert_eq!(ray.poll_interval, Millis::secs(1));
 }

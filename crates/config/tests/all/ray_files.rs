@@ -65,7 +65,7 @@ fn a_small_file_gets_rays_defaults() {
     check_read(
         MINIMAL,
         expect![[r#"
-            small head Some("head") max Some(4) idle Some(5 min) speed 100 % launches 10 replace false gpu last true
+            small head Some("head") max Some(4) idle Some(5 min) speed 4294967295 % launches 10 replace false gpu last true
               head of local: CPU 0; {} 0..0 idle None priority 0
                 null
               worker of local: CPU 2; {} 1..4 idle None priority 0
@@ -162,6 +162,7 @@ fn rays_variables_are_honoured() {
                         2 min,
                     ),
                     gives_up_unneeded: false,
+                    consolidate: false,
                     conserve_gpu: false,
                     not_taken_after: 5 min,
                     reserved: {},
@@ -178,7 +179,7 @@ fn rays_variables_are_honoured() {
             max_spot_share: None,
             schedule: [],
             auto_headroom: None,
-            upscaling_speed_percent: 100,
+            upscaling_speed_percent: 4294967295,
             max_concurrent_launches: 4294967295,
             replace_outdated: false,
             availability_recovery: 1 min,
@@ -219,7 +220,7 @@ fn without_variables_rays_defaults_hold() {
     let head_pool = policy.head_pool().cloned();
     let max_workers = policy.max_workers;
     let rays = ostler_model::Policy::from(RayPolicy { head_pool, ..RayPolicy::default() });
-    assert_eq!(policy, ostler_model::Policy { max_workers, ..rays });
+    assert_eq!(policy, ostler_model::Policy { max_workers, upscaling_speed_percent: u32::MAX, ..rays });
     assert_eq!((ray.address.as_str(), ray.poll_interval.0), ("127.0.0.1:6379", 1000));
 }
 

@@ -52,7 +52,15 @@ fn ray_cluster(annotation: &str) -> Loaded {
 #[test]
 fn an_unedited_cluster_file_has_prices_and_no_speed_limit() {
     let loaded = ray_in(ON_AWS, &[]).unwrap();
-    expect![[""]].assert_eq(&prices(&loaded));
+    expect![[r#"
+        head 0.096
+        cpu 0.768
+        spot 0.384
+        gpu 5.672
+        new 1.620572
+        `new` has no known price, so it is estimated at 1.620572 per hour
+    "#]]
+    .assert_eq(&prices(&loaded));
     assert_eq!(loaded.configuration.workloads[0].policy.upscaling_speed_percent, Policy::NO_SPEED_LIMIT);
 }
 
@@ -68,12 +76,30 @@ fn spot_is_cheaper_also_where_no_price_is_known() {
 
     let with_spot =
         on_google.replace("InstanceMarketOptions: {MarketType: spot}", "scheduling: [{preemptible: true}]");
-    expect![[""]].assert_eq(&prices(&ray_in(&with_spot, &[]).unwrap()));
+    expect![[r#"
+        head 0
+        cpu 0.512
+        spot 0.256
+        gpu 3.584
+        new 1.024
+        `cpu` has no known price, so it is estimated at 0.512 per hour
+        `spot` has no known price, so it is estimated at 0.256 per hour
+        `gpu` has no known price, so it is estimated at 3.584 per hour
+        `new` has no known price, so it is estimated at 1.024 per hour
+    "#]]
+    .assert_eq(&prices(&ray_in(&with_spot, &[]).unwrap()));
 }
 
 #[test]
 fn a_pod_pays_for_its_share_of_a_node_whatever_is_misspelled() {
-    expect![[""]].assert_eq(&prices(&ray_cluster("pools: {cpu: {price: 0, reservd: true}}")));
+    expect![[r#"
+        headgroup 0
+        cpu 0.384
+        spot 0.192
+        gpu 1.418
+        annotation `ostler.dev/settings` is ignored: unknown setting `pools.cpu.reservd`
+    "#]]
+    .assert_eq(&prices(&ray_cluster("pools: {cpu: {price: 0, reservd: true}}")));
 }
 
 #[test]
