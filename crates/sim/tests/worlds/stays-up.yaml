@@ -12,8 +12,8 @@ workloads:
       drain_grace: 20s
       timeouts: {request: 20s, allocate: 30s, drain_request: 20s, terminate: 20s}
     pools:
-      a: {provider: cloud, resources: {CPU: 1}, max: 3, template: {boot: 2s}}
-      b: {provider: cloud, resources: {CPU: 2}, max: 1, template: {boot: 2s}}
+      a: {provider: cloud, resources: {CPU: 1}, max: 5, template: {boot: 2s}}
+      b: {provider: cloud, resources: {GPU: 1}, max: 5, template: {boot: 2s}}
 timeline:
   - {at: 1s, event: tasks, count: 3, shape: {CPU: 1}, lasts: 1h}
-  - {at: 3s, event: placement_group, strategy: STRICT_SPREAD, count: 2, shape: {CPU: 1}, lasts: 1h}
+  - {at: 3s, event: placement_group, strategy: STRICT_SPREAD, count: 2, shape: {GPU: 1}, lasts: 1h}
