@@ -213,13 +213,18 @@ impl TaskReading {
 
     fn guess_tasks(&mut self, at: Millis, mut unexplained: Use) {
         let guess = |count| Batch { count, arrived_at: at, started_at: Some(at), is_guessed: true };
+        let mut beside_gpus = Vec::new();
         for (shape, tasks) in largest_first(&mut self.tasks) {
+            // The CPUs beside a GPU that no known shape explains are likely to belong to its task.
+            if shape.resources.get("GPU").is_zero() {
+                beside_gpus.extend(unexplained.0.extract_if(.., |node| node.get("GPU") > DUST));
+            }
             if tasks.has_waited && !is_free(&shape.resources) {
                 tasks.running.push(guess(unexplained.take(&shape.resources, TASKS_MAX)));
             }
         }
 
-        for (resources, count) in unexplained.0.iter().filter_map(split) {
+        for (resources, count) in unexplained.0.iter().chain(&beside_gpus).filter_map(split) {
             let shape = Shape { resources, selectors: Vec::new() };
             self.tasks.entry(shape).or_default().running.push(guess(count));
         }
