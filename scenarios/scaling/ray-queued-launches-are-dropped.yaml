@@ -5,6 +5,7 @@ providers:
 workloads:
   ray:
     kind: ray
+    policy: {upscaling_speed: 1.0}
     pools:
       cpu: {provider: cloud, resources: {CPU: 4}, min: 1, max: 50, price: 0.2}
 timeline:

@@ -7,7 +7,7 @@ workloads:
   main:
     kind: ray
     limits: {per_month: 30, reserve: 12min} # the setting
-    policy: {idle_timeout: 1min}
+    policy: {idle_timeout: 1min, upscaling_speed: 1.0}
     pools:
       gpu:
         provider: cloud

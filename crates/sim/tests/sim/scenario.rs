@@ -50,8 +50,8 @@ timeline:
         expect![[r#"
             simulated  10 min
             requests   40 served, 0 waiting
-            wait       median 31.2 s, p95 38.4 s, max 38.4 s, mean 24.9 s
-            machines   32 launched, 4903 machine-seconds, cost 0.3306
+            wait       median 31.2 s, p95 31.2 s, max 31.2 s, mean 23.2 s
+            machines   32 launched, 4910 machine-seconds, cost 0.3356
             failures   0 by Ostler, 1 by others
         "#]],
     );
