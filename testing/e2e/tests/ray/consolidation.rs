@@ -53,7 +53,7 @@ fn a_long_task_outlasts_a_restart_and_then_waits_for_a_nested_one() {
     gate.open();
     world.finish(driver);
     world.settle("");
-    assert_eq!(world.ostler.count("removed_consolidated"), 1);
+    assert_eq!(world.ostler.count("removed_consolidated"), 2, "the start and the end of one removal");
 }
 
 /// The first node stores nothing, but a worker there owns a result. The other has an actor without resources.
