@@ -1,6 +1,6 @@
 //! A peak fills `max_workers` with two nodes, and a stream of tasks that fits on one keeps both busy. No task is retried.
 
-use ostler_e2e::{Gate, World, alone, pools, step};
+use ostler_e2e::{Gate, World, alone, pools};
 use ostler_testkit::project;
 use ostler_testkit::ray::{Cluster, NEWEST, OLDEST, Options, WITH_LIBRARIES};
 use std::time::Duration;
@@ -125,18 +125,16 @@ fn ray_does_not_wait_for_a_worker_that_becomes_an_owner_during_the_drain() {
     assert!(output.contains("the owner has died"), "{output}");
 }
 
-#[test]
-fn libraries_run_beside_a_stream() {
+/// Each library has a cluster of its own, because a node that is launched after a consolidation stays for a while.
+fn runs_beside_a_stream(library: &str) {
     let _alone = alone();
     let cluster = Cluster::start(Options::of(WITH_LIBRARIES));
     let world = start(&cluster);
     let programs = project("tools/ray/library_programs.py");
 
-    for library in ["data", "train", "tune", "serve"] {
-        step(library);
-        let starts = cluster.dir().join(library);
-        let body = format!(
-            "
+    let starts = cluster.dir().join(library);
+    let body = format!(
+        "
 import concurrent.futures, runpy
 def work():
     open({starts:?}, 'a').write('x')
@@ -147,9 +145,29 @@ beside = concurrent.futures.ThreadPoolExecutor().submit(stream, short, 1, 4, lam
 try: runpy.run_path({programs:?})['run']({library:?}, 2, work)
 finally: is_done = True
 beside.result()"
-        );
-        world.finish(cluster.start_driver(&script(&Gate::new(&cluster, library), &body)));
-        assert_eq!(std::fs::read_to_string(starts).unwrap(), "xx", "some work began twice");
-    }
+    );
+    world.finish(cluster.start_driver(&script(&Gate::new(&cluster, library), &body)));
+
+    assert_eq!(std::fs::read_to_string(starts).unwrap(), "xx", "some work began twice");
     assert!(world.ostler.count("removed_consolidated") > 0);
+}
+
+#[test]
+fn data_runs_beside_a_stream() {
+    runs_beside_a_stream("data");
+}
+
+#[test]
+fn train_runs_beside_a_stream() {
+    runs_beside_a_stream("train");
+}
+
+#[test]
+fn tune_runs_beside_a_stream() {
+    runs_beside_a_stream("tune");
+}
+
+#[test]
+fn serve_runs_beside_a_stream() {
+    runs_beside_a_stream("serve");
 }
