@@ -1,6 +1,7 @@
 //! The pods of a PodGroup start together, so they get nodes only if enough of them would have a place.
 
-use super::{Grown, attempts::lies_evenly, grow, waiting};
+use super::attempts::{lies_evenly, spreads};
+use super::{Grown, Waiting, grow, waiting};
 use crate::pods::problem::{Problem, Unplaced};
 use crate::pods::simulation::Simulation;
 use alloc::collections::BTreeMap;
@@ -33,16 +34,7 @@ pub(super) fn grow_whole_groups<'a>(
     let running = count(running.filter_map(|pod| group(pod.spec)));
     let (mut left_out, mut attempts) = (Vec::new(), 0);
     loop {
-        let mut sim = Simulation::of(problem, shapes);
-        sim.finishes_drains = finishes_drains;
-        let mut grown = grow(&mut sim, &waiting);
-        // A new machine can add a domain, after which the pods of a topology spread cannot keep their seats.
-        let has_seats =
-            waiting.spreads_keep_seats && problem.machines.iter().any(|one| !one.seats.is_empty());
-        if has_seats && !sim.opened.is_empty() && !lies_evenly(&mut sim, 0) {
-            waiting.spreads_keep_seats = false;
-            continue;
-        }
+        let (sim, mut grown) = grow_with_or_without_seats(problem, shapes, finishes_drains, &mut waiting);
         let placed = sim.placed.iter().map(|&(pod, _)| &cluster.pods[pod]).filter(|pod| pod.waits());
         let placed = count(placed.filter_map(|pod| group(pod.spec)));
         let is_partial = |left: &&Unplaced| {
@@ -77,6 +69,35 @@ pub(super) fn grow_whole_groups<'a>(
             why: why[&group(spec)].clone(),
         }));
     }
+}
+
+/// The pods of a topology spread depend on the order in which they are placed. So before machines are launched, they are
+/// also placed without their seats.
+fn grow_with_or_without_seats<'a>(
+    problem: &'a Problem<'a>,
+    shapes: &'a [PodSpec],
+    finishes_drains: bool,
+    waiting: &mut Waiting,
+) -> (Simulation<'a>, Grown) {
+    let mut attempt = |spreads_keep_seats| {
+        waiting.spreads_keep_seats = spreads_keep_seats;
+        let mut sim = Simulation::of(problem, shapes);
+        sim.finishes_drains = finishes_drains;
+        let grown = grow(&mut sim, waiting);
+        (sim, grown)
+    };
+
+    let (mut seated, grown) = attempt(true);
+    let has_seats = problem.machines.iter().any(|one| !one.seats.is_empty());
+    let has_spread = seated.placed.iter().any(|&(pod, _)| spreads(&seated, problem.cluster.pods[pod].spec));
+    if seated.opened.is_empty() || !has_seats || !has_spread {
+        return (seated, grown);
+    }
+
+    let unseated = attempt(false);
+    let needs_no_launch = unseated.0.opened.is_empty() && unseated.0.placed.len() >= seated.placed.len();
+    // A new machine can add a domain, after which the seats are no longer spread evenly.
+    if needs_no_launch || !lies_evenly(&mut seated, 0) { unseated } else { (seated, grown) }
 }
 
 fn count<'a>(groups: impl Iterator<Item = GroupName<'a>>) -> BTreeMap<GroupName<'a>, u32> {
