@@ -45,6 +45,13 @@ impl ConnectionArgs {
     }
 }
 
+/// The read-only connection of a Kubernetes workload.
+pub(crate) fn connection_of(workload: &ostler_config::WorkloadConfig) -> Option<Connection> {
+    let ostler_config::WorkloadKind::Kubernetes(cluster) = &workload.kind else { return None };
+    let ostler_config::KubeConnection { kubeconfig, context } = cluster.connection.clone();
+    Some(ConnectionArgs { kubeconfig, context }.into())
+}
+
 impl From<ConnectionArgs> for Connection {
     fn from(args: ConnectionArgs) -> Self {
         Self { kubeconfig: args.kubeconfig, context: args.context, access: Access::ReadOnly }

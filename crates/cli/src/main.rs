@@ -8,6 +8,7 @@ mod api;
 mod args;
 mod check;
 mod configuration;
+mod conversion;
 mod demo;
 mod difference;
 mod down;

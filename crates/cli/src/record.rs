@@ -2,24 +2,29 @@
 
 use crate::args::Format;
 use crate::configuration::{self, Source};
+use crate::conversion;
 use crate::exit::{Exit, Trouble};
 use crate::files;
-use crate::init::ConnectionArgs;
+use crate::init::{ConnectionArgs, connection_of};
 use crate::out::Out;
 use crate::run::{runtime, signalled, start_log, trouble};
 use clap::Args;
 use ostler_config::Overrides;
-use ostler_wire::changes::EXTENSION;
+use ostler_kube_client::Connection;
+use ostler_wire::changes::{Conversion, EXTENSION};
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// Every setting at its default. The pool only makes the file valid, and its provider is never called.
 const RAY_DEFAULTS: &str = "
 workloads: {ray: {kind: ray, pools: {none: {provider: none, max: 0, resources: {CPU: 1}}}}}
 providers: {none: {type: exec, command: ['false']}}
 ";
+/// The autoscaler's settings rarely change, and an estimate uses only the last ones.
+const CONVERT_EVERY: Duration = Duration::from_secs(3600);
 /// A longer silence would count as a gap.
 const INTERVALS: std::ops::RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(30);
 
@@ -81,12 +86,25 @@ pub(crate) fn record(args: &RecordArgs, out: &mut Out) -> Result<Exit, Trouble> 
 
     runtime()?.block_on(async {
         let stop = signalled()?;
-        ostler_daemon::record_changes(&configuration, &workload, &args.dir, args.interval, stop)
+        let (sender, conversion) = watch::channel(None);
+        if let Some(connection) = connection_of(&workload) {
+            tokio::spawn(keep_converting(connection, sender));
+        }
+        ostler_daemon::record_changes(&configuration, &workload, &args.dir, args.interval, conversion, stop)
             .await
             .map_err(trouble)
     })?;
     tracing::info!("stopped");
     Ok(Exit::Done)
+}
+
+async fn keep_converting(connection: Connection, sender: watch::Sender<Option<Conversion>>) {
+    loop {
+        if let Some(conversion) = conversion::read(&connection, |text| tracing::warn!("{text}")).await {
+            sender.send_replace(Some(conversion));
+        }
+        tokio::time::sleep(CONVERT_EVERY).await;
+    }
 }
 
 /// The image has no `tar`, which `kubectl cp` needs.

@@ -9,8 +9,9 @@ mod wording;
 
 use crate::args::{Format, FormatArgs};
 use crate::configuration::{self, Source};
+use crate::conversion::{self, Converted};
 use crate::exit::{Exit, Trouble, say};
-use crate::init::{ConnectionArgs, read_prices, warn};
+use crate::init::{ConnectionArgs, connection_of, read_prices, warn};
 use crate::out::Out;
 use crate::progress;
 use crate::run::{runtime, trouble};
@@ -19,7 +20,10 @@ use clap::{ArgGroup, Args};
 use ostler_catalogue::{Live, Prices};
 use ostler_config::{Configuration, Overrides, WorkloadConfig};
 use ostler_daemon::Pricing;
-use ostler_savings::{Savings, Size};
+use ostler_kube_client::Connection;
+use ostler_savings::{Question, Savings, Size};
+use ostler_wire::changes::Autoscaler;
+use serde::Serialize;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
@@ -30,6 +34,8 @@ pub(crate) const DEFAULTS: &str = "
 workloads: {cluster: {kind: kubernetes, pools: {none: {provider: none, max: 0}}}}
 providers: {none: {type: kwok}}
 ";
+const COMMITMENTS: &str =
+    "Savings Plans and Reserved Instances are not known, so their machines count at these prices too.";
 /// Entries of each list that are shown without `--verbose`.
 const LISTED_MAX: usize = 10;
 
@@ -59,7 +65,7 @@ pub(crate) struct SavingsArgs {
     /// The region of a price list that has several [default: that of each node]
     #[arg(long, value_name = "NAME", requires = "prices")]
     region: Option<String>,
-    /// Use the pools and settings of this configuration [default: pools from the nodes' labels]
+    /// Use the pools and settings of this configuration [default: converted from Karpenter or Cluster Autoscaler, or else pools from the nodes' labels]
     #[arg(short, long, value_name = "OSTLER.YAML")]
     file: Option<PathBuf>,
     /// The workload of the configuration or the recording, if it has several
@@ -75,6 +81,14 @@ pub(crate) struct SavingsArgs {
     verbose: bool,
     #[command(flatten)]
     format: FormatArgs,
+}
+
+/// The JSON of `ostler savings`.
+#[derive(Serialize)]
+struct Estimate<'a> {
+    #[serde(flatten)]
+    savings: &'a Savings,
+    converted_from: Option<Autoscaler>,
 }
 
 /// A duration of at most a week.
@@ -105,9 +119,14 @@ pub(crate) fn savings(args: SavingsArgs, out: &mut Out) -> Result<Exit, Trouble>
     }
 
     let workload = workload(&args, given.as_ref())?;
-    let pricing = Pricing::of(given, &workload);
     // The runtime ends here, and with it the watches and their memory.
-    let question = runtime()?.block_on(ostler_daemon::observe_cluster(&workload)).map_err(trouble)?;
+    let mut question = runtime()?.block_on(ostler_daemon::observe_cluster(&workload)).map_err(trouble)?;
+    let converted_from = match connection_of(&workload).filter(|_| args.file.is_none()) {
+        Some(connection) => convert(&connection, &mut question, given.is_some())?,
+        None => None,
+    };
+
+    let pricing = Pricing::of(given, &workload);
     if pricing.needs_a_region(&question.cluster.nodes) {
         return Err(no_region());
     }
@@ -115,10 +134,39 @@ pub(crate) fn savings(args: SavingsArgs, out: &mut Out) -> Result<Exit, Trouble>
     progress::set("Planning");
     let savings = pricing.estimate(question, args.time_limit);
     match args.format.format {
-        Format::Json => out.json(&savings)?,
-        Format::Text => show(&savings, &args, out)?,
+        Format::Json => out.json(&Estimate { savings: &savings, converted_from })?,
+        Format::Text => show(&savings, converted_from, &args, out)?,
     }
     Ok(if savings.now.nodes == 0 { Exit::No } else { Exit::Done })
+}
+
+/// Gives the question the settings that a switch would install. Returns the autoscaler that they are from.
+fn convert(
+    connection: &Connection,
+    question: &mut Question,
+    has_own_prices: bool,
+) -> Result<Option<Autoscaler>, Trouble> {
+    let warn = |text: &str| say(&format!("warning: {text}"));
+    let Some(conversion) = runtime()?.block_on(conversion::read(connection, warn)) else { return Ok(None) };
+
+    let nodes = Vec::from_iter(&question.cluster.nodes);
+    let converted = Converted::of(&conversion, &nodes, question.cluster.specs.iter(), has_own_prices);
+    let Ok(Some(Converted { from, policy, offerings })) = converted.inspect_err(|why| warn(&unusable(why)))
+    else {
+        return Ok(None);
+    };
+
+    question.policy = policy;
+    question.offerings = offerings;
+    question.is_converted = true;
+    Ok(Some(from))
+}
+
+fn unusable(why: &str) -> String {
+    format!(
+        "Ostler's defaults are used, because the converted settings are invalid: {}",
+        why.replace(char::is_control, " ")
+    )
 }
 
 fn no_region() -> Trouble {
@@ -162,7 +210,12 @@ fn priced(config: &Configuration, given: Option<&Prices>) -> Result<Vec<Workload
     Ok(config.workloads.iter().map(|workload| workload.expanded(&live, &BTreeSet::new())).collect())
 }
 
-fn show(savings: &Savings, args: &SavingsArgs, out: &mut Out) -> io::Result<()> {
+fn show(
+    savings: &Savings,
+    converted_from: Option<Autoscaler>,
+    args: &SavingsArgs,
+    out: &mut Out,
+) -> io::Result<()> {
     if savings.now.nodes == 0 {
         out.line("There are no nodes to compare.")?;
         return out.lines(savings.omissions());
@@ -206,7 +259,10 @@ fn show(savings: &Savings, args: &SavingsArgs, out: &mut Out) -> io::Result<()> 
     let removed = savings.removed.iter().map(|node| vec![node.to_string()]);
     list(format!("Nodes that would be removed: {}", savings.removed.len()), removed.collect())?;
     let launched = savings.launched.iter().map(|(kind, count)| vec![count.to_string(), kind.clone()]);
-    list(format!("Nodes that would come: {}", savings.launched.values().sum::<usize>()), launched.collect())?;
+    list(
+        format!("Nodes that would be launched: {}", savings.launched.values().sum::<usize>()),
+        launched.collect(),
+    )?;
     let staying = savings.staying.iter().map(|one| vec![one.nodes.to_string(), one.example.clone()]);
     list("Why the rest would stay, for example:".to_owned(), staying.collect())?;
     out.lines(["", &format!("Pods that would move: {}", savings.moved_pods)])?;
@@ -222,9 +278,11 @@ fn show(savings: &Savings, args: &SavingsArgs, out: &mut Out) -> io::Result<()> 
             "--prices has none of the nodes' instance types in their region.",
         ),
         (
-            args.file.is_none(),
+            args.file.is_none() && converted_from.is_none(),
             "The first line keeps the types that run now, and the size of each node group. It uses Ostler's defaults. -f uses the pools and settings of a file.",
         ),
     ];
-    out.lines(hints.into_iter().filter_map(|(applies, hint)| applies.then_some(hint)))
+    out.lines(hints.into_iter().filter_map(|(applies, hint)| applies.then_some(hint)))?;
+    out.lines(converted_from.map(conversion::basis))?;
+    out.lines(savings.now.price.map(|_| COMMITMENTS))
 }

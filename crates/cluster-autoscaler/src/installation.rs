@@ -52,7 +52,7 @@ pub async fn objects(client: &Client) -> Result<Vec<Value>, KubeError> {
     Ok(objects)
 }
 
-fn container(deployment: &Value) -> Option<&Value> {
+pub(crate) fn container(deployment: &Value) -> Option<&Value> {
     let is_named = |path: &Value| {
         text(path)
             .rsplit('/')

@@ -6,7 +6,7 @@ use crate::error::DaemonError;
 use crate::sources::{first_look, within};
 use ostler_config::{Configuration, WorkloadConfig, WorkloadKind};
 use ostler_model::{Access, Millis, Timestamp, WorkloadId, WorkloadState};
-use ostler_wire::changes::{Differ, EXTENSION, Frame, Header, Identity, Kind, Reader, Writer};
+use ostler_wire::changes::{Conversion, Differ, EXTENSION, Frame, Header, Identity, Kind, Reader, Writer};
 use ostler_workload::Workload;
 use ostler_workload_kubernetes::KubernetesWorkload;
 use ostler_workload_ray::RayWorkload;
@@ -16,6 +16,7 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
 /// Each file begins with the whole state, so that the oldest can be deleted.
@@ -198,6 +199,7 @@ pub async fn record_changes(
     config: &WorkloadConfig,
     dir: &Path,
     interval: Duration,
+    conversion: watch::Receiver<Option<Conversion>>,
     stop: impl Future<Output = ()>,
 ) -> Result<(), DaemonError> {
     let workload = connect(configuration, config)?;
@@ -222,13 +224,19 @@ pub async fn record_changes(
     tracing::info!(dir = %dir.display(), "recording; `ostler savings --from DIR` can read it at any time");
 
     tokio::select! {
-        () = follow(&*workload, &mut recorder, interval, configuration.deadlines.observe) => {}
+        () = follow(&*workload, &mut recorder, interval, configuration.deadlines.observe, conversion) => {}
         () = stop => {}
     }
     Ok(())
 }
 
-async fn follow(workload: &dyn Workload, recorder: &mut Recorder, interval: Duration, deadline: Millis) {
+async fn follow(
+    workload: &dyn Workload,
+    recorder: &mut Recorder,
+    interval: Duration,
+    deadline: Millis,
+    conversion: watch::Receiver<Option<Conversion>>,
+) {
     let mut ticks = tokio::time::interval(interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut was_seen = true;
@@ -246,7 +254,8 @@ async fn follow(workload: &dyn Workload, recorder: &mut Recorder, interval: Dura
         state.iter().for_each(|state| recorder.identify(state));
 
         let at = now();
-        recorder.record(at, |differ| Some(differ.observed(at, state.as_ref().ok()?)));
+        let conversion = conversion.borrow().clone();
+        recorder.record(at, |differ| Some(differ.observed_with(at, state.as_ref().ok()?, conversion)));
     }
 }
 

@@ -1,6 +1,6 @@
 //! Which prices `ostler savings` and shadow mode use.
 
-use ostler_catalogue::{Catalogue, Priced, Prices, Source};
+use ostler_catalogue::{Capacity, Catalogue, Priced, Prices, Source};
 use ostler_config::WorkloadConfig;
 use ostler_model::kube::{INSTANCE_TYPE, KubeNode, ZONE};
 use ostler_model::{Labels, Offering, Price};
@@ -51,10 +51,17 @@ impl Pricing {
         let begun = Instant::now();
         let is_late = || begun.elapsed() > time_limit;
         let prices = self.sources(&question.cluster.nodes);
+        let guesses_spot_prices = self.guesses_spot_prices(&question.cluster.nodes);
 
         let savings =
             ostler_savings::estimate(question, &|labels| self.price(labels), Some(&self.catalogue), &is_late);
-        Savings { prices, ..savings }
+        Savings { prices, guesses_spot_prices, ..savings }
+    }
+
+    /// Does one of these nodes run on a spot machine, and count at the on-demand price?
+    pub fn guesses_spot_prices(&self, nodes: &[KubeNode]) -> bool {
+        let mut spot = nodes.iter().filter(|node| capacity_of(&node.labels) == Capacity::Spot);
+        spot.any(|node| self.priced(&node.labels).is_some_and(|priced| priced.source == Source::OnDemand))
     }
 
     /// Are the prices for several regions, while no node says where it is?

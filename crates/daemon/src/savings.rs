@@ -43,6 +43,7 @@ pub(crate) fn question(config: &WorkloadConfig, cluster: Arc<ostler_model::kube:
         policy: config.policy.clone(),
         offerings: pools,
         members: BTreeMap::new(),
+        is_converted: false,
     }
 }
 

@@ -13,10 +13,14 @@ pub struct Fleet {
     pub offerings: Vec<Offering>,
     /// Without a configuration, the pools were found from the nodes.
     pub is_configured: bool,
+    /// The settings are converted from those of another autoscaler.
+    pub is_converted: bool,
     /// Offerings of other types that such pools could have.
     pub similar: Vec<Offering>,
     /// The offering of each node that counts.
     pub members: BTreeMap<NodeId, usize>,
+    /// The nodes that are in no configured pool.
+    pub foreign: BTreeSet<NodeId>,
     /// The offerings that exist only because nodes are of them. The configuration would launch none.
     pub former: BTreeSet<usize>,
     /// The smallest known size of each node group, and of each of its offerings.
@@ -53,8 +57,9 @@ impl Fleet {
         fleet
     }
 
-    /// Sets the minimums. `sizes` returns the smallest and the largest size of a node group or an offering.
+    /// Sets the minimums and the sizes of reservations. `sizes` returns the smallest and the largest size of a node group or an offering.
     pub fn learn_sizes(&mut self, sizes: impl Fn(&Self, &PoolRef) -> [u32; 2]) {
+        self.learn_reservations(|fleet, name| sizes(fleet, name)[1]);
         if self.is_configured {
             return;
         }
@@ -68,6 +73,24 @@ impl Fleet {
                 self.unmanaged.insert(name.clone());
             }
             self.minimums.insert(name, smallest);
+        }
+    }
+
+    /// Turns the settings and the minimums into restrictions, since the user has not chosen them for Ostler.
+    pub fn mark_converted(&mut self) {
+        self.is_converted = true;
+        if !self.is_configured {
+            return;
+        }
+
+        for offering in &mut self.offerings {
+            if offering.pool.min > 0 {
+                let shared = std::mem::take(&mut offering.pool_mut().min);
+                self.minimums.insert(offering.pool.name.as_str().into(), shared);
+            }
+            if offering.min > 0 {
+                self.minimums.insert((&offering.id).into(), std::mem::take(&mut offering.min));
+            }
         }
     }
 }

@@ -7,6 +7,7 @@
 mod fleet;
 mod other_types;
 mod pools;
+mod prepaid;
 mod report;
 mod restrictions;
 #[cfg(test)]
@@ -16,7 +17,8 @@ mod world;
 
 pub use fleet::Fleet;
 pub use other_types::capacity_of;
-pub use report::{Addition, PoolSavings, Savings, Size, Staying, difference};
+pub use prepaid::prepaid_note;
+pub use report::{Addition, GUESSED_SPOT_PRICES, PoolSavings, Savings, Size, Staying, difference};
 pub use restrictions::{Restriction, class_of, keep_class};
 pub use usage::Usage;
 
@@ -47,6 +49,8 @@ pub struct Question {
     pub offerings: Vec<Offering>,
     /// The nodes whose pool is known for certain.
     pub members: BTreeMap<NodeId, OfferingId>,
+    /// The settings are not the user's own, but converted from those of another autoscaler.
+    pub is_converted: bool,
 }
 
 /// `price` knows what a node with some labels costs. Without configured pools, the types of `catalogue` are tried beside those
@@ -62,8 +66,15 @@ pub fn estimate(
         let nodes = fleet.members.values().filter(|&&place| name.selects(&fleet.offerings[place]));
         [nodes.count() as u32; 2]
     });
+    if question.is_converted {
+        fleet.mark_converted();
+    }
+
     let restrictions = fleet.restrictions();
-    let keeping = |kept: &[Restriction]| settle(question.clone(), &fleet.keeping(kept), is_late);
+    let keeping = |kept: &[Restriction]| {
+        let policy = fleet.policy_keeping(&question.policy, kept);
+        settle(Question { policy, ..question.clone() }, &fleet.keeping(kept), is_late)
+    };
 
     let headline = keeping(&restrictions);
     let mut last = headline.clone();

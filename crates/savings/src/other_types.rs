@@ -2,6 +2,7 @@
 
 use crate::fleet::Fleet;
 use crate::pools::label;
+use crate::prepaid::is_reserved;
 use ostler_catalogue::{
     AWS, CAPACITY_TYPE, Capacity, Catalogue, DISK, Label, MachineType, Operator, PricedType, Requirement,
     Shape, Source, Wish, describes_type, ec2_type,
@@ -52,7 +53,7 @@ pub(crate) fn limit_pods(offerings: &mut [Offering], nodes: &[KubeNode]) {
 /// Further offerings for the pools that were found from labels. They differ from a running one only in their type.
 pub(crate) fn similar(fleet: &Fleet, catalogue: &Catalogue) -> Vec<Offering> {
     let mut alike: BTreeMap<_, Vec<(&Offering, MachineType)>> = BTreeMap::new();
-    for offering in &fleet.offerings {
+    for offering in fleet.offerings.iter().filter(|offering| !is_reserved(offering)) {
         let is_linux = offering.labels.get(OS).is_none_or(|os| &**os == "linux");
         let Some(machine) = ec2_type(&offering.instance_type).filter(|_| is_linux) else { continue };
         let place =

@@ -66,6 +66,7 @@ pub(crate) fn find(question: &Question, price: &dyn Fn(&Labels) -> Option<Price>
             (Some((true, n)), _) if is_priced(n) => Ok(n),
             (Some((_, n)), None) => Ok(n),
             (None, _) if !configured.is_empty() && sibling.is_none() => {
+                fleet.foreign.insert(node.id.clone());
                 Err("in no pool of the configuration")
             }
             (None, None) if fleet.has_prices || !configured.is_empty() => Err("without a price"),
@@ -123,6 +124,7 @@ impl Fleet {
             ..Pool::new(group.into(), crate::world::WORKLOAD.into(), provider)
         };
         let template = NodeTemplate {
+            terms: like.and_then(|like| Some(like.node.as_ref()?.terms)).unwrap_or_default(),
             taints: permanent_taints(node),
             attach_limits: node.attach_limits.clone(),
             ..NodeTemplate::default()

@@ -1,6 +1,7 @@
 //! The result, as `ostler savings --format json` writes it.
 
 use crate::fleet::Fleet;
+use crate::prepaid::prepaid_note;
 use crate::restrictions::Restriction;
 use crate::usage::Usage;
 use crate::world::{Member, World};
@@ -11,6 +12,9 @@ use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
+
+/// Spot nodes weigh too much in such a bill, which distorts the percentage.
+pub const GUESSED_SPOT_PRICES: &str = "spot nodes at on-demand prices";
 
 /// The nodes of a cluster now, and under Ostler.
 #[derive(Debug, Clone, PartialEq, Default, Serialize)]
@@ -49,6 +53,10 @@ pub struct Savings {
     pub staying: Vec<Staying>,
     /// Where the prices are from. The caller knows that.
     pub prices: Vec<String>,
+    /// Some spot nodes have no price of their own. The caller knows that too.
+    pub guesses_spot_prices: bool,
+    /// The hourly price of the reserved and prepaid nodes, which both sides pay.
+    pub prepaid: f64,
     /// If not, Ostler was still changing the cluster when the estimate ended.
     pub settled: bool,
 }
@@ -105,10 +113,11 @@ impl Savings {
                 groups.entry(fleet.offerings[member.pool].pool.name.as_str()).or_default()[side].push(member)
             });
         }
-        let offering = |(offering, [now, ostler]): (&str, [Vec<&Member>; 2])| PoolSavings {
+        let unused: Price = groups.values().map(|sides| unused_prepaid(fleet, sides)).sum();
+        let offering = |(offering, sides): (&str, [Vec<&Member>; 2])| PoolSavings {
             pool: offering.to_owned(),
-            now: Size::of(fleet, now),
-            ostler: Size::of(fleet, ostler),
+            now: Size::of(fleet, &sides[0], Price::ZERO),
+            ostler: Size::of(fleet, &sides[1], unused_prepaid(fleet, &sides)),
         };
         let mut launched = BTreeMap::new();
         for (_, member) in after.iter().filter(|(node, _)| !before.contains_key(*node)) {
@@ -126,8 +135,8 @@ impl Savings {
             pools_without_a_price: fleet.unpriced.clone(),
             caveat: requests().sum::<Usage>().difference_from(world.initial_usage),
             pods_without_requests: requests().filter(|usage| *usage == Usage::default()).count(),
-            now: Size::of(fleet, before.values().collect()),
-            ostler: Size::of(fleet, after.values().collect()),
+            now: Size::of(fleet, &Vec::from_iter(before.values()), Price::ZERO),
+            ostler: Size::of(fleet, &Vec::from_iter(after.values()), unused),
             pools: groups.into_iter().map(offering).collect(),
             removed: before.keys().filter(|node| !after.contains_key(*node)).cloned().collect(),
             launched,
@@ -136,6 +145,8 @@ impl Savings {
             left_out: fleet.left_out.clone(),
             staying: staying(world),
             prices: Vec::new(),
+            guesses_spot_prices: false,
+            prepaid: fleet.prepaid_price(before.values().map(|member| member.pool)).0 as f64 / 1e6,
             settled: false,
         }
     }
@@ -176,7 +187,7 @@ impl Savings {
         ];
         let pods =
             pods.into_iter().filter(|&(_, count)| count > 0).map(|(what, count)| format!("{what}: {count}"));
-        nodes.chain(pods).chain(pools).collect()
+        nodes.chain(pods).chain(pools).chain(prepaid_note(self.prepaid)).collect()
     }
 
     /// One sentence with both sides of the headline.
@@ -189,8 +200,13 @@ impl Savings {
 
         match now.price.zip(ostler.price) {
             Some((now, ostler)) => {
+                let guess = if self.guesses_spot_prices {
+                    format!(", with {GUESSED_SPOT_PRICES}")
+                } else {
+                    String::new()
+                };
                 format!(
-                    "Now {now:.2} per hour for {before}; with Ostler {ostler:.2} for {after} ({})",
+                    "Now {now:.2} per hour for {before}; with Ostler {ostler:.2} for {after} ({}){guess}",
                     difference(now, ostler)
                 )
             }
@@ -205,6 +221,13 @@ impl Savings {
             ),
         }
     }
+}
+
+/// The price of the prepaid machines of a pool that Ostler would no longer use.
+fn unused_prepaid(fleet: &Fleet, sides: &[Vec<&Member>; 2]) -> Price {
+    let [now, ostler] =
+        sides.each_ref().map(|side| fleet.prepaid_price(side.iter().map(|member| member.pool)));
+    Price(now.0.saturating_sub(ostler.0))
 }
 
 /// `35% less`
@@ -256,7 +279,7 @@ fn staying(world: &World) -> Vec<Staying> {
 }
 
 impl Size {
-    fn of(fleet: &Fleet, members: Vec<&Member>) -> Self {
+    fn of(fleet: &Fleet, members: &[&Member], unused_prepaid: Price) -> Self {
         let total = |name: &str| {
             members.iter().map(|member| member.allocatable.get(name).as_ten_thousandths()).sum::<i128>()
         };
@@ -265,7 +288,7 @@ impl Size {
             nodes: members.len(),
             cpu: total("cpu") as f64 / 1e4,
             memory: (total("memory") / 10_000) as u64,
-            price: fleet.has_prices.then_some(price.0 as f64 / 1e6),
+            price: fleet.has_prices.then_some((price + unused_prepaid).0 as f64 / 1e6),
         }
     }
 

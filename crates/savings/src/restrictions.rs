@@ -3,8 +3,10 @@
 use crate::fleet::Fleet;
 use crate::other_types::capacity_of;
 use crate::pools::NODES_MAX;
-use ostler_model::kube::{ARCH, PodSpec, architecture};
-use ostler_model::{Offering, PoolKind};
+use crate::prepaid::is_reserved;
+use ostler_catalogue::Capacity;
+use ostler_model::kube::{ARCH, KubePolicy, PodSpec, architecture};
+use ostler_model::{Offering, Policy, PoolKind, WorkloadPolicy};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -17,6 +19,9 @@ const BURSTABLE: [&str; 9] =
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Restriction {
+    /// Nodes are removed and replaced by the converted rules of the autoscaler that runs now.
+    #[serde(rename = "default_scale_down")]
+    ScaleDown,
     /// A node group keeps the smallest size that it had.
     #[serde(rename = "below_minimums")]
     Minimums,
@@ -40,6 +45,7 @@ impl Restriction {
     /// Begins the line that shows the result without it.
     pub const fn when_lifted(self) -> &'static str {
         match self {
+            Self::ScaleDown => "Also with Ostler's default scale-down",
             Self::Minimums => "Also without minimum sizes",
             Self::Types => "Also with other instance types",
             Self::Spot => "Also with more spot machines",
@@ -52,12 +58,14 @@ impl Restriction {
     fn class_of(self, offering: &Offering) -> Option<&str> {
         let name = &offering.instance_type;
         match self {
+            // A pod cannot tell a reserved machine from an on-demand one.
+            Self::Spot if is_reserved(offering) => Some(Capacity::OnDemand.name()),
             Self::Spot => Some(capacity_of(&offering.labels).name()),
             Self::Arm => {
                 offering.labels.get(ARCH).map(|arch| &**arch).or_else(|| architecture(name)).or(Some("amd64"))
             }
             Self::Burstable => BURSTABLE.iter().any(|family| name.starts_with(family)).then_some("burstable"),
-            Self::Minimums | Self::Types | Self::Waits => None,
+            Self::ScaleDown | Self::Minimums | Self::Types | Self::Waits => None,
         }
     }
 }
@@ -74,12 +82,33 @@ pub fn keep_class(spec: &mut PodSpec, offering: &Offering) {
     }
 }
 
+/// The rules for evictions stay, because they say what the pods can bear.
+fn reset_scale_down(policy: &mut KubePolicy) {
+    let default = KubePolicy::default();
+    policy.scale_down = default.scale_down;
+    policy.consolidate = default.consolidate;
+    policy.utilization_threshold_percent = default.utilization_threshold_percent;
+    policy.unneeded = default.unneeded;
+    policy.empty = default.empty;
+    policy.delay_after_add = default.delay_after_add;
+    policy.buy_for_preferences = default.buy_for_preferences;
+    policy.budgets = default.budgets;
+
+    for rules in policy.pools.values_mut() {
+        rules.keep = false;
+        rules.consolidate = None;
+        rules.utilization_threshold_percent = None;
+        rules.unneeded = None;
+    }
+}
+
 impl Fleet {
     /// The restrictions that can make a difference here, in the order in which they are lifted.
     pub fn restrictions(&self) -> Vec<Restriction> {
         let has_minimums = self.minimums.values().any(|&nodes| nodes > 0);
-        let mut all = Vec::from_iter(has_minimums.then_some(Restriction::Minimums));
+        let mut all = Vec::from_iter(self.is_converted.then_some(Restriction::ScaleDown));
 
+        all.extend(has_minimums.then_some(Restriction::Minimums));
         all.extend((!self.similar.is_empty()).then_some(Restriction::Types));
         all.extend(
             Restriction::OF_CLASS.into_iter().filter(|&one| self.has_prices && self.has_several_classes(one)),
@@ -108,6 +137,18 @@ impl Fleet {
             fleet.leave_room_for_overflow();
         }
         fleet
+    }
+
+    /// The settings that go with [`keeping`](Self::keeping).
+    pub fn policy_keeping(&self, policy: &Policy, kept: &[Restriction]) -> Policy {
+        let mut policy = policy.clone();
+        let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload else { return policy };
+
+        kube.pools.extend(self.rules.clone());
+        if self.is_converted && !kept.contains(&Restriction::ScaleDown) {
+            reset_scale_down(kube);
+        }
+        policy
     }
 
     fn has_several_classes(&self, restriction: Restriction) -> bool {

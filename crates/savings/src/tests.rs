@@ -73,6 +73,7 @@ fn question(nodes: &[(i64, usize)]) -> Question {
         policy,
         offerings: Vec::new(),
         members: Default::default(),
+        is_converted: false,
     }
 }
 
@@ -376,4 +377,58 @@ fn a_saving_by_less_work_gets_no_percentage() {
 
     let expected = "Now 2 nodes; with Ostler 1 node, but on those not all work would have run (50% of the requested CPU)";
     assert_eq!(run(question).summary(), expected);
+}
+
+#[test]
+fn a_reservation_is_paid_for_and_filled_first() {
+    let reserve = |mut question: Question, count: usize| {
+        for node in &mut Arc::make_mut(&mut question.cluster).nodes[..count] {
+            node.labels.insert("karpenter.sh/capacity-type".into(), "reserved".into());
+        }
+        run(question)
+    };
+
+    let all = reserve(question(&[(4, 1); 6]), 6);
+    assert_eq!(all.summary(), "Now 2.40 per hour for 6 nodes; with Ostler 2.40 for 2 nodes (the same)");
+    assert_eq!(
+        all.omissions(),
+        ["Both sides pay for reserved and prepaid machines, used or not: 2.40 per hour"]
+    );
+
+    let two = reserve(question(&[(4, 1), (4, 1), (4, 2), (4, 2)]), 2);
+    assert_eq!(two.summary(), "Now 1.60 per hour for 4 nodes; with Ostler 0.80 for 2 nodes (50% less)");
+
+    let one = reserve(question(&[(4, 4); 3]), 1);
+    assert_eq!(one.ostler, one.now, "a reservation does not grow");
+}
+
+#[test]
+fn converted_settings_and_minimums_are_lifted_in_turn() {
+    let mut question = Question { is_converted: true, ..question(&[(4, 1); 4]) };
+    question.offerings = crate::pools::find(&question, &price).offerings;
+    question.offerings[0].min = 2;
+    if let WorkloadPolicy::Kubernetes(kube) = &mut question.policy.workload {
+        kube.pools.insert("general".into(), PoolRules { keep: true, ..PoolRules::default() });
+    }
+
+    let savings = run(question);
+    assert_eq!(savings.headline(), savings.now);
+    let lines = [
+        "Also with Ostler's default scale-down: 0.80 for 2 nodes (50% less)",
+        "Also without minimum sizes: 0.40 for 1 node (75% less)",
+    ];
+    assert_eq!(savings.additions(), lines);
+}
+
+#[test]
+fn no_pod_moves_to_a_node_outside_of_the_pools() {
+    let mut question = question(&[(4, 1); 3]);
+    question.offerings = crate::pools::find(&question, &price).offerings;
+    let system = &mut Arc::make_mut(&mut question.cluster).nodes[0];
+    system.labels.retain(|key, _| &**key != "karpenter.sh/nodepool");
+
+    assert_eq!(
+        run(question).summary(),
+        "Now 0.80 per hour for 2 nodes; with Ostler 0.40 for 1 node (50% less)"
+    );
 }

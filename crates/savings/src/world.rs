@@ -59,7 +59,6 @@ impl World {
             kube.budgets.retain(|budget| {
                 matches!(budget.nodes, Share::Count(0) | Share::Percent(0)) && budget.windows.is_empty()
             });
-            kube.pools.extend(fleet.rules.clone());
             kube.pools.values_mut().for_each(|rules| (rules.unneeded, rules.max_age) = (None, None));
         }
         policy.ownership.shared.clear();
@@ -291,7 +290,8 @@ pub(crate) fn requests(cluster: &Cluster, members: &BTreeMap<NodeId, Member>) ->
     cluster.pods.iter().filter(counts).map(|pod| Usage::of(&cluster.specs[pod.spec as usize].requests))
 }
 
-/// Pods keep their class of machine. A node that somebody has cordoned stays, since no autoscaler decides about it.
+/// Pods keep their class of machine. A node that somebody has cordoned stays, since no autoscaler decides about it. Nodes
+/// outside of the pools take no more pods, because those would leave the comparison.
 fn keep_conditions(cluster: &mut Cluster, fleet: &Fleet) {
     let offering_of = |node: &NodeId| Some(&fleet.offerings[*fleet.members.get(node)?]);
     for node in &mut cluster.nodes {
@@ -301,6 +301,7 @@ fn keep_conditions(cluster: &mut Cluster, fleet: &Fleet) {
         if node.unschedulable {
             node.held.get_or_insert_with(|| "it is cordoned".into());
         }
+        node.unschedulable |= fleet.foreign.contains(&node.id);
     }
 
     let mut copies = BTreeMap::new();

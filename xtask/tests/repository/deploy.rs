@@ -360,6 +360,8 @@ fn a_recorder_may_only_read_and_keeps_its_recording_on_a_volume() {
         kinds,
         [
             "ClusterRole",
+            "ClusterRole",
+            "ClusterRoleBinding",
             "ClusterRoleBinding",
             "Deployment",
             "PersistentVolumeClaim",
@@ -371,10 +373,11 @@ fn a_recorder_may_only_read_and_keeps_its_recording_on_a_volume() {
     let claim = &chart["PersistentVolumeClaim mine/ostler"];
     assert_eq!(claim["metadata"]["annotations"]["helm.sh/resource-policy"], "keep");
 
-    let role = chart.values().find(|object| object["kind"] == "ClusterRole").expect("it is listed");
-    let rules = role["rules"].as_array().expect("a list");
-    let mut verbs = rules.iter().flat_map(|rule| rule["verbs"].as_array().expect("a list"));
-    assert!(verbs.all(|verb| ["get", "list", "watch"].iter().any(|read| verb == read)), "{role}");
+    for role in chart.values().filter(|object| object["kind"] == "ClusterRole") {
+        let rules = role["rules"].as_array().expect("a list");
+        let mut verbs = rules.iter().flat_map(|rule| rule["verbs"].as_array().expect("a list"));
+        assert!(verbs.all(|verb| ["get", "list", "watch"].iter().any(|read| verb == read)), "{role}");
+    }
 
     let deployment = &chart["Deployment mine/ostler"]["spec"];
     let pod = &deployment["template"]["spec"];

@@ -4,7 +4,7 @@ use super::simulations;
 use ostler_model::{Millis, Timestamp, WorkloadId};
 use ostler_savings::Restriction;
 use ostler_sim::recorded::{Gap, History, Outcome, Sources, Trial};
-use ostler_wire::changes::Kind;
+use ostler_wire::changes::{Autoscaler, Kind};
 use serde::Serialize;
 
 /// An amount below this share of the actual bill is not worth a line.
@@ -17,6 +17,10 @@ pub(super) struct Comparison {
     /// The pools and settings are those of a file or of the recording, and not the defaults.
     #[serde(skip)]
     pub(super) has_settings: bool,
+    /// The autoscaler whose settings the headline uses.
+    pub(super) converted_from: Option<Autoscaler>,
+    /// Some spot nodes count at the on-demand price.
+    pub(super) guesses_spot_prices: bool,
     pub(super) workload: WorkloadId,
     pub(super) kind: Kind,
     pub(super) from: Timestamp,
@@ -66,6 +70,8 @@ impl Comparison {
             cluster: history.workload.to_string(),
             currency: None,
             has_settings: false,
+            converted_from: None,
+            guesses_spot_prices: false,
             workload: history.workload.clone(),
             kind: history.kind,
             from: history.start,
@@ -89,7 +95,13 @@ impl Comparison {
     /// Adds the rows of one configuration. The first configuration also gives the lines below the headline.
     pub(super) fn simulate(&mut self, name: &str, trial: &Trial<'_>) {
         let restrictions = trial.restrictions();
-        let outcomes = self.outcomes(name, trial, &restrictions);
+        let mut outcomes = self.outcomes(name, trial, &restrictions);
+        let minimums = restrictions.iter().position(|&one| one == Restriction::Minimums);
+        if let Some(without) = minimums.and_then(|place| outcomes.get(place + 1)) {
+            let saved = outcomes[0].amount() - without.amount();
+            outcomes[0].limit_tie_of_minimums(saved);
+        }
+
         let caveat = |outcome: &Outcome| outcome.caveat(&self.actual, trial.history);
 
         let headline = &outcomes[0];

@@ -4,6 +4,7 @@ use super::comparison::Comparison;
 use super::{SavingsArgs, page, priced};
 use crate::args::Format;
 use crate::configuration::{self, Source};
+use crate::conversion::Converted;
 use crate::exit::{Exit, Trouble};
 use crate::histories::{self, Passes};
 use crate::out::Out;
@@ -13,7 +14,7 @@ use ostler_daemon::Pricing;
 use ostler_model::kube::KubeNode;
 use ostler_model::{Offering, Policy};
 use ostler_sim::recorded::{History, PriceList, Trial, default_policy};
-use ostler_wire::changes::{Identity, Kind};
+use ostler_wire::changes::{Autoscaler, Identity, Kind};
 use std::fs::File;
 use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
@@ -24,6 +25,7 @@ struct Settings {
     policy: Policy,
     pools: Vec<Offering>,
     pricing: Pricing,
+    converted_from: Option<Autoscaler>,
 }
 
 /// The answer is no if there is no node to compare.
@@ -39,12 +41,17 @@ pub(super) fn savings(
     let recorded = histories::read(from, Passes::AsLastResort)?;
     let history = choose(&recorded.histories, args.workload.as_deref())?;
     let source = args.file.as_deref().map(Source::File).or(args.ray.as_deref().map(Source::Ray));
-    let own = Settings::read(source, history, given)?;
+    let mut own = Settings::read(source, history, given)?;
+    let has_settings = source.is_some() || history.setup.is_some();
+    let unusable = if has_settings { None } else { own.convert(history, given.is_some()).err() };
     let others =
         args.compare.iter().map(|path| Ok((path, Settings::read(Some(Source::File(path)), history, given)?)));
     let others = others.collect::<Result<Vec<_>, Trouble>>()?;
 
-    let trial = own.with_prices(|prices| Trial::new(history, &own.policy, &own.pools, prices));
+    let mut trial = own.with_prices(|prices| Trial::new(history, &own.policy, &own.pools, prices));
+    if own.converted_from.is_some() {
+        trial.fleet.mark_converted();
+    }
     let nodes = trial.kube_nodes();
     if !nodes.is_empty() && own.pricing.needs_a_region(&nodes) {
         return Err(super::no_region());
@@ -53,11 +60,14 @@ pub(super) fn savings(
     let mut comparison = Comparison::new(history, trial.actual());
     comparison.cluster =
         args.name.clone().unwrap_or_else(|| name(history, recorded.clusters.get(&history.workload), &nodes));
-    comparison.has_settings = source.is_some() || history.setup.is_some();
+    comparison.has_settings = has_settings || own.converted_from.is_some();
+    comparison.converted_from = own.converted_from;
+    comparison.guesses_spot_prices = own.pricing.guesses_spot_prices(&nodes);
     comparison.prices = own.pricing.sources(&nodes);
     comparison.currency =
         currency.or_else(|| built_in_currency(&comparison.prices)).filter(|_| trial.fleet.has_prices);
     comparison.left_out.extend(recorded.flaws);
+    comparison.left_out.extend(unusable);
     comparison.left_out.extend(trial.keeping(&trial.restrictions()).omissions());
 
     let has_nodes = comparison.actual.node_hours > 0.0;
@@ -130,6 +140,7 @@ impl Settings {
                 pricing: Pricing::of_pools(given.cloned(), &offerings),
                 policy,
                 pools: offerings,
+                converted_from: None,
             });
         };
 
@@ -151,7 +162,22 @@ impl Settings {
             pricing: Pricing::of(given.cloned(), &workload),
             pools: workload.offerings.iter().map(|configured| configured.offering.clone()).collect(),
             policy: workload.policy,
+            converted_from: None,
         })
+    }
+
+    /// Takes the recorded settings of the cluster's autoscaler, if there are any.
+    fn convert(&mut self, history: &History, has_own_prices: bool) -> Result<(), String> {
+        let Some(conversion) = &history.conversion else { return Ok(()) };
+        let nodes = Vec::from_iter(history.kube_nodes());
+        let converted = Converted::of(conversion, &nodes, history.pod_specs(), has_own_prices);
+
+        if let Some(Converted { from, policy, offerings }) = converted.map_err(|why| super::unusable(&why))? {
+            self.policy = policy;
+            self.pools = offerings;
+            self.converted_from = Some(from);
+        }
+        Ok(())
     }
 
     fn with_prices<T>(&self, work: impl FnOnce(PriceList<'_>) -> T) -> T {

@@ -1,16 +1,19 @@
 //! The words of a comparison, which the terminal and the page share.
 
 use super::comparison::{Addition, Comparison, Row};
+use crate::conversion;
 use crate::out::Out;
 use crate::table::table;
 use ostler_model::{Millis, Timestamp};
-use ostler_savings::difference;
+use ostler_savings::{GUESSED_SPOT_PRICES, difference};
 use ostler_sim::recorded::Outcome;
 use ostler_wire::changes::Kind;
 use std::io;
 
 /// So many of the things that tie up money are named.
 const TIES_MAX: usize = 3;
+/// So many further launches are not worth a mention in the headline.
+const FEW_LAUNCHES: usize = 10;
 
 impl Row {
     fn label(&self) -> String {
@@ -32,12 +35,28 @@ impl Comparison {
         let ostler = row.outcome.amount();
         let verb = if self.actual.cost.is_some() { "cost" } else { "had" };
         let start = format!("In {length}, the nodes {verb} {}", self.with_unit(actual));
-        let result = self.result(&row.outcome, row.caveat.as_deref());
+        let mut result = self.result(&row.outcome, row.caveat.as_deref());
+        let conditions = self.conditions(&row.outcome);
+        if row.caveat.is_none() && !conditions.is_empty() {
+            result = format!("{result}, with {}", conditions.join(" and "));
+        }
 
         if row.caveat.is_none() && difference(actual, ostler).ends_with("more") {
             return format!("{start}. Ostler would have cost more: {result}");
         }
         format!("{start}; with Ostler {result}")
+    }
+
+    /// What a reader must know before trusting the percentage.
+    fn conditions(&self, ostler: &Outcome) -> Vec<String> {
+        let mut conditions = Vec::new();
+        if ostler.launches > 2 * self.actual.launches + FEW_LAUNCHES {
+            conditions.push(format!("{} launches instead of {}", ostler.launches, self.actual.launches));
+        }
+        if self.guesses_spot_prices {
+            conditions.push(GUESSED_SPOT_PRICES.to_owned());
+        }
+        conditions
     }
 
     /// A bill for other work gets no percentage.
@@ -151,7 +170,7 @@ impl Comparison {
         let mut lines = vec![format!("Recorded from {from} to {to} (UTC).")];
         lines.extend(self.prices.iter().map(|source| format!("Prices: {source}")));
         let billing = match self.kind {
-            Kind::Kubernetes => "Nodes are billed while they exist in the cluster.",
+            Kind::Kubernetes => "Machines are billed from their launch.",
             Kind::Ray => {
                 "Workers are billed with their boot, and the head not at all. Tasks come when they did, whatever they depend on."
             }
@@ -166,7 +185,9 @@ impl Comparison {
         if !self.has_settings {
             lines.push("The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. -f uses the pools and settings of a file.".to_owned());
         }
+        lines.extend(self.converted_from.map(|from| conversion::basis(from).to_owned()));
         if self.kind == Kind::Kubernetes && self.actual.cost.is_some() {
+            lines.push(super::COMMITMENTS.to_owned());
             lines.push(
                 "In the first line, a pod runs on spot, Arm or burstable machines only if it did.".to_owned(),
             );

@@ -8,7 +8,7 @@ use ostler_model::kube::{
 use ostler_model::{Millis, Observed, Quantity, Timestamp, WorkloadState};
 use ostler_planner::{Memory, Snapshot};
 use ostler_sim::kube::App;
-use ostler_wire::changes::{Differ, Frame, Header, Identity, Kind, Writer};
+use ostler_wire::changes::{Conversion, Differ, Frame, Header, Identity, Kind, Writer};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -102,6 +102,7 @@ pub(crate) struct Recorder {
     writer: Writer<File>,
     /// The settings of the shadow that records, if one does.
     shadow: Option<Snapshot>,
+    pub(crate) conversion: Option<Conversion>,
 }
 
 impl Recorder {
@@ -116,7 +117,7 @@ impl Recorder {
         let mut header = Header::new("prod".into(), kind, None);
         header.cluster = Identity { id: format!("uid-of-{name}"), name: name.to_owned() };
         let writer = Writer::new(File::create(&path).expect("a file"), &header).expect("written");
-        Self { path, differ: Differ::default(), writer, shadow: None }
+        Self { path, differ: Differ::default(), writer, shadow: None, conversion: None }
     }
 
     /// As a shadow with this workload. It also becomes `ostler.yaml`.
@@ -150,7 +151,7 @@ impl Recorder {
                 shadow.state = Some(Observed { at, result: Ok(state) });
                 self.differ.planned(shadow).expect("it was observed")
             }
-            None => self.differ.observed(at, &state),
+            None => self.differ.observed_with(at, &state, self.conversion.clone()),
         };
         self.writer.write(&frame).expect("written");
         self

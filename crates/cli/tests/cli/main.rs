@@ -9,6 +9,7 @@ mod check;
 mod clusters;
 mod convert;
 mod days;
+mod converted_savings;
 mod encodings;
 mod hostile;
 mod japanese;

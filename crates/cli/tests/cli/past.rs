@@ -59,9 +59,10 @@ fn an_hour_side_by_side_with_another_file() {
 
         Recorded from 21 September 2026, 14:13 to 21 September 2026, 15:13 (UTC).
         Prices: your own prices
-        Nodes are billed while they exist in the cluster. Spot interruptions and refused launches are not simulated.
+        Machines are billed from their launch. Spot interruptions and refused launches are not simulated.
         Unserved work waited for longer than two boots, and never got a node.
         The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. -f uses the pools and settings of a file.
+        Savings Plans and Reserved Instances are not known, so their machines count at these prices too.
         In the first line, a pod runs on spot, Arm or burstable machines only if it did.
         Ostler's figures are from a simulation. In live tests, its bill was off by up to 4%.
         --- exit 0
@@ -81,7 +82,7 @@ fn without_prices_core_hours_are_compared() {
           Ostler    the same  0.0667      0.2667      0         0          0.0 s        0.0 s        0.0 s       0
 
         Recorded from 21 September 2026, 14:13 to 21 September 2026, 14:15 (UTC).
-        Nodes are billed while they exist in the cluster. Spot interruptions and refused launches are not simulated.
+        Machines are billed from their launch. Spot interruptions and refused launches are not simulated.
         Unserved work waited for longer than two boots, and never got a node.
         To compare costs, pass --prices, or give each pool a price.
         The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. -f uses the pools and settings of a file.
@@ -227,9 +228,10 @@ fn gaps_and_damaged_files_cost_only_their_own_time() {
 
         Recorded from 21 September 2026, 14:13 to 21 September 2026, 14:19 (UTC).
         Prices: your own prices
-        Nodes are billed while they exist in the cluster. Spot interruptions and refused launches are not simulated.
+        Machines are billed from their launch. Spot interruptions and refused launches are not simulated.
         Unserved work waited for longer than two boots, and never got a node.
         The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. -f uses the pools and settings of a file.
+        Savings Plans and Reserved Instances are not known, so their machines count at these prices too.
         In the first line, a pod runs on spot, Arm or burstable machines only if it did.
         Ostler's figures are from a simulation. In live tests, its bill was off by up to 4%.
         --- exit 0
@@ -332,7 +334,7 @@ fn a_node_group_keeps_its_size_and_waiting_pods_wait() {
     world.check("savings --from recorded --prices prices.txt", expect![[r#"
         In 30 min, the nodes cost 0.3000; with Ostler 0.3000 (the same)
         Also without minimum sizes: 0.2015 (33% less)
-        Also with nodes for the work that waited: 0.2982, but more work would have run (132% of the requested memory)
+        Also with nodes for the work that waited: 0.3015, but more work would have run (132% of the requested memory)
         Pods that waited for longer than a launch takes, and wait on both sides: 1
         No node came for waiting work, so a new one is assumed to take 1 min
 
@@ -340,13 +342,14 @@ fn a_node_group_keeps_its_size_and_waiting_pods_wait() {
           Actual    0.3000  -         1.50        0         0          30 min       30 min       30 min      1
           Ostler    0.3000  the same  1.50        0         0          30 min       30 min       30 min      1
 
-        Tied up by minimum sizes: up to 0.2250. To free it, lower the pool's `min`.
+        Tied up by minimum sizes: up to 0.0985. To free it, lower the pool's `min`.
 
         Recorded from 21 September 2026, 14:13 to 21 September 2026, 14:43 (UTC).
         Prices: your own prices
-        Nodes are billed while they exist in the cluster. Spot interruptions and refused launches are not simulated.
+        Machines are billed from their launch. Spot interruptions and refused launches are not simulated.
         Unserved work waited for longer than two boots, and never got a node.
         The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. -f uses the pools and settings of a file.
+        Savings Plans and Reserved Instances are not known, so their machines count at these prices too.
         In the first line, a pod runs on spot, Arm or burstable machines only if it did.
         Ostler's figures are from a simulation. In live tests, its bill was off by up to 4%.
         --- exit 0

@@ -6,7 +6,8 @@ mod settings;
 
 pub use crate::installation::objects;
 
-use crate::installation::Installation;
+use crate::flags::Flags;
+use crate::installation::{Installation, container};
 use ostler_config::write_settings;
 use ostler_kube_client::convert::Converted;
 use ostler_kube_client::label_value;
@@ -91,6 +92,12 @@ pub async fn configuration(objects: &[Value], pods: &Survey) -> Result<Converted
     settings.push_str("providers:\n");
     write_settings(&mut settings, &json!({"aws": {"type": "aws", "region": region}}), 2);
     Ok(Converted::new(HEADER, &notes, &settings))
+}
+
+/// The settings of the workload alone, which need no cloud. `None` if no Deployment runs Cluster Autoscaler.
+pub fn workload_settings(objects: &[Value]) -> Option<Value> {
+    let flags = Flags::of(objects.iter().find_map(container)?);
+    Some(settings::of_workload(flags, &mut Vec::new()))
 }
 
 fn unused_name(pools: &Map<String, Value>, wanted: &str) -> String {

@@ -26,7 +26,7 @@ impl<'h> Trial<'h> {
                 .for_each(|_| service.add_wait(self.wait_of(request), request.started_at.is_some()));
         }
 
-        Outcome::new(self.history, &self.fleet, &self.leases(), service)
+        Outcome::new(self, &self.leases(), service)
     }
 
     /// Pods that ran only on nodes that do not count are left out with them.
@@ -85,9 +85,10 @@ impl<'h> Trial<'h> {
         held.map(|(_, node, offering)| self.lease(node, offering)).collect()
     }
 
+    /// A machine is billed from its launch, which is before its node appears.
     pub(super) fn lease(&self, node: &NodeLife, offering: usize) -> Lease {
         let history = self.history;
-        let unseen = if history.is_billed_from_launch() { history.timing.launch() } else { Millis(0) };
+        let unseen = if node.is_launched { history.timing.launch() } else { Millis(0) };
         let span = between(unseen, node.from)..node.to.unwrap_or(history.length);
 
         Lease { is_launched: node.is_launched, ..Lease::new(offering, span) }

@@ -9,9 +9,10 @@ use super::pods::{PodHistory, PodReading};
 use super::tasks::{TaskHistory, TaskReading};
 use ostler_config::scenario::Event;
 use ostler_engine::Setup;
+use ostler_model::kube::{KubeNode, PodSpec};
 use ostler_model::{Millis, Offering, OfferingId, Policy, Timestamp, WorkloadId};
 use ostler_planner::Snapshot;
-use ostler_wire::changes::{Differ, Frame, Kind};
+use ostler_wire::changes::{Conversion, Differ, Frame, Kind};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,6 +41,8 @@ pub struct History {
     pub(super) is_sparse: bool,
     /// The last settings of the Ostler that recorded it, if one did.
     pub setup: Option<Setup>,
+    /// The last settings of the autoscaler that ran, if they were recorded.
+    pub conversion: Option<Conversion>,
     pub(super) nodes: Vec<NodeLife>,
     /// The number of nodes whose machine was ever stopped.
     pub(super) stopped_nodes: usize,
@@ -88,10 +91,14 @@ impl History {
         self.events.sort_by_key(|(at, _)| *at);
     }
 
-    /// A Kubernetes node exists early in the boot of its machine, and is billed from then. Other workers appear only when
-    /// they are ready, so both sides also pay for the time that a launch takes.
-    pub(super) fn is_billed_from_launch(&self) -> bool {
-        self.kind != Kind::Kubernetes
+    /// Each Kubernetes node that ever existed.
+    pub fn kube_nodes(&self) -> impl Iterator<Item = &KubeNode> {
+        self.nodes.iter().filter_map(NodeLife::kube)
+    }
+
+    /// The spec of each pod that ever existed.
+    pub fn pod_specs(&self) -> impl Iterator<Item = &PodSpec> + Clone {
+        self.pods.lives.iter().map(|pod| &*pod.spec)
     }
 
     fn recorded_before(&self, at: Timestamp) -> Millis {
@@ -121,6 +128,7 @@ pub struct Reading {
     gaps: Vec<Gap>,
     is_shortened: bool,
     settings: Settings,
+    conversion: Option<Conversion>,
     nodes: Nodes,
     pods: PodReading,
     tasks: TaskReading,
@@ -145,6 +153,7 @@ impl Reading {
             gaps: Vec::new(),
             is_shortened: false,
             settings: Settings::default(),
+            conversion: None,
             nodes: Nodes::default(),
             pods: PodReading::default(),
             tasks: TaskReading::default(),
@@ -162,9 +171,10 @@ impl Reading {
     }
 
     /// Takes the next frame.
-    pub fn add(&mut self, frame: Frame) {
+    pub fn add(&mut self, mut frame: Frame) {
         let Some(now) = self.advance(&frame) else { return };
         self.settings.read(&frame);
+        self.conversion = frame.conversion.take().or(self.conversion.take());
         self.nodes.read(now, &frame);
         match self.kind {
             Kind::Kubernetes => self.pods.read(now, frame, &mut self.nodes),
@@ -202,6 +212,7 @@ impl Reading {
         let leads = if self.kind == Kind::Ray { tasks.leads.clone() } else { pods.leads(&self.nodes.lives) };
         Some(History {
             setup: self.settings.finish(&self.workload),
+            conversion: self.conversion,
             workload: self.workload,
             kind: self.kind,
             start,

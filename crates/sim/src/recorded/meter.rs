@@ -7,7 +7,7 @@ use crate::cluster::{AnyCluster, Progress};
 use crate::kube::VirtualKube;
 use crate::world::Site;
 use ostler_model::kube::EvictionBlocker;
-use ostler_model::{CloudId, CloudPhase, Millis, OfferingId, Timestamp};
+use ostler_model::{CloudId, Millis, OfferingId, Timestamp};
 use ostler_packing::pods::problem::Keep;
 use ostler_packing::ray::problem::Keep as RayKeep;
 use ostler_planner::{DemandKey, InstanceReport, Reason, Report, Vocabulary};
@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// So many controllers with waiting pods are named.
 const NAMED_MAX: usize = 3;
+pub(super) const MINIMUMS: &str = "minimum sizes";
 
 /// The cost of the unused part of the nodes that stay for one reason.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -91,7 +92,7 @@ impl<'t> Meter<'t> {
             AnyCluster::Polars(_) => {}
         }
 
-        let mut outcome = Outcome::new(self.trial.history, &self.trial.fleet, &self.closed, service);
+        let mut outcome = Outcome::new(self.trial, &self.closed, service);
         outcome
             .waiting
             .extend(self.waiting.iter().map(|(owner, why)| format!("{owner} would have waited: {why}")));
@@ -105,19 +106,14 @@ impl<'t> Meter<'t> {
     }
 
     fn follow_machines(&mut self, site: &Site, ended_at: Millis) {
-        let history = self.trial.history;
-        let is_billed = |phase| phase != CloudPhase::Pending || history.is_billed_from_launch();
-        let machines = || site.machines.iter().filter(|machine| is_billed(machine.phase));
-
-        let existing: BTreeSet<&CloudId> = machines().map(|machine| &machine.id).collect();
+        let existing: BTreeSet<&CloudId> = site.machines.iter().map(|machine| &machine.id).collect();
         for (_, lease) in self.open.extract_if(.., |id, _| !existing.contains(id)) {
             self.closed.push(Lease { to: ended_at, ..lease });
         }
 
-        let unbilled = if history.is_billed_from_launch() { Millis(0) } else { history.timing.launch() };
-        for machine in machines() {
+        for machine in site.machines.iter() {
             let Some(&offering) = self.offerings.get(&machine.pool) else { continue };
-            let from = (machine.created_at.unwrap_or(self.origin) + unbilled).since(self.origin);
+            let from = machine.created_at.unwrap_or(self.origin).since(self.origin);
             self.open
                 .entry(machine.id.clone())
                 .or_insert(Lease { is_launched: true, ..Lease::new(offering, from..from) });
@@ -200,7 +196,7 @@ fn tie(record: &InstanceReport) -> Option<[&'static str; 2]> {
     };
 
     Some(match keep {
-        Keep::Min => ["minimum sizes", "lower the pool's `min`"],
+        Keep::Min => [MINIMUMS, "lower the pool's `min`"],
         Keep::Headroom => ["headroom", "lower `headroom`"],
         Keep::Off => ["disabled scale-down", "set `scale_down.enabled`"],
         Keep::NotLongEnough => {

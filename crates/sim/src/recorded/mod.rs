@@ -20,6 +20,7 @@ mod pace;
 mod pins;
 mod player;
 mod pods;
+mod prepaid;
 mod script;
 mod sources;
 mod tasks;

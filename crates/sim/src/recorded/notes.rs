@@ -4,7 +4,7 @@ use super::boots::{between, hours};
 use super::nodes::Hold;
 use super::pods::Remover;
 use super::trial::Trial;
-use ostler_savings::Usage;
+use ostler_savings::{Usage, prepaid_note};
 use std::collections::BTreeMap;
 
 impl Trial<'_> {
@@ -42,6 +42,8 @@ impl Trial<'_> {
             "Nodes that are on neither bill while they are stopped",
             self.history.stopped_nodes,
         ));
+
+        lines.extend(prepaid_note(self.commitments().values().sum()));
 
         let mut held: BTreeMap<Hold, f64> = BTreeMap::new();
         for (_, node, offering) in self.members() {

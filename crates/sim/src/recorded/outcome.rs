@@ -2,8 +2,10 @@
 
 use super::boots::{between, hours};
 use super::history::History;
-use super::meter::TiedUp;
+use super::meter::{MINIMUMS, TiedUp};
+use super::prepaid::Charge;
 use super::sources::Spending;
+use super::trial::Trial;
 use crate::score::percentile;
 use ostler_model::Millis;
 use ostler_savings::{Fleet, Usage};
@@ -101,7 +103,8 @@ pub(super) fn rate(fleet: &Fleet, offering: usize) -> f64 {
 }
 
 impl Outcome {
-    pub(super) fn new(history: &History, fleet: &Fleet, leases: &[Lease], service: Service) -> Self {
+    pub(super) fn new(trial: &Trial<'_>, leases: &[Lease], service: Service) -> Self {
+        let Trial { history, fleet, .. } = trial;
         let Service { mut waits, in_vain, evictions, usage } = service;
         let unserved = in_vain.iter().filter(|&&wait| wait > history.timing.patience()).count() as u64;
         waits.extend(in_vain);
@@ -128,6 +131,10 @@ impl Outcome {
         };
         for lease in leases {
             outcome.bill(fleet, lease, length);
+        }
+        for charge in trial.unused_commitments(leases) {
+            outcome.spending.idle += charge.rate * hours(between(charge.span.start, charge.span.end));
+            outcome.charge(&charge, length);
         }
         outcome
     }
@@ -157,6 +164,14 @@ impl Outcome {
         waits_longer.then(|| "work would have waited much longer".to_owned())
     }
 
+    /// Minimums tie up no more than is saved without them, since other things may keep the same nodes.
+    pub fn limit_tie_of_minimums(&mut self, saved: f64) {
+        for tie in self.tied_up.iter_mut().filter(|tie| tie.by == MINIMUMS) {
+            tie.amount = tie.amount.min(saved.max(0.0));
+        }
+        self.tied_up.sort_by(|a, b| b.amount.total_cmp(&a.amount));
+    }
+
     fn pool(&mut self, name: &str) -> &mut PoolOutcome {
         let place = self.pools.partition_point(|known| known.pool.as_str() < name);
         if self.pools.get(place).is_none_or(|known| known.pool != name) {
@@ -167,24 +182,26 @@ impl Outcome {
 
     fn bill(&mut self, fleet: &Fleet, lease: &Lease, length: Millis) {
         let offering = &fleet.offerings[lease.offering];
+        let pool = offering.pool.name.as_str();
         let hours = hours(lease.length());
-        let cores = offering.resources.cpus().to_f64();
-        let price = fleet.has_prices.then_some(offering.price.0 as f64 / 1e6);
-        let add_cost = |sum: Option<f64>| price.map(|price| sum.unwrap_or_default() + price * hours);
 
-        self.cost = add_cost(self.cost);
         self.node_hours += hours;
-        self.core_hours += cores * hours;
+        self.core_hours += offering.resources.cpus().to_f64() * hours;
+        self.pool(pool).node_hours += hours;
+        self.charge(&Charge { pool, span: lease.from..lease.to, rate: rate(fleet, lease.offering) }, length);
+    }
 
-        let pool = self.pool(offering.pool.name.as_str());
-        pool.cost = add_cost(pool.cost);
-        pool.node_hours += hours;
+    fn charge(&mut self, Charge { pool, span, rate }: &Charge<'_>, length: Millis) {
+        if let Some(cost) = &mut self.cost {
+            let amount = rate * hours(between(span.start, span.end));
+            *cost += amount;
+            *self.pool(pool).cost.get_or_insert_default() += amount;
+        }
 
-        let rate = rate(fleet, lease.offering);
         let width = length.0 as f64 / self.over_time.len() as f64;
         for (n, point) in self.over_time.iter_mut().enumerate() {
-            let from = (n as f64 * width).max(lease.from.0 as f64);
-            let to = ((n + 1) as f64 * width).min(lease.to.0 as f64);
+            let from = (n as f64 * width).max(span.start.0 as f64);
+            let to = ((n + 1) as f64 * width).min(span.end.0 as f64);
             *point += rate * (to - from).max(0.0) / width;
         }
     }

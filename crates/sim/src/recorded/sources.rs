@@ -21,7 +21,7 @@ pub struct Sources {
 /// One bill in parts.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Spending {
-    idle: f64,
+    pub(super) idle: f64,
     /// By pool and class of machine.
     busy: BTreeMap<(PoolName, String), Busy>,
 }

@@ -121,7 +121,8 @@ impl<'h> Trial<'h> {
 
     #[must_use]
     pub fn keeping(&self, kept: &[Restriction]) -> Self {
-        Self { fleet: self.fleet.keeping(kept), kept: kept.to_vec(), ..self.clone() }
+        let policy = self.fleet.policy_keeping(&self.policy, kept);
+        Self { fleet: self.fleet.keeping(kept), policy, kept: kept.to_vec(), ..self.clone() }
     }
 
     pub(super) fn keeps_waits(&self) -> bool {
@@ -232,6 +233,7 @@ fn kube_fleet(history: &History, policy: &Policy, offerings: &[Offering], prices
         policy: policy.clone(),
         offerings: offerings.to_vec(),
         members: members.filter(|(_, offering)| is_recorded_offering(offering)).collect(),
+        is_converted: false,
     };
     Fleet::of(&question, prices.price, prices.catalogue)
 }

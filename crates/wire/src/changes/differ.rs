@@ -1,6 +1,6 @@
 //! Turns observations into frames.
 
-use super::{Delta, Frame, Worker};
+use super::{Conversion, Delta, Frame, Worker};
 use ostler_model::kube::{Budget, Cluster, Daemon, Headroom, KubeNode, Pod, PodSpec};
 use ostler_model::{
     Demand, Labels, Node, NodeId, NodeStatus, Offering, OfferingId, Policy, Quantity, Resources, Timestamp,
@@ -18,6 +18,7 @@ pub struct Differ {
     policy: Option<Policy>,
     pools: BTreeMap<OfferingId, Offering>,
     members: BTreeMap<NodeId, OfferingId>,
+    conversion: Option<Conversion>,
     specs: BTreeMap<PodSpec, u32>,
     nodes: BTreeMap<NodeId, KubeNode>,
     pods: BTreeMap<Arc<str>, Pod>,
@@ -47,6 +48,17 @@ impl Differ {
             None => self.compare_workers(state, &mut frame),
         }
         frame
+    }
+
+    /// The same with the converted settings of the cluster's autoscaler.
+    pub fn observed_with(
+        &mut self,
+        at: Timestamp,
+        state: &WorkloadState,
+        conversion: Option<Conversion>,
+    ) -> Frame {
+        let conversion = conversion.and_then(|conversion| changed(&mut self.conversion, conversion));
+        Frame { conversion, ..self.observed(at, state) }
     }
 
     /// The same for a pass of Ostler, which also knows its settings. `None` if the workload could not be observed.

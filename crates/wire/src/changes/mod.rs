@@ -48,6 +48,25 @@ impl Kind {
     }
 }
 
+/// The `ostler.yaml` that a switch from the cluster's autoscaler would install.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Conversion {
+    /// The autoscaler that ran.
+    pub from: Autoscaler,
+    /// The text of the file, as `ostler init` writes it.
+    pub configuration: String,
+}
+
+/// An autoscaler whose settings Ostler converts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Autoscaler {
+    /// Its settings are NodePools and node classes.
+    Karpenter,
+    /// Its settings are flags and Auto Scaling groups.
+    ClusterAutoscaler,
+}
+
 /// What an observation showed that the previous one did not. A frame with only a time says that nothing has changed.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -70,6 +89,9 @@ pub struct Frame {
     /// The pool in which it had each node on record.
     #[serde(skip_serializing_if = "Delta::is_empty")]
     pub members: Delta<NodeId, OfferingId>,
+    /// The settings of another autoscaler, if the recorder could read them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub conversion: Option<Conversion>,
 
     /// Specs that are new since the last whole frame. They are numbered on from the earlier ones.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -126,6 +148,7 @@ impl Frame {
         self.at = next.at;
         self.specs.extend(next.specs);
         self.policy = next.policy.or(self.policy.take());
+        self.conversion = next.conversion.or(self.conversion.take());
         self.daemons = next.daemons.or(self.daemons.take());
         self.headroom = next.headroom.or(self.headroom.take());
         self.demand = next.demand.or(self.demand.take());

@@ -10,6 +10,7 @@ mod pods;
 mod prices;
 mod read_only;
 mod rule;
+mod savings;
 mod shell;
 
 use crate::kubernetes::ostler::Ostler;

@@ -78,6 +78,20 @@ impl<'a> Shell<'a> {
         text
     }
 
+    /// The command is killed when the result is dropped.
+    pub(crate) fn spawn(&self, line: &str) -> Child {
+        self.command(line).spawn().expect("a shell")
+    }
+
+    pub(crate) async fn until_it_says(&self, line: &str, part: &str) {
+        wait_until(part, PATIENCE, async || {
+            let output = self.command(line).output().await.expect("a shell");
+            let has_part = String::from_utf8_lossy(&output.stdout).contains(part);
+            if has_part { Ok(()) } else { Err(format!("{output:?}\n{}", self.logs())) }
+        })
+        .await;
+    }
+
     pub(crate) fn kubectl(&self, arguments: &str) -> String {
         let output = self.lab.kubectl(&arguments.split(' ').collect::<Vec<_>>());
         assert!(output.status.success(), "kubectl {arguments}: {output:?}\n{}", self.logs());

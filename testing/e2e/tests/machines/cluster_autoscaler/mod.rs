@@ -39,6 +39,11 @@ async fn the_manual_leads_there_and_back() {
     else {
         panic!("the page has other commands");
     };
+    let estimate = shell.run("ostler savings", 0, &["converts from Cluster Autoscaler"]).await;
+    assert!(!estimate.contains("warning"));
+    let without_aws = ["but not its groups", "converts from Cluster Autoscaler"];
+    shell.run("/usr/bin/env AWS_ENDPOINT_URL=http://127.0.0.1:1 ostler savings", 0, &without_aws).await;
+
     shell.run(convert, 0, &["ec2:DescribeInstances"]).await;
     shell.run(check, 0, &[]).await;
     let mut ostler = shell.start(run, &shell.read("ostler.yaml")).await;
