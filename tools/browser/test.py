@@ -17,10 +17,10 @@ from playwright.sync_api import expect
 WORDS = {
     "en": {"empty": "empty", "ready_in": "ready in 3 ticks", "for_pods": "new node for pending pods", "joined": "node joined the cluster",
            "moved": "its pods fit on other nodes", "too_large": "does not fit any node pool", "impossible": "fits no node",
-           "no_place": "fits on no other node", "advice": "Request less"},
+           "no_place": "fits on no other node", "advice": "request at most"},
     "ja": {"empty": "空", "ready_in": "あと 3 周期で起動", "for_pods": "Pending の Pod のためにノードを追加", "joined": "クラスタに参加",
            "moved": "載っている Pod も他へ移せる", "too_large": "増やさない", "impossible": "どのノードにも収まらない",
-           "no_place": "行き先がない", "advice": "要求を減らす"},
+           "no_place": "行き先がない", "advice": "以下にする"},
 }
 
 

@@ -191,14 +191,21 @@ impl Supply {
 
     /// The limit that allows no further machine of the offering.
     pub fn blocker(&self, offering: OfferingIx) -> Option<Unfit> {
+        self.blockers(offering).next()
+    }
+
+    pub(crate) fn blockers(&self, offering: OfferingIx) -> impl Iterator<Item = Unfit> {
         let own = self.offerings[offering].own;
         let max = |count: Count| u32::try_from(count.max).unwrap_or(u32::MAX);
         let pool = self.pool_count(offering).filter(|pool| pool.left() == 0);
+        let reached = self.allowances.iter().filter(move |one| one.room(offering) == 0);
+
         (own.left() == 0)
             .then(|| Unfit::PoolAtMax { max: max(own) })
-            .or_else(|| self.reached(offering).map(|limit| Unfit::AtLimit { limit }))
-            .or_else(|| pool.map(|pool| Unfit::GroupAtMax { max: max(pool) }))
-            .or_else(|| (self.total.left() == 0).then_some(Unfit::TotalAtMax { max: self.total.max }))
+            .into_iter()
+            .chain(reached.map(|one| Unfit::AtLimit { limit: one.limit.clone() }))
+            .chain(pool.map(|pool| Unfit::GroupAtMax { max: max(pool) }))
+            .chain((self.total.left() == 0).then_some(Unfit::TotalAtMax { max: self.total.max }))
     }
 
     /// The weighted limit that another machine of the offering would exceed.

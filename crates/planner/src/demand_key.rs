@@ -66,6 +66,7 @@ mod tests {
             index,
             demand: alloc::format!("was {index}"),
             count: 1,
+            remedy: None,
             impossible: true,
             why: Vec::new(),
         };

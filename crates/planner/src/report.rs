@@ -246,6 +246,9 @@ pub struct DemandReport {
     pub impossible: bool,
     /// Why no pool can take it.
     pub why: Vec<(OfferingId, Unfit)>,
+    /// What would get such a pod a node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remedy: Option<ostler_packing::pods::problem::Remedy>,
 }
 
 impl Report {

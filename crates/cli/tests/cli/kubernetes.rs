@@ -42,7 +42,7 @@ fn status() {
               small      0    6    1 running
 
               ID            NODE POOL  STATE      FOR  NODE                    REASON
-              i-c96dbfe0-2  small      running    2 s  small-24a3cda73ba3a586  75% utilized
+              i-c96dbfe0-2  small      running    2 s  small-24a3cda73ba3a586  75% utilized, which reaches the threshold, and consolidation is off
               i-c96dbfe0-5  large      allocated  2 s  -                       starting
 
               DEMAND           COUNT  STATE
@@ -89,15 +89,15 @@ fn explain_pods_with_a_node() {
     check(
         "explain web-0",
         expect![[r#"
-        pod default/web-0 of demo
-          runs on node small-24a3cda73ba3a586
+            pod default/web-0 of demo
+              runs on node small-24a3cda73ba3a586
 
-          created         5 s ago
-          node            i-c96dbfe0-2 of pool small, running for 2 s
-          node launched   for pending pods
-          keeps the node  no, but the node stays: 75% utilized
-        --- exit 0
-    "#]],
+              created         5 s ago
+              node            i-c96dbfe0-2 of pool small, running for 2 s
+              node launched   for pending pods
+              keeps the node  no, but the node stays: 75% utilized, which reaches the threshold, and consolidation is off
+            --- exit 0
+        "#]],
     );
     check(
         "explain pod:default/web-7",

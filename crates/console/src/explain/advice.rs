@@ -1,11 +1,11 @@
 //! What would change an answer, where that depends on more than the code of its reason.
 
-use super::Because;
+use super::{Because, remedy};
 use crate::language::Language;
 use ostler_model::LaunchCause;
 use ostler_packing::decision::Unfit;
 use ostler_packing::ray::problem::Keep;
-use ostler_planner::{DemandReport, InstanceReport, NodeStays, Reason};
+use ostler_planner::{DemandReport, InstanceReport, NodeStays, Reason, Vocabulary};
 
 /// In English and in Japanese.
 type Advice = [&'static str; 2];
@@ -18,15 +18,25 @@ impl Because {
             Some(_) => None,
             None => node(record.kept?),
         });
-        Self { advice: advice.map_or(self.advice, |advice| language.pick(advice)), ..self }
+        Self { advice: advice.map_or(self.advice, |advice| language.pick(advice).to_owned()), ..self }
     }
 
     /// With the smallest change that would let this demand run.
-    pub(super) fn of_demand(self, demand: Option<&DemandReport>, language: Language) -> Self {
+    pub(super) fn of_demand(
+        self,
+        demand: Option<&DemandReport>,
+        words: Vocabulary,
+        language: Language,
+    ) -> Self {
+        if words == Vocabulary::Kubernetes {
+            let advice = demand.and_then(|demand| remedy::advice(demand.remedy.as_ref()?, language));
+            return Self { advice: advice.unwrap_or(self.advice), ..self };
+        }
+
         let unfits = demand.into_iter().flat_map(|demand| &demand.why);
         let is_group = demand.is_some_and(|demand| demand.kind == LaunchCause::Gang);
         let smallest = unfits.filter_map(|(_, unfit)| pool(unfit, is_group)).min();
-        Self { advice: smallest.map_or(self.advice, |(_, advice)| language.pick(advice)), ..self }
+        Self { advice: smallest.map_or(self.advice, |(_, advice)| language.pick(advice).to_owned()), ..self }
     }
 }
 
@@ -68,12 +78,12 @@ const fn kubernetes_node(why: &NodeStays) -> Option<Advice> {
         NodeStays::Min => MINIMUM,
         NodeStays::Headroom => HEADROOM,
         NodeStays::Used { .. } => [
-            "It can be removed once it is less utilized and its pods fit on other nodes.",
-            "使用率が下がり、Pod を他へ移せれば削除できる。",
+            "Ostler looks for other nodes for its pods if you set `scale_down.consolidate: true`.",
+            "`scale_down.consolidate: true` にすれば、Pod の移動先を探す。",
         ],
         NodeStays::NoPlace { .. } | NodeStays::Due { .. } => [
-            "It can be removed once that pod ends or another node has room for it.",
-            "その Pod が終わるか、他のノードに空きができれば削除できる。",
+            "It can be removed once each of its pods has ended or has a place on another node.",
+            "すべての Pod が終わるか、他のノードに移せるようになれば削除できる。",
         ],
         NodeStays::Blocked { .. } => [
             "It can be removed once that pod ends or may be evicted.",
@@ -126,21 +136,14 @@ const fn pool(unfit: &Unfit, is_group: bool) -> Option<(u8, Advice)> {
                 "上限を上げるか、他の仕事が終われば動かせる。",
             ],
         ),
-        Unfit::Taint { .. } => (
-            2,
-            [
-                "Let it tolerate the taint, or add a pool without it.",
-                "taint を許容するか、taint のないプールを追加する。",
-            ],
-        ),
-        Unfit::Labels | Unfit::NodeSelector { .. } => (
+        Unfit::Labels => (
             3,
             [
                 "Change its selector, or add a pool with those labels.",
                 "セレクタを変えるか、そのラベルを持つプールを追加する。",
             ],
         ),
-        Unfit::TooLarge { .. } | Unfit::TakenByDaemons { .. } => (
+        Unfit::TooLarge { .. } => (
             4,
             [
                 "Request less, or add a pool with machines that are large enough.",

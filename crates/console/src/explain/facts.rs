@@ -343,9 +343,11 @@ fn about_demand(
         let code = if demand.kind == "pod" { "pod_ignored" } else { "infeasible" };
         let why = Why { code: code.to_owned(), text: demand.why.join(language.pick(["; ", "。"])) };
         let mut unplaced = status.report.iter().flat_map(|report| &report.unplaced);
-        reasons.push(
-            Because::new(why, language).of_demand(unplaced.find(|one| one.demand == demand.what), language),
-        );
+        reasons.push(Because::new(why, language).of_demand(
+            unplaced.find(|one| one.demand == demand.what),
+            Vocabulary::of_kind(&workload.kind),
+            language,
+        ));
         facts.list(
             workload
                 .pools

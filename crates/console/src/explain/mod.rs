@@ -5,6 +5,7 @@ mod facts;
 mod find;
 mod past;
 mod pod;
+mod remedy;
 
 pub use facts::explanation;
 pub use find::{Found, Wanted, find, kind_and_name, nearest};
@@ -84,7 +85,7 @@ pub struct Because {
     /// What it means.
     pub meaning: &'static str,
     /// What to do about it; empty if nothing needs doing.
-    pub advice: &'static str,
+    pub advice: String,
 }
 
 /// Something that is known.
@@ -99,7 +100,8 @@ pub struct Fact {
 impl Because {
     fn new(why: Why, language: Language) -> Self {
         let (meaning, advice) = meaning(&why.code).map_or(("", ""), |doc| (doc.meaning, doc.advice));
-        Self { meaning, advice: language.pick([advice, japanese::advice(&why.code).unwrap_or(advice)]), why }
+        let advice = language.pick([advice, japanese::advice(&why.code).unwrap_or(advice)]);
+        Self { meaning, advice: advice.to_owned(), why }
     }
 }
 

@@ -80,7 +80,7 @@ fn running(
 /// The planner names one pod that keeps a node, with or without its namespace.
 fn is_kept_by(why: &NodeStays, pod: &str) -> bool {
     match why {
-        NodeStays::NoPlace { pod: by }
+        NodeStays::NoPlace { pod: by, .. }
         | NodeStays::Spread { pod: by }
         | NodeStays::Due { pod: by, .. }
         | NodeStays::Blocked { pod: by, .. } => {
@@ -109,7 +109,11 @@ fn pending(
         return tr!(language, "pending, and Ostler launches no node for it", "Pending。ノードは起動しない");
     }
     if let Some(left) = report.unplaced.iter().find(|left| left.index == pod.spec as usize) {
-        reasons.push(because(Reason::Infeasible { why: left.why.clone() }).of_demand(Some(left), language));
+        reasons.push(because(Reason::Infeasible { why: left.why.clone() }).of_demand(
+            Some(left),
+            WORDS,
+            language,
+        ));
         return tr!(
             language,
             "pending, and Ostler cannot launch a node for it",

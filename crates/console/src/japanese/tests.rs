@@ -1,6 +1,7 @@
 //! The samples come from the types themselves, through serde's errors, so a new variant is tested without being listed.
 
 use super::*;
+use ostler_packing::pods::problem::Elsewhere;
 use ostler_planner::{Action, HoldReason, NodeStays, REASONS};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, json};
@@ -75,6 +76,10 @@ fn reasons() -> Vec<Reason> {
         faults.into_iter().map(|kind| json!({"record": "7", "kind": kind})).collect(),
         samples::<HoldReason>(Some("hold"), &limits),
         samples::<NodeStays>(None, &limits),
+        samples::<Elsewhere>(None, &[])
+            .into_iter()
+            .map(|why| json!({"no_place": {"pod": "7", "why": why}}))
+            .collect(),
         samples::<ostler_packing::pods::problem::Closed>(None, &[]),
         samples::<Action>(None, &[]),
         limits,

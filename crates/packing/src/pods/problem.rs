@@ -408,6 +408,14 @@ pub struct Unplaced {
     pub count: u64,
     /// Why no new node of each offering would do, in the order of the configuration.
     pub why: Vec<(OfferingId, Unfit)>,
+    pub remedy: Option<Remedy>,
+}
+
+/// The offering that comes closest to a pending pod. It launches a node for the pod once all of the obstacles are gone.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Remedy {
+    pub offering: OfferingId,
+    pub obstacles: Vec<Unfit>,
 }
 
 /// Why a node should get no more pods.
@@ -502,7 +510,7 @@ pub enum Keep {
     Headroom,
     /// Its pool would fall below its minimum.
     Min,
-    /// It is used more than the threshold, and nothing cheaper would do.
+    /// It is used more than the threshold, and its pool is not consolidated.
     Used {
         /// How much, in percent.
         percent: u32,
@@ -511,8 +519,14 @@ pub enum Keep {
     MovesCostMore,
     /// The last move of its pods did not help.
     Bounced,
+    /// It takes the pods of nodes that are to be removed.
+    TakesPods,
     /// A pod on it fits nowhere else.
-    NoPlace { pod: Arc<str> },
+    NoPlace {
+        pod: Arc<str>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        why: Option<Elsewhere>,
+    },
     /// Without it, all replicas with a soft topology spread would be in one domain.
     Spread {
         /// One of them.
@@ -572,6 +586,30 @@ pub enum Keep {
     NotLookedAt,
     /// Ostler cannot judge something on it.
     CannotJudge { what: Arc<str> },
+}
+
+/// Why a pod cannot move to another node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Elsewhere {
+    /// No other node stays.
+    Alone,
+    /// No other node that stays has the labels and taints that it needs.
+    Unsuitable,
+    /// None of the suitable ones has enough free.
+    Full,
+    /// Some have, but not once the pods before it have moved there.
+    TakenByOthers,
+    /// Those with room would break its topology spread constraints.
+    Spread,
+    /// Those with room would break a pod affinity or anti-affinity.
+    Affinity,
+    /// Those with room cannot have its volumes.
+    Volume,
+    /// Those with room have one of its host ports in use.
+    Port,
+    /// It fits only on nodes that are likely to be removed soon.
+    ShortLived,
 }
 
 impl Keep {

@@ -114,7 +114,7 @@ reasons! {
     Self::BadRecord { .. } => "bad_record", "Something is inconsistent. It was corrected or ignored, and everything else was planned as usual.", "The message names the node, pool or request.";
     Self::Unreadable { .. } => "unreadable", "Part of what the cluster reported could not be understood and was skipped.", "";
     Self::UnknownNodeStatus { .. } => "unknown_node_status", "A node has a status that this version of Ostler does not know. The node is left alone.", "Is the cluster newer than Ostler?";
-    Self::Infeasible { .. } => "infeasible", "No pool can take this demand at the moment.", "The message names the reason for each pool: raise a maximum, add a pool, or request less.";
+    Self::Infeasible { .. } => "infeasible", "No pool can take this demand at the moment.", "The message names the first obstacle of each pool, and there may be more.";
     Self::PodIgnored { .. } => "pod_ignored", "Ostler launches no node for this pod.", "";
     Self::Kept { .. } => "kept", "The node stays.", "";
     Self::NodeKept { .. } => "node_kept", "The node stays.", "";

@@ -6,7 +6,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_model::{EndCause, LaunchCause, Millis, NodeId, Timestamp, counted};
-use ostler_packing::pods::problem::{Closed, Keep as NodeStays};
+use ostler_packing::pods::problem::{Closed, Elsewhere, Keep as NodeStays};
 use ostler_packing::ray::problem::{FaultKind, Keep};
 
 impl Reason {
@@ -423,8 +423,11 @@ impl Vocabulary {
             NodeStays::NeededByPending => "needed for pending pods",
             NodeStays::Headroom => "needed as headroom",
             NodeStays::Min => "needed for the minimum of its pool",
-            NodeStays::Used { percent } => return format!("{percent}% utilized"),
-            NodeStays::NoPlace { pod } => return format!("pod {pod} fits on no other node"),
+            NodeStays::Used { percent } => {
+                return format!("{percent}% utilized, which reaches the threshold, and consolidation is off");
+            }
+            NodeStays::TakesPods => "needed for the pods of nodes that are to be removed",
+            NodeStays::NoPlace { pod, why } => return format!("pod {pod} {}", elsewhere(*why)),
             NodeStays::Spread { pod } => return format!("keeps pod {pod} apart from its other replicas"),
             NodeStays::Due { cause, pod } => {
                 return format!("{}, but pod {pod} fits on no other node", self.end_cause(*cause));
@@ -475,6 +478,23 @@ impl Vocabulary {
             (FaultKind::Empty, _) => "requests nothing",
             (FaultKind::Contradiction, _) => "has constraints that contradict each other",
         }
+    }
+}
+
+const fn elsewhere(why: Option<Elsewhere>) -> &'static str {
+    let Some(why) = why else { return "fits on no other node" };
+    match why {
+        Elsewhere::Alone => "fits on no other node: there is none that stays",
+        Elsewhere::Unsuitable => "fits on no other node: none that stays meets its selectors and tolerations",
+        Elsewhere::Full => "fits on no other node: none has enough room",
+        Elsewhere::TakenByOthers => "fits on no other node: other pods that must move need the room",
+        Elsewhere::Spread => "fits on no other node: its topology spread rules out those with room",
+        Elsewhere::Affinity => {
+            "fits on no other node: a pod affinity or anti-affinity rules out those with room"
+        }
+        Elsewhere::Volume => "fits on no other node: its volumes rule out those with room",
+        Elsewhere::Port => "fits on no other node: its host ports rule out those with room",
+        Elsewhere::ShortLived => "fits only on nodes that new Jobs keep, or that are part of a replacement",
     }
 }
 

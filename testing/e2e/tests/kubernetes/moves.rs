@@ -155,7 +155,7 @@ async fn a_node_that_loses_its_gpu_or_reports_a_fault_is_replaced() {
         ),
     ] {
         let (_, node) = placed(&mut world, "model").await;
-        world.until_ostler_says(&format!("explain {node}"), "utilized").await;
+        world.until_ostler_says(&format!("explain {node}"), "fits on no other node").await;
         report(&world, &node, fault).await;
         world.until("it is closed", |seen| taints(&seen.nodes[&node]).contains(&"ostler.dev/closed")).await;
         world.until_ostler_says("status", said).await;

@@ -19,7 +19,8 @@ pub(super) fn unfit(ledger: &Ledger<'_>, number: u32, node: NodeIx, no: No) -> U
         No::Unschedulable => Unfit::Unschedulable,
         No::Taint => Unfit::Taint { taint: taint(ledger, spec, node) },
         No::NodeAffinity => {
-            let unmet = ledger.at(node).and_then(|node| node_affinity::wanted_label(spec, node));
+            let unmet =
+                ledger.at(node).and_then(|node| node_affinity::unmet_labels(spec, node).into_iter().next());
             let (label, wanted) = unmet.unwrap_or_default();
             Unfit::NodeSelector { label: label.into(), wanted }
         }
@@ -48,17 +49,25 @@ fn taint(ledger: &Ledger<'_>, spec: &PodSpec, node: NodeIx) -> String {
 }
 
 fn resource(ledger: &Ledger<'_>, number: u32, node: NodeIx, column: usize) -> Unfit {
-    let get = |row: &[i64]| row.get(column).copied().unwrap_or(0);
-    let asked = get(ledger.request(number));
-    let (has, free) = (get(ledger.capacity(node)), get(ledger.free(node)));
-    let resource = ledger.resource_names().get(column).map(|name| name.to_string()).unwrap_or_default();
-    let unit = unit_of(&resource);
-    let amount = |value: i64| Quantity::ten_thousandths(i128::from(value) * unit);
+    let [asked, has] = [ledger.request(number), ledger.capacity(node)].map(|row| amount(ledger, row, column));
     if asked > has {
-        Unfit::TooLarge { resource, asked: amount(asked), has: amount(has), declared: None }
-    } else {
-        Unfit::NoRoom { resource, asked: amount(asked), free: amount(free) }
+        return Unfit::TooLarge { resource: name(ledger, column).into(), asked, has, declared: None };
     }
+    no_room(ledger, number, node, column)
+}
+
+pub(super) fn no_room(ledger: &Ledger<'_>, number: u32, node: NodeIx, column: usize) -> Unfit {
+    let [asked, free] = [ledger.request(number), ledger.free(node)].map(|row| amount(ledger, row, column));
+    Unfit::NoRoom { resource: name(ledger, column).into(), asked, free }
+}
+
+fn name<'l>(ledger: &'l Ledger<'_>, column: usize) -> &'l str {
+    ledger.resource_names().get(column).map_or("", |name| name)
+}
+
+fn amount(ledger: &Ledger<'_>, row: &[i64], column: usize) -> Quantity {
+    let value = row.get(column).copied().unwrap_or(0);
+    Quantity::ten_thousandths(i128::from(value) * unit_of(name(ledger, column)))
 }
 
 fn volume(spec: &PodSpec, ix: usize) -> String {

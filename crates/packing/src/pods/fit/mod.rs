@@ -5,6 +5,7 @@
 mod affinity;
 mod explain;
 pub mod node_affinity;
+mod obstacles;
 mod ports;
 mod resources;
 mod spread;
@@ -16,6 +17,7 @@ pub(super) use volumes::is_exclusive;
 pub(super) use spread::Domains;
 
 use super::ledger::{Kind, Ledger, Node, NodeIx};
+use super::problem::Elsewhere;
 use crate::decision::Unfit;
 use ostler_model::kube::{Filter, PodSpec};
 
@@ -81,6 +83,20 @@ impl<'a> Ledger<'a> {
             && (!self.on(Filter::NodePorts) || ports::free(&question).is_ok())
             && (!self.on(Filter::VolumeRestrictions) || volumes::not_in_use(&question).is_ok())
             && (!self.on(Filter::NodeVolumeLimits) || volumes::within_limits(&question).is_ok())
+    }
+
+    /// Why such a pod is refused by a node that suits it and has room.
+    pub(super) fn why_not_beside_others(&self, spec: u32, node: NodeIx) -> Option<Elsewhere> {
+        Some(match self.judge(spec, node).err()? {
+            No::Spread(_) => Elsewhere::Spread,
+            No::Affinity(_) | No::AntiAffinity(_) => Elsewhere::Affinity,
+            No::VolumeMissing(_) | No::VolumeInUse(_) | No::VolumeLimit(_) | No::VolumePlace(_) => {
+                Elsewhere::Volume
+            }
+            No::Port(_) => Elsewhere::Port,
+            No::Resource(_) => Elsewhere::Full,
+            _ => Elsewhere::Unsuitable,
+        })
     }
 
     /// Would a pod that is on the node be let in again, now that all others are where they are?

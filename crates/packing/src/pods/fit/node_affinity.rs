@@ -39,23 +39,34 @@ pub fn matches(selector: &NodeSelector, node: &impl Place) -> bool {
     selector.0.iter().any(|term| term_holds(term, node))
 }
 
-/// The label that keeps the pod away and what the pod asks of it, if there is a single one to name.
-pub fn wanted_label<'s>(spec: &'s PodSpec, node: &impl Place) -> Option<(&'s str, String)> {
-    let selector = spec.node_selector.iter().find(|(key, value)| node.label(key) != Some(value));
-    if let Some((key, value)) = selector {
-        return Some((key, String::from(&**value)));
-    }
+/// The labels that keep the pod away, and what it asks of each. An empty label stands for an affinity with several terms.
+pub(super) fn unmet_labels<'s>(spec: &'s PodSpec, node: &impl Place) -> Vec<(&'s str, String)> {
+    let selector = spec.node_selector.iter().filter(|(key, value)| node.label(key) != Some(value));
+    let mut unmet: Vec<(&str, String)> =
+        selector.map(|(key, value)| (&**key, String::from(&**value))).collect();
 
-    let [term] = &spec.node_affinity.as_ref()?.0[..] else { return None };
-    let unmet = term.requirements.iter().find(|requirement| !holds(requirement, node).unwrap_or(false))?;
-    let key = match &unmet.field {
+    let Some(affinity) = spec.node_affinity.as_ref().filter(|affinity| !matches(affinity, node)) else {
+        return unmet;
+    };
+    match &affinity.0[..] {
+        [term] if !term.requirements.is_empty() => {
+            let requirements = term.requirements.iter().filter(|one| !holds(one, node).unwrap_or(false));
+            unmet.extend(requirements.map(wanted));
+        }
+        _ => unmet.push(("", String::new())),
+    }
+    unmet
+}
+
+fn wanted(requirement: &NodeRequirement) -> (&str, String) {
+    let key = match &requirement.field {
         Field::Label(key) => key,
         Field::Name => "metadata.name",
     };
-    let values: Vec<&str> = unmet.values.iter().take(VALUES_NAMED).map(|value| &**value).collect();
-    let more = if unmet.values.len() > VALUES_NAMED { ", …" } else { "" };
-    let wanted = format!("{:?} {}{more}", unmet.operator, values.join(", "));
-    Some((key, wanted.trim_end().into()))
+    let values: Vec<&str> = requirement.values.iter().take(VALUES_NAMED).map(|value| &**value).collect();
+    let more = if requirement.values.len() > VALUES_NAMED { ", …" } else { "" };
+    let wanted = format!("{:?} {}{more}", requirement.operator, values.join(", "));
+    (key, wanted.trim_end().into())
 }
 
 /// A term without requirements holds nowhere, nor does one with a requirement that makes no sense.

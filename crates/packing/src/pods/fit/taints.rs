@@ -7,10 +7,14 @@ const CORDONED: &str = "node.kubernetes.io/unschedulable";
 
 /// The first taint that keeps the pod away.
 pub fn first_untolerated<'t>(taints: &'t [Taint], spec: &PodSpec) -> Option<&'t Taint> {
+    untolerated(taints, spec).next()
+}
+
+pub(super) fn untolerated<'t>(taints: &'t [Taint], spec: &PodSpec) -> impl Iterator<Item = &'t Taint> {
     taints
         .iter()
         .filter(|taint| taint.effect != TaintEffect::PreferNoSchedule)
-        .find(|taint| !tolerated(&spec.tolerations, &taint.key, &taint.value, taint.effect))
+        .filter(|taint| !tolerated(&spec.tolerations, &taint.key, &taint.value, taint.effect))
 }
 
 /// Does the pod bear a node that is cordoned?

@@ -37,7 +37,7 @@ pub(in crate::pods) fn share(sim: &Simulation<'_>, machine: MachineIx) -> u32 {
     u32::try_from(most).unwrap_or(u32::MAX)
 }
 
-/// The reason of a machine that stays because it is in use.
+/// The reason of a machine that stays because it is above its threshold.
 pub(in crate::pods) fn reason(sim: &Simulation<'_>, machine: MachineIx) -> Keep {
     Keep::Used { percent: share(sim, machine).div_ceil(1000) }
 }

@@ -12,7 +12,7 @@ use crate::pods::ledger::NodeIx;
 use crate::pods::max_share;
 use crate::pods::predict::score::{self, Score};
 use crate::pods::predict::{Order, PodMove, Variant, predict};
-use crate::pods::problem::{Change, Closed};
+use crate::pods::problem::{Change, Closed, Elsewhere};
 use crate::pods::scale_up::Grown;
 use crate::pods::simulation::{Checkpoint, Simulation, What};
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -24,8 +24,8 @@ use ostler_model::{LaunchCause, PoolIx, Price};
 /// Why a machine cannot be emptied.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stuck {
-    /// This pod has no place.
-    Pod(u32),
+    /// This pod has no place. The reason is looked for only if the change adds no machine.
+    Pod(u32, Option<Elsewhere>),
     /// This pod fits only where all other replicas are.
     Spread(u32),
     /// Room that is kept free has no other place.
@@ -366,7 +366,7 @@ impl Mover {
         let may_be_gone = sim.machine(machine).broken || !sim.specs_on(machine).any(is_tied);
 
         let moves = match self.move_pods(sim, machine, node, may_be_gone && !has_spread) {
-            Err(Stuck::Pod(_)) if may_be_gone && has_spread && spread::may_vanish(sim, machine) => {
+            Err(Stuck::Pod(..)) if may_be_gone && has_spread && spread::may_vanish(sim, machine) => {
                 self.move_pods(sim, machine, node, true)
             }
             moves => moves,
@@ -430,7 +430,10 @@ impl Mover {
             if !spread_out.at_risk(sim, pod.spec).is_empty() {
                 self.targets.filter(sim, moving_pod, &SpreadOut::default(), feasible)?;
             }
-            Err(if feasible.is_empty() { Stuck::Pod(pod.at) } else { Stuck::Spread(pod.at) })
+            if !feasible.is_empty() {
+                return Err(Stuck::Spread(pod.at));
+            }
+            Err(Stuck::Pod(pod.at, self.targets.why_none(sim, moving_pod)))
         });
         let places = places.inspect_err(|_| sim.ledger.back_to(mark))?;
 

@@ -36,8 +36,10 @@ pub(super) enum Proposal {
 pub(super) enum Obstacle {
     /// Not everything on the machine has a place on the other nodes.
     CannotEmpty(Stuck),
-    /// The machine takes the pods of another, or is above its utilization threshold and may not be consolidated.
-    InUse,
+    /// The machine takes the pods of another.
+    TakesPods,
+    /// It is above its utilization threshold, and may not be consolidated.
+    AboveThreshold,
     /// Its offering or its pool would fall below the minimum.
     Minimum,
     /// Moving its pods would cost more than it saves, or has failed before.

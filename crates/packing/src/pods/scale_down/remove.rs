@@ -238,10 +238,11 @@ impl Search<'_, '_> {
         let sim = &*self.sim;
         let record = sim.machine(machine);
 
-        if self.mover.receivers.contains(&machine)
-            || cause == EndCause::Consolidated && !sim.problem.consolidates(machine)
-        {
-            return Some(Obstacle::InUse);
+        if cause == EndCause::Consolidated && !sim.problem.consolidates(machine) {
+            return Some(Obstacle::AboveThreshold);
+        }
+        if self.mover.receivers.contains(&machine) {
+            return Some(Obstacle::TakesPods);
         }
         if self.sizes.keep(offering).is_some() && !sim.lost[machine] {
             return Some(Obstacle::Minimum);

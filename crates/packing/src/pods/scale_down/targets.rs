@@ -12,7 +12,7 @@ use crate::pods::keep;
 use crate::pods::ledger::NodeIx;
 use crate::pods::predict::score::Score;
 use crate::pods::predict::{self, Feasible};
-use crate::pods::problem::Keep;
+use crate::pods::problem::{Elsewhere, Keep};
 use crate::pods::scale_up::{existing_nodes, has_room};
 use crate::pods::simulation::{Simulation, What};
 use alloc::collections::btree_map::Entry;
@@ -26,6 +26,9 @@ const WINDOW: usize = 32;
 
 /// So many targets are passed over at once if none of them has room for a pod.
 const BLOCK: usize = 64;
+
+/// So many nodes are examined only to explain why a pod cannot move.
+const EXAMINED_MAX: usize = 256;
 
 /// Which pods may move to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -278,6 +281,42 @@ impl Targets {
             feasible.push(Feasible { node, taints });
         }
         Ok(())
+    }
+
+    /// Why [`filter`](Self::filter) has found no target. It looks at a bounded number of nodes, and may not find out.
+    pub(super) fn why_none(&self, sim: &Simulation<'_>, moving_pod: MovingPod) -> Option<Elsewhere> {
+        if !self.added.is_empty() {
+            return None;
+        }
+
+        let MovingPod { spec, from, .. } = moving_pod;
+        let is_other =
+            |node: &&NodeIx| Some(**node) != sim.nodes[from] && self.takes[node.0 as usize] != Takes::None;
+        let (_, listed) = self.shortlists.get(&self.sort_of[spec as usize])?;
+        let listed = listed.iter().filter(is_other).take(WINDOW);
+
+        let mut reason = None;
+        for &node in listed.clone().filter(|&&node| has_space(sim, spec, node)) {
+            match sim.ledger.why_not_beside_others(spec, node) {
+                Some(why) => reason = reason.or(Some(why)),
+                None => return Some(Elsewhere::ShortLived),
+            }
+        }
+        if reason.is_some() {
+            return reason;
+        }
+        if listed.count() > 0 {
+            return Some(Elsewhere::TakenByOthers);
+        }
+
+        let others = || self.order.iter().take(EXAMINED_MAX).filter(is_other);
+        if others().any(|&node| sim.ledger.static_fit(spec, node)) {
+            return Some(Elsewhere::Full);
+        }
+        if self.order.len() > EXAMINED_MAX {
+            return None;
+        }
+        Some(if others().next().is_some() { Elsewhere::Unsuitable } else { Elsewhere::Alone })
     }
 }
 

@@ -119,7 +119,8 @@ impl<'a> Review<'a> {
 
         match obstacle {
             Obstacle::CannotEmpty(stuck) => Verdict::Stuck(blocker_or(self.explain(sim, machine, stuck))),
-            Obstacle::InUse => Verdict::Stuck(blocker_or(used::reason(sim, machine))),
+            Obstacle::TakesPods => Verdict::Stuck(blocker_or(Keep::TakesPods)),
+            Obstacle::AboveThreshold => Verdict::Stuck(blocker_or(used::reason(sim, machine))),
             Obstacle::RenewalDelayed(reason) => Verdict::Stuck(reason),
             Obstacle::Minimum if sim.machine(machine).stage.is_coming() => Verdict::Fixed(Keep::Min),
             Obstacle::Minimum => Verdict::Needed(Keep::Min),
@@ -130,9 +131,8 @@ impl<'a> Review<'a> {
     fn explain(&self, sim: &Simulation<'_>, machine: MachineIx, stuck: Stuck) -> Keep {
         let name = |pod: u32| sim.problem.cluster.pods[pod as usize].name.clone();
         match (stuck, self.machines[machine].due) {
-            (Stuck::Pod(pod), Some(cause)) => Keep::Due { cause, pod: name(pod) },
-            (Stuck::Pod(pod), None) if used::is_little(sim, machine) => Keep::NoPlace { pod: name(pod) },
-            (Stuck::Pod(_), None) => used::reason(sim, machine),
+            (Stuck::Pod(pod, _), Some(cause)) => Keep::Due { cause, pod: name(pod) },
+            (Stuck::Pod(pod, why), None) => Keep::NoPlace { pod: name(pod), why },
             (Stuck::Spread(pod), _) => Keep::Spread { pod: name(pod) },
             (Stuck::Headroom, _) => Keep::Headroom,
             (Stuck::Work, _) => Keep::NotLookedAt,

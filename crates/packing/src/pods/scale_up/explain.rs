@@ -1,6 +1,7 @@
 //! Why a pod has no place: offering by offering.
 
 use super::pending::PendingGroup;
+use super::remedy;
 use crate::decision::Unfit;
 use crate::pods::ledger::NodeIx;
 use crate::pods::problem::Unplaced;
@@ -19,19 +20,19 @@ type Key = (Vec<i64>, u32, Option<u32>);
 /// One entry for each group with pods that wait; leaving and lower pods that found none are no entry of their
 /// own.
 pub(super) fn all(sim: &mut Simulation<'_>, pending: &[PendingGroup]) -> Vec<Unplaced> {
-    let mut known: BTreeMap<Key, Vec<(OfferingId, Unfit)>> = BTreeMap::new();
+    let mut known: BTreeMap<Key, Unplaced> = BTreeMap::new();
     let mut unplaced = Vec::new();
     for group in pending.iter().filter(|group| group.waiting() > 0) {
-        let own = (!sim.is_plain(group.spec)).then_some(group.spec);
+        let is_in_group = sim.ledger.spec(group.spec).is_some_and(|spec| spec.group.is_some());
+        let own = (!sim.is_plain(group.spec) || is_in_group).then_some(group.spec);
         let key = (sim.ledger.request(group.spec).to_vec(), sim.ledger.nature(group.spec), own);
-        if !known.contains_key(&key) {
+        let answer = known.entry(key).or_insert_with(|| {
             let offerings =
                 sim.problem.each_offering().filter(|&offering| !sim.problem.offerings[offering].gone);
             let why = offerings.map(|offering| why(sim, group.spec, offering)).collect();
-            known.insert(key.clone(), why);
-        }
-        let why = known.get(&key).cloned().unwrap_or_default();
-        unplaced.push(Unplaced { spec: group.spec, count: group.waiting(), why });
+            Unplaced { spec: group.spec, count: 0, why, remedy: remedy::smallest(sim, group.spec) }
+        });
+        unplaced.push(Unplaced { spec: group.spec, count: group.waiting(), ..answer.clone() });
     }
     unplaced.sort_by_key(|one| (core::cmp::Reverse(priority(sim, one.spec)), sim.rank[one.spec as usize]));
     unplaced

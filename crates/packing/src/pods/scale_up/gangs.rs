@@ -67,6 +67,7 @@ pub(super) fn grow_whole_groups<'a>(
             spec,
             count,
             why: why[&group(spec)].clone(),
+            remedy: None,
         }));
     }
 }

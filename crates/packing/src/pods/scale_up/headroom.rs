@@ -122,7 +122,7 @@ pub(in crate::pods) fn explain_headroom(sim: &mut Simulation<'_>, short: &[(usiz
             own.iter().copied().filter(|&n| !problem.offerings[n].gone).collect();
         let spec = (problem.cluster.specs.len() + n) as u32;
         let why = offerings.into_iter().map(|offering| explain::why(sim, spec, offering)).collect();
-        Some(Unplaced { spec, count: count.into(), why })
+        Some(Unplaced { spec, count: count.into(), why, remedy: None })
     };
     short.iter().filter_map(explain).collect()
 }

@@ -21,6 +21,7 @@ pub(super) mod pending;
 mod preempt;
 mod preferred;
 pub(super) mod probe;
+mod remedy;
 mod requests;
 pub(super) mod seats;
 mod spares;

@@ -184,9 +184,9 @@ fn a_replacement_keeps_the_shares() {
     check(
         &format!("{ZONES}\n{nodes}"),
         &expect![[r#"
-        keep n1: used percent 75
-        keep n2: used percent 75
-    "#]],
+            keep n1: no_place pod web-00000,why full
+            keep n2: no_place pod web-00001,why full
+        "#]],
     );
 }
 
@@ -206,8 +206,8 @@ fn a_replacement_must_pay_for_its_moves() {
     check(
         &format!("{world}\npolicy move=0.12"),
         &expect![[r#"
-        keep n1: used percent 75
-    "#]],
+            keep n1: no_place pod web-00000,why alone
+        "#]],
     );
     assert_eq!(quote(&World::of(world)).bound, Price(500_000));
 }
@@ -222,9 +222,9 @@ fn a_removal_must_pay_for_its_moves() {
     check(
         &format!("{world}\npolicy move=0.9"),
         &expect![[r#"
-        remove n1 as underused
-        keep n2: used percent 50
-    "#]],
+            remove n1 as underused
+            keep n2: takes_pods
+        "#]],
     );
     check(
         &format!("{world}\npolicy move=1"),

@@ -29,7 +29,7 @@ fn a_lowered_maximum_moves_pods_to_another_pool() {
          pods 1 b cpu=3 mem=1 on=n2",
         &expect![[r#"
             keep n1: replacement_coming, unneeded
-            keep n2: used percent 75
+            keep n2: no_place pod b-00001,why full
             keep m: coming
         "#]],
     );
@@ -43,7 +43,7 @@ fn a_lowered_maximum_moves_pods_to_another_pool() {
          pods 1 b cpu=3 mem=1 on=n2",
         &expect![[r#"
             remove n1 as max_per_pool
-            keep n2: used percent 75
+            keep n2: no_place pod b-00001,why full
             keep m: replacing
         "#]],
     );
@@ -111,7 +111,7 @@ fn nodes_of_a_removed_pool_are_drained() {
         &expect![[r#"
             remove empty as pool_gone
             remove busy as pool_gone
-            keep there: used percent 25
+            keep there: takes_pods
         "#]],
     );
     check(
@@ -158,7 +158,7 @@ fn pods_of_outdated_machines_move_to_those_that_stay() {
         &expect![[r#"
             remove n1 as outdated
             remove n2 as outdated
-            keep n3: used percent 50
+            keep n3: takes_pods
         "#]],
     );
 }

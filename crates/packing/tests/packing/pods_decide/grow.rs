@@ -48,7 +48,7 @@ fn draining_nodes_count_toward_the_maximum() {
          pods 8 web cpu=1 mem=1",
         &expect![[r#"
             keep n1: leaving
-            keep n2: used percent 100
+            keep n2: no_place pod run-00000,why alone
             no place for 8 of web
               small: pool_at_max max 2
         "#]],
@@ -221,7 +221,7 @@ fn headroom_comes_from_buffers_and_pools() {
         &expect![[r#"
             launch a x1 for headroom
             launch b x1 for headroom
-            keep n1: no_place pod run-00000
+            keep n1: no_place pod run-00000,why alone
             headroom 1 lacks 1
         "#]],
     );
@@ -373,7 +373,7 @@ fn a_new_machine_lets_those_that_are_there_take_more() {
         &expect![[r#"
             launch b x1 for demand
             keep a1: needed_by_pending
-            keep b1: used percent 100
+            keep b1: no_place pod full-00000,why full
             2 pods to a1
             2 pods to new b 0
         "#]],

@@ -10,6 +10,7 @@ mod headroom;
 mod laws;
 mod preferences;
 mod random;
+mod remedies;
 mod replace;
 mod reports;
 mod requests;

@@ -59,8 +59,8 @@ fn a_new_node_goes_to_the_zone_with_fewer_replicas() {
          pods 1 web cpu=3 soft=zone:1",
         &expect![[r#"
             launch b x1 for demand
-            keep a1: used percent 75
-            keep b1: used percent 75
+            keep a1: no_place pod web-00000,why full
+            keep b1: no_place pod db-00001,why full
             1 pods to new b 0
         "#]],
     );
@@ -77,7 +77,7 @@ fn of_equal_nodes_the_preferred_one_stays() {
          pods 1 web cpu=0.5 prefer=a on=b1",
         &expect![[r#"
             remove b1 as underused
-            keep a1: used percent 13
+            keep a1: takes_pods
         "#]],
     );
 }
@@ -95,7 +95,7 @@ fn three_replicas_do_not_end_up_on_one_node() {
         &expect![[r#"
             remove n1 as underused
             keep n2: spread pod web-00001
-            keep n3: used percent 13
+            keep n3: takes_pods
         "#]],
     );
 }
@@ -159,7 +159,7 @@ fn a_soft_spread_holds_no_outdated_node() {
          pods 1 web cpu=0.5 soft=host:1 on=n2",
         &expect![[r#"
             remove n2 as outdated
-            keep n1: used percent 13
+            keep n1: takes_pods
         "#]],
     );
 }
@@ -174,7 +174,7 @@ fn a_soft_spread_holds_no_node_above_the_maximum() {
          pods 1 web cpu=0.5 soft=host:1 on=n2",
         &expect![[r#"
             remove n1 as max_per_pool
-            keep n2: used percent 13
+            keep n2: takes_pods
         "#]],
     );
 }

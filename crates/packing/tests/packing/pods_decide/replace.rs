@@ -31,7 +31,7 @@ fn a_saving_that_is_too_small_is_none() {
          node n1 old
          pods 1 a cpu=3 mem=1 on=n1",
         &expect![[r#"
-            keep n1: used percent 75
+            keep n1: no_place pod a-00000,why alone
         "#]],
     );
 }
@@ -51,7 +51,7 @@ fn what_was_preferred_is_not_given_up_for_what_is_cheaper() {
     check(
         &world(4),
         &expect![[r#"
-            keep n1: used percent 75
+            keep n1: no_place pod a-00000,why alone
         "#]],
     );
     check(
@@ -115,7 +115,7 @@ fn a_node_that_could_take_other_pods_is_replaced_unless_they_are_on_their_way() 
         &world(1000),
         &expect![[r#"
             remove n2 as underused
-            keep n1: used percent 50
+            keep n1: takes_pods
         "#]],
     );
 }

@@ -24,8 +24,8 @@ fn a_broken_node_of_nobody_stops_no_pool() {
             launch g-cpu x1 for demand
             keep x1: not_ours
             keep x2: not_ours
-            keep n1: used percent 75
-            keep n2: used percent 75
+            keep n1: no_place pod run-00000,why full
+            keep n2: no_place pod run-00001,why full
             1 pods to new g-cpu 0
         "#]],
     );
@@ -209,7 +209,7 @@ fn room_that_is_kept_free_is_never_evicted() {
          headroom 2 cpu=2 mem=1",
         &expect![[r#"
             remove n1 as underused
-            keep n2: used percent 13
+            keep n2: takes_pods
         "#]],
     );
 }
@@ -226,7 +226,7 @@ fn a_node_that_somebody_cordoned_takes_nothing_and_goes_once_it_can() {
          pods 1 web cpu=1 mem=1",
         &expect![[r#"
             keep n1: blocked pod guarded-00000,by budget
-            keep n2: used percent 100
+            keep n2: no_place pod run-00001,why unsuitable
             no place for 1 of web
               n: pool_at_max max 2
         "#]],
@@ -421,7 +421,7 @@ fn pods_that_are_being_evicted_are_no_demand() {
          budget guarded allowed=0",
         &expect![[r#"
             keep n1: leaving
-            keep n2: used percent 75
+            keep n2: takes_pods
         "#]],
     );
 }
@@ -437,9 +437,9 @@ fn what_must_lie_apart_keeps_its_nodes() {
          pods 1 db cpu=1 mem=1 apart=host on=n2
          pods 1 db cpu=1 mem=1 apart=host on=n3",
         &expect![[r#"
-            keep n1: no_place pod db-00000
-            keep n2: no_place pod db-00001
-            keep n3: no_place pod db-00002
+            keep n1: no_place pod db-00000,why affinity
+            keep n2: no_place pod db-00001,why affinity
+            keep n3: no_place pod db-00002,why affinity
         "#]],
     );
 }
@@ -506,36 +506,36 @@ fn pools_that_are_alike_are_kept_even() {
     check(
         text,
         &expect![[r#"
-        launch a x2 for demand
-        launch b x2 for demand
-        launch c x2 for demand
-        keep a1: used percent 100
-        keep b1: used percent 100
-        keep c1: used percent 100
-        1 pods to new a 0
-        1 pods to new a 1
-        1 pods to new b 0
-        1 pods to new b 1
-        1 pods to new c 0
-        1 pods to new c 1
-    "#]],
+            launch a x2 for demand
+            launch b x2 for demand
+            launch c x2 for demand
+            keep a1: no_place pod run-00000,why full
+            keep b1: no_place pod run-00001,why full
+            keep c1: no_place pod run-00002,why full
+            1 pods to new a 0
+            1 pods to new a 1
+            1 pods to new b 0
+            1 pods to new b 1
+            1 pods to new c 0
+            1 pods to new c 1
+        "#]],
     );
     check(
         &text.replace("zone=a", "zone=a max=2"),
         &expect![[r#"
-        launch a x1 for demand
-        launch b x3 for demand
-        launch c x2 for demand
-        keep a1: used percent 100
-        keep b1: used percent 100
-        keep c1: used percent 100
-        1 pods to new a 0
-        1 pods to new b 0
-        1 pods to new b 1
-        1 pods to new b 2
-        1 pods to new c 0
-        1 pods to new c 1
-    "#]],
+            launch a x1 for demand
+            launch b x3 for demand
+            launch c x2 for demand
+            keep a1: no_place pod run-00000,why full
+            keep b1: no_place pod run-00001,why full
+            keep c1: no_place pod run-00002,why full
+            1 pods to new a 0
+            1 pods to new b 0
+            1 pods to new b 1
+            1 pods to new b 2
+            1 pods to new c 0
+            1 pods to new c 1
+        "#]],
     );
 }
 

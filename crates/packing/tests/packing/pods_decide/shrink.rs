@@ -34,7 +34,7 @@ fn a_pod_does_not_fit_into_fragments() {
          pods 1 b cpu=3 mem=1 on=n2
          pods 1 c cpu=3 mem=1 on=n3",
         &expect![[r#"
-            keep n1: no_place pod a-00000
+            keep n1: no_place pod a-00000,why full
             keep n2: used percent 75
             keep n3: used percent 75
         "#]],
@@ -133,7 +133,7 @@ fn unready_nodes_stay_if_there_are_too_many() {
         &expect![[r#"
             keep n1: too_many_unready
             keep n2: too_many_unready
-            keep n3: used percent 100
+            keep n3: no_place pod web-00000,why alone
         "#]],
     );
 }
@@ -251,7 +251,7 @@ fn drains_have_a_budget_for_each_zone() {
             remove a1 as underused
             remove b1 as underused
             keep a2: drain_budget, unneeded
-            keep keep: used percent 60
+            keep keep: takes_pods
         "#]],
     );
 }
@@ -268,7 +268,7 @@ fn a_budget_may_be_for_some_reasons_only() {
         &expect![[r#"
             remove n2 as idle
             keep n1: drain_budget, unneeded
-            keep n3: used percent 75
+            keep n3: no_place pod x-00000,why alone
         "#]],
     );
 }
@@ -300,8 +300,8 @@ fn room_on_a_node_is_promised_once() {
          pods 1 c cpu=2 mem=1 on=n3",
         &expect![[r#"
             remove n1 as underused
-            keep n2: no_place pod b-00001
-            keep n3: used percent 50
+            keep n2: no_place pod b-00001,why full
+            keep n3: takes_pods
         "#]],
     );
 }
@@ -317,7 +317,7 @@ fn a_drain_is_cancelled_if_the_pods_no_longer_fit_elsewhere() {
         &expect![[r#"
             n1 is to stay
             keep n1: needed_by_pending
-            keep n2: used percent 100
+            keep n2: no_place pod b-00004,why taken_by_others
         "#]],
     );
 }
@@ -362,7 +362,7 @@ fn nodes_above_the_maximum_go_once_their_pods_fit_elsewhere() {
          pods 1 b cpu=1 mem=1 on=n2",
         &expect![[r#"
             remove n2 as max_per_pool
-            keep n1: used percent 50
+            keep n1: takes_pods
         "#]],
     );
 }
@@ -378,7 +378,7 @@ fn outdated_machines_are_replaced_before_they_go() {
         &expect![[r#"
             replace n1 by small x1
             keep n1: replacement_coming, unneeded
-            keep n2: used percent 75
+            keep n2: no_place pod b-00004,why taken_by_others
         "#]],
     );
 }
@@ -471,7 +471,7 @@ fn a_job_keeps_its_node_while_the_timer_runs() {
          pods 2 web cpu=1 mem=1 on=n2",
         &expect![[r#"
             keep n1: blocked pod job-00000,by must_complete, unneeded
-            keep n2: used percent 50
+            keep n2: takes_pods
         "#]],
     );
 }
@@ -490,18 +490,18 @@ fn a_node_is_not_drained_if_its_pods_fit_only_after_it_is_gone() {
     check(
         text,
         &expect![[r#"
-        keep n1: used percent 50
-        keep n2: used percent 50
-        keep n3: used percent 50
-    "#]],
+            keep n1: no_place pod web-00000,why spread
+            keep n2: no_place pod web-00002,why spread
+            keep n3: no_place pod web-00004,why spread
+        "#]],
     );
     check(
         &text.replace("allowed=1", "allowed=2"),
         &expect![[r#"
-        remove n1 as consolidated
-        keep n2: used percent 50
-        keep n3: used percent 50
-    "#]],
+            remove n1 as consolidated
+            keep n2: takes_pods
+            keep n3: takes_pods
+        "#]],
     );
 }
 
@@ -519,7 +519,7 @@ fn expendable_pods_keep_no_node() {
          budget guarded allowed=0",
         &expect![[r#"
             remove n1 as underused
-            keep n2: used percent 100
+            keep n2: no_place pod placeholder-00003,why taken_by_others
             keep n3: blocked pod guarded-00004,by budget, unneeded
         "#]],
     );
@@ -543,19 +543,19 @@ fn no_pod_is_evicted_while_the_scheduler_is_behind() {
     check(
         &with(3),
         &expect![[r#"
-        remove n2 as underused
-        keep n1: used percent 50
-        keep n3: needed_by_pending
-        3 pods to n3
-    "#]],
+            remove n2 as underused
+            keep n1: takes_pods
+            keep n3: needed_by_pending
+            3 pods to n3
+        "#]],
     );
     check(
         &with(4),
         &expect![[r#"
-        keep n1: used percent 50
-        keep n2: awaits_turn cause underused, unneeded
-        keep n3: needed_by_pending
-        4 pods to n3
-    "#]],
+            keep n1: takes_pods
+            keep n2: awaits_turn cause underused, unneeded
+            keep n3: needed_by_pending
+            4 pods to n3
+        "#]],
     );
 }

@@ -88,7 +88,7 @@ impl Search<'_, '_> {
             let stuck =
                 self.finder.first_stuck(self.sim, self.review, &replacement, [score::scheduler as Score]);
             let Some(stuck) = stuck else { return Some(replacement) };
-            let (machine, Stuck::Pod(pod)) = stuck else { return None };
+            let (machine, Stuck::Pod(pod, _)) = stuck else { return None };
 
             let spec = self.sim.problem.cluster.pods[pod as usize].spec;
             replacement = self.finder.enlarged(self.sim, &replacement, machine, spec, Price(u64::MAX))?;

@@ -216,7 +216,7 @@ impl Search<'_, '_> {
                 return None;
             }
             let Some(stuck) = self.first_stuck(&replacement) else { return Some(replacement) };
-            let (machine, Stuck::Pod(pod)) = stuck else { return None };
+            let (machine, Stuck::Pod(pod, _)) = stuck else { return None };
             let spec = self.sim.problem.cluster.pods[pod as usize].spec;
             let may_be_tight = replacement.options.sizes == NodeSizes::All;
             let budget = if may_be_tight { self.spare_saving(&replacement.change) } else { Price(u64::MAX) };

@@ -67,6 +67,7 @@ pub(super) fn report(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
             count: left.count,
             impossible: false,
             why: left.why,
+            remedy: left.remedy,
         });
     }
     draft.report.unplaced.sort_by(|a, b| (&a.demand, a.count).cmp(&(&b.demand, b.count)));
@@ -97,11 +98,11 @@ pub(super) fn closed(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
 }
 
 fn in_our_words(mut left: Unplaced) -> Unplaced {
-    for (_, why) in &mut left.why {
-        if matches!(why, Unfit::NodeSelector { label, .. } if is_not_taken(label)) {
-            *why = Unfit::NotTaken;
-        }
+    let is_ours = |why: &Unfit| matches!(why, Unfit::NodeSelector { label, .. } if is_not_taken(label));
+    for (_, why) in left.why.iter_mut().filter(|(_, why)| is_ours(why)) {
+        *why = Unfit::NotTaken;
     }
+    left.remedy = left.remedy.filter(|remedy| !remedy.obstacles.iter().any(is_ours));
     left
 }
 

@@ -182,6 +182,7 @@ fn report(draft: &mut Draft<'_>, state: &WorkloadState, question: &Question, dec
                 count: left.count,
                 impossible: !hosts.can_run(want),
                 why: left.why.iter().map(|why| as_configured(draft, why)).collect(),
+                remedy: None,
             })
         }));
     }
