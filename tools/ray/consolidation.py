@@ -16,8 +16,8 @@ PROGRAM = """
 import ray, time
 from steady_stream import peak, stream
 ray.init()
-peak(nodes={nodes}, cpus=2)
-stream(lambda: time.sleep(3), cpus=0.5, at_once=2 * {nodes} - 1, goes_on=lambda count: count < {tasks})
+peak(nodes={nodes}, cpus=4)
+stream(lambda: time.sleep(3), cpus=1, at_once=2 * {nodes} - 1, goes_on=lambda count: count < {tasks})
 """
 
 
@@ -30,8 +30,8 @@ def main() -> None:
     home = Path(tempfile.mkdtemp(prefix=""))
     seconds, nodes, tasks = (3, 1, 1) if options.smallest else (IDLE_TIMEOUT, 4, 420)
     clusters = [
-        Cluster(home / "o", 6379, options.ostler.resolve(), seconds, consolidate=True),
-        Cluster(home / "r", 6389, None, seconds),
+        Cluster(home / "o", 6379, options.ostler.resolve(), seconds, cpus=4, consolidate=True),
+        Cluster(home / "r", 6389, None, seconds, cpus=4),
     ]
     for cluster in clusters:
         cluster.start()

@@ -32,9 +32,12 @@ class Outcome:
 
 
 class Cluster:
-    """A head without CPUs, and up to four workers with two each. `seconds` is their boot time and idle timeout."""
+    """A head without CPUs, and up to four workers. `seconds` is their boot time and idle timeout."""
 
-    def __init__(self, home: Path, port: int, ostler: Path | None, seconds: int, *, consolidate: bool = False) -> None:
+    def __init__(
+        self, home: Path, port: int, ostler: Path | None, seconds: int, *, cpus: int = 2, consolidate: bool = False
+    ) -> None:
+        self.cpus = cpus
         self.home = home
         self.port = port
         self.ostler = ostler
@@ -67,7 +70,8 @@ class Cluster:
         # Like a real machine, this one stays after its Ray has stopped.
         command = (
             f"touch {self.home}/pids/$$; sleep {self.seconds}; PYTHONPATH={sys.prefix}/minimal ray start --block"
-            f" --address=$RAY_ADDRESS --num-cpus=2 --memory={4 << 30} {NODE} --temp-dir={self.home}/$$; exec sleep 1d"
+            f" --address=$RAY_ADDRESS --num-cpus={self.cpus} --memory={4 << 30} {NODE} --temp-dir={self.home}/$$;"
+            " exec sleep 1d"
         )
         rays = {"type": "external", "module": "process_provider.ProcessProvider", "disable_node_updaters": True}
         ours = {"type": "ostler-process", "stop_grace_s": 0, "ostler": {"consolidate": self.consolidate}}
@@ -80,7 +84,7 @@ class Cluster:
             "head_node_type": "head",
             "available_node_types": {
                 "head": {"resources": {"CPU": 0}, "node_config": {}, "max_workers": 0},
-                "cpu": {"resources": {"CPU": 2, "memory": 4 << 30}, "node_config": {}, "max_workers": 4},
+                "cpu": {"resources": {"CPU": self.cpus, "memory": 4 << 30}, "node_config": {}, "max_workers": 4},
             },
             **({} if self.ostler else {"file_mounts": {}, "auth": {}, **{name: [] for name in EMPTY_LISTS}}),
         }
