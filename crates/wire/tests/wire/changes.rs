@@ -2,7 +2,7 @@
 
 use ostler_model::kube::{Cluster, Eviction, Pod, PodSpec};
 use ostler_model::{Millis, Timestamp, WorkloadState};
-use ostler_wire::changes::{Differ, Frame, Header, Kind, Reader, Writer};
+use ostler_wire::changes::{Autoscaler, Differ, Frame, Header, Kind, Reader, Writer};
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
@@ -132,6 +132,18 @@ fn format_3_opens_whole() {
 
     assert!(reader.header.cluster.id.starts_with("session_") && !reader.is_cut_off());
     assert!(frames.iter().flat_map(|frame| &frame.busy.set).any(|&(_, is_busy)| is_busy));
+}
+
+/// `ostler record` wrote this beside a mock of a cluster with one NodePool.
+#[test]
+fn a_recorded_conversion_opens() {
+    let file = File::open("tests/format_3/converted.changes");
+    let mut reader = Reader::new(file.expect("it is there")).expect("a header");
+    let conversions: Vec<_> = reader.by_ref().filter_map(|frame| frame.conversion).collect();
+
+    assert!(!reader.is_cut_off() && conversions.len() == 1);
+    assert_eq!(conversions[0].from, Autoscaler::Karpenter);
+    assert!(conversions[0].configuration.contains("node_pool: {name: default}"));
 }
 
 #[test]
