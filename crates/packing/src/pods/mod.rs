@@ -19,6 +19,7 @@ pub mod predict;
 mod preferences;
 pub mod problem;
 mod purchase;
+mod reasons;
 mod scale_down;
 mod scale_up;
 mod simulation;
