@@ -24,7 +24,7 @@ pub use expand::{Excluded, Identity, PricedType, Wish};
 pub use kubelet::{Kubelet, Reserved, Threshold};
 pub use live::{Live, NodeClass};
 pub use machine::{AWS, AZURE, DISK, GOOGLE, Label, MachineType, Shape, describes_type, ray_resources};
-pub use prices::{CAPACITY_TYPE, Capacity, Prices};
+pub use prices::{CAPACITY_TYPE, Capacity, Prices, SPOT_LABELS};
 pub use quota::quota_scope;
 pub use requirement::{Operator, Requirement, VARIANTS_MAX, allow, listed};
 pub use table::currency;

@@ -8,6 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 pub use ostler_model::kube::CAPACITY_TYPE;
+
+/// Labels and values that mark the nodes of spot machines.
+pub const SPOT_LABELS: [(&str, &str); 5] = [
+    (CAPACITY_TYPE, "spot"),
+    ("eks.amazonaws.com/capacityType", "SPOT"),
+    ("cloud.google.com/gke-spot", "true"),
+    ("cloud.google.com/gke-preemptible", "true"),
+    ("kubernetes.azure.com/scalesetpriority", "spot"),
+];
 /// AWS has about 1,400 types, in up to 6 zones and 3 capacity types.
 pub(crate) const LINES_MAX: usize = 200_000;
 /// No machine costs this much for an hour, in any currency.

@@ -18,7 +18,6 @@ use ostler_store::{JournalQuery, JournalRecord};
 use ostler_wire::{Status, WorkloadStatus};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::ffi::OsStr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -61,7 +60,7 @@ impl Api {
         Direct::new(args).map(|direct| Self(Route::Direct(direct)))
     }
 
-    /// For a command that only reads. If it is told nothing, it tries `./ostler.yaml`, the usual address, and the kubeconfig.
+    /// For a command that only reads. Without options, it tries `./ostler.yaml`, the usual address, and the kubeconfig.
     pub(crate) fn to_read(args: &TargetArgs, configuration: Option<&Path>) -> Result<Self, Trouble> {
         if let Some(path) = configuration {
             return Self::new(&nearby::api_of(path, &args.api, false)?);
@@ -97,14 +96,11 @@ impl Api {
 
     fn in_cluster(args: &TargetArgs, purpose: cluster::Purpose) -> Result<Self, Trouble> {
         // Variables may be left over from work with another Ostler, and give way to flags.
-        let is_flag = |value: &OsStr, variable| std::env::var_os(variable).is_none_or(|set| set != value);
-        let ApiArgs { api, token_file } = &args.api;
-        if api != ApiArgs::DEFAULT_URL && is_flag(api.as_ref(), "OSTLER_API") {
+        if args.api.has_address_flag() {
             return Err(Trouble::Usage("use either --api, or the options for a cluster".to_owned()));
         }
-        let token_file = token_file.as_deref().filter(|path| is_flag(path.as_os_str(), "OSTLER_TOKEN_FILE"));
 
-        let found = InCluster::open(&args.cluster, purpose, direct::token_in(token_file)?)?;
+        let found = InCluster::open(&args.cluster, purpose, direct::token_in(args.api.token_file_flag())?)?;
         Ok(Self(Route::Cluster(Box::new(found))))
     }
 

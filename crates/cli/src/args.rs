@@ -25,6 +25,7 @@ use crate::{examples, nearby, overview, terminal};
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use ostler_daemon::AdminSecret;
 use ostler_model::Scoring;
+use std::ffi::OsStr;
 use std::net::SocketAddr;
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
@@ -149,6 +150,19 @@ pub(crate) struct ApiArgs {
 
 impl ApiArgs {
     pub(crate) const DEFAULT_URL: &str = "http://127.0.0.1:8270";
+
+    /// Whether `--api` names an address. `OSTLER_API` does not count, since it may be set for other commands.
+    pub(crate) fn has_address_flag(&self) -> bool {
+        self.api != Self::DEFAULT_URL && is_from_flag(self.api.as_ref(), "OSTLER_API")
+    }
+
+    pub(crate) fn token_file_flag(&self) -> Option<&Path> {
+        self.token_file.as_deref().filter(|path| is_from_flag(path.as_os_str(), "OSTLER_TOKEN_FILE"))
+    }
+}
+
+fn is_from_flag(value: &OsStr, variable: &str) -> bool {
+    std::env::var_os(variable).is_none_or(|set| set != value)
 }
 
 /// Which running Ostler is meant: one at an address, or one in a Kubernetes cluster.

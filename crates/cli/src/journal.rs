@@ -5,7 +5,7 @@ mod source;
 pub(crate) use source::Source;
 
 use crate::api::Api;
-use crate::args::{ApiArgs, Format, FormatArgs, StoreArgs, TargetArgs};
+use crate::args::{Format, FormatArgs, StoreArgs, TargetArgs};
 use crate::exit::{Exit, Trouble};
 use crate::out::Out;
 use crate::store;
@@ -48,12 +48,9 @@ pub(crate) struct JournalArgs {
 
 /// Shows the newest entries, oldest first, one on a line.
 pub(crate) fn journal(args: &JournalArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let TargetArgs { api, cluster } = &args.target;
-    // A variable that is set for other commands does not replace a store, which can be read while Ostler is stopped.
-    let has_address =
-        api.api != ApiArgs::DEFAULT_URL && std::env::var("OSTLER_API").ok().as_ref() != Some(&api.api);
     let ask_ostler = |out: &mut Out| list(&Source::Api(&Api::to_read(&args.target, None)?), args, out);
-    if has_address || cluster.is_given() {
+    // A variable that is set for other commands does not replace a store, which can be read while Ostler is stopped.
+    if args.target.api.has_address_flag() || args.target.cluster.is_given() {
         return ask_ostler(out);
     }
 

@@ -2,7 +2,7 @@
 
 use crate::words::utc;
 use ostler_lifecycle::StateName;
-use ostler_model::Price;
+use ostler_model::{Millis, Price};
 use ostler_planner::PoolReport;
 use ostler_wire::{Day, Status};
 use serde::Serialize;
@@ -37,8 +37,7 @@ pub fn hourly_price(pool: &PoolReport) -> Price {
 
 /// The last `count` days up to today, oldest first. Days without cost or evictions are left out.
 pub fn day_views(status: &Status, count: u64) -> Vec<DayView> {
-    const DAY_MS: u64 = 24 * 3600 * 1000;
-    let first = status.days.partition_point(|row| status.at.since(row.day).0 / DAY_MS >= count);
+    let first = status.days.partition_point(|row| status.at.since(row.day).0 / Millis::DAY.0 >= count);
     let has_several = status.days.iter().any(|row| row.workload != status.days[0].workload);
     let pool = |row: &Day| PoolDay {
         name: if has_several { format!("{}:{}", row.workload, row.pool) } else { row.pool.clone() },

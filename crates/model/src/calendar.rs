@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// The days of the week as users write them.
 pub const DAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 
-const DAY: u64 = 24 * 3_600_000;
+const DAY: u64 = Millis::DAY.0;
 const WEEK: u64 = 7 * DAY;
 /// The epoch was a Thursday; 0 is Monday.
 const EPOCH_DAY: i128 = 3;

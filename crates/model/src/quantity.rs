@@ -171,11 +171,15 @@ impl Resources {
         }
     }
 
+    /// The sum of all kinds of accelerators, by Ray's names.
+    pub fn accelerators(&self) -> Quantity {
+        crate::demand::ACCELERATORS.iter().map(|name| self.get(name)).sum()
+    }
+
     /// The size of a Ray node in CPUs, weighed about as clouds price it: 8 GiB count as one, and an accelerator as 16.
     pub fn ray_size(&self) -> Quantity {
-        let accelerators: Quantity = crate::demand::ACCELERATORS.iter().map(|name| self.get(name)).sum();
         let memory = Quantity::ten_thousandths(self.get("memory").as_ten_thousandths() >> 33);
-        self.get("CPU") + memory + accelerators.times(16)
+        self.get("CPU") + memory + self.accelerators().times(16)
     }
 
     /// By the name of Kubernetes or of Ray.

@@ -15,6 +15,8 @@ pub struct Timestamp(pub u64);
 pub struct Millis(pub u64);
 
 impl Millis {
+    /// 24 hours.
+    pub const DAY: Self = Self::secs(24 * 3600);
     /// A hundred years, for `never` where `None` means something else.
     pub const NEVER: Self = Self(3_200_000_000_000);
 

@@ -198,19 +198,22 @@ impl Supply {
         let own = self.offerings[offering].own;
         let max = |count: Count| u32::try_from(count.max).unwrap_or(u32::MAX);
         let pool = self.pool_count(offering).filter(|pool| pool.left() == 0);
-        let reached = self.allowances.iter().filter(move |one| one.room(offering) == 0);
 
         (own.left() == 0)
             .then(|| Unfit::PoolAtMax { max: max(own) })
             .into_iter()
-            .chain(reached.map(|one| Unfit::AtLimit { limit: one.limit.clone() }))
+            .chain(self.all_reached(offering).map(|limit| Unfit::AtLimit { limit }))
             .chain(pool.map(|pool| Unfit::GroupAtMax { max: max(pool) }))
             .chain((self.total.left() == 0).then_some(Unfit::TotalAtMax { max: self.total.max }))
     }
 
     /// The weighted limit that another machine of the offering would exceed.
     pub fn reached(&self, offering: OfferingIx) -> Option<Total> {
-        self.allowances.iter().find(|one| one.room(offering) == 0).map(|one| one.limit.clone())
+        self.all_reached(offering).next()
+    }
+
+    fn all_reached(&self, offering: OfferingIx) -> impl Iterator<Item = Total> {
+        self.allowances.iter().filter(move |one| one.room(offering) == 0).map(|one| one.limit.clone())
     }
 
     /// Do the offering's machines help to exceed a weighted limit? That stops launches, but removes nothing.

@@ -5,7 +5,7 @@ use crate::pools::label;
 use crate::prepaid::is_reserved;
 use ostler_catalogue::{
     AWS, CAPACITY_TYPE, Capacity, Catalogue, DISK, Label, MachineType, Operator, PricedType, Requirement,
-    Shape, Source, Wish, describes_type, ec2_type,
+    SPOT_LABELS, Shape, Source, Wish, describes_type, ec2_type,
 };
 use ostler_model::kube::{ARCH, INSTANCE_TYPE, KubeNode, OS, PODS, ZONE};
 use ostler_model::{Labels, Offering, OfferingId, Quantity};
@@ -13,19 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// What a pool is taken to hold if it does not say.
 const ASSUMED_PODS: Quantity = Quantity::units(110);
-/// Labels and values that mark spot machines, in any letter case.
-const SPOT: [(&str, &str); 5] = [
-    (CAPACITY_TYPE, "spot"),
-    ("eks.amazonaws.com/capacityType", "spot"),
-    ("cloud.google.com/gke-spot", "true"),
-    ("cloud.google.com/gke-preemptible", "true"),
-    ("kubernetes.azure.com/scalesetpriority", "spot"),
-];
 
-/// How a node with these labels is paid for.
+/// How a node with these labels is paid for. The values may have any letter case.
 pub fn capacity_of(labels: &Labels) -> Capacity {
     let label = |key: &str| labels.get(key).map_or("", |value| &**value);
-    let is_spot = SPOT.iter().any(|(key, value)| label(key).eq_ignore_ascii_case(value));
+    let is_spot = SPOT_LABELS.iter().any(|(key, value)| label(key).eq_ignore_ascii_case(value));
     if is_spot { Capacity::Spot } else { Capacity::read(label(CAPACITY_TYPE)).unwrap_or(Capacity::OnDemand) }
 }
 

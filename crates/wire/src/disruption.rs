@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// Nodes that Ostler drained for one reason, with their pods and what replaced them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Disruption {
-    /// The cluster.
+    /// The name that the cluster has in the configuration.
     pub workload: WorkloadId,
     /// When the first drain began.
     pub began_at: Timestamp,

@@ -2,6 +2,7 @@
 //! operator, which writes the `ray start` command of each pod.
 
 use crate::quantity::kubernetes_quantity;
+use ostler_catalogue::SPOT_LABELS;
 use ostler_model::{Labels, Quantity, Resources};
 use serde::Deserialize;
 use serde_json::Value as Json;
@@ -13,13 +14,6 @@ const TPU_ACCELERATOR: &str = "cloud.google.com/gke-tpu-accelerator";
 const START_PARAMS: [(&str, &str); 3] = [("CPU", "num-cpus"), ("GPU", "num-gpus"), ("memory", "memory")];
 /// Of these, the operator takes only one from the container.
 const OTHER_ACCELERATORS: [&str; 3] = ["TPU", "NPU", "neuron_cores"];
-const SPOT_LABELS: [(&str, &str); 5] = [
-    ("karpenter.sh/capacity-type", "spot"),
-    ("eks.amazonaws.com/capacityType", "SPOT"),
-    ("cloud.google.com/gke-spot", "true"),
-    ("cloud.google.com/gke-preemptible", "true"),
-    ("kubernetes.azure.com/scalesetpriority", "spot"),
-];
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -5,7 +5,7 @@ use super::{Because, Explanation, Fact, SHOWN_MAX};
 use crate::disruptions::replacement;
 use crate::language::{Language, tr};
 use crate::words::utc;
-use ostler_model::{Timestamp, counted};
+use ostler_model::{Millis, Timestamp, counted};
 use ostler_planner::{Reason, Vocabulary};
 use ostler_wire::archive::{Archive, KEPT};
 use ostler_wire::{DisruptedNode, DisruptedPod, Disruption, NodeOutcome, Status};
@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 
 /// Nodes, replacements and pods of one disruption that are listed. The API has all of them.
 const LISTED_MAX: usize = 30;
-const DAY_MS: u64 = 24 * 3600 * 1000;
 
 /// The disruptions that a name may mean.
 #[derive(Debug, Serialize, Deserialize)]
@@ -62,7 +61,7 @@ impl Past {
     /// How far back the search went, as in "the last 30 days of disruptions".
     pub fn reach(&self, now: Timestamp) -> String {
         let span = now.since(self.since).min(KEPT);
-        let days = counted(span.0.div_ceil(DAY_MS).max(1), "day");
+        let days = counted(span.0.div_ceil(Millis::DAY.0).max(1), "day");
         format!("the last {days} of disruptions, which are recorded since {}", utc(self.since))
     }
 

@@ -212,7 +212,6 @@ metrics! {
     };
 }
 
-/// States in which there is no machine to pay for yet.
 /// Adds up a value of each machine that is left alone, by reason.
 fn held(facts: &Facts, samples: &mut Samples, value: fn(Price) -> f64) {
     for workload in &facts.status.workloads {

@@ -6,7 +6,7 @@ use ostler_wire::archive::{KEPT, Rates};
 use std::collections::BTreeMap;
 
 const HOUR_MS: u64 = 3600 * 1000;
-const DAY_MS: u64 = 24 * HOUR_MS;
+const DAY_MS: u64 = Millis::DAY.0;
 /// Machines run on while no Ostler does. Nobody knows for how long, so a longer gap counts as this.
 const GAP_MAX: Millis = Millis(HOUR_MS);
 /// This is enough for 300 pools, and keeps the head of the archive small.

@@ -67,11 +67,7 @@ pub enum Keep {
         cause: EndCause,
     },
     /// A pod on it may not be moved.
-    Blocked {
-        pod: Arc<str>,
-        /// Why not.
-        by: EvictionBlocker,
-    },
+    Blocked { pod: Arc<str>, by: EvictionBlocker },
     /// Unneeded, but not for long enough.
     NotLongEnough,
     /// A node was added or could not be drained recently.

@@ -1,6 +1,5 @@
 //! Work on machines that will be taken away. Ray asks for room for it only once the machine is gone, which is too late.
 
-use super::fallback::accelerators;
 use crate::draft::Draft;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -35,10 +34,10 @@ pub(super) fn displaced(draft: &Draft<'_>) -> Vec<Task> {
 /// large is paid for until the work ends. So each busy accelerator counts as a task, and so does each other busy CPU.
 fn likely_tasks(offerings: &[Offering], old: &Offering, used: &Resources) -> Vec<Task> {
     let whole = |amount: Quantity| (amount.as_ten_thousandths() + 9_999) / 10_000;
-    let on_accelerators = whole(accelerators(used));
+    let on_accelerators = whole(used.accelerators());
     let all = whole(used.get("CPU")).max(on_accelerators).max(1);
     let task = |resources: Resources, count: i128| {
-        let uses_the_type = accelerators(&resources).is_zero() == accelerators(&old.resources).is_zero();
+        let uses_the_type = resources.accelerators().is_zero() == old.resources.accelerators().is_zero();
         let selectors = if uses_the_type { likely_selectors(offerings, old, &resources) } else { Vec::new() };
         Task { shape: Shape { resources, selectors }, count: count.try_into().unwrap_or(u64::MAX) }
     };

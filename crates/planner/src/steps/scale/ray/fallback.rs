@@ -6,7 +6,7 @@ use crate::draft::Draft;
 use crate::headroom::{USUAL_BOOT, boot_time};
 use alloc::collections::BTreeSet;
 use ostler_lifecycle::StateName;
-use ostler_model::{NodeKind, Offering, OfferingId, OfferingIx, Quantity, Resources, demand::ACCELERATORS};
+use ostler_model::{NodeKind, Offering, OfferingId, OfferingIx, Quantity};
 use ostler_packing::decision::Unfit;
 use ostler_packing::fleet::Stage;
 use ostler_packing::ray::problem::{Decision, Problem};
@@ -39,15 +39,11 @@ pub(super) fn decide(draft: &Draft<'_>, problem: &Problem, decide: fn(&Problem) 
     decision
 }
 
-pub(super) fn accelerators(resources: &Resources) -> Quantity {
-    ACCELERATORS.iter().map(|name| resources.get(name)).sum()
-}
-
 fn launched_accelerators(problem: &Problem, decision: &Decision) -> Quantity {
     decision
         .launches
         .iter()
-        .map(|one| accelerators(&problem.offerings[one.offering].offering.resources).times(one.count))
+        .map(|one| problem.offerings[one.offering].offering.resources.accelerators().times(one.count))
         .sum()
 }
 
@@ -93,7 +89,7 @@ fn is_retried_soon(draft: &Draft<'_>, offering: &Offering, refusal: &Suspect) ->
 fn cap_accelerators(problem: &mut Problem, decision: &Decision) -> BTreeSet<OfferingId> {
     let mut capped = BTreeSet::new();
     for (index, option) in OfferingIx::enumerate(&mut problem.offerings)
-        .filter(|(_, one)| !accelerators(&one.offering.resources).is_zero())
+        .filter(|(_, one)| !one.offering.resources.accelerators().is_zero())
     {
         let offering = &mut option.offering;
         let workers = problem.machines.iter().filter(|one| {

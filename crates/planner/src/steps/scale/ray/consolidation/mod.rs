@@ -68,7 +68,7 @@ pub(super) fn consolidate(
             }
         } else if let Some(offering) = room.cheaper_type(&load) {
             if is_due && !one.has_refused_a_drain(draft) {
-                launch = launch.or(replacement(draft, offering));
+                launch = launch.or_else(|| replacement(draft, offering));
             }
             one.underused.peak = load.amounts;
         } else {

@@ -2,7 +2,6 @@
 
 use crate::draft::Draft;
 use crate::steps::scale::ray::displaced::{divided, selectable_labels};
-use crate::steps::scale::ray::fallback::accelerators;
 use crate::steps::scale::ray::problem::Question;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -42,7 +41,7 @@ impl<'a> Load<'a> {
 
         let largest = node.only_tasks.as_ref().map_or(&amounts, |tasks| &tasks.largest);
         let mut labels = selectable_labels(&draft.snapshot.offerings, offering);
-        if accelerators(&amounts).is_zero() {
+        if amounts.accelerators().is_zero() {
             labels.retain(|term| &*term.key != "ray.io/accelerator-type");
         }
         let pieces = times(largest, &amounts).unwrap_or(1).max(1);
@@ -53,7 +52,7 @@ impl<'a> Load<'a> {
     fn may_go_to(&self, problem: &Problem, offering: Option<&Offering>, labels: &Labels) -> bool {
         let Some(offering) = offering else { return self.selector.matches(labels) };
         let wastes_accelerators =
-            accelerators(&self.amounts).is_zero() && !accelerators(&offering.resources).is_zero();
+            self.amounts.accelerators().is_zero() && !offering.resources.accelerators().is_zero();
         let is_refused = problem.reserved.contains(&offering.pool.name)
             && !self.amounts.0.keys().any(|name| is_special(name));
 
