@@ -55,8 +55,23 @@ spec:
     spec:
       serviceAccountName: ostler
       priorityClassName: system-cluster-critical
+      # Nobody replaces Ostler's nodes while it is down, so it prefers other ones.
+      tolerations:
+        - {key: CriticalAddonsOnly, operator: Exists}
+      affinity:
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              preference:
+                matchExpressions:
+                  - {key: karpenter.sh/nodepool, operator: DoesNotExist}
+                  - {key: ostler.dev/pool, operator: DoesNotExist}
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: {matchLabels: {app.kubernetes.io/name: ostler}}
+        - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
           labelSelector: {matchLabels: {app.kubernetes.io/name: ostler}}

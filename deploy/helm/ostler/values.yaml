@@ -71,8 +71,9 @@ resources:
 
 priorityClassName: system-cluster-critical
 nodeSelector: {}
-tolerations: []
-affinity: {}
+# Ostler should run on nodes that it does not manage, because nobody replaces those while it is down.
+tolerations: []      # if empty, it tolerates CriticalAddonsOnly
+affinity: {}         # if empty, it prefers nodes that are neither Karpenter's nor its own
 
 # Files that the configuration names, such as the certificates of a provider.
 volumes: []          # - {name: tls, secret: {secretName: provider-tls}}

@@ -169,6 +169,25 @@ fn a_lone_replica_is_never_evicted() {
     assert_eq!(annotations["ostler.dev/do-not-disrupt"], "true");
 }
 
+#[test]
+fn replicas_avoid_the_nodes_that_only_ostler_can_replace() {
+    let chart = Helm::new().renders("ostler", None);
+    let pod = &chart["Deployment ostler/ostler"]["spec"]["template"]["spec"];
+    assert_eq!(pod["tolerations"], json!([{"key": "CriticalAddonsOnly", "operator": "Exists"}]));
+
+    // A cluster may have no other nodes, so nothing is required.
+    let absent = ["karpenter.sh/nodepool", "ostler.dev/pool"]
+        .map(|key| json!({"key": key, "operator": "DoesNotExist"}));
+    let preferred = json!([{"weight": 100, "preference": {"matchExpressions": absent}}]);
+    assert_eq!(
+        pod["affinity"],
+        json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}})
+    );
+
+    let spread = [0, 1].map(|n| &pod["topologySpreadConstraints"][n]["topologyKey"]);
+    assert_eq!(spread, ["kubernetes.io/hostname", "topology.kubernetes.io/zone"]);
+}
+
 /// `helm upgrade --reuse-values` puts the old values in the place of the chart's own. The result must be that of an upgrade
 /// which is given the old values as a file, and so has today's defaults for the rest.
 #[test]

@@ -123,9 +123,21 @@ nodeSelector: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- with .Values.tolerations }}
 tolerations: {{- toYaml . | nindent 2 }}
+{{- else }}
+tolerations:
+  - {key: CriticalAddonsOnly, operator: Exists}
 {{- end }}
 {{- with .Values.affinity }}
 affinity: {{- toYaml . | nindent 2 }}
+{{- else }}
+affinity:
+  nodeAffinity:
+    preferredDuringSchedulingIgnoredDuringExecution:
+      - weight: 100
+        preference:
+          matchExpressions:
+            - {key: karpenter.sh/nodepool, operator: DoesNotExist}
+            - {key: ostler.dev/pool, operator: DoesNotExist}
 {{- end }}
 securityContext:
   runAsNonRoot: true

@@ -58,6 +58,10 @@ spec:
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
           labelSelector: {matchLabels: {{ include "ostler.selector" . }}}
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: {matchLabels: {{ include "ostler.selector" . }}}
       {{- end }}
       containers:
         - name: ostler
