@@ -109,8 +109,7 @@ impl Groups {
         };
 
         match NodeGroup::read(&self.eks, names).await {
-            Ok(managed) if managed.is_changing() => Update::InProgress,
-            Ok(_) => Update::None,
+            Ok(managed) => managed.update(),
             Err(error) => Update::Unknown(error.message),
         }
     }

@@ -35,8 +35,12 @@ impl NodeGroup {
         Ok(answer.nodegroup)
     }
 
-    pub(super) fn is_changing(&self) -> bool {
-        ["CREATING", "UPDATING", "DELETING"].contains(&&*self.status)
+    pub(super) fn update(&self) -> Update {
+        match &*self.status {
+            "UPDATING" => Update::InProgress,
+            "CREATING" | "DELETING" => Update::Unavailable,
+            _ => Update::None,
+        }
     }
 }
 
@@ -45,7 +49,10 @@ impl NodeGroup {
 pub(super) enum Update {
     #[default]
     None,
+    /// The group may grow meanwhile, as it does under Cluster Autoscaler.
     InProgress,
+    /// It is being created or deleted.
+    Unavailable,
     /// EKS cannot be asked, for this reason.
     Unknown(String),
 }
@@ -56,6 +63,7 @@ impl Update {
         match self {
             Self::None => None,
             Self::InProgress => Some("is being updated by EKS".to_owned()),
+            Self::Unavailable => Some("is being created or deleted by EKS".to_owned()),
             Self::Unknown(why) => {
                 Some(format!("may be being updated by EKS. Allow eks:DescribeNodegroup ({why})"))
             }

@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis};
 use ostler_provider::{ProviderError, now, tags};
 use ostler_replicas::{
-    Answers, Decision, Group, Ledger, Member, Refusal, Replacements, Requests, Rules, Service, Stage,
+    Answers, Decision, Group, Ledger, Member, Pace, Refusal, Replacements, Requests, Rules, Service, Stage,
 };
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
@@ -124,9 +124,10 @@ impl Scaled<'_> {
         members.sort_by_key(|member| member.created_at);
         let (min, max, closed) = (described.min_size, described.max_size, described.unusable());
         let mut group = Group { min, max, closed, ..Group::new(described.desired_capacity, members) };
-        if described.update == Update::InProgress {
-            group.pace = ostler_replicas::Pace::Frozen;
-            group.closed = self.updating(described);
+        match described.update {
+            Update::InProgress => group.pace = Pace::Rollout,
+            Update::Unavailable => (group.pace, group.closed) = (Pace::Frozen, self.updating(described)),
+            Update::None | Update::Unknown(_) => {}
         }
         group
     }
