@@ -151,6 +151,23 @@ impl Api {
         }
     }
 
+    /// A shadow's latest answer to `ostler handover`.
+    pub(crate) fn handover_answer(&self) -> Result<serde_json::Value, Trouble> {
+        let url = &self.url;
+        let mut request = self.agent.get(format!("{url}/api/v1/handover"));
+        if let Some(token) = &self.token {
+            request = request.header("authorization", format!("Bearer {}", token.expose()));
+        }
+        let no_answer =
+            |error: ureq::Error| Trouble::NoAnswer { url: url.clone(), reason: error.to_string() };
+        let mut answer = request.call().map_err(no_answer)?;
+        if answer.status() == 401 {
+            return Err(Trouble::Refused { url: url.clone() });
+        }
+        let text = answer.body_mut().read_to_string().map_err(no_answer)?;
+        Ok(serde_json::from_str(&text).unwrap_or_default())
+    }
+
     /// Returns once the action is in the store. Needs the admin token.
     pub(crate) fn act(&self, workload: &WorkloadId, action: &Action) -> Result<(), Trouble> {
         let body = serde_json::json!({"workload": workload, "action": action}).to_string();

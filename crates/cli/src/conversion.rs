@@ -63,7 +63,7 @@ async fn from_cluster_autoscaler(
 ) -> Result<Option<Conversion>, String> {
     let client = connection.client().map_err(|error| error.message)?;
     let objects = cluster_autoscaler::objects(&client).await.map_err(|error| error.message)?;
-    let Some(settings) = cluster_autoscaler::workload_settings(&objects) else { return Ok(None) };
+    let Some(settings) = cluster_autoscaler::workload_settings(&objects)? else { return Ok(None) };
 
     let converted =
         timeout(GROUPS_WITHIN, cluster_autoscaler::configuration(&objects, &Survey::default())).await;

@@ -44,6 +44,7 @@ const EXAMPLES: &[(&str, &str)] = &[
         "handover",
         "# While Ostler runs
          ostler handover --from-karpenter --in-place --dry-run
+         ostler handover --from-karpenter --in-place general
          ostler handover --from-karpenter --in-place
          ostler handover --from-cluster-autoscaler
          # After stopping Ostler

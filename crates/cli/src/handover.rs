@@ -1,5 +1,7 @@
 //! `ostler handover`: from Karpenter or Cluster Autoscaler to Ostler, or back.
 
+use crate::api::Api;
+use crate::args::ApiArgs;
 use crate::exit::{Exit, Trouble, say};
 use crate::init::ConnectionArgs;
 use crate::out::Out;
@@ -7,11 +9,12 @@ use crate::run::{runtime, signalled, trouble};
 use clap::{ArgGroup, Args};
 use ostler_cluster_autoscaler::handover as cluster_autoscaler;
 use ostler_kube_client::Connection;
-use ostler_kube_client::handover::{Halt, failed};
+use ostler_kube_client::handover::{Halt, Ostler, Outcome, Shadow, failed, section};
 use ostler_model::Access;
-use ostler_model::counted;
-use ostler_provider_nodeclaims::handover::in_place::{GiveBack, TakeOver};
-use ostler_provider_nodeclaims::handover::{Handover, WAY_BACK};
+use ostler_provider_nodeclaims::handover::in_place::{GiveBack, Released, TakeOver};
+use ostler_provider_nodeclaims::handover::{Handover, Names, WAY_BACK};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Arguments of `ostler handover`.
@@ -19,10 +22,13 @@ use std::time::Duration;
 #[command(group(ArgGroup::new("direction").required(true).args(["from_karpenter", "to_karpenter", "from_cluster_autoscaler", "to_cluster_autoscaler"])))]
 #[command(group(ArgGroup::new("without_drains").multiple(true).args(["in_place", "from_cluster_autoscaler", "to_cluster_autoscaler"]).conflicts_with_all(["keep_nodes", "all", "parallel"])))]
 pub(crate) struct HandoverArgs {
+    /// The NodePools that change hands. The others stay as they are [default: all for which Ostler has a pool; on the way back, all]
+    #[arg(value_name = "NODEPOOL", conflicts_with_all = ["from_cluster_autoscaler", "to_cluster_autoscaler"])]
+    node_pools: Vec<String>,
     /// Stop the NodePools, then replace their nodes. Ostler must be running
     #[arg(long)]
     from_karpenter: bool,
-    /// Restore the NodePools, then replace Ostler's nodes. Ostler must be stopped
+    /// Restore the NodePools, then replace Ostler's nodes. Ostler must be stopped, unless it keeps other NodePools
     #[arg(long)]
     to_karpenter: bool,
     /// Scale Cluster Autoscaler on EKS to 0, and keep its nodes. Ostler must be running
@@ -34,10 +40,10 @@ pub(crate) struct HandoverArgs {
     /// Hand the running nodes over instead of replacing them, so that no pod is evicted (recommended)
     #[arg(long)]
     in_place: bool,
-    /// Only show which nodes would change hands, and which the new owner would then remove
+    /// Only show which nodes would change hands, and which the new owner would then remove. A shadow can answer this
     #[arg(long, requires = "without_drains")]
     dry_run: bool,
-    /// Change only the NodePools, and list the nodes that are left
+    /// Change only the NodePools, list the nodes that are left, and only warn if nobody takes over
     #[arg(long)]
     keep_nodes: bool,
     /// Also move pods off the nodes of NodePools that forbid consolidation
@@ -51,32 +57,41 @@ pub(crate) struct HandoverArgs {
     timeout: Duration,
     #[command(flatten)]
     connection: ConnectionArgs,
+    #[command(flatten, next_help_heading = "To ask a shadow with --dry-run")]
+    api: ApiArgs,
 }
 
-/// The answer is no if nodes are left that were to go.
+impl HandoverArgs {
+    fn connection(&self) -> Connection {
+        let ConnectionArgs { kubeconfig, context } = &self.connection;
+        Connection { kubeconfig: kubeconfig.clone(), context: context.clone(), access: Access::ReadWrite }
+    }
+
+    fn names(&self) -> Names {
+        self.node_pools.iter().cloned().collect()
+    }
+
+    fn shadow(&self) -> Shadow {
+        let args = ApiArgs { api: self.api.api.clone(), token_file: self.api.token_file.clone() };
+        Arc::new(move || {
+            let answer = Api::new(&args).and_then(|api| api.handover_answer());
+            answer.map(|json| serde_json::from_value(json).ok()).map_err(|trouble| trouble.to_string())
+        })
+    }
+}
+
+/// The answer is no if anything is left without exactly one autoscaler.
 pub(crate) fn handover(args: HandoverArgs, out: &mut Out) -> Result<Exit, Trouble> {
     if !(args.in_place || args.from_cluster_autoscaler || args.to_cluster_autoscaler) {
-        return replace_nodes(args, out);
+        return replace_nodes(&args, out);
     }
 
     runtime()?.block_on(async {
-        say(if args.from_karpenter || args.from_cluster_autoscaler {
-            "waiting for Ostler to answer"
-        } else {
-            "making sure that no Ostler runs"
-        });
-        let ConnectionArgs { kubeconfig, context } = &args.connection;
-        let connection = Connection {
-            kubeconfig: kubeconfig.clone(),
-            context: context.clone(),
-            access: Access::ReadWrite,
-        };
-
-        let prepared = match Prepared::of(&args, &connection).await {
+        let prepared = match Prepared::of(&args).await {
             Ok(prepared) => prepared,
             Err(halt) => return halted(halt, "Nothing was changed", out),
         };
-        out.lines(prepared.preview())?;
+        out.lines(prepared.preview().await)?;
         if args.dry_run {
             out.line("This was a dry run. Nothing was changed.")?;
             return Ok(Exit::Done);
@@ -84,13 +99,23 @@ pub(crate) fn handover(args: HandoverArgs, out: &mut Out) -> Result<Exit, Troubl
 
         out.line("")?;
         out.flush()?;
-        match prepared.carry_out(&connection, args.timeout).await {
-            Ok((lines, exit)) => {
-                out.lines(lines)?;
-                Ok(exit)
-            }
-            Err(halt) => halted(halt, "Repeat the command to continue, or reverse it", out),
+        let (outcome, released) = match prepared.carry_out(args.timeout).await {
+            Ok(result) => result,
+            Err(halt) => return halted(halt, "Repeat the command to continue, or reverse it", out),
+        };
+
+        out.line(&outcome.summary)?;
+        out.lines(problems("These do not have exactly one autoscaler", &outcome.problems))?;
+        if !outcome.problems.is_empty() {
+            out.line("Correct the cause, and repeat the command.")?;
         }
+        out.lines(outcome.advice)?;
+        out.flush()?;
+
+        if let Some(released) = released {
+            remove_leftovers(&args.connection(), &released).await;
+        }
+        Ok(if outcome.problems.is_empty() { Exit::Done } else { Exit::No })
     })
 }
 
@@ -103,24 +128,40 @@ enum Prepared {
 }
 
 impl Prepared {
-    async fn of(args: &HandoverArgs, connection: &Connection) -> Result<Self, Halt> {
-        let client = connection.client()?;
-        if args.from_karpenter {
-            TakeOver::prepare(client, args.timeout).await.map(Self::FromKarpenter)
-        } else if args.to_karpenter {
-            GiveBack::prepare(client).await.map(Self::ToKarpenter)
-        } else if args.from_cluster_autoscaler {
-            cluster_autoscaler::Handover::prepare_takeover(client, args.timeout)
-                .await
-                .map(Self::FromClusterAutoscaler)
+    async fn of(args: &HandoverArgs) -> Result<Self, Halt> {
+        let ostler = Ostler::of(&args.connection().client()?, args.timeout);
+        if args.from_karpenter || args.from_cluster_autoscaler {
+            say("waiting for Ostler to answer");
+            let ostler = ostler.or_shadow(args.dry_run.then(|| args.shadow()));
+            return if args.from_karpenter {
+                TakeOver::prepare(ostler, &args.names(), args.timeout).await.map(Self::FromKarpenter)
+            } else {
+                cluster_autoscaler::Handover::prepare_takeover(ostler).await.map(Self::FromClusterAutoscaler)
+            };
+        }
+
+        // Ostler may still change something while it stops, so the cluster is read again afterwards.
+        let way_back = Self::way_back(args, ostler.clone()).await?;
+        let keeps_running = matches!(&way_back, Self::ToKarpenter(handover) if !handover.ends_ostler());
+        if args.dry_run || keeps_running {
+            return Ok(way_back);
+        }
+        say("waiting for Ostler to stop");
+        ostler.until_stopped().await?;
+        Self::way_back(args, ostler).await
+    }
+
+    async fn way_back(args: &HandoverArgs, ostler: Ostler) -> Result<Self, Halt> {
+        if args.to_karpenter {
+            GiveBack::prepare(ostler, &args.names()).await.map(Self::ToKarpenter)
         } else {
-            cluster_autoscaler::Handover::prepare_way_back(client).await.map(Self::ToClusterAutoscaler)
+            cluster_autoscaler::Handover::prepare_way_back(ostler).await.map(Self::ToClusterAutoscaler)
         }
     }
 
-    fn preview(&self) -> Vec<String> {
+    async fn preview(&self) -> Vec<String> {
         match self {
-            Self::FromKarpenter(handover) => handover.preview(),
+            Self::FromKarpenter(handover) => handover.preview().await,
             Self::ToKarpenter(handover) => handover.preview(),
             Self::FromClusterAutoscaler(handover) | Self::ToClusterAutoscaler(handover) => {
                 handover.preview.clone()
@@ -128,39 +169,36 @@ impl Prepared {
         }
     }
 
-    async fn carry_out(
-        self,
-        connection: &Connection,
-        timeout: Duration,
-    ) -> Result<(Vec<String>, Exit), Halt> {
-        if matches!(self, Self::ToKarpenter(_) | Self::ToClusterAutoscaler(_)) {
-            remove_leftovers(connection).await?;
-        }
-
-        let (owner, outcome) = match self {
-            Self::FromKarpenter(handover) => ("Ostler", handover.carry_out().await?),
-            Self::ToKarpenter(handover) => ("Karpenter", handover.carry_out().await?),
-            Self::FromClusterAutoscaler(handover) => {
-                return Ok((handover.take_over(timeout).await?, Exit::Done));
+    async fn carry_out(self, timeout: Duration) -> Result<(Outcome, Option<Released>), Halt> {
+        Ok(match self {
+            Self::FromKarpenter(handover) => (handover.carry_out().await?, None),
+            Self::FromClusterAutoscaler(handover) => (handover.take_over(timeout).await?, None),
+            Self::ToClusterAutoscaler(handover) => (handover.give_back().await?, Some(Released::All)),
+            Self::ToKarpenter(handover) => {
+                let (outcome, released) = handover.carry_out().await?;
+                (outcome, Some(released))
             }
-            Self::ToClusterAutoscaler(handover) => return Ok((handover.give_back().await?, Exit::Done)),
-        };
-
-        let mut lines = vec![format!(
-            "Handed {} over to {owner}, {} left",
-            counted(outcome.changed, "node"),
-            outcome.left.len()
-        )];
-        lines.extend(outcome.left.iter().map(|(claim, why)| format!("  nodeclaim/{claim}: {why}")));
-        lines.extend((!outcome.left.is_empty()).then(|| "These keep running, but no autoscaler removes them. Correct the cause, and repeat the command.".to_owned()));
-        lines.extend(outcome.advice);
-        Ok((lines, if outcome.left.is_empty() { Exit::Done } else { Exit::No }))
+        })
     }
 }
 
-async fn remove_leftovers(connection: &Connection) -> Result<(), Halt> {
-    let removed = ostler_workload_kubernetes::remove_leftovers(&connection.client()?).await;
-    Ok(removed.map_err(failed("remove Ostler's taints and deletion costs"))?)
+fn problems(title: &str, problems: &BTreeMap<String, String>) -> Vec<String> {
+    section(title, problems.iter().map(|(what, why)| format!("{what}: {why}")))
+}
+
+/// The old autoscaler works without this, so a failure is only a warning.
+async fn remove_leftovers(connection: &Connection, released: &Released) {
+    let is_released = |node: &str| match released {
+        Released::All => true,
+        Released::Only(nodes) => nodes.contains(node),
+    };
+    let removed = async {
+        let removed = ostler_workload_kubernetes::remove_leftovers(&connection.client()?, is_released).await;
+        removed.map_err(failed("remove Ostler's taints and deletion costs"))
+    };
+    if let Err(error) = removed.await {
+        say(&format!("warning: {error}. To try again, repeat the command"));
+    }
 }
 
 fn halted(halt: Halt, advice: &str, out: &mut Out) -> Result<Exit, Trouble> {
@@ -173,32 +211,35 @@ fn halted(halt: Halt, advice: &str, out: &mut Out) -> Result<Exit, Trouble> {
     }
 }
 
-fn replace_nodes(args: HandoverArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let HandoverArgs { to_karpenter, keep_nodes, all, parallel, timeout, connection, .. } = args;
+fn replace_nodes(args: &HandoverArgs, out: &mut Out) -> Result<Exit, Trouble> {
+    let &HandoverArgs { to_karpenter, keep_nodes, all, parallel, timeout, .. } = args;
     let handover = Handover { is_back: to_karpenter, keep_nodes, all, parallel: parallel.into(), timeout };
     let outcome = runtime()?.block_on(async {
-        let connection = Connection::from(connection).with(Access::ReadWrite);
-        let outcome = handover.run(&connection, &say, signalled()?).await;
-        if to_karpenter
-            && !keep_nodes
-            && outcome.as_ref().is_ok_and(|outcome| outcome.stopped.is_none())
-            && let Err(halt) = remove_leftovers(&connection).await
-        {
-            say(&format!("warning: {halt}"));
+        let connection = args.connection();
+        let outcome = handover.run(&connection, &args.names(), &say, signalled()?).await;
+        let outcome = outcome.map_err(|error| trouble(format!("{error} [OSTLER-P622]")))?;
+
+        if to_karpenter && !keep_nodes && !outcome.is_partial && outcome.stopped.is_none() {
+            remove_leftovers(&connection, &Released::All).await;
         }
-        outcome.map_err(|error| trouble(format!("{error} [OSTLER-P622]")))
+        Ok::<_, Trouble>(outcome)
     })?;
+
     let whose = if to_karpenter { "Ostler's" } else { "Karpenter's" };
     out.line(&format!("{whose} nodes: {} retired, {} left", outcome.retired, outcome.left.len()))?;
     out.lines(outcome.left.iter().map(|(claim, why)| format!("  nodeclaim/{claim}: {why}")))?;
+    let title = if keep_nodes { "Warning: these" } else { "These" };
+    out.lines(problems(&format!("{title} do not have exactly one autoscaler"), &outcome.problems))?;
+    out.lines(outcome.advice)?;
+
     if let Some(why) = &outcome.stopped {
         out.line(&format!("Stopped: {why}"))?;
     }
-    let is_done = outcome.stopped.is_none() && (keep_nodes || outcome.left.is_empty());
+    let is_done =
+        outcome.stopped.is_none() && (keep_nodes || outcome.left.is_empty() && outcome.problems.is_empty());
     if !is_done {
         out.line("Repeat the command to continue.")?;
     }
-    // With --keep-nodes, nobody has checked that an Ostler runs.
     if outcome.has_stopped_pools && (!is_done || keep_nodes) {
         out.line(&format!("{WAY_BACK}."))?;
     }

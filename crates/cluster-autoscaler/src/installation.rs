@@ -40,7 +40,7 @@ pub async fn objects(client: &Client) -> Result<Vec<Value>, KubeError> {
         .map_err(failed("deployments"))?;
 
     for deployment in objects.clone() {
-        let namespace = container(&deployment).and_then(|one| Flags::of(one).take("namespace"));
+        let namespace = container(&deployment).and_then(|one| Flags::of(one).ok()?.take("namespace"));
         let maps: Api<ConfigMap> =
             Api::namespaced(client.clone(), namespace.as_deref().unwrap_or("kube-system"));
         objects.extend(maps.get(PRIORITIES).await.map(|map| json!(map)));
@@ -81,7 +81,7 @@ impl Installation {
             }
         };
 
-        let mut flags = Flags::of(container);
+        let mut flags = Flags::of(container)?;
         match flags.take("cloud-provider").as_deref() {
             None | Some("aws") => {}
             Some("clusterapi") => {

@@ -5,7 +5,7 @@ pub use crate::cluster_api::ClusterApiConfig;
 pub use crate::custom::{CallsConfig, ExecConfig, Url, WebhookConfig};
 pub use crate::idle_stop::{Hook, IdleStopConfig};
 pub use crate::kuberay::KubeRayConfig;
-pub use crate::kubernetes::{KubeConnection, KubernetesConfig, KwokConfig, LeaseConfig};
+pub use crate::kubernetes::{DeploymentName, KubeConnection, KubernetesConfig, KwokConfig, LeaseConfig};
 pub use crate::nodeclaims::NodeClaimsConfig;
 pub use crate::pods::PodsConfig;
 pub use crate::polars::{PolarsConfig, Probe, ProbeKind};

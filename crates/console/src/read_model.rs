@@ -67,6 +67,11 @@ pub trait ReadModel: Send + Sync + Debug {
         None
     }
 
+    /// A shadow's latest answer to `ostler handover`, which it cannot write into the cluster.
+    fn handover_answer(&self) -> serde_json::Value {
+        serde_json::Value::Null
+    }
+
     /// What can be played with, if this is a demo.
     fn stage(&self) -> Option<&dyn Stage> {
         None

@@ -75,6 +75,7 @@ pub(crate) fn router(model: Arc<dyn ReadModel>, tokens: Tokens, stopped: watch::
         .route("/api/v1/stream", get(stream))
         .route("/api/v1/explain", get(explain))
         .route("/api/v1/disruptions", get(disrupted))
+        .route("/api/v1/handover", get(async |State(shared): Model| Json(shared.model.handover_answer())))
         .route("/api/v1/demo", post(act))
         .route("/api/v1/admin/actions", post(admin::act))
         .route("/api/v1/admin/log", get(admin::log))

@@ -3,12 +3,13 @@
 use crate::calls::Calls;
 use crate::clock::now;
 use crate::error::DaemonError;
+use crate::handover::ClusterAutoscalers;
 use crate::kubernetes::wants_other_leases;
 use crate::offers::{Answers, Known, complete};
 use crate::prices::{self, Market};
 use crate::restrictions::Restrictions;
 use crate::sites;
-use ostler_config::{Configuration, OfferingConfig};
+use ostler_config::{Configuration, OfferingConfig, ProviderConfig};
 use ostler_console::Wording;
 use ostler_engine::{Setup, Source};
 use ostler_lifecycle::State;
@@ -71,6 +72,7 @@ pub struct Connections {
     pub(crate) reloaded: Notify,
     /// The same for the task that asks for prices.
     pub(crate) prices_reloaded: Notify,
+    pub(crate) cluster_autoscalers: ClusterAutoscalers,
 }
 
 #[derive(Debug, Default)]
@@ -149,6 +151,7 @@ impl Connections {
             parts: Mutex::default(),
             reloaded: Notify::new(),
             prices_reloaded: Notify::new(),
+            cluster_autoscalers: ClusterAutoscalers::default(),
         };
         connections.replace(config)?;
         Ok(connections)
@@ -436,6 +439,7 @@ impl Connections {
         let parts = self.parts.lock();
         let configuration = parts.config.iter().flat_map(|config| config.warnings.clone());
         let providers = parts.calls.values().flat_map(|calls| calls.warnings());
+        let providers = providers.chain(self.cluster_autoscalers.warnings());
         let workloads = parts.workloads.values().flat_map(|connected| connected.workload.warnings());
         let expansions = parts.config.iter().flat_map(|config| &config.workloads).map(|one| &one.expansion);
         let sources =
@@ -516,13 +520,22 @@ fn configure(config: &Configuration, providers: &Providers) -> Result<(), Daemon
 
 /// The pools that a provider serves.
 pub(crate) fn served(config: &Configuration, provider: &ProviderId) -> Vec<ServedPool> {
-    let offerings = config.workloads.iter().flat_map(|workload| &workload.offerings);
-    let served = offerings.filter(|one| one.offering.pool.provider == *provider).map(|one| ServedPool {
-        workload: one.offering.pool.workload.clone(),
-        pool: one.offering.id.clone(),
-        template: one.template.clone(),
-    });
-    served.collect()
+    let is_karpenter = matches!(config.providers.get(provider), Some(ProviderConfig::NodeClaims(_)));
+    let mut served = Vec::new();
+    for workload in &config.workloads {
+        for one in workload.offerings.iter().filter(|one| one.offering.pool.provider == *provider) {
+            let mut template = one.template.clone();
+            if is_karpenter && workload.policy.replace_outdated {
+                ostler_provider_nodeclaims::replace_outdated(&mut template);
+            }
+            served.push(ServedPool {
+                workload: workload.id.clone(),
+                pool: one.offering.id.clone(),
+                template,
+            });
+        }
+    }
+    served
 }
 
 impl Parts {

@@ -2,18 +2,26 @@
 //!
 //! The answer comes from a plan for a copy of the cluster in which they are pending. That plan is never carried out.
 
+mod cluster_autoscaler;
+mod coverage;
 mod preview;
 
-use crate::connections::Connections;
+pub(crate) use cluster_autoscaler::ClusterAutoscalers;
+
 use crate::sources::within;
+use crate::status_store::StatusStore;
+use ostler_catalogue::Live;
+use ostler_config::Configuration;
+use ostler_kube_client::handover::Answer;
 use ostler_lifecycle::StateName;
 use ostler_model::kube::{
     Cluster, HandoverAnswer, HandoverQuestion, HandoverVerdict, NODE_POOL, OWN_POOL, Pod,
 };
-use ostler_model::{InstanceId, Millis, Timestamp, WorkloadPolicy};
+use ostler_model::{InstanceId, Millis, ProviderId, Timestamp, WorkloadPolicy};
 use ostler_planner::Report;
 use ostler_planner::{Reason, Snapshot, Vocabulary};
-use std::collections::BTreeSet;
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::task::JoinSet;
 
@@ -28,34 +36,45 @@ pub(crate) struct Handovers {
     answering: JoinSet<()>,
     /// The id of a question, and the launches that its answer waits for.
     awaited: (String, BTreeSet<InstanceId>),
+    /// The ids of the questions that a shadow has answered. They stay open on their nodes.
+    answered: BTreeSet<String>,
 }
 
 impl Handovers {
-    pub(crate) fn follow(&mut self, connections: &Connections, snapshot: &Arc<Snapshot>, report: &Report) {
+    pub(crate) fn follow(&mut self, status: &Arc<StatusStore>, snapshot: &Arc<Snapshot>, report: &Report) {
         while self.answering.try_join_next().is_some() {}
-        let open = snapshot.kubernetes().and_then(|(_, cluster)| cluster.questions.first_key_value());
-        let Some((node, question)) = open.filter(|_| self.answering.is_empty()) else { return };
+        let Some((_, cluster)) = snapshot.kubernetes().filter(|_| self.answering.is_empty()) else { return };
+        self.answered.retain(|id| cluster.questions.values().any(|question| question.id == *id));
+
+        let open = cluster.questions.iter().find(|(_, question)| !self.answered.contains(&question.id));
+        let Some((node, question)) = open else { return };
+        let connections = &status.connections;
         let Some((connected, config)) = connections.workload(&snapshot.workload).zip(connections.config())
         else {
             return;
         };
-        if question.launches_first && self.awaits_launches(question, report) {
+
+        let is_shadow = snapshot.policy.is_shadow();
+        if is_shadow {
+            self.answered.insert(question.id.clone());
+        } else if question.launches_first && self.awaits_launches(question, report) {
             return;
         }
 
         let (node, question, snapshot) = (node.clone(), question.clone(), snapshot.clone());
-        let prices = connections.live_prices();
+        let (prices, status) = (connections.live_prices(), status.clone());
         self.answering.spawn(async move {
-            let judge = move || HandoverAnswer {
-                verdict: verdict(&snapshot, &question),
-                preview: question
-                    .takeover
-                    .as_ref()
-                    .and_then(|takeover| preview::of(&snapshot, &config, &prices, takeover)),
-                id: question.id,
-            };
+            let id = question.id.clone();
+            let judge = move || json!(answer(&snapshot, &config, &prices, &question));
             let Ok(answer) = tokio::task::spawn_blocking(judge).await else { return };
-            if let Err(failure) = within(WRITE_WITHIN, connected.workload.answer(&node, &answer)).await {
+
+            if is_shadow {
+                *status.handover_answer.lock() = answer;
+                return;
+            }
+            let written =
+                within(WRITE_WITHIN, connected.workload.answer(&node, &id, &answer.to_string())).await;
+            if let Err(failure) = written {
                 tracing::warn!(%node, %failure, "cannot answer `ostler handover`");
             }
         });
@@ -81,6 +100,31 @@ impl Handovers {
     }
 }
 
+fn answer(
+    snapshot: &Snapshot,
+    config: &Configuration,
+    prices: &BTreeMap<ProviderId, Live>,
+    question: &HandoverQuestion,
+) -> Answer {
+    let mut copy = snapshot.clone();
+    if let WorkloadPolicy::Kubernetes(policy) = &mut copy.policy.workload {
+        (policy.shadow, policy.new_pod_delay) = (false, Millis(0));
+    }
+
+    let mut coverage = coverage::of(&copy, config);
+    let mut about_nodes =
+        HandoverAnswer { id: question.id.clone(), verdict: verdict(&copy, question), preview: None };
+
+    if let Some(takeover) = &question.takeover {
+        coverage::assume_takeover(&mut copy, takeover);
+        about_nodes.preview = preview::of(&copy, config, prices, takeover);
+        if takeover.after.is_none() {
+            coverage.stranded = coverage::stranded(copy, takeover);
+        }
+    }
+    Answer { about_nodes, coverage: Some(coverage) }
+}
+
 fn verdict(snapshot: &Snapshot, question: &HandoverQuestion) -> HandoverVerdict {
     if snapshot.policy.shutdown.is_some() {
         return HandoverVerdict::Held("it is removing all of its machines".to_owned());
@@ -90,15 +134,11 @@ fn verdict(snapshot: &Snapshot, question: &HandoverQuestion) -> HandoverVerdict 
         return HandoverVerdict::Held("none of its providers answers".to_owned());
     }
     if let Some(pool) = suspended_pool(snapshot, question) {
-        return HandoverVerdict::Held(format!("Karpenter still runs the static NodePool {pool}"));
+        return HandoverVerdict::Held(format!("Karpenter still runs NodePool {pool}"));
     }
 
     let mut copy = snapshot.clone();
-    if let WorkloadPolicy::Kubernetes(policy) = &mut copy.policy.workload {
-        policy.new_pod_delay = Millis(0);
-    }
-    let state = copy.state.as_mut().and_then(|observed| observed.result.as_mut().ok());
-    let Some(cluster) = state.and_then(|state| state.cluster.as_mut()).map(Arc::make_mut) else {
+    let Some(cluster) = cluster_of(&mut copy) else {
         return HandoverVerdict::Held("it cannot observe the cluster".to_owned());
     };
     let evicted = evict(cluster, question, snapshot.now);
@@ -115,6 +155,11 @@ fn verdict(snapshot: &Snapshot, question: &HandoverQuestion) -> HandoverVerdict 
         Some(format!("pod {name} would get no node from Ostler: {why}").chars().take(REASON_MAX).collect())
     };
     evicted.iter().find_map(why_unplaced).map_or(HandoverVerdict::Placed, HandoverVerdict::Unplaced)
+}
+
+fn cluster_of(copy: &mut Snapshot) -> Option<&mut Cluster> {
+    let state = copy.state.as_mut()?.result.as_mut().ok()?;
+    state.cluster.as_mut().map(Arc::make_mut)
 }
 
 /// Ostler learns with its next listing that the NodePool of these nodes has been stopped.

@@ -351,6 +351,9 @@ impl Shell {
         words::log(workload, plan, &wording, &events);
         let config = self.connections.config();
         let config = config.iter().flat_map(|c| &c.workloads).find(|w| w.id == *workload);
+        if let Some(snapshot) = snapshot.filter(|snapshot| snapshot.seen().is_some()) {
+            self.handovers.follow(&self.status, snapshot, &plan.report);
+        }
         if config.is_some_and(|config| config.policy.is_shadow()) {
             return; // the workload's users would take what would be for what is
         }
@@ -369,7 +372,6 @@ impl Shell {
         if let Some(config) = config {
             self.idle_hooks.follow(config, &plan.report);
         }
-        self.handovers.follow(&self.connections, snapshot, &plan.report);
 
         let mut letter =
             published(state, &plan.report, &snapshot.offerings, records.values().copied(), events);

@@ -204,13 +204,18 @@ async fn look_at_provider(id: &ProviderId, connections: &Connections) -> Option<
     let may_omit_machines =
         connections.config()?.providers.get(id).is_some_and(crate::sites::may_omit_machines);
     let mut caveats = Caveats { may_omit_machines, strays: Vec::new() };
-    let result = provider.list().await.map(|listing| {
+    let mut result = provider.list().await.map(|listing| {
         for skipped in &listing.skipped {
             tracing::debug!(provider = %id, skipped, "a machine's record could not be understood");
         }
         caveats.strays = listing.strays;
         listing.instances
     });
+    if let (Ok(machines), Some(config)) = (&mut result, connections.config())
+        && !connections.is_shutting_down()
+    {
+        connections.cluster_autoscalers.hold(&config, id, machines).await;
+    }
     let failure = result.as_ref().err().cloned();
     Some((Input::Listed { provider: id.clone(), look: Observed { at, result }, caveats }, failure))
 }

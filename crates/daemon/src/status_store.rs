@@ -34,6 +34,8 @@ pub struct StatusStore {
     pub(crate) actions: mpsc::Sender<ActionRequest>,
     pub(crate) archivist: Archivist,
     pub(crate) journal: OnceLock<Arc<JournalReader>>,
+    /// A shadow's latest answer to `ostler handover`.
+    pub(crate) handover_answer: Mutex<serde_json::Value>,
     heartbeat: Heartbeat,
     started_at: Timestamp,
     state: Mutex<State>,
@@ -84,6 +86,7 @@ impl StatusStore {
             actions,
             archivist: Archivist::default(),
             journal: OnceLock::new(),
+            handover_answer: Mutex::default(),
             heartbeat,
             started_at: now(),
             state: Mutex::default(),
@@ -410,6 +413,10 @@ fn join_seconds(record: &Instance) -> f64 {
 }
 
 impl ReadModel for StatusStore {
+    fn handover_answer(&self) -> serde_json::Value {
+        self.handover_answer.lock().clone()
+    }
+
     fn status(&self) -> Status {
         let state = self.state.lock();
         let workloads: Vec<Known> = state.workloads.values().cloned().collect();

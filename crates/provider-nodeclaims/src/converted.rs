@@ -1,14 +1,14 @@
 //! Follows the pools that were converted from NodePools: whether Karpenter still runs them, and which nodes have drifted.
 
 use crate::claim::{Template, kind};
-use crate::node_pool;
 use crate::origin::NodePools;
-use crate::renewal::{Drifts, drift};
+use crate::renewal::{Drifts, OLDER_THAN_NODE_POOL, drift, is_of_the_cloud};
+use crate::{node_class, node_pool};
 use kube::api::{Api, DynamicObject, ListParams};
 use kube::{Client, ResourceExt};
-use ostler_kube_client::{SITE, now, status};
+use ostler_kube_client::{Condition, SITE, for_each_object, now, status};
 use ostler_model::kube::{CONVERTED_FROM, NODE_POOL};
-use ostler_model::{Access, PoolName, WorkloadId};
+use ostler_model::{Access, PoolName, WorkloadId, counted};
 use ostler_provider::{Listing, ServedPool, WithheldLabels};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,17 +71,17 @@ impl ConvertedPools {
         let origins =
             || templates.iter().filter_map(|(key, template)| Some((key, template.node_pool.as_ref()?)));
         let labelled = claims.iter().filter_map(|claim| claim.labels().get(CONVERTED_FROM));
-        let names: BTreeSet<&str> =
-            origins().map(|(_, origin)| &origin.name).chain(labelled).map(String::as_str).collect();
-        if names.is_empty() {
+        let with_nodes: BTreeSet<&str> = labelled.map(String::as_str).collect();
+        if templates.is_empty() && with_nodes.is_empty() {
             return Ok(());
         }
 
-        for (key, _) in origins().filter(|(_, origin)| origin.renews_drifted()) {
-            self.mark_drifted(key, claims, listing);
+        let node_pools = NodePools::read(client).await;
+        for (key, template) in templates.iter() {
+            self.mark_drifted(client, (key, template), node_pools.as_ref().ok(), claims, listing).await;
         }
 
-        let node_pools = match NodePools::read(client).await {
+        let node_pools = match node_pools {
             Ok(node_pools) => node_pools,
             Err(_) if templates.is_empty() => return Ok(()),
             Err(error) if matches!(status(&error), Some(403 | 404)) => {
@@ -102,14 +102,41 @@ impl ConvertedPools {
                 ));
             }
         }
-        listing.warnings.extend(node_pools.rivals(|name| !self.is_shadow && names.contains(name)));
+
+        // Before the first handover both autoscalers launch, so that pods get nodes whichever of them the user stops.
+        let converted: BTreeSet<String> = origins().map(|(_, origin)| origin.name.clone()).collect();
+        let has_begun = !self.is_shadow && node_pools.among(&converted).any(node_pool::is_handed_over);
+        let karpenters = node_pools
+            .names(|pool| has_begun && !node_pool::is_static(pool) && !node_pool::is_handed_over(pool));
+        let suspended = origins().filter(|(_, origin)| karpenters.contains(&origin.name));
+        listing.suspended.extend(suspended.map(|(key, _)| key.clone()));
+
+        let is_scaled =
+            |name: &str| with_nodes.contains(name) || converted.contains(name) && !karpenters.contains(name);
+        listing.warnings.extend(node_pools.rivals(|name| !self.is_shadow && is_scaled(name)));
+        listing.warnings.extend(abandoned_nodes(client, &node_pools).await);
         listing.warnings.extend(templates.values().filter_map(|template| node_pools.warning(template)));
 
         *self.node_pools.lock() = Some(node_pools);
         Ok(())
     }
 
-    fn mark_drifted(&self, key: &PoolKey, claims: &[DynamicObject], listing: &mut Listing) {
+    async fn mark_drifted(
+        &self,
+        client: &Client,
+        (key, template): (&PoolKey, &Template),
+        node_pools: Option<&NodePools>,
+        claims: &[DynamicObject],
+        listing: &mut Listing,
+    ) {
+        let Some(origin) = template.node_pool.as_ref().filter(|origin| origin.renews_drifted()) else {
+            return;
+        };
+        let renews_older = node_pools.is_some_and(|pools| origin.renews_older_nodes(pools));
+        let heeds = |drift: &Condition| {
+            is_of_the_cloud(drift) || renews_older && drift.reason == OLDER_THAN_NODE_POOL
+        };
+
         let by_name: BTreeMap<String, &DynamicObject> =
             claims.iter().map(|claim| (claim.name_any(), claim)).collect();
         let members = listing
@@ -119,9 +146,12 @@ impl ConvertedPools {
         let (claims, machines): (Vec<&DynamicObject>, Vec<_>) =
             members.filter_map(|one| Some((*by_name.get(one.id.as_str())?, one))).unzip();
 
+        let has_drift = claims.iter().filter_map(|claim| drift(claim)).any(|drift| heeds(&drift));
+        let class = if has_drift { node_class::version(client, &template.node_class).await } else { None };
+
         let mut all = self.drifts.lock();
         let drifts = all.entry(key.clone()).or_default();
-        drifts.follow(&claims, now());
+        drifts.follow(&claims, heeds, class, now());
 
         let mut unheeded = BTreeSet::new();
         for (claim, machine) in claims.into_iter().zip(machines) {
@@ -139,6 +169,34 @@ impl ConvertedPools {
         };
         listing.warnings.extend(unheeded.into_iter().map(warning));
     }
+}
+
+/// A warning for each stopped NodePool that has nodes which Ostler has not adopted. A failed list only delays it.
+async fn abandoned_nodes(client: &Client, node_pools: &NodePools) -> Vec<String> {
+    let mut by_pool: BTreeMap<String, Vec<String>> =
+        node_pools.names(node_pool::is_stopped).into_iter().map(|name| (name, Vec::new())).collect();
+    if by_pool.is_empty() {
+        return Vec::new();
+    }
+
+    let theirs = ListParams::default().labels(&format!("{NODE_POOL},!{SITE}"));
+    let _ = for_each_object(&Api::all_with(client.clone(), &kind()), theirs, |claim: DynamicObject| {
+        let names = claim.labels().get(NODE_POOL).and_then(|pool| by_pool.get_mut(pool));
+        if let Some(names) = names.filter(|_| claim.metadata.deletion_timestamp.is_none()) {
+            names.push(claim.name_any());
+        }
+    })
+    .await;
+
+    let warning = |(pool, claims): (&String, &Vec<String>)| {
+        Some(format!(
+            "NodePool {pool} is stopped, so no autoscaler removes the {} that Ostler has not adopted, such as nodeclaim/{}. Run \
+             `ostler handover --from-karpenter --in-place {pool}` [OSTLER-P638]",
+            counted(claims.len(), "node"),
+            claims.first()?
+        ))
+    };
+    by_pool.iter().filter_map(warning).collect()
 }
 
 async fn runs_static_nodes(client: &Client, node_pools: &NodePools, name: &str) -> Result<bool, kube::Error> {

@@ -17,4 +17,5 @@ mod renewal;
 
 pub use claim::allow_alternatives;
 pub use node_class::read_node_class;
+pub use origin::replace_outdated;
 pub use provider::{NodeClaimsConfig, NodeClaimsProvider};

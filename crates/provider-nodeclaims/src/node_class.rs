@@ -8,14 +8,32 @@ use ostler_kube_client::Connection;
 use ostler_model::kube::ARCH;
 use serde::Deserialize;
 use serde_json::Value;
+use std::collections::BTreeSet;
 
 /// `reference` is the `node_class` of a template. A class that cannot be read can still be used, so that is no error.
 pub async fn read_node_class(connection: &Connection, reference: &Value) -> Option<NodeClass> {
     let class = claim::NodeClass::deserialize(reference).ok()?;
-    let client = connection.client().ok()?;
+    Some(of_status(&read(connection.client().ok()?, &class).await?.data["status"]))
+}
+
+/// What changes whenever Karpenter judges drift by something else: the spec, or an image or network that it resolves to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Version {
+    pub(crate) generation: Option<i64>,
+    pub(crate) ids: BTreeSet<String>,
+}
+
+/// `None` if the class cannot be read.
+pub(crate) async fn version(client: &kube::Client, class: &claim::NodeClass) -> Option<Version> {
+    let object = read(client.clone(), class).await?;
+    let lists = object.data["status"].as_object().into_iter().flat_map(|status| status.values());
+    let ids = lists.flat_map(items).filter_map(|one| one["id"].as_str().map(str::to_owned));
+    Some(Version { generation: object.metadata.generation, ids: ids.collect() })
+}
+
+async fn read(client: kube::Client, class: &claim::NodeClass) -> Option<DynamicObject> {
     let (kind, _) = discovery::group(&client, &class.group).await.ok()?.recommended_kind(&class.kind)?;
-    let object = Api::<DynamicObject>::all_with(client, &kind).get(&class.name).await.ok()?;
-    Some(of_status(&object.data["status"]))
+    Api::all_with(client, &kind).get(&class.name).await.ok()
 }
 
 fn of_status(status: &Value) -> NodeClass {

@@ -3,11 +3,16 @@
 use crate::claim::DO_NOT_DISRUPT;
 use kube::api::{Api, ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
-use ostler_kube_client::convert::text;
+use ostler_kube_client::KubeError;
+use ostler_kube_client::convert::{name, quantity, text};
+use ostler_kube_client::handover::{Disown, failed, write_and_disown};
+use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
 const LIMITS: &str = "ostler.dev/limits";
 const BUDGETS: &str = "ostler.dev/budgets";
+/// Most limits stand in the spec as well as in [`LIMITS`]. This copy of the spec shows which of the two was edited.
+const LIMITS_AT_HANDOVER: &str = "ostler.dev/limits-at-handover";
 pub(crate) const DO_NOT_REPAIR: &str = "karpenter.sh/do-not-repair";
 /// Karpenter calls a claim drifted if it has other values of these annotations than its NodePool.
 pub(crate) const HASH: &str = "karpenter.sh/nodepool-hash";
@@ -18,8 +23,16 @@ pub(crate) fn api(client: kube::Client) -> Api<DynamicObject> {
     Api::all_with(client, &ApiResource::from_gvk(&GroupVersionKind::gvk("karpenter.sh", "v1", "NodePool")))
 }
 
-fn saved(pool: &Value, annotation: &str) -> Option<Value> {
-    serde_json::from_str(pool["metadata"]["annotations"][annotation].as_str()?).ok()
+/// The JSON in an annotation; `None` if the annotation is missing.
+fn saved<T: DeserializeOwned>(pool: &Value, annotation: &str) -> Result<Option<T>, String> {
+    let text = pool["metadata"]["annotations"][annotation].as_str();
+    let parsed = text.map(serde_json::from_str).transpose();
+    parsed.map_err(|error| format!("its annotation {annotation} is invalid ({error}). Correct it"))
+}
+
+/// The manifest of the last `kubectl apply`, unless that had the zeros too.
+fn last_applied(pool: &Value) -> Option<Value> {
+    saved(pool, LAST_APPLIED).ok().flatten().filter(|manifest| !launches_nothing(manifest))
 }
 
 /// The limit that stops it. A static NodePool accepts only a limit on nodes.
@@ -36,8 +49,22 @@ pub(crate) fn is_stopped(pool: &Value) -> bool {
     let is_total =
         |budget: &Value| is_zero(budget) && budget["reasons"][0].is_null() && budget["schedule"].is_null();
     let budgets = pool["spec"]["disruption"]["budgets"].as_array();
-    text(&pool["spec"]["limits"][stopping_limit(pool)]) == "0"
-        && budgets.is_some_and(|budgets| budgets.iter().any(is_total))
+    launches_nothing(pool) && budgets.is_some_and(|budgets| budgets.iter().any(is_total))
+}
+
+/// Whether Karpenter's limit allows no node.
+pub(crate) fn launches_nothing(pool: &Value) -> bool {
+    let key = stopping_limit(pool);
+    quantity(key, &text(&pool["spec"]["limits"][key])) == Ok(0.0)
+}
+
+/// Whether it is Ostler's to scale. It stays so if GitOps resets its spec, until the way back removes the annotations.
+pub(crate) fn is_handed_over(pool: &Value) -> bool {
+    has_saved_limits(pool) || is_stopped(pool)
+}
+
+fn has_saved_limits(pool: &Value) -> bool {
+    !pool["metadata"]["annotations"][LIMITS].is_null()
 }
 
 /// Why a claim with this node class must not have the NodePool's name. A static NodePool deletes claims beyond its
@@ -53,11 +80,6 @@ pub(crate) fn objection(pool: Option<&Value>, class: &Value) -> Option<&'static 
     }
 }
 
-/// What the NodePool's manifest needs so that a GitOps controller leaves it stopped.
-pub(crate) fn patch_for_git(pool: &Value) -> String {
-    json!({"spec": stop(pool)["spec"]}).to_string()
-}
-
 pub(crate) fn owner_references(pool: &Value) -> Value {
     let (name, uid) = (&pool["metadata"]["name"], &pool["metadata"]["uid"]);
     json!([{"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "name": name, "uid": uid, "blockOwnerDeletion": true}])
@@ -67,29 +89,72 @@ fn stopping_budgets() -> Value {
     json!([{"nodes": "0"}])
 }
 
-/// Its own limits. What someone has changed since it was stopped counts as its own.
-pub(crate) fn limits(pool: &Value) -> Map<String, Value> {
-    let (mut limits, key) =
-        (pool["spec"]["limits"].as_object().cloned().unwrap_or_default(), stopping_limit(pool));
-    if let Some(saved) =
-        saved(pool, LIMITS).filter(|_| limits.get(key).is_some_and(|limit| text(limit) == "0"))
-    {
-        limits.remove(key);
-        limits.extend(saved.get(key).map(|limit| (key.to_owned(), limit.clone())));
+/// Its own limits, never the zero that stops it. What someone has changed since it was stopped counts as its own.
+///
+/// # Errors
+/// They are not known. The text says why, and what to do.
+pub(crate) fn limits(pool: &Value) -> Result<Map<String, Value>, String> {
+    let (mut limits, stopping) = (limits_in_spec(pool), stopping_limit(pool));
+    let saved_limits = match saved::<Map<String, Value>>(pool, LIMITS)? {
+        Some(saved) => saved,
+        None if !is_stopped(pool) => return Ok(limits),
+        None => limits_in_spec(&last_applied(pool).ok_or_else(|| unsaved("limits", LIMITS))?),
+    };
+
+    let unedited = saved(pool, LIMITS_AT_HANDOVER).ok().flatten().unwrap_or_else(|| saved_limits.clone());
+    let is_edited = |key: &&String| *key != stopping && saved_limits.get(*key) != unedited.get(*key);
+    let edited = saved_limits.keys().chain(unedited.keys()).filter(is_edited).map(String::as_str);
+
+    for key in edited.chain(launches_nothing(pool).then_some(stopping)) {
+        let Some(limit) = saved_limits.get(key) else {
+            limits.remove(key);
+            continue;
+        };
+        quantity(key, &text(limit)).map_err(|why| format!("{key} in its annotation {LIMITS} {why}"))?;
+        limits.insert(key.to_owned(), limit.clone());
     }
-    limits
+    Ok(limits)
 }
 
-/// Its own budgets. `None` if it was stopped without saving them.
-pub(crate) fn budgets(pool: &Value) -> Option<Value> {
-    let own = |pool: &Value| match &pool["spec"]["disruption"]["budgets"] {
+/// Its limits as far as they are known: without the one that stops it, if that was not saved.
+pub(crate) fn known_limits(pool: &Value) -> Map<String, Value> {
+    limits(pool).unwrap_or_else(|_| {
+        let mut limits = limits_in_spec(pool);
+        limits.retain(|key, _| key != stopping_limit(pool) || !launches_nothing(pool));
+        limits
+    })
+}
+
+fn limits_in_spec(pool: &Value) -> Map<String, Value> {
+    pool["spec"]["limits"].as_object().cloned().unwrap_or_default()
+}
+
+/// Its own budgets, never the one that stops it.
+///
+/// # Errors
+/// They are not known. The text says why, and what to do.
+pub(crate) fn budgets(pool: &Value) -> Result<Value, String> {
+    let in_spec = |pool: &Value| match &pool["spec"]["disruption"]["budgets"] {
         Value::Null => json!([{"nodes": "10%"}]),
         budgets => budgets.clone(),
     };
-    if saved(pool, LIMITS).is_none() || own(pool) != stopping_budgets() {
-        return Some(own(pool));
+    if !is_handed_over(pool) || in_spec(pool) != stopping_budgets() {
+        return Ok(in_spec(pool));
     }
-    saved(pool, BUDGETS).or_else(|| saved(pool, LAST_APPLIED).as_ref().map(own))
+
+    match saved::<Vec<Map<String, Value>>>(pool, BUDGETS)? {
+        Some(budgets) => Ok(json!(budgets)),
+        None => last_applied(pool).as_ref().map(in_spec).ok_or_else(|| unsaved("budgets", BUDGETS)),
+    }
+}
+
+fn unsaved(what: &str, annotation: &str) -> String {
+    format!("it was stopped without saving its {what}. Write them as JSON into its annotation {annotation}")
+}
+
+/// Why its own limits or budgets are not known.
+pub(crate) fn unknown_settings(pool: &Value) -> Option<String> {
+    limits(pool).err().or_else(|| budgets(pool).err())
 }
 
 /// Whether it has a budget of no nodes for this reason at all times.
@@ -99,7 +164,7 @@ pub(crate) fn forbids(pool: &Value, reason: &str) -> bool {
             budget["reasons"].as_array().is_none_or(|all| all.is_empty() || all.contains(&reason.into()));
         covers && is_zero(budget) && budget["schedule"].is_null()
     };
-    budgets(pool).is_none_or(|budgets| budgets.as_array().into_iter().flatten().any(forbids))
+    budgets(pool).ok().is_none_or(|budgets| budgets.as_array().into_iter().flatten().any(forbids))
 }
 
 pub(crate) fn is_zero(budget: &Value) -> bool {
@@ -122,30 +187,114 @@ pub(crate) fn marks_nodes(pool: &Value, annotation: &str) -> bool {
     text(&pool["spec"]["template"]["metadata"]["annotations"][annotation]) == "true"
 }
 
-/// The merge patch after which it launches and disrupts nothing. Applying it twice saves the same.
-pub(crate) fn stop(pool: &Value) -> Value {
-    let annotations = json!({
-        (LIMITS): Value::from(limits(pool)).to_string(),
-        (BUDGETS): budgets(pool).map(|budgets| budgets.to_string()),
-    });
-    patch(pool, annotations, json!("0"), stopping_budgets())
+/// What the NodePool's manifest needs so that a GitOps controller leaves it stopped. It is a merge patch, and applying it
+/// twice saves the same. Settings that are not known are not saved, so a damaged annotation stays for its author to correct.
+pub(crate) fn patch_for_git(pool: &Value) -> Value {
+    let mut patch = json!({"spec": spec(json!({(stopping_limit(pool)): "0"}), stopping_budgets())});
+    for (annotation, own) in [(LIMITS, limits(pool).map(Value::from)), (BUDGETS, budgets(pool))] {
+        if let Ok(own) = own {
+            patch["metadata"]["annotations"][annotation] = own.to_string().into();
+        }
+    }
+    patch
 }
 
-/// The merge patch that undoes [`stop`]; `None` if it is not stopped.
-pub(crate) fn restore(pool: &Value) -> Option<Value> {
-    saved(pool, LIMITS)?;
-    let limit = limits(pool).remove(stopping_limit(pool)).unwrap_or_default();
-    Some(patch(
-        pool,
-        json!({(LIMITS): null, (BUDGETS): null}),
-        limit,
-        budgets(pool).unwrap_or_else(stopping_budgets),
-    ))
+/// The merge patch that undoes [`patch_for_git`]; `None` if the NodePool is Karpenter's.
+///
+/// # Errors
+/// Its own limits or budgets are not known.
+pub(crate) fn reverse_patch(pool: &Value) -> Result<Option<Value>, String> {
+    if !is_handed_over(pool) {
+        return Ok(None);
+    }
+
+    let mut own_limits = limits(pool)?;
+    for key in limits_in_spec(pool).keys() {
+        own_limits.entry(key).or_insert(Value::Null);
+    }
+    let metadata = json!({"annotations": {(LIMITS): null, (BUDGETS): null}});
+    Ok(Some(json!({"metadata": metadata, "spec": spec(own_limits.into(), budgets(pool)?)})))
 }
 
-fn patch(pool: &Value, annotations: Value, limit: Value, budgets: Value) -> Value {
-    json!({
-        "metadata": {"annotations": annotations},
-        "spec": {"limits": {(stopping_limit(pool)): limit}, "disruption": {"budgets": budgets}},
-    })
+fn spec(limits: Value, budgets: Value) -> Value {
+    json!({"limits": limits, "disruption": {"budgets": budgets}})
+}
+
+/// After this, Karpenter launches and disrupts nothing in the NodePool.
+pub(crate) async fn stop(client: &kube::Client, pool: &Value) -> Result<(), KubeError> {
+    let mut patch = patch_for_git(pool);
+    if limits(pool).is_ok() {
+        let mut in_spec = limits_in_spec(pool);
+        in_spec.remove(stopping_limit(pool));
+        patch["metadata"]["annotations"][LIMITS_AT_HANDOVER] = Value::from(in_spec).to_string().into();
+    }
+    write(client, pool, &patch, Disown::Metadata).await
+}
+
+/// Applies the NodePool's [`reverse_patch`].
+pub(crate) async fn restore(client: &kube::Client, pool: &Value, mut patch: Value) -> Result<(), KubeError> {
+    patch["metadata"]["annotations"][LIMITS_AT_HANDOVER] = Value::Null;
+    write(client, pool, &patch, Disown::Everything).await
+}
+
+async fn write(client: &kube::Client, pool: &Value, patch: &Value, disown: Disown) -> Result<(), KubeError> {
+    let written = write_and_disown(&api(client.clone()), name(pool), patch, disown).await;
+    written.map_err(failed(&format!("change NodePool {}", name(pool))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn stopped(annotations: Value) -> Value {
+        let spec = spec(json!({"cpu": "0", "memory": "8Gi"}), stopping_budgets());
+        json!({"metadata": {"annotations": annotations}, "spec": spec})
+    }
+
+    fn own_limits(annotations: Value) -> Result<Value, String> {
+        limits(&stopped(annotations)).map(Value::from)
+    }
+
+    #[test]
+    fn the_zeros_are_never_its_settings() {
+        let applied = stopped(json!({})).to_string();
+        for annotations in [
+            json!({}),
+            json!({LAST_APPLIED: applied}),
+            json!({LIMITS: "cpu: 8", BUDGETS: "[]"}),
+            json!({LIMITS: r#"{"cpu":"many"}"#, BUDGETS: "[]"}),
+            json!({LIMITS: "{}", BUDGETS: r#"{"nodes":"1"}"#}),
+            json!({LIMITS: "{}"}),
+        ] {
+            let pool = stopped(annotations);
+            assert!(is_handed_over(&pool) && unknown_settings(&pool).is_some(), "{pool}");
+            assert!(reverse_patch(&pool).is_err() && !known_limits(&pool).contains_key("cpu"), "{pool}");
+        }
+        assert_eq!(patch_for_git(&stopped(json!({})))["metadata"], Value::Null);
+    }
+
+    #[test]
+    fn a_node_pool_that_was_stopped_by_hand_has_its_last_applied_settings() {
+        let applied = json!({"spec": {"limits": {"cpu": 40}}}).to_string();
+        let patch = reverse_patch(&stopped(json!({LAST_APPLIED: applied}))).unwrap().unwrap();
+        assert_eq!(patch["spec"], spec(json!({"cpu": 40, "memory": "8Gi"}), json!([{"nodes": "10%"}])));
+    }
+
+    #[test]
+    fn a_limit_counts_where_it_was_edited() {
+        let after = |limits: Value, unedited: &str| {
+            let unedited = json!({"memory": unedited}).to_string();
+            own_limits(json!({LIMITS: limits.to_string(), LIMITS_AT_HANDOVER: unedited})).unwrap()
+        };
+        let with = |memory: &str| json!({"cpu": "4", "memory": memory});
+
+        assert_eq!(after(with("1Gi"), "8Gi"), with("1Gi"), "in the annotation");
+        assert_eq!(after(with("1Gi"), "1Gi"), with("8Gi"), "in the spec");
+        assert_eq!(after(json!({}), "8Gi"), json!({}), "removed from the annotation");
+        assert_eq!(
+            own_limits(json!({LIMITS: with("1Gi").to_string()})),
+            Ok(with("8Gi")),
+            "an earlier release"
+        );
+    }
 }

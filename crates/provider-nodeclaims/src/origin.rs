@@ -10,6 +10,7 @@ use ostler_model::Labels;
 use ostler_model::kube::NODE_POOL;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 /// `node_pool` of a template.
 #[derive(Debug, Clone, Deserialize)]
@@ -19,6 +20,9 @@ pub(crate) struct Origin {
     hash: Option<String>,
     hash_version: Option<String>,
     renew_drifted: Option<bool>,
+    /// Set by [`replace_outdated`], not by the user.
+    #[serde(default)]
+    replace_outdated: bool,
 }
 
 impl Origin {
@@ -26,11 +30,24 @@ impl Origin {
         self.renew_drifted != Some(false)
     }
 
+    /// Whether nodes from before the NodePool's last change are renewed. Adopted ones have no launch hash that would show
+    /// their age. Until the NodePool is converted again, new nodes would be just as old.
+    pub(crate) fn renews_older_nodes(&self, pools: &NodePools) -> bool {
+        self.replace_outdated && pools.get(&self.name).is_some_and(|pool| !self.has_changed(pool))
+    }
+
     fn has_changed(&self, pool: &Value) -> bool {
         let annotation = |key: &str| pool["metadata"]["annotations"][key].as_str();
         self.hash.is_some()
             && self.hash_version.as_deref() == annotation(HASH_VERSION)
             && self.hash.as_deref() != annotation(HASH)
+    }
+}
+
+/// Tells the provider that the workload of a pool with this template has `replace_outdated`.
+pub fn replace_outdated(template: &mut Value) {
+    if let Some(origin) = template.get_mut("node_pool").and_then(Value::as_object_mut) {
+        origin.insert("replace_outdated".to_owned(), true.into());
     }
 }
 
@@ -45,6 +62,14 @@ impl NodePools {
 
     pub(crate) fn get(&self, wanted: &str) -> Option<&Value> {
         self.0.iter().find(|pool| name(pool) == wanted)
+    }
+
+    pub(crate) fn names(&self, is_wanted: impl Fn(&Value) -> bool) -> BTreeSet<String> {
+        self.0.iter().filter(|pool| is_wanted(pool)).map(|pool| name(pool).to_owned()).collect()
+    }
+
+    pub(crate) fn among(&self, names: &BTreeSet<String>) -> impl Iterator<Item = &Value> {
+        self.0.iter().filter(|pool| names.contains(name(pool)))
     }
 
     /// The label that [`Self::vet`] will take off the claims of this template.
@@ -94,12 +119,12 @@ impl NodePools {
     /// A warning for each NodePool that should be stopped, because Ostler scales it or has stopped it before.
     pub(crate) fn rivals(&self, is_converted: impl Fn(&str) -> bool) -> Vec<String> {
         let should_rest = |pool: &&Value| {
-            is_converted(name(pool)) && !node_pool::is_static(pool) || node_pool::restore(pool).is_some()
+            is_converted(name(pool)) && !node_pool::is_static(pool) || node_pool::is_handed_over(pool)
         };
         let warning = |pool: &Value| {
             format!(
-                "NodePool {} is not stopped, so Karpenter scales it too. Run `ostler handover --from-karpenter --in-place`. If GitOps \
-                 manages it, then add this to its manifest: {} [OSTLER-P627]",
+                "NodePool {0} is not stopped, so Karpenter scales it too. Run `ostler handover --from-karpenter --in-place {0}`. If \
+                 GitOps manages it, then add this to its manifest: {1} [OSTLER-P627]",
                 name(pool),
                 node_pool::patch_for_git(pool)
             )

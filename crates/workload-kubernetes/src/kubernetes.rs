@@ -16,7 +16,7 @@ use crate::{evict, requests, watch};
 use async_trait::async_trait;
 use kube::Client;
 use ostler_drain::Permits;
-use ostler_model::kube::{HandoverAnswer, PodCounts};
+use ostler_model::kube::PodCounts;
 use ostler_model::{NodeId, WorkloadState};
 use ostler_workload::{
     Capabilities, ChangeSignal, DrainAnswer, DrainRequest, Eviction, Published, Workload, WorkloadError,
@@ -130,8 +130,8 @@ impl Workload for KubernetesWorkload {
         self.publisher.publish(status).await.and(answered)
     }
 
-    async fn answer(&self, node: &NodeId, answer: &HandoverAnswer) -> Result<(), WorkloadError> {
-        let written = Nodes::new(self.client.clone()).answer(node, answer).await;
+    async fn answer(&self, node: &NodeId, question: &str, answer: &str) -> Result<(), WorkloadError> {
+        let written = Nodes::new(self.client.clone()).answer(node, question, answer).await;
         written.map_err(|error| explain(&format!("annotate node {node}"), &error))
     }
 

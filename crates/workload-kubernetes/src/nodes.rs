@@ -13,7 +13,7 @@ use kube::Client;
 use kube::api::{Api, Patch, PatchParams};
 use ostler_drain::Marks;
 use ostler_kube_client::status;
-use ostler_model::kube::{HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer, HandoverQuestion};
+use ostler_model::kube::{HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverQuestion};
 use ostler_model::{Motive, NodeId, Timestamp};
 use ostler_workload::{DrainCause, DrainRequest};
 use serde_json::{Map, Value, json};
@@ -122,12 +122,12 @@ impl Nodes {
     }
 
     /// Writes the answer to a question of `ostler handover`, unless that has been withdrawn.
-    pub(crate) async fn answer(&self, node: &NodeId, answer: &HandoverAnswer) -> Result<(), kube::Error> {
+    pub(crate) async fn answer(&self, node: &NodeId, id: &str, answer: &str) -> Result<(), kube::Error> {
         let change = |object: &Object| {
             let question: HandoverQuestion =
                 serde_json::from_str(annotation(object, HANDOVER_QUESTION)?).ok()?;
-            let annotations = json!({ HANDOVER_ANSWER: json!(answer).to_string() });
-            (question.id == answer.id).then(|| json!({"metadata": {"annotations": annotations}}))
+            let annotations = json!({ HANDOVER_ANSWER: answer });
+            (question.id == id).then(|| json!({"metadata": {"annotations": annotations}}))
         };
         self.edit(node, change).await.map(drop)
     }

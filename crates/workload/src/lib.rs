@@ -27,7 +27,7 @@ pub use read_only::ReadOnlyWorkload;
 pub use scale_requests::{Asked, Inbox, Outcome, ScaleRequests};
 
 use async_trait::async_trait;
-use ostler_model::kube::{HandoverAnswer, PodCounts};
+use ostler_model::kube::PodCounts;
 use ostler_model::{CloudInstance, EndCause, NodeId, ProviderId, WorkloadState};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -79,8 +79,10 @@ pub trait Workload: Send + Sync + Debug {
     async fn publish(&self, status: &Published) -> Result<(), WorkloadError>;
 
     /// Answers the question of `ostler handover` that an observation has shown on a node. Only Kubernetes has such questions.
-    async fn answer(&self, node: &NodeId, answer: &HandoverAnswer) -> Result<(), WorkloadError> {
-        Err(WorkloadError::unsupported(format!("node {node} has no question {}", answer.id)))
+    /// `question` is its id, and `answer` is JSON.
+    async fn answer(&self, node: &NodeId, question: &str, answer: &str) -> Result<(), WorkloadError> {
+        let _ = answer;
+        Err(WorkloadError::unsupported(format!("node {node} has no question {question}")))
     }
 
     /// Ostler stops. Takes back what only a running Ostler would take back later, as far as that works.

@@ -9,7 +9,7 @@ pub use crate::installation::objects;
 use crate::flags::Flags;
 use crate::installation::{Installation, container};
 use ostler_config::write_settings;
-use ostler_kube_client::convert::Converted;
+use ostler_kube_client::convert::{Converted, name};
 use ostler_kube_client::label_value;
 use ostler_kube_client::survey::Survey;
 use ostler_model::Access;
@@ -35,7 +35,7 @@ const MISSING_PERMISSIONS: [&str; 5] = [
 /// # Errors
 /// There is not exactly one such Deployment, it scales no group of AWS, or AWS cannot be asked.
 pub async fn configuration(objects: &[Value], pods: &Survey) -> Result<Converted, String> {
-    let Installation { mut flags, region, account, groups, .. } =
+    let Installation { deployment, mut flags, region, account, groups } =
         Installation::find(objects, Access::ReadOnly).await?;
     let mut notes = Vec::new();
 
@@ -72,6 +72,8 @@ pub async fn configuration(objects: &[Value], pods: &Survey) -> Result<Converted
         pools.insert(name, pool);
     }
     workload["pools"] = pools.into();
+    let namespace = deployment["metadata"]["namespace"].as_str().unwrap_or("kube-system");
+    workload["cluster_autoscaler"] = json!({"namespace": namespace, "name": name(&deployment)});
     pods.add_schedulers(&mut workload, &mut notes);
 
     let of_eks = groups
@@ -95,9 +97,12 @@ pub async fn configuration(objects: &[Value], pods: &Survey) -> Result<Converted
 }
 
 /// The settings of the workload alone, which need no cloud. `None` if no Deployment runs Cluster Autoscaler.
-pub fn workload_settings(objects: &[Value]) -> Option<Value> {
-    let flags = Flags::of(objects.iter().find_map(container)?);
-    Some(settings::of_workload(flags, &mut Vec::new()))
+///
+/// # Errors
+/// Its flags cannot be read.
+pub fn workload_settings(objects: &[Value]) -> Result<Option<Value>, String> {
+    let flags = objects.iter().find_map(container).map(Flags::of).transpose()?;
+    Ok(flags.map(|flags| settings::of_workload(flags, &mut Vec::new())))
 }
 
 fn unused_name(pools: &Map<String, Value>, wanted: &str) -> String {

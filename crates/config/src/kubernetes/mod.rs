@@ -60,6 +60,16 @@ settings! {
         drain: DrainConfig = ("defaults");
         /// How long to collect changes before planning.
         batch: BatchConfig = ("defaults");
+        /// While this Deployment has replicas, Ostler removes no node of an Auto Scaling group.
+        cluster_autoscaler: Option<DeploymentName> = ("none");
+    }
+
+    /// The Deployment of the Cluster Autoscaler from which Ostler takes over.
+    struct DeploymentName("workloads.NAME.cluster_autoscaler (kind: kubernetes)") {
+        /// Its namespace.
+        namespace: String = "kube-system";
+        /// Its name.
+        name: String = "cluster-autoscaler";
     }
 
     /// Leader election with a Lease in `namespace`.

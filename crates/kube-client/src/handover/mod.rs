@@ -1,24 +1,23 @@
-//! How `ostler handover` asks the Ostler that scales a cluster: through an annotation on a node.
+//! What the handovers from Karpenter and from Cluster Autoscaler have in common.
 
-use crate::{KubeError, now, status};
-use k8s_openapi::api::core::v1::Node;
-use kube::api::{Api, ListParams, Patch, PatchParams};
-use kube::{Client, ResourceExt};
-use ostler_model::NodeId;
-use ostler_model::kube::{
-    HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverAnswer, HandoverQuestion, HandoverVerdict, Prospect, Takeover,
-};
-use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet};
+mod answer;
+mod ask;
+mod ownership;
+mod placement;
+mod predecessor;
+
+pub use answer::{Answer, Coverage, Stranded};
+pub use ask::{Forecast, Ostler, Reply, Shadow};
+pub use ownership::{Disown, write_and_disown};
+pub use placement::{is_ostler, placement_warning};
+pub use predecessor::Predecessor;
+
+use crate::{KubeError, status};
+use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::Instant;
 
-/// Between two reads of the node that is to get the answer.
-const PAUSE: Duration = Duration::from_millis(250);
-/// The node with the question may be removed at any time, so this many are tried.
-const NODES_TRIED: u32 = 5;
-/// A running Ostler plans at least every ten seconds while the cluster changes.
-const SILENCE: Duration = Duration::from_secs(12);
+/// A list of pods is for a person to read, so it ends after this many lines.
+const LINES_MAX: usize = 20;
 
 /// Why a handover does not go on.
 #[derive(Debug, thiserror::Error)]
@@ -35,32 +34,15 @@ impl From<KubeError> for Halt {
     }
 }
 
-/// What came of a question.
-#[derive(Debug)]
-pub enum Reply {
-    Answer(HandoverAnswer),
-    /// Nobody has answered within this time.
-    Silence(Duration),
-    /// There is no node to write it on.
-    NoNode,
-}
-
-impl Reply {
-    /// Without a node, no pod needs a place.
-    pub fn verdict(&self) -> HandoverVerdict {
-        match self {
-            Self::Answer(HandoverAnswer { verdict: HandoverVerdict::Held(why), .. }) => {
-                HandoverVerdict::Held(format!("Ostler runs, but launches no nodes: {why}"))
-            }
-            Self::Answer(answer) => answer.verdict.clone(),
-            Self::Silence(waited) => HandoverVerdict::Held(format!(
-                "no Ostler has answered within {} s, so nobody would launch nodes. Start Ostler in this version, for this cluster and \
-                 without shadow mode",
-                waited.as_secs()
-            )),
-            Self::NoNode => HandoverVerdict::Placed,
-        }
-    }
+/// The result of a handover that keeps the nodes.
+#[derive(Debug, Default)]
+pub struct Outcome {
+    /// What was done, for people.
+    pub summary: String,
+    /// What does not have exactly one autoscaler now, such as `nodeclaim/general-x7k2p`, each with the reason.
+    pub problems: BTreeMap<String, String>,
+    /// Further lines for people.
+    pub advice: Vec<String>,
 }
 
 /// How long to wait for an autoscaler's answer, given the command's `--timeout`.
@@ -79,108 +61,6 @@ pub fn unless_gone<T>(result: Result<T, kube::Error>) -> Result<(), kube::Error>
     result.map(drop).or_else(|error| if status(&error) == Some(404) { Ok(()) } else { Err(error) })
 }
 
-/// An Ostler that has just started or taken over needs a moment, so the question is repeated while it launches no nodes.
-///
-/// # Errors
-/// The API server refused or did not answer.
-pub async fn ask(
-    client: &Client,
-    node: &str,
-    question: &HandoverQuestion,
-    patience: Duration,
-) -> Result<Reply, KubeError> {
-    let nodes: Api<Node> = Api::all(client.clone());
-    let deadline = Instant::now() + patience;
-    let mut reply = Reply::Silence(patience);
-
-    while matches!(reply.verdict(), HandoverVerdict::Held(_)) && Instant::now() < deadline {
-        let question =
-            HandoverQuestion { id: format!("{}-{}", now().0, std::process::id()), ..question.clone() };
-        annotate(&nodes, node, Some(&question)).await?;
-
-        while Instant::now() < deadline {
-            tokio::time::sleep(PAUSE).await;
-            let Some(found) = nodes.get_opt(node).await.map_err(failed("read a node"))? else {
-                return Ok(Reply::NoNode);
-            };
-
-            let answer =
-                found.annotations().get(HANDOVER_ANSWER).and_then(|text| serde_json::from_str(text).ok());
-            if let Some(answer) = answer.filter(|answer: &HandoverAnswer| answer.id == question.id) {
-                reply = Reply::Answer(answer);
-                break;
-            }
-        }
-    }
-
-    annotate(&nodes, node, None).await?;
-    Ok(reply)
-}
-
-/// The same on any node.
-///
-/// # Errors
-/// The API server refused or did not answer.
-pub async fn ask_anywhere(
-    client: &Client,
-    question: &HandoverQuestion,
-    patience: Duration,
-) -> Result<Reply, KubeError> {
-    let nodes = Api::<Node>::all(client.clone()).list(&ListParams::default().limit(NODES_TRIED)).await;
-
-    for node in nodes.map_err(failed("list the nodes"))? {
-        match ask(client, &node.name_any(), question, patience).await? {
-            Reply::NoNode => {}
-            reply => return Ok(reply),
-        }
-    }
-    Ok(Reply::NoNode)
-}
-
-/// What Ostler would do with its own nodes and with those of these NodePools.
-///
-/// # Errors
-/// No Ostler would take over, or the API server failed.
-pub async fn prospects(
-    client: &Client,
-    node_pools: BTreeSet<String>,
-    patience: Duration,
-) -> Result<BTreeMap<NodeId, Prospect>, Halt> {
-    let mut all = BTreeMap::new();
-    loop {
-        let takeover = Takeover { node_pools: node_pools.clone(), after: all.keys().next_back().cloned() };
-        let question = HandoverQuestion { takeover: Some(takeover), ..HandoverQuestion::default() };
-        let reply = ask_anywhere(client, &question, patience).await?;
-
-        if let HandoverVerdict::Held(why) = reply.verdict() {
-            return Err(Halt::Refused(why));
-        }
-        let Reply::Answer(answer) = reply else {
-            return Err(Halt::Refused(
-                "the cluster has no node through which Ostler could be asked".to_owned(),
-            ));
-        };
-        let preview = answer.preview.ok_or_else(|| {
-            Halt::Refused("the running Ostler is older than this command; upgrade it first".to_owned())
-        })?;
-
-        let before = all.len();
-        all.extend(preview.nodes);
-        if !preview.has_more || all.len() == before {
-            return Ok(all);
-        }
-    }
-}
-
-/// # Errors
-/// An Ostler scales the cluster, or the API server failed.
-pub async fn require_no_ostler(client: &Client) -> Result<(), Halt> {
-    match ask_anywhere(client, &HandoverQuestion::default(), SILENCE).await? {
-        Reply::Answer(_) => Err(Halt::Refused("Ostler still scales this cluster; stop it first".to_owned())),
-        Reply::Silence(_) | Reply::NoNode => Ok(()),
-    }
-}
-
 /// A title and its items, for people. There is nothing without items.
 pub fn section(title: &str, items: impl IntoIterator<Item = String>) -> Vec<String> {
     let mut lines: Vec<String> =
@@ -191,21 +71,27 @@ pub fn section(title: &str, items: impl IntoIterator<Item = String>) -> Vec<Stri
     lines
 }
 
+/// A [`section`] that shows only its first items, and counts the rest.
+pub fn short_section(title: &str, mut items: Vec<String>) -> Vec<String> {
+    let omitted = items.len().saturating_sub(LINES_MAX);
+    if omitted > 0 {
+        items.truncate(LINES_MAX);
+        items.push(format!("and {omitted} more"));
+    }
+    section(title, items)
+}
+
 /// The section about what the new owner would do at once. Each item names a node and the reason.
 pub fn removals(owner: &str, items: impl IntoIterator<Item = String>) -> Vec<String> {
     let lines = section(&format!("{owner} would then remove or replace, within the budgets"), items);
     if lines.is_empty() { vec![format!("No node is due for removal under {owner}.")] } else { lines }
 }
 
-/// Puts a question on the node, or takes it away. Any earlier answer goes.
-async fn annotate(
-    nodes: &Api<Node>,
-    node: &str,
-    question: Option<&HandoverQuestion>,
-) -> Result<(), KubeError> {
-    let text = question.map(|question| json!(question).to_string());
-    let patch = json!({"metadata": {"annotations": {HANDOVER_QUESTION: text, HANDOVER_ANSWER: null}}});
-
-    let patched = nodes.patch(node, &PatchParams::default(), &Patch::Merge(patch)).await;
-    unless_gone(patched).map_err(failed(&format!("annotate node {node}")))
+/// The section about pods that would stay pending if they had to start again.
+pub fn stranded_pods<'s>(pods: impl IntoIterator<Item = &'s Stranded>) -> Vec<String> {
+    let line = |one: &Stranded| match one.alike {
+        0 => format!("pod/{}: {}", one.pod, one.why),
+        alike => format!("pod/{} and {alike} like it: {}", one.pod, one.why),
+    };
+    short_section("Pods that could get no new node", pods.into_iter().map(line).collect())
 }

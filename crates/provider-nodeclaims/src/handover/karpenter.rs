@@ -2,47 +2,43 @@
 //!
 //! Their state, limits, taints, labels and requirements count. The sizes of their instance types are not known here.
 
-use super::POLL;
 use super::old::Old;
 use super::pods::full_name;
-use crate::init::{is_of_cloud, node_pools, requirement};
+use super::switch::{self, Names, is_unnoticed, is_unready};
+use crate::init::{is_of_cloud, requirement};
 use k8s_openapi::api::core::v1::{
     NodeSelector, NodeSelectorTerm, PersistentVolume, PersistentVolumeClaim, Pod, PodSpec, Toleration,
 };
 use kube::api::Api;
 use kube::{Client, ResourceExt};
 use ostler_catalogue::{Operator, Requirement, allow, listed};
+use ostler_kube_client::KubeError;
 use ostler_kube_client::convert::{name, quantity, text};
-use ostler_kube_client::{Connection, KubeError};
 use ostler_model::kube::{HOSTNAME, HandoverVerdict, NODE_POOL, ZONE, is_zone_label};
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 pub(super) async fn judge(
-    connection: &Connection,
     client: &Client,
+    chosen: &Names,
     old: &Old,
     patience: Duration,
 ) -> Result<HandoverVerdict, KubeError> {
-    let deadline = Instant::now() + patience;
-    let mut pools = node_pools(connection).await?;
-    while let Some(pool) = pools.iter().find(|pool| is_unnoticed(pool)) {
-        if Instant::now() >= deadline {
-            return Ok(HandoverVerdict::Held(format!(
-                "Karpenter has not noticed the last change of NodePool {} within {} s, so nobody would launch nodes. Is it running?",
-                name(pool),
-                patience.as_secs()
-            )));
-        }
-        tokio::time::sleep(POLL).await;
-        pools = node_pools(connection).await?;
+    let pools = switch::once_noticed(client, chosen, patience).await?;
+    if let Some(pool) = pools.among(chosen).find(|pool| is_unnoticed(pool)) {
+        return Ok(HandoverVerdict::Held(format!(
+            "Karpenter has not noticed the last change of NodePool {} within {} s, so nobody would launch nodes. Is it running?",
+            name(pool),
+            patience.as_secs()
+        )));
     }
+
     for pod in &old.pods {
         let Some(spec) = &pod.spec else { continue };
         let volumes = volume_places(client, pod, spec).await;
         let why_not =
             |pool: &Value| Some(format!("NodePool {} {}", name(pool), why_not(pool, spec, &volumes)?));
-        if let Some(reasons) = pools.iter().map(why_not).collect::<Option<Vec<_>>>() {
+        if let Some(reasons) = pools.0.iter().map(why_not).collect::<Option<Vec<_>>>() {
             let why =
                 format!("pod {} would get no node from Karpenter: {}", full_name(pod), reasons.join("; "));
             return Ok(HandoverVerdict::Unplaced(why));
@@ -55,15 +51,8 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-/// Karpenter notes in a NodePool's conditions which version of it they are about. Its first releases did not.
-fn is_unnoticed(pool: &Value) -> bool {
-    let Some(generation) = pool["metadata"]["generation"].as_u64() else { return false };
-    items(&pool["status"]["conditions"])
-        .all(|one| one["observedGeneration"].as_u64().is_some_and(|seen| seen < generation))
-}
-
 /// Where the pod's volumes can be attached, as far as they can be read.
-async fn volume_places(client: &Client, pod: &Pod, spec: &PodSpec) -> Vec<NodeSelector> {
+pub(super) async fn volume_places(client: &Client, pod: &Pod, spec: &PodSpec) -> Vec<NodeSelector> {
     let claims: Api<PersistentVolumeClaim> =
         Api::namespaced(client.clone(), &pod.namespace().unwrap_or_default());
     let volumes: Api<PersistentVolume> = Api::all(client.clone());
@@ -78,7 +67,7 @@ async fn volume_places(client: &Client, pod: &Pod, spec: &PodSpec) -> Vec<NodeSe
 
 /// Why the NodePool has no node for such a pod.
 fn why_not(pool: &Value, pod: &PodSpec, volumes: &[NodeSelector]) -> Option<String> {
-    if items(&pool["status"]["conditions"]).any(|one| one["type"] == "Ready" && one["status"] == "False") {
+    if is_unready(pool) {
         return Some("is not ready".to_owned());
     }
     if pool["spec"]["replicas"] == 0 {
@@ -87,6 +76,11 @@ fn why_not(pool: &Value, pod: &PodSpec, volumes: &[NodeSelector]) -> Option<Stri
     if let Some(resource) = used_up(pool) {
         return Some(format!("is at its limit of {resource}"));
     }
+    mismatch(pool, pod, volumes)
+}
+
+/// Why the nodes of the NodePool do not suit such a pod.
+pub(super) fn mismatch(pool: &Value, pod: &PodSpec, volumes: &[NodeSelector]) -> Option<String> {
     let repels = |taint: &&Value| {
         taint["effect"] != "PreferNoSchedule"
             && !pod.tolerations.iter().flatten().any(|one| tolerates(one, taint))

@@ -11,19 +11,21 @@ mod old;
 mod ostler;
 mod pods;
 mod successor;
+mod switch;
+
+pub use switch::Names;
 
 use crate::claim::{POOL, kind};
-use crate::init::node_pools;
 use crate::node_pool;
+use crate::origin::NodePools;
 use drain::Drain;
-use kube::api::{Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams};
+use kube::api::{Api, DeleteParams, DynamicObject, ListParams};
 use kube::{Client, ResourceExt};
 use old::{Old, cordon};
-use ostler_kube_client::convert::name;
-use ostler_kube_client::handover::{failed, patience, unless_gone};
+use ostler_kube_client::handover::{Halt, Ostler, Reply, failed, section, unless_gone};
 use ostler_kube_client::{Connection, KubeError};
 use ostler_model::counted;
-use ostler_model::kube::{HandoverVerdict, NODE_POOL};
+use ostler_model::kube::{HandoverQuestion, HandoverVerdict, NODE_POOL};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
@@ -63,13 +65,23 @@ pub struct Outcome {
     pub stopped: Option<String>,
     /// NodePools are stopped, by this handover or an earlier one.
     pub has_stopped_pools: bool,
+    /// The NodePools that do not have exactly one autoscaler, each with the reason.
+    pub problems: BTreeMap<String, String>,
+    /// Further lines for people.
+    pub advice: Vec<String>,
+    /// It was a way back after which Ostler keeps other NodePools.
+    pub is_partial: bool,
 }
 
 /// One run of a handover.
 struct Run<'a> {
     options: Handover,
-    connection: &'a Connection,
     client: Client,
+    ostler: Ostler,
+    /// The NodePools that change hands.
+    chosen: Names,
+    /// On the way back, Ostler's nodes go even if they have no NodePool.
+    takes_all_nodes: bool,
     claims: Api<DynamicObject>,
     say: &'a dyn Fn(&str),
     outcome: Outcome,
@@ -80,54 +92,64 @@ type Interrupt<'a> = Pin<&'a mut dyn Future<Output = ()>>;
 
 impl Handover {
     /// Stops or restores the NodePools, and then retires the other side's nodes. Repeating it continues where it was.
+    /// Without `names`, it takes all NodePools that it can.
     ///
     /// # Errors
     /// The API server refused or did not answer.
     pub async fn run(
         &self,
         connection: &Connection,
+        names: &Names,
         say: &dyn Fn(&str),
         interrupt: impl Future<Output = ()>,
-    ) -> Result<Outcome, KubeError> {
+    ) -> Result<Outcome, Halt> {
         let client = connection.client()?;
-        let claims = Api::all_with(client.clone(), &kind());
-        let (outcome, deleted) = (Outcome::default(), BTreeSet::new());
-        let mut run = Run { options: *self, connection, client, claims, say, outcome, deleted };
+        let mut run = Run {
+            options: *self,
+            ostler: Ostler::of(&client, if self.keep_nodes { Duration::ZERO } else { self.timeout }),
+            chosen: Names::new(),
+            takes_all_nodes: self.is_back && names.is_empty(),
+            claims: Api::all_with(client.clone(), &kind()),
+            client,
+            say,
+            outcome: Outcome::default(),
+            deleted: BTreeSet::new(),
+        };
         let interrupt = std::pin::pin!(interrupt);
-        match run.hand_over(interrupt).await {
+        match run.hand_over(names, interrupt).await {
             Ok(()) => Ok(run.outcome),
-            Err(error) if run.outcome.has_stopped_pools => {
-                Err(KubeError { message: format!("{error}. {WAY_BACK}"), ..error })
-            }
+            Err(error) if run.outcome.has_stopped_pools => Err(Halt::Failed(format!("{error}. {WAY_BACK}"))),
             Err(error) => Err(error),
         }
-    }
-
-    fn patience(&self) -> Duration {
-        patience(self.timeout)
     }
 }
 
 impl Run<'_> {
-    async fn hand_over(&mut self, mut interrupt: Interrupt<'_>) -> Result<(), KubeError> {
+    async fn hand_over(&mut self, names: &Names, mut interrupt: Interrupt<'_>) -> Result<(), Halt> {
         let Handover { is_back, keep_nodes, .. } = self.options;
-        let pools = node_pools(self.connection).await?;
-        if is_back && pools.is_empty() {
-            self.outcome.stopped = Some("there is no NodePool that could take over".to_owned());
-            return Ok(());
+        let pools = switch::read(&self.client).await?;
+        self.outcome.has_stopped_pools = !is_back && pools.0.iter().any(node_pool::is_handed_over);
+
+        let prepared = tokio::select! {
+            prepared = self.prepare(&pools, names) => prepared,
+            () = &mut interrupt => Err(Halt::Refused(INTERRUPTED.to_owned())),
+        };
+        match prepared {
+            Ok(()) => {}
+            Err(Halt::Refused(why)) => {
+                self.outcome.stopped = Some(why);
+                return Ok(self.conclude(interrupt).await?);
+            }
+            Err(failed) => return Err(failed),
         }
+
         let first = self.old_claims().await?;
-        self.outcome.has_stopped_pools =
-            !is_back && pools.iter().any(|pool| node_pool::restore(pool).is_some());
-        if !is_back && !keep_nodes {
-            self.outcome.stopped = tokio::select! {
-                why = ostler::why_absent(&self.client, self.options.patience(), self.say) => why?,
-                () = &mut interrupt => Some(INTERRUPTED.to_owned()),
-            };
+        if is_back {
+            self.restore().await?
+        } else {
+            self.stop().await?
         }
-        if self.outcome.stopped.is_none() {
-            self.switch(&pools).await?;
-        }
+
         while !keep_nodes && self.outcome.stopped.is_none() {
             let all = self.old_claims().await?;
             if is_back && all.keys().any(|claim| !first.contains_key(claim)) {
@@ -135,7 +157,7 @@ impl Run<'_> {
                 break;
             }
             let batch = tokio::select! {
-                batch = self.choose(&all, &pools) => Some(batch?),
+                batch = self.choose(&all, &pools.0) => Some(batch?),
                 () = &mut interrupt => None,
             };
             match batch {
@@ -147,27 +169,92 @@ impl Run<'_> {
         if is_back {
             successor::release(&self.client).await?;
         }
-        self.conclude(interrupt).await
+        Ok(self.conclude(interrupt).await?)
     }
 
-    async fn switch(&mut self, pools: &[Value]) -> Result<(), KubeError> {
-        let is_back = self.options.is_back;
-        for pool in pools {
-            let patch = if is_back { node_pool::restore(pool) } else { Some(node_pool::stop(pool)) };
-            let (name, Some(patch)) = (name(pool), patch) else { continue };
-            let patched = node_pool::api(self.client.clone())
-                .patch(name, &PatchParams::default(), &Patch::Merge(patch))
-                .await;
-            patched.map_err(failed(&format!("change NodePool {name}")))?;
-            self.outcome.has_stopped_pools = !is_back;
-            let lost = if node_pool::budgets(pool).is_none() {
-                "; its own budgets were not saved, so set them again"
-            } else {
-                ""
-            };
-            (self.say)(&format!("NodePool {name} is {}{lost}", if is_back { "restored" } else { "stopped" }));
+    /// Chooses the NodePools, and makes sure that Ostler runs or has stopped.
+    async fn prepare(&mut self, pools: &NodePools, names: &Names) -> Result<(), Halt> {
+        self.chosen = switch::choose(pools, names)?;
+        if self.options.is_back && pools.0.is_empty() {
+            return Err(Halt::Refused("there is no NodePool that could take over".to_owned()));
+        }
+
+        self.outcome.is_partial =
+            self.options.is_back && !pools.names(node_pool::is_handed_over).is_subset(&self.chosen);
+        if self.options.keep_nodes || self.outcome.is_partial {
+            return Ok(());
+        }
+        if self.options.is_back {
+            (self.say)("waiting for Ostler to stop");
+            return self.ostler.until_stopped().await;
+        }
+
+        (self.say)("waiting for Ostler to answer");
+        let reply = self.ostler.ask_anywhere(&HandoverQuestion::default()).await?;
+        if let HandoverVerdict::Held(why) = reply.verdict() {
+            return Err(Halt::Refused(why));
+        }
+        if matches!(reply, Reply::NoNode) {
+            (self.say)("the cluster has no node through which Ostler could be asked; make sure that it runs");
+        }
+
+        // Pools that were written by hand name no NodePool. Then only the question about each node shows what they cover.
+        let served = reply.coverage().map(|coverage| &coverage.node_pools & &self.chosen).unwrap_or_default();
+        if names.is_empty() && !served.is_empty() {
+            let others = &self.chosen - &served;
+            self.outcome.advice =
+                section("Ostler has no pool for these NodePools, so they stay as they are", others);
+            self.chosen = served;
         }
         Ok(())
+    }
+
+    async fn stop(&mut self) -> Result<(), KubeError> {
+        self.outcome.has_stopped_pools |= !self.chosen.is_empty();
+        self.outcome.advice.extend(switch::stop(&self.client, &self.chosen).await?);
+        self.chosen.iter().for_each(|name| (self.say)(&format!("NodePool {name} is stopped")));
+
+        let checked = switch::ostlers_problems(&self.ostler, &self.chosen).await;
+        for (pool, why) in self.tolerate(checked)? {
+            if why == switch::NO_POOL && !self.options.keep_nodes {
+                (self.say)(&format!(
+                    "warning: no pool of Ostler is made from {pool}, so other pools must suit its pods"
+                ));
+            } else {
+                self.outcome.problems.insert(pool, why);
+            }
+        }
+        Ok(())
+    }
+
+    async fn restore(&mut self) -> Result<(), KubeError> {
+        let restored = switch::restore(&self.client, &self.chosen).await?;
+        restored.patches.keys().for_each(|name| (self.say)(&format!("NodePool {name} is restored")));
+        if let Some(failure) = restored.failure {
+            return Err(failure);
+        }
+
+        self.outcome.advice.extend(restored.advice());
+        self.outcome.problems =
+            switch::karpenters_problems(&self.client, &self.chosen, &restored, self.ostler.patience())
+                .await?;
+        if self.options.keep_nodes || self.outcome.is_partial {
+            let checked = switch::Remainder::of(&self.ostler, &self.chosen).await;
+            let remainder = self.tolerate(checked)?;
+            self.outcome.problems.extend(remainder.problems);
+        }
+        Ok(())
+    }
+
+    /// `--keep-nodes` is the last resort, so it must work even if Ostler cannot be asked.
+    fn tolerate<T: Default>(&self, checked: Result<T, KubeError>) -> Result<T, KubeError> {
+        match checked {
+            Err(error) if self.options.keep_nodes => {
+                (self.say)(&format!("warning: the result is not checked: {error}"));
+                Ok(T::default())
+            }
+            checked => checked,
+        }
     }
 
     /// The claims of the side that hands over, by name.
@@ -175,7 +262,9 @@ impl Run<'_> {
         let selector = if self.options.is_back { POOL.to_owned() } else { format!("{NODE_POOL},!{POOL}") };
         let listed = self.claims.list(&ListParams::default().labels(&selector)).await;
         let listed = listed.map_err(failed("list the NodeClaims"))?;
-        Ok(listed.into_iter().map(|claim| (claim.name_any(), claim)).collect())
+        let is_chosen =
+            |claim: &DynamicObject| self.takes_all_nodes || self.chosen.contains(switch::origin_of(claim));
+        Ok(listed.into_iter().filter(is_chosen).map(|claim| (claim.name_any(), claim)).collect())
     }
 
     /// The next nodes to drain. There are none if all have been tried, or if nobody would launch a node.
@@ -197,9 +286,9 @@ impl Run<'_> {
                 Some(why) => HandoverVerdict::Unplaced(why),
                 None if old.pods.is_empty() => HandoverVerdict::Placed,
                 None if self.options.is_back => {
-                    karpenter::judge(self.connection, &self.client, &old, self.options.patience()).await?
+                    karpenter::judge(&self.client, &self.chosen, &old, self.ostler.patience()).await?
                 }
-                None => ostler::judge(&self.client, &old, &batch, self.options.patience()).await?,
+                None => ostler::judge(&self.ostler, &old, &batch).await?,
             };
             match verdict {
                 HandoverVerdict::Placed => batch.push(old),
@@ -255,7 +344,7 @@ impl Run<'_> {
             .for_each(|claim| (self.say)(&format!("making room for the pods of {}", claim.name_any())));
 
         if !self.options.is_back {
-            match ostler::launch_first(&self.client, batch, limit).await? {
+            match ostler::launch_first(&self.ostler.within(limit), batch).await? {
                 HandoverVerdict::Placed => {}
                 HandoverVerdict::Unplaced(why) => return Ok(Drain::Refused(why)),
                 HandoverVerdict::Held(why) => return Ok(Drain::Failed(why)),

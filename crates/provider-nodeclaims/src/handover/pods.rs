@@ -7,9 +7,10 @@ use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use kube::core::GroupVersionKind;
 use kube::{Client, ResourceExt};
 use ostler_kube_client::KubeError;
+pub(super) use ostler_kube_client::handover::is_ostler;
 use std::collections::BTreeSet;
 
-const ALIVE: &str = "status.phase!=Succeeded,status.phase!=Failed";
+pub(super) const ALIVE: &str = "status.phase!=Succeeded,status.phase!=Failed";
 
 /// What a controller says of its number of pods.
 pub(super) struct Replicas {
@@ -21,10 +22,14 @@ pub(super) struct Replicas {
 pub(super) async fn on_node(client: &Client, node: &str) -> Result<Vec<Pod>, KubeError> {
     let here = ListParams::default().fields(&format!("spec.nodeName={node},{ALIVE}"));
     let mut pods: Vec<Pod> = Api::all(client.clone()).list(&here).await.map_err(failed("list pods"))?.items;
-    let is_of_node =
-        |pod: &Pod| controller(pod).is_some_and(|owner| matches!(&*owner.kind, "DaemonSet" | "Node"));
-    pods.retain(|pod| !is_leaving(pod) && !is_of_node(pod));
+    pods.retain(is_movable);
     Ok(pods)
+}
+
+/// Whether it would need another node if its own went.
+pub(super) fn is_movable(pod: &Pod) -> bool {
+    let is_of_node = controller(pod).is_some_and(|owner| matches!(&*owner.kind, "DaemonSet" | "Node"));
+    !is_leaving(pod) && !is_of_node
 }
 
 /// All pods that have not ended, and have the same controller as one of these.
@@ -69,11 +74,6 @@ pub(super) fn examples(pods: &[Pod]) -> Vec<&Pod> {
 
 pub(super) fn are_siblings(one: &Pod, other: &Pod) -> bool {
     controller(one).map(|owner| &owner.uid) == controller(other).map(|owner| &owner.uid)
-}
-
-/// Whether it runs Ostler, as those of the chart and of `deploy/ostler.yaml` do.
-pub(super) fn is_ostler(pod: &Pod) -> bool {
-    pod.labels().get("app.kubernetes.io/name").is_some_and(|name| name == "ostler")
 }
 
 /// Whether another one of these pods is ready to do its work.

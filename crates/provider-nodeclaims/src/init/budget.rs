@@ -18,9 +18,12 @@ const STARTS_MAX: usize = 24;
 pub(super) fn of_pool(source: &mut Source<'_>) -> Result<Vec<Value>, Invalid> {
     const AT: &str = "/spec/disruption/budgets";
     source.list(AT)?;
-    let Some(budgets) = node_pool::budgets(source.object) else {
-        source.note("it was stopped without saving its budgets, so its nodes are never removed. Restore them, and convert it again");
-        return Ok(Vec::new());
+    let budgets = match node_pool::budgets(source.object) {
+        Ok(budgets) => budgets,
+        Err(why) => {
+            source.note(&format!("its nodes are never removed, because {why}, and convert it again"));
+            return Ok(Vec::new());
+        }
     };
     let mut converted = Vec::new();
     for (n, budget) in budgets.as_array().into_iter().flatten().enumerate() {

@@ -84,8 +84,11 @@ fn size(source: &mut Source<'_>, offerings: &mut Vec<PricedType>, pool: &mut Val
     if !matches!(source.at("/spec/limits"), Value::Null | Value::Object(_)) {
         return Err(source.invalid("/spec/limits", "must be resources and their quantities"));
     }
+    if let Err(why) = node_pool::limits(source.object) {
+        source.note(&format!("its limits are not all known, because {why}, and convert it again"));
+    }
     let mut limits = Vec::new();
-    for (resource, limit) in node_pool::limits(source.object) {
+    for (resource, limit) in node_pool::known_limits(source.object) {
         let at = format!("/spec/limits/{}", resource.replace('/', "~1"));
         let amount = quantity(&resource, &text(&limit)).map_err(|why| source.invalid(&at, &why))?;
         limits.push((resource, text(&limit), amount));

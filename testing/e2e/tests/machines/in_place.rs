@@ -215,7 +215,7 @@ impl<'a> Switch<'a> {
             "No node is due",
         ];
         self.shell.run(printed(PAGE, "Switch")[1], 0, &shown).await;
-        self.shell.run(self.back, 1, &["stop it first"]).await;
+        self.shell.run(&format!("{} --timeout 1s", self.back), 1, &["stop it first"]).await;
         assert_eq!(self.metadata(), before);
 
         self.stop_at("nodes", self.there).await;
@@ -228,6 +228,7 @@ impl<'a> Switch<'a> {
     async fn nodes_that_do_not_fit_are_kept(&self) {
         let mut ostler = self.start(&self.converted.replace("values: [c-4x", "values: [c-8x")).await;
         self.shell.run(self.there, 1, &["Handed 0 nodes", "no offering has its type (c-4x"]).await;
+        self.shell.until_status_has(&format!("no autoscaler removes the {} nodes", self.nodes)).await;
         ostler.kill().await.expect("Ostler stops");
 
         let mut ostler = self.start(&self.converted.replace("max: 1000", "max: 1")).await;

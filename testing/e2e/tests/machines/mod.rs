@@ -6,6 +6,7 @@ mod handover;
 mod in_place;
 mod kuberay;
 mod nodeclaims;
+mod one_node_pool;
 mod pods;
 mod prices;
 mod read_only;

@@ -119,9 +119,13 @@ impl<'a> Shell<'a> {
         .await;
     }
 
+    pub(crate) fn api_url(&self) -> String {
+        format!("http://{}", self.api)
+    }
+
     /// What the running Ostler's API answers; empty while it does not.
     pub(crate) fn fetch(&self, path: &str) -> String {
-        let answer = ureq::get(format!("http://{}{path}", self.api)).call();
+        let answer = ureq::get(format!("{}{path}", self.api_url())).call();
         answer.and_then(|mut answer| answer.body_mut().read_to_string()).unwrap_or_default()
     }
 

@@ -5,38 +5,28 @@
 
 mod back;
 mod marks;
+mod pods;
 mod there;
 
-pub use back::GiveBack;
+pub use back::{GiveBack, Released};
 pub use there::TakeOver;
 
 use super::old::node_name;
+use super::switch;
 use crate::claim::kind;
-use crate::node_pool;
 use crate::origin::NodePools;
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, DynamicObject, ListParams, Patch, PatchParams};
 use kube::{Client, ResourceExt};
-use ostler_kube_client::convert::name;
 use ostler_kube_client::handover::{failed, unless_gone};
 use ostler_kube_client::{KubeError, Permission, list_all, require};
+use ostler_model::counted;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use tokio::task::JoinSet;
 
 /// So many nodes change hands at the same time.
 const AT_ONCE: usize = 10;
-
-/// How far a handover came.
-#[derive(Debug, Default)]
-pub struct Outcome {
-    /// How many nodes have changed hands.
-    pub changed: usize,
-    /// The NodeClaims that have not, each with the reason.
-    pub left: BTreeMap<String, String>,
-    /// Further lines for people.
-    pub advice: Vec<String>,
-}
 
 /// A claim, and its node once that has registered.
 struct Machine {
@@ -57,7 +47,11 @@ async fn begin(client: &Client) -> Result<NodePools, KubeError> {
     let wanted = kinds.into_iter().flat_map(both).chain([Permission::new("get", "", "nodes", None)]);
     require(client, wanted.collect(), "docs/providers/karpenter.md").await?;
 
-    NodePools::read(client).await.map_err(failed("list the NodePools"))
+    switch::read(client).await
+}
+
+fn summary(owner: &str, changed: usize, left: usize) -> String {
+    format!("Handed {} over to {owner}, {left} left", counted(changed, "node"))
 }
 
 /// Those that are not being deleted.
@@ -73,12 +67,6 @@ async fn machines(client: &Client) -> Result<Vec<Machine>, KubeError> {
     Ok(staying
         .map(|claim| Machine { node: node_name(&claim).and_then(|name| nodes.remove(name)), claim })
         .collect())
-}
-
-async fn patch_node_pool(client: &Client, pool: &Value, patch: Value) -> Result<(), KubeError> {
-    let patched =
-        node_pool::api(client.clone()).patch(name(pool), &PatchParams::default(), &Patch::Merge(patch)).await;
-    patched.map(drop).map_err(failed(&format!("change NodePool {}", name(pool))))
 }
 
 /// The writes of each machine happen in their order.

@@ -1,18 +1,20 @@
 //! From Karpenter to Ostler.
 
-use super::{Machine, Outcome, Write, begin, machines, marks, patch_node_pool, write_all};
+use super::{Machine, Write, begin, machines, marks, pods, summary, write_all};
 use crate::handover::POLL;
+use crate::handover::switch::{self, Names, Problems};
 use crate::origin::NodePools;
 use crate::{node_pool, renewal};
 use k8s_openapi::api::core::v1::Node;
-use kube::{Client, ResourceExt};
+use kube::ResourceExt;
 use ostler_kube_client::convert::name;
-use ostler_kube_client::handover::{Halt, patience, prospects, removals, section};
+use ostler_kube_client::handover::{
+    Coverage, Forecast, Halt, Ostler, Outcome, placement_warning, removals, section,
+};
 use ostler_kube_client::{age, condition, now};
 use ostler_model::kube::{Adoption, NODE_POOL, Prospect};
-use ostler_model::{Millis, NodeId, counted};
+use ostler_model::{Millis, counted};
 use serde_json::Value;
-use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -22,11 +24,15 @@ const STARTS_WITHIN: Millis = Millis::secs(900);
 /// A takeover that has been checked, and has changed nothing yet.
 #[expect(missing_debug_implementations, reason = "a client has none")]
 pub struct TakeOver {
-    client: Client,
+    ostler: Ostler,
     timeout: Duration,
     pools: NodePools,
+    /// The NodePools to take over.
+    chosen: Names,
+    /// Those that were to be taken over too, but for which Ostler has no pool.
+    unserved: Names,
     machines: Vec<Machine>,
-    prospects: BTreeMap<NodeId, Prospect>,
+    forecast: Forecast,
     asked_at: ostler_model::Timestamp,
 }
 
@@ -40,25 +46,82 @@ enum Fate<'t> {
     /// It can probably be adopted in a moment.
     Later(&'t str),
     Left(&'t str),
-    /// A disruption that has begun goes on.
-    Disrupted,
 }
 
 impl TakeOver {
+    /// Without `names`, it takes all NodePools for which Ostler has a pool.
+    ///
     /// # Errors
     /// A permission is missing, no Ostler would take over, or the API server failed.
-    pub async fn prepare(client: Client, timeout: Duration) -> Result<Self, Halt> {
-        let pools = begin(&client).await?;
-        let machines = machines(&client).await?;
+    pub async fn prepare(ostler: Ostler, names: &Names, timeout: Duration) -> Result<Self, Halt> {
+        let pools = begin(ostler.client()).await?;
+        let fixed = pools.names(node_pool::is_static);
+        let wanted = &switch::choose(&pools, names)? - &fixed;
+        if let Some(name) = names.intersection(&fixed).next() {
+            let why = format!("NodePool {name} is static. Without --in-place, its pods move to other nodes");
+            return Err(Halt::Refused(why));
+        }
 
-        let mut takeover =
-            Self { client, timeout, pools, machines, prospects: BTreeMap::new(), asked_at: now() };
+        // An Ostler that follows the NodePools needs a moment for a new one.
+        let missing = |coverage: &Coverage| {
+            let required = if wanted.is_disjoint(&coverage.node_pools) { &wanted } else { names };
+            required.difference(&coverage.node_pools).next().cloned()
+        };
+        let coverage = ostler.coverage(|coverage| missing(coverage).is_none()).await?;
+        if let Some(name) = missing(&coverage) {
+            let why = format!(
+                "Ostler has no pool that can launch the nodes of NodePool {name}; see `ostler status`"
+            );
+            return Err(Halt::Refused(why));
+        }
+
+        let mut takeover = Self {
+            chosen: &wanted & &coverage.node_pools,
+            unserved: &wanted - &coverage.node_pools,
+            machines: machines(ostler.client()).await?,
+            forecast: Forecast::default(),
+            asked_at: now(),
+            ostler,
+            timeout,
+            pools,
+        };
         takeover.ask_ostler().await?;
         Ok(takeover)
     }
 
     /// What it will do, for people.
-    pub fn preview(&self) -> Vec<String> {
+    pub async fn preview(&self) -> Vec<String> {
+        let (client, ostlers) = (self.ostler.client(), self.ostlers());
+        [
+            self.preview_of_node_pools(),
+            self.preview_of_nodes(),
+            pods::preview(client, &self.pools, &ostlers, &self.forecast.coverage.stranded).await,
+            Vec::from_iter(placement_warning(client, &self.forecast).await),
+        ]
+        .concat()
+    }
+
+    fn preview_of_node_pools(&self) -> Vec<String> {
+        let stopped = self.pools.among(&self.chosen).map(|pool| match node_pool::unknown_settings(pool) {
+            Some(why) => format!("{}: the way back cannot restore it, because {why}", name(pool)),
+            None => name(pool).to_owned(),
+        });
+
+        let others = &self.pools.names(|_| true) - &self.ostlers();
+        let fixed = &others & &self.pools.names(node_pool::is_static);
+        let staying = others.difference(&fixed).map(|name| {
+            let remark = if self.unserved.contains(name) { ": Ostler has no pool for it" } else { "" };
+            format!("{name}{remark}")
+        });
+        [
+            section("NodePools to stop", stopped),
+            section("NodePools that stay with Karpenter", staying),
+            section("Static NodePools, which stay with Karpenter", fixed),
+        ]
+        .concat()
+    }
+
+    fn preview_of_nodes(&self) -> Vec<String> {
         let (mut adopted, mut due, mut left, mut deadlines) =
             (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for (machine, pool, fate) in self.fates() {
@@ -76,20 +139,14 @@ impl TakeOver {
                 }
                 Fate::Later(why) => adopted.push(format!("nodeclaim/{claim}, later: {why}")),
                 Fate::Left(why) => left.push(format!("nodeclaim/{claim}: {why}")),
-                Fate::Disrupted => left.push(format!("nodeclaim/{claim}: Karpenter is removing it")),
             }
         }
 
-        let stopped = self.dynamic_pools().map(|pool| name(pool).to_owned());
-        let fixed =
-            self.pools.0.iter().filter(|pool| node_pool::is_static(pool)).map(|pool| name(pool).to_owned());
         let expiry = deadlines.into_iter().min().map(|(at, claim)| {
             let hours = counted((at.since(now()).0 / 3_600_000) as usize, "hour");
             format!("Karpenter still ends these nodes at their expireAfter, first {claim} in {hours}. Ostler renews them earlier, unless something keeps them.")
         });
         [
-            section("NodePools to stop", stopped),
-            section("Static NodePools, which stay with Karpenter", fixed),
             section("Nodes to adopt", adopted),
             Vec::from_iter(expiry),
             section("Nodes to leave as they are", left),
@@ -98,61 +155,67 @@ impl TakeOver {
         .concat()
     }
 
-    /// Stops the NodePools, and adopts their nodes until none is new.
+    /// Stops the NodePools, adopts their nodes, and checks that Ostler has taken over.
     ///
     /// # Errors
     /// Ostler has stopped answering, or the API server failed.
     pub async fn carry_out(mut self) -> Result<Outcome, Halt> {
-        for pool in self.dynamic_pools() {
-            patch_node_pool(&self.client, pool, node_pool::stop(pool)).await?;
-        }
+        let advice = switch::stop(self.ostler.client(), &self.chosen).await?;
+        let changed = self.adopt_nodes().await?;
 
+        let mut problems = Problems::new();
+        for (machine, _, fate) in self.fates() {
+            if let Fate::Later(why) | Fate::Left(why) = fate {
+                problems.insert(format!("nodeclaim/{}", machine.claim.name_any()), why.to_owned());
+            }
+        }
+        let summary = summary("Ostler", changed, problems.len());
+
+        let abandoned = &self.unserved & &self.pools.names(node_pool::is_stopped);
+        problems.extend(abandoned.iter().map(|name| switch::problem(name, switch::NO_POOL)));
+        problems.extend(switch::ostlers_problems(&self.ostler, &self.chosen).await?);
+        Ok(Outcome { summary, problems, advice })
+    }
+
+    /// Goes on until no node is new or may still be adopted. Returns how many were adopted.
+    async fn adopt_nodes(&mut self) -> Result<usize, Halt> {
         let deadline = Instant::now() + self.timeout;
-        let mut outcome = Outcome::default();
+        let mut changed = 0;
         loop {
             // Karpenter needs a moment to notice that the NodePools are stopped.
             tokio::time::sleep(POLL).await;
-            self.machines = machines(&self.client).await?;
+            self.machines = machines(self.ostler.client()).await?;
 
             let writes = self.writes();
             let is_waiting = self.fates().any(|(.., fate)| matches!(fate, Fate::Later(_)));
             let is_done = writes.is_empty() && !is_waiting;
-            outcome.changed += writes.len();
-            write_all(&self.client, writes).await?;
+            changed += writes.len();
+            write_all(self.ostler.client(), writes).await?;
 
             if is_done || Instant::now() >= deadline {
-                break;
+                return Ok(changed);
             }
             if is_waiting {
                 self.ask_ostler().await?;
             }
         }
-
-        for (machine, _, fate) in self.fates() {
-            if let Fate::Later(why) | Fate::Left(why) = fate {
-                outcome.left.insert(machine.claim.name_any(), why.to_owned());
-            }
-        }
-        let patch = self.dynamic_pools().next().map(node_pool::patch_for_git);
-        outcome.advice = section("If GitOps manages the NodePools, add this to their manifests", patch);
-        Ok(outcome)
     }
 
     async fn ask_ostler(&mut self) -> Result<(), Halt> {
-        let names = self.dynamic_pools().map(|pool| name(pool).to_owned()).collect();
         self.asked_at = now();
-        self.prospects = prospects(&self.client, names, patience(self.timeout)).await?;
+        self.forecast = self.ostler.forecast(self.ostlers()).await?;
         Ok(())
     }
 
-    fn dynamic_pools(&self) -> impl Iterator<Item = &Value> {
-        self.pools.0.iter().filter(|pool| !node_pool::is_static(pool))
+    /// The NodePools that are Ostler's afterwards.
+    fn ostlers(&self) -> Names {
+        &self.chosen | &self.pools.names(node_pool::is_handed_over)
     }
 
     fn fates(&self) -> impl Iterator<Item = (&Machine, &Value, Fate<'_>)> {
         self.machines.iter().filter(|machine| !marks::is_marked(&machine.claim)).filter_map(|machine| {
-            let own = machine.claim.labels().get(NODE_POOL)?;
-            Some((machine, self.dynamic_pools().find(|pool| name(pool) == own)?, self.fate(machine)))
+            let own = self.chosen.get(machine.claim.labels().get(NODE_POOL)?)?;
+            Some((machine, self.pools.get(own)?, self.fate(machine)))
         })
     }
 
@@ -169,9 +232,10 @@ impl TakeOver {
             .flat_map(|spec| spec.taints.iter().flatten())
             .any(|taint| taint.key == "karpenter.sh/disrupted")
         {
-            return Fate::Disrupted;
+            // Karpenter gives a disruption up if the replacement fails, and then keeps the node.
+            return Fate::Later("Karpenter has begun to remove it");
         }
-        match self.prospects.get(node.name_any().as_str()) {
+        match self.forecast.nodes.get(node.name_any().as_str()) {
             Some(Prospect::Managed { adoption: Some(adoption), removal }) => {
                 Fate::Adopted { node, adoption, removal: removal.as_deref() }
             }

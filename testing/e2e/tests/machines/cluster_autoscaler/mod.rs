@@ -46,10 +46,21 @@ async fn the_manual_leads_there_and_back() {
 
     shell.run(convert, 0, &["ec2:DescribeInstances"]).await;
     shell.run(check, 0, &[]).await;
-    let mut ostler = shell.start(run, &shell.read("ostler.yaml")).await;
-
+    let converted = shell.read("ostler.yaml");
     let replicas = || shell.kubectl("get -n kube-system deployment autoscaler -o jsonpath={.spec.replicas}");
-    shell.run(dry_run, 0, &["helm-general: 1 instance", "Ostler manages 1 node"]).await;
+
+    // With this file, the GPU group has no pool, and the other group has a node too many.
+    let lacking = converted
+        .replace(&format!("auto_scaling_group: {GPU}"), "auto_scaling_group: other")
+        .replace("kind: kubernetes\n", "kind: kubernetes\n    max_nodes: 0\n");
+    let mut ostler = shell.start(run, &lacking).await;
+    shell.until_status_has("Cluster Autoscaler (kube-system/autoscaler) runs").await;
+    shell.run(there, 1, &["nobody would scale them", GPU, "Nothing was changed"]).await;
+    assert!(!shell.kubectl("get nodes -o yaml").contains("ostler.dev/drain"));
+    ostler.kill().await.expect("Ostler stops");
+
+    let mut ostler = shell.start(run, &converted).await;
+    shell.run(dry_run, 0, &["helm-general: 1 instance", "Ostler manages 1 node", "instance refresh"]).await;
     assert_eq!((replicas(), &cloud.eks("groups")), ("2".to_owned(), &before));
     for _ in 0..2 {
         shell.run(there, 0, &["is stopped"]).await;
@@ -60,10 +71,10 @@ async fn the_manual_leads_there_and_back() {
     deploy(&shell, "api", json!({"cpu": "3"}));
     register(&shell, cloud, GENERAL, 2).await;
     assert!(instances(cloud, GENERAL).iter().all(|one| one["ProtectedFromScaleIn"] == true));
-    a_managed_gpu_group_grows_and_waits_for_its_update(&shell, cloud).await;
+    a_managed_gpu_group_only_grows_during_its_update(&shell, cloud).await;
 
     ostler.kill().await.expect("Ostler stops");
-    shell.run(back, 0, &["helm-general: 2 instances"]).await;
+    shell.run(back, 0, &["helm-general: 2 instances", r#"{"spec":{"replicas":2}}"#]).await;
     let mut after = cloud.eks("groups");
     let added = after[GENERAL]["Instances"].as_array_mut().and_then(Vec::pop).expect("two instances");
     assert_eq!((replicas(), after, &added["ProtectedFromScaleIn"]), ("2".to_owned(), before, &json!(false)));
@@ -80,7 +91,7 @@ async fn all_setups_convert(shell: &Shell<'_>) {
     }
 }
 
-async fn a_managed_gpu_group_grows_and_waits_for_its_update(shell: &Shell<'_>, cloud: &Cloud) {
+async fn a_managed_gpu_group_only_grows_during_its_update(shell: &Shell<'_>, cloud: &Cloud) {
     deploy(shell, "train", json!({"nvidia.com/gpu": "1"}));
     register(shell, cloud, GPU, 1).await;
     shell.kubectl("wait --for=condition=Available --timeout=180s deployment/train");
@@ -88,10 +99,14 @@ async fn a_managed_gpu_group_grows_and_waits_for_its_update(shell: &Shell<'_>, c
 
     cloud.eks("status/helm/gpu/UPDATING");
     shell.until_status_has("is being updated by EKS").await;
+    shell.kubectl("scale deployment train --replicas=2");
+    register(shell, cloud, GPU, 2).await;
+    shell.kubectl("rollout status --timeout=180s deployment/train");
+
     shell.kubectl("delete deployment train --cascade=foreground");
     tokio::time::sleep(std::time::Duration::from_secs(8)).await;
     assert!(
-        instances(cloud, GPU).len() == 1 && !shell.kubectl("get nodes -o yaml").contains("ostler.dev/drain")
+        instances(cloud, GPU).len() == 2 && !shell.kubectl("get nodes -o yaml").contains("ostler.dev/drain")
     );
 
     cloud.eks("status/helm/gpu/ACTIVE");
