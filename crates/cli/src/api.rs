@@ -83,6 +83,14 @@ impl Api {
         Self::new(&args.api)
     }
 
+    /// A shadow's: at the address that is given, or else on this host, or else in the cluster that the command works on.
+    pub(crate) fn of_shadow(args: &TargetArgs) -> Result<Self, Trouble> {
+        if args.api.api == ApiArgs::DEFAULT_URL && direct::nothing_listens_by_default() {
+            return Self::in_cluster(args, cluster::Purpose::Read);
+        }
+        Self::new(&args.api)
+    }
+
     /// For an action, which must never reach a cluster only because its context happens to be the current one.
     pub(crate) fn to_act(args: &TargetArgs) -> Result<Self, Trouble> {
         if args.cluster.names_a_place() {
@@ -153,19 +161,7 @@ impl Api {
 
     /// A shadow's latest answer to `ostler handover`.
     pub(crate) fn handover_answer(&self) -> Result<serde_json::Value, Trouble> {
-        let url = &self.url;
-        let mut request = self.agent.get(format!("{url}/api/v1/handover"));
-        if let Some(token) = &self.token {
-            request = request.header("authorization", format!("Bearer {}", token.expose()));
-        }
-        let no_answer =
-            |error: ureq::Error| Trouble::NoAnswer { url: url.clone(), reason: error.to_string() };
-        let mut answer = request.call().map_err(no_answer)?;
-        if answer.status() == 401 {
-            return Err(Trouble::Refused { url: url.clone() });
-        }
-        let text = answer.body_mut().read_to_string().map_err(no_answer)?;
-        Ok(serde_json::from_str(&text).unwrap_or_default())
+        Ok(serde_json::from_slice(self.fetch("/api/v1/handover")?.body()).unwrap_or_default())
     }
 
     /// Returns once the action is in the store. Needs the admin token.

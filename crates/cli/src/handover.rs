@@ -1,7 +1,7 @@
 //! `ostler handover`: from Karpenter or Cluster Autoscaler to Ostler, or back.
 
 use crate::api::Api;
-use crate::args::ApiArgs;
+use crate::args::{ApiArgs, ClusterArgs, TargetArgs};
 use crate::exit::{Exit, Trouble, say};
 use crate::init::ConnectionArgs;
 use crate::out::Out;
@@ -72,9 +72,13 @@ impl HandoverArgs {
     }
 
     fn shadow(&self) -> Shadow {
-        let args = ApiArgs { api: self.api.api.clone(), token_file: self.api.token_file.clone() };
+        let api = ApiArgs { api: self.api.api.clone(), token_file: self.api.token_file.clone() };
+        let Connection { kubeconfig, context, .. } = self.connection();
+        let cluster = ClusterArgs { context, kubeconfig, namespace: None, release: None };
+
+        let args = TargetArgs { api, cluster };
         Arc::new(move || {
-            let answer = Api::new(&args).and_then(|api| api.handover_answer());
+            let answer = Api::of_shadow(&args).and_then(|api| api.handover_answer());
             answer.map(|json| serde_json::from_value(json).ok()).map_err(|trouble| trouble.to_string())
         })
     }
