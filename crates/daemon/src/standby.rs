@@ -148,6 +148,10 @@ impl ReadModel for Standby {
         Role::Standby { notice: self.notice(), leader }
     }
 
+    fn handover_answer(&self) -> serde_json::Value {
+        self.status.get().map(|status| status.handover_answer()).unwrap_or_default()
+    }
+
     fn admin(&self) -> Option<&dyn Admin> {
         Some(&**self.status.get()?)
     }
