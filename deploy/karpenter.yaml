@@ -6,17 +6,24 @@ rules:
 - apiGroups: [karpenter.sh]
   resources: [nodeclaims]
   verbs: [get, list, create, delete]
-# Ostler warns if Karpenter scales a NodePool too.
+# Ostler follows the NodePools, and warns if Karpenter scales one too.
 - apiGroups: [karpenter.sh]
   resources: [nodepools]
   verbs: [list]
-# Ostler reports node classes that are missing or not ready.
+# It reads the images, zones and disks of the node classes.
 - apiGroups: [karpenter.k8s.aws]
   resources: [ec2nodeclasses]
   verbs: [get]
 - apiGroups: [karpenter.azure.com]
   resources: [aksnodeclasses]
   verbs: [get]
+- apiGroups: [eks.amazonaws.com]
+  resources: [nodeclasses]
+  verbs: [get]
+# Karpenter's Service has the prices, and can be in any namespace.
+- apiGroups: [""]
+  resources: [services]
+  verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -225,11 +225,14 @@ impl Catalogue {
         let is_allowed = wish.on_types().all(|one| one.is_met_by(&machine.label(&one.key)) != Some(false))
             && wish.allows(identity.capacity)
             && wish.reaches(&identity.zone);
+        is_allowed.then(|| self.of_machines(wish, identity))
+    }
+
+    /// An offering that is there only for the machines that it has, whether or not it meets the requirements.
+    pub fn of_machines(&self, wish: &Wish, identity: &Identity) -> PricedType {
+        let machine = self.machine(&identity.instance_type);
         let resources = machine.offers(&wish.shape);
-        is_allowed.then(|| PricedType {
-            is_chosen: false,
-            ..self.offering(identity.clone(), machine.into(), resources)
-        })
+        PricedType { is_chosen: false, ..self.offering(identity.clone(), machine.into(), resources) }
     }
 
     fn offering(&self, identity: Identity, machine: Arc<MachineType>, resources: Resources) -> PricedType {

@@ -133,7 +133,20 @@ fn live(configuration: &Configuration, launch: bool) -> Result<LiveReport, Troub
         let path = configuration.store.kubernetes.is_none().then_some(&configuration.store.path);
         let store = path.and_then(|path| SqliteStore::open_to_read(path).ok());
         let store = store.as_ref().map(|store| store as &dyn Store);
+        let followed = ostler_daemon::with_node_pools(configuration.clone()).await;
+        let configuration = followed.as_ref().unwrap_or(configuration);
+
         let mut report = ostler_daemon::check(configuration, store).await;
+        if let Some(following) = &configuration.following {
+            let about = |message| LiveProblem {
+                kind: "workload",
+                name: following.workload.to_string(),
+                pool: None,
+                message,
+            };
+            report.problems.extend(followed.as_ref().err().map(|error| about(error.to_string())));
+            report.warnings.extend(configuration.warnings.iter().cloned().map(about));
+        }
         report.problems.extend(store.and_then(|store| lost_machines(store, configuration)));
         if launch && report.problems.iter().all(|problem| problem.kind != "provider") {
             let scratch = Scratch::new().map_err(trouble)?;

@@ -71,6 +71,11 @@ pub(crate) fn down(args: &DownArgs, out: &mut Out) -> Result<Exit, Trouble> {
     start_log(Format::Text, "error");
     let files = Files::new(args.configuration.clone(), Overrides::default());
     let mut configuration = files.read().map_err(Trouble::Configuration)?;
+    match runtime()?.block_on(ostler_daemon::with_node_pools(configuration.clone())) {
+        Ok(followed) => configuration = followed,
+        Err(_) if args.cluster_gone => {}
+        Err(error) => return Err(trouble(error)),
+    }
     // A shadow has launched nothing.
     configuration.workloads.retain(|workload| !workload.policy.is_shadow());
     let mut args = args.clone();

@@ -5,7 +5,7 @@ use crate::configuration::read_file;
 use crate::exit::{Exit, Trouble, say};
 use crate::files;
 use crate::out::Out;
-use crate::run::runtime;
+use crate::run::{runtime, trouble};
 use crate::table::table;
 use clap::Args;
 use ostler_catalogue::{PricedType, Source};
@@ -62,7 +62,9 @@ pub(crate) fn offerings(args: &OfferingsArgs, out: &mut Out) -> Result<Exit, Tro
     let loaded = ostler_config::load(&text, &args.file, &env, &read_file, &overrides);
     let loaded = loaded.map_err(|mistakes| Trouble::Configuration(mistakes.to_string()))?;
     loaded.warnings.iter().for_each(|warning| say(&warning.to_string()));
-    let mut config = loaded.configuration;
+    let mut config =
+        runtime()?.block_on(ostler_daemon::with_node_pools(loaded.configuration)).map_err(trouble)?;
+    config.warnings.iter().for_each(|warning| say(&format!("warning: {warning}")));
     if args.live {
         let (priced, problems) = runtime()?.block_on(ostler_daemon::at_live_prices(&config));
         problems

@@ -115,9 +115,12 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
     let take_store = async {
         let mut store = ostler_daemon::open_store(&store_config).await.map_err(trouble)?;
         let term = ostler_daemon::acquire(&mut *store, lease).await.map_err(trouble)?;
-        crate::leadership::with_same_sites(store, term, &configuration)
+        let (store, term) = crate::leadership::with_same_sites(store, term, &configuration)?;
+        // Only now, because a standby may have waited for weeks.
+        let followed = ostler_daemon::follow_node_pools(configuration, reloads).await.map_err(trouble)?;
+        Ok::<_, Trouble>((store, term, followed))
     };
-    let (store, term) = tokio::select! {
+    let (store, term, (configuration, reloads)) = tokio::select! {
         store = take_store => store?,
         () = &mut shutdown => return Ok(Exit::Done),
     };

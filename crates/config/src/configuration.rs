@@ -38,8 +38,10 @@ pub struct Configuration {
     pub api: ApiConfig,
     /// Time limits of calls to workloads and providers.
     pub deadlines: Deadlines,
-    /// For `ostler status`, where nobody would see them otherwise: what is wrong with a RayCluster.
+    /// For `ostler status`, where nobody would see them otherwise: what is wrong with a RayCluster or a NodePool.
     pub warnings: Vec<String>,
+    /// The workload whose pools are Karpenter's NodePools.
+    pub following: Option<crate::Following>,
 }
 
 /// Something that is scaled.

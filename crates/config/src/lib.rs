@@ -16,6 +16,7 @@ mod diagnostic;
 mod document;
 mod duration;
 mod file;
+mod following;
 mod hash;
 mod headroom;
 mod idle_stop;
@@ -56,6 +57,7 @@ pub use configuration::*;
 pub use diagnostic::{Code, Diagnostic, Diagnostics, Place, Severity};
 pub use document::{error_table, reference_page, schema};
 pub use duration::parse_duration;
+pub use following::{Following, NodePoolSettings};
 pub use kuberay::{KubeRayOptions, load_kuberay, load_kuberay_manifests};
 pub use manifests::{Manifest, load_manifests};
 pub use requirements::Selected;
@@ -81,7 +83,7 @@ pub struct Loaded {
 }
 
 /// Reads `ostler.yaml`. `file` is its path, `env` looks up an environment variable, and `read` reads another file that the
-/// configuration names, or says why it cannot.
+/// configuration names, or says why it cannot. The pools of followed NodePools are added by [`Following::with`].
 ///
 /// # Errors
 /// All problems, if at least one is an error.
@@ -91,6 +93,17 @@ pub fn load(
     env: &dyn Fn(&str) -> Option<String>,
     read: &dyn Fn(&Path) -> Result<String, String>,
     overrides: &Overrides,
+) -> Result<Loaded, Diagnostics> {
+    following::load(text, file, env, read, overrides)
+}
+
+fn load_once(
+    text: &str,
+    file: &Path,
+    env: &dyn Fn(&str) -> Option<String>,
+    read: &dyn Fn(&Path) -> Result<String, String>,
+    overrides: &Overrides,
+    node_pools: following::NodePools<'_>,
 ) -> Result<Loaded, Diagnostics> {
     let file = File::new(file, text, env, overrides);
     let root = yaml::parse(text, Dialect::Ostler, &file);
@@ -106,6 +119,13 @@ pub fn load(
             "run it with `ostler sim`",
         );
         None
+    } else if let Some(merged) = root.as_ref().and_then(|root| following::merge(root, &file, node_pools)) {
+        let (following, warnings) = (Some(merged.following), merged.warnings);
+        ostler::read(&Cursor::root(&file, Some(&merged.root)), read).map(|all| Configuration {
+            following,
+            warnings,
+            ..all
+        })
     } else {
         root.as_deref().and_then(|root| ostler::read(&Cursor::root(&file, Some(root)), read))
     };

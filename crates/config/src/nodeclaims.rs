@@ -46,6 +46,11 @@ settings! {
         hash_version: Option<String> = ("none");
         /// Renew the nodes whose image or node class has changed.
         renew_drifted: bool = true;
+        /// `follow_node_pools` sets this. Nodes that the pool no longer allows then stay until Karpenter reports their drift.
+        followed: bool = false;
+        /// `follow_node_pools` sets this to the time of the NodePool's last change. Older nodes that have drifted from the
+        /// NodePool are renewed.
+        changed_at: Option<String> = ("none");
     }
 
     /// Refers to a node class, such as `{group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}`.

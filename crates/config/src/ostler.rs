@@ -99,6 +99,7 @@ pub(crate) fn read(root: &Cursor<'_>, read_file: ReadFile<'_>) -> Option<Configu
         api,
         deadlines: settings.deadlines,
         warnings: Vec::new(),
+        following: None,
     })
 }
 

@@ -10,7 +10,8 @@ use ostler_model::kube::quantity::{NANO, nanos};
 /// Kubernetes names its own resources without a `/`, and those of devices with one.
 pub(crate) fn node_resource(at: &Cursor<'_>) -> Option<Quantity> {
     const OWN: [&str; 4] = ["cpu", "memory", "pods", "ephemeral-storage"];
-    if !OWN.contains(&at.key) && !at.key.starts_with("hugepages-") && !at.key.contains('/') {
+    let counts_nodes = at.key == "nodes" && at.is_under("limits") && at.is_under("pools");
+    if !counts_nodes && !OWN.contains(&at.key) && !at.key.starts_with("hugepages-") && !at.key.contains('/') {
         let hint = match at.key.to_ascii_lowercase().as_str() {
             "gpu" | "gpus" => "did you mean `nvidia.com/gpu`?".to_owned(),
             lower => suggest(lower, OWN),

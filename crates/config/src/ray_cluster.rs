@@ -160,6 +160,7 @@ pub(crate) fn read(root: &Cursor<'_>) -> Option<Configuration> {
         api: service::api(Settings::read(&nothing), &nothing),
         deadlines: Settings::read(&nothing),
         warnings: Vec::new(),
+        following: None,
     })
 }
 

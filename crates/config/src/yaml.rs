@@ -100,6 +100,30 @@ impl Node {
         Self { at, value, weight, is_octal: false }
     }
 
+    /// A value that is not written in the file. Its problems are reported at this place.
+    pub(crate) fn of_json(json: &serde_json::Value, at: Place) -> Rc<Self> {
+        use serde_json::Value as Json;
+        let value = match json {
+            Json::Null => Value::Null,
+            Json::Bool(flag) => Value::Flag(*flag),
+            Json::Number(number) => {
+                let text = number.to_string();
+                text.parse().map_or(Value::Decimal(text), Value::Integer)
+            }
+            Json::String(text) => Value::Text(text.clone()),
+            Json::Array(items) => Value::List(items.iter().map(|item| Self::of_json(item, at)).collect()),
+            Json::Object(map) => {
+                let entry = |(key, value): (&String, &Json)| Entry {
+                    key: key.clone(),
+                    key_at: at,
+                    value: Self::of_json(value, at),
+                };
+                Value::Map(map.iter().map(entry).collect())
+            }
+        };
+        Rc::new(Self::new(at, value))
+    }
+
     /// Completes "must be a number, not …".
     pub(crate) fn describe(&self) -> &'static str {
         match self.value {

@@ -9,7 +9,7 @@ use crate::offers::{Answers, Known, complete};
 use crate::prices::{self, Market};
 use crate::restrictions::Restrictions;
 use crate::sites;
-use ostler_config::{Configuration, OfferingConfig, ProviderConfig};
+use ostler_config::{Configuration, OfferingConfig, ProviderConfig, WorkloadKind};
 use ostler_console::Wording;
 use ostler_engine::{Setup, Source};
 use ostler_lifecycle::State;
@@ -24,6 +24,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::Arc;
 use tokio::sync::Notify;
+
+/// No cluster has more schedulers, but each pod can name any.
+const SCHEDULERS_MAX: usize = 64;
 
 /// Providers by name.
 pub type Providers = BTreeMap<ProviderId, Arc<dyn Provider>>;
@@ -83,6 +86,8 @@ struct Parts {
     config: Option<Arc<Configuration>>,
     offers: Known,
     market: Market,
+    /// The schedulers that pods name, in the workload that takes any.
+    schedulers: BTreeSet<Arc<str>>,
     /// Machines have come or gone since the providers were last asked for their offers.
     machines_changed: bool,
     providers: Providers,
@@ -179,10 +184,12 @@ impl Connections {
             let kind = |c: &Configuration| {
                 c.workloads.iter().find(|w| w.id == workload.id).map(|w| (w.kind.clone(), w.access()))
             };
-            // How the nodes of a Kubernetes cluster are emptied is part of its policy.
+            // How the nodes of a Kubernetes cluster are emptied is part of its policy. A new client reads the whole
+            // cluster again, so the rest of the policy does not count.
             let emptied = |c: &Configuration| {
                 let found = c.workloads.iter().find(|w| w.id == workload.id)?;
-                found.policy.kubernetes().is_some().then(|| found.policy.clone())
+                let WorkloadKind::Kubernetes(kind) = &found.kind else { return None };
+                Some(crate::kubernetes::client(found, kind))
             };
             let same = old
                 .as_ref()
@@ -243,8 +250,17 @@ impl Connections {
     pub(crate) fn observed(&self, workload: &WorkloadId, cluster: &ostler_model::kube::Cluster) -> bool {
         let mut parts = self.parts.lock();
         let config = parts.config.clone();
-        config.is_some_and(|config| parts.market.follow_selectors(&config, workload, cluster))
-            && parts.complete()
+        let Some(config) = config else { return false };
+
+        let mut has_changed = parts.market.follow_selectors(&config, workload, cluster) && parts.complete();
+        if takes_any_scheduler(&config, workload) {
+            let all: BTreeSet<&Arc<str>> = cluster.specs.iter().map(|spec| &spec.scheduler).collect();
+            let named: BTreeSet<Arc<str>> = all.into_iter().take(SCHEDULERS_MAX).cloned().collect();
+            if !named.is_subset(&parts.schedulers) {
+                (parts.schedulers, has_changed) = (named, true);
+            }
+        }
+        has_changed
     }
 
     pub(crate) fn live_prices(&self) -> BTreeMap<ProviderId, ostler_catalogue::Live> {
@@ -430,6 +446,7 @@ impl Connections {
             .calls
             .values()
             .map(|calls| calls.restrictions())
+            .chain(parts.written.as_deref().map(Restrictions::of_followed))
             .reduce(Restrictions::merged)
             .unwrap_or_default()
     }
@@ -465,6 +482,9 @@ impl Connections {
                 for (_, pool) in restrictions.suspended.iter().filter(|(id, _)| *id == workload.id) {
                     kube.pools.entry(pool.into()).or_default().is_suspended = true;
                 }
+                if takes_any_scheduler(config, &workload.id) {
+                    kube.schedulers.extend(parts.schedulers.iter().cloned());
+                }
             }
             policy.install = policy.install || !workload.offerings.iter().all(joins);
             if policy.install {
@@ -492,6 +512,13 @@ impl Connections {
         };
         config.workloads.iter().map(setup).collect()
     }
+}
+
+fn takes_any_scheduler(config: &Configuration, workload: &WorkloadId) -> bool {
+    config
+        .following
+        .as_ref()
+        .is_some_and(|following| following.workload == *workload && following.takes_any_scheduler)
 }
 
 /// How each provider is called. One that stays as it was keeps its pace.

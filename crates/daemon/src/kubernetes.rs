@@ -80,7 +80,8 @@ pub(crate) async fn check_store(all: &Configuration) -> Option<LiveProblem> {
     let ClusterStore { connection: settings, namespace, name, .. } = all.store.kubernetes.as_ref()?;
     let keepers =
         all.providers.iter().filter(|(_, provider)| matches!(provider, ProviderConfig::ExternalGrpc(_)));
-    let keepers: Vec<&str> = keepers.map(|(id, _)| id.as_str()).collect();
+    let follower = all.following.iter().map(|following| following.provider.as_str());
+    let keepers: Vec<&str> = keepers.map(|(id, _)| id.as_str()).chain(follower).collect();
     let checked =
         ostler_store_kubernetes::check_permissions(&connection(settings), namespace, name, &keepers).await;
     Some(LiveProblem { kind: "store", name: name.clone(), pool: None, message: checked.err()?.to_string() })

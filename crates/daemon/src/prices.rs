@@ -130,6 +130,15 @@ impl Market {
             other => has_prices(other).then(String::new),
         };
         self.live.retain(|id, _| origin(old, id) == origin(new, id));
+
+        // The next plan must already know which images and zones a new node class has.
+        if let Some(following) = &new.following {
+            self.live
+                .entry(following.provider.clone())
+                .or_default()
+                .node_classes
+                .extend(following.node_classes.clone());
+        }
     }
 
     /// What is wrong with the sources, and how old their prices are.

@@ -1,5 +1,6 @@
 //! How providers overrule the configuration of their pools. The planner must know that before it plans a launch.
 
+use ostler_config::{Configuration, Following};
 use ostler_model::{Labels, Offering};
 use ostler_provider::{Listing, Minimums, Suspended, WithheldLabels};
 
@@ -18,6 +19,16 @@ impl Restrictions {
             suspended: listing.suspended.clone(),
             withheld_labels: listing.withheld_labels.clone(),
         }
+    }
+
+    /// The provider learns only with its next listing that a new pool is still Karpenter's. A shadow plans for all pools.
+    pub(crate) fn of_followed(config: &Configuration) -> Self {
+        let is_live = |following: &&Following| config.access_to(&following.provider).may_write();
+        let Some(following) = config.following.as_ref().filter(is_live) else { return Self::default() };
+
+        let pools =
+            following.with_karpenter.iter().map(|pool| (following.workload.clone(), pool.as_str().into()));
+        Self { suspended: pools.collect(), ..Self::default() }
     }
 
     pub(crate) fn merged(mut self, other: Self) -> Self {

@@ -103,9 +103,12 @@ impl ConvertedPools {
             }
         }
 
-        // Before the first handover both autoscalers launch, so that pods get nodes whichever of them the user stops.
+        // With a converted file, both autoscalers launch until the first handover, so
+        // that pods get nodes whichever of them the user stops.
         let converted: BTreeSet<String> = origins().map(|(_, origin)| origin.name.clone()).collect();
-        let has_begun = !self.is_shadow && node_pools.among(&converted).any(node_pool::is_handed_over);
+        let is_following = origins().any(|(_, origin)| origin.followed);
+        let has_begun =
+            !self.is_shadow && (is_following || node_pools.among(&converted).any(node_pool::is_handed_over));
         let karpenters = node_pools
             .names(|pool| has_begun && !node_pool::is_static(pool) && !node_pool::is_handed_over(pool));
         let suspended = origins().filter(|(_, origin)| karpenters.contains(&origin.name));
@@ -155,7 +158,7 @@ impl ConvertedPools {
 
         let mut unheeded = BTreeSet::new();
         for (claim, machine) in claims.into_iter().zip(machines) {
-            match drifts.why_outdated(claim) {
+            match drifts.why_outdated(claim).or_else(|| origin.why_outdated(claim)) {
                 None => unheeded.extend(drift(claim).map(|drift| drift.reason)),
                 why => machine.outdated = why,
             }

@@ -36,7 +36,7 @@ async fn read(client: kube::Client, class: &claim::NodeClass) -> Option<DynamicO
     Api::all_with(client, &kind).get(&class.name).await.ok()
 }
 
-fn of_status(status: &Value) -> NodeClass {
+pub(crate) fn of_status(status: &Value) -> NodeClass {
     // AWS lists `amis`, and Azure `images`.
     let images = items(&status["amis"]).chain(items(&status["images"]));
     let requirements = images.flat_map(|image| items(&image["requirements"]));

@@ -3,14 +3,20 @@
 
 use crate::claim::{AZURE, Template};
 use crate::node_pool::{self, HASH, HASH_VERSION};
+use crate::renewal::drift;
 use kube::ResourceExt;
 use kube::api::{DynamicObject, ListParams};
 use ostler_kube_client::convert::name;
-use ostler_model::Labels;
+use ostler_kube_client::{created_at, timestamp};
 use ostler_model::kube::NODE_POOL;
+use ostler_model::{Labels, Millis};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+
+const DRIFT_OF_AN_EDIT: [&str; 2] = ["NodePoolDrifted", "RequirementsDrifted"];
+/// A launch that was planned with the earlier settings has its claim by then, also by the clock of the API server.
+const LAUNCHED_WITHIN: Millis = Millis::secs(30);
 
 /// `node_pool` of a template.
 #[derive(Debug, Clone, Deserialize)]
@@ -20,6 +26,9 @@ pub(crate) struct Origin {
     hash: Option<String>,
     hash_version: Option<String>,
     renew_drifted: Option<bool>,
+    #[serde(default)]
+    pub(crate) followed: bool,
+    changed_at: Option<String>,
     /// Set by [`replace_outdated`], not by the user.
     #[serde(default)]
     replace_outdated: bool,
@@ -28,6 +37,14 @@ pub(crate) struct Origin {
 impl Origin {
     pub(crate) fn renews_drifted(&self) -> bool {
         self.renew_drifted != Some(false)
+    }
+
+    /// Why a claim of a followed pool is due for renewal. Only those from before the NodePool's last change are, so the
+    /// renewals end even if new nodes drift too.
+    pub(crate) fn why_outdated(&self, claim: &DynamicObject) -> Option<String> {
+        let changed_at = timestamp(self.changed_at.as_ref()?.parse().ok()?);
+        let reason = drift(claim).filter(|drift| DRIFT_OF_AN_EDIT.contains(&&*drift.reason))?.reason;
+        (created_at(claim)? < changed_at + LAUNCHED_WITHIN).then(|| format!("Karpenter reports {reason}"))
     }
 
     /// Whether nodes from before the NodePool's last change are renewed. Adopted ones have no launch hash that would show
@@ -74,7 +91,7 @@ impl NodePools {
 
     /// The label that [`Self::vet`] will take off the claims of this template.
     pub(crate) fn withheld_label(&self, template: &Template) -> Option<Labels> {
-        let name = template.node_pool.as_ref()?.name.as_str();
+        let name = template.node_pool.as_ref().filter(|origin| !origin.followed)?.name.as_str();
         node_pool::objection(self.get(name), &json!(template.node_class))?;
         Some([(NODE_POOL.into(), name.into())].into())
     }
@@ -99,7 +116,7 @@ impl NodePools {
 
     /// What has become of the NodePool since it was converted.
     pub(crate) fn warning(&self, template: &Template) -> Option<String> {
-        let origin = template.node_pool.as_ref()?;
+        let origin = template.node_pool.as_ref().filter(|origin| !origin.followed)?;
         let (name, pool) = (&origin.name, self.get(&origin.name));
         if pool.is_some_and(node_pool::is_static) {
             return None;

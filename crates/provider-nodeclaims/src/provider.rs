@@ -215,7 +215,8 @@ impl Provider for NodeClaimsProvider {
         let what = format!("create NodeClaim {name}");
         let failed = |error: kube::Error| failed(&what, &error);
         let mut claim = claim(&self.config.site, &name, spec, token)?;
-        if spec.template.get("node_pool").is_some() {
+        // A followed pool is at most seconds behind its NodePool, and then Karpenter must be able to report the drift.
+        if spec.template.get("node_pool").is_some_and(|origin| origin["followed"] != true) {
             self.converted.vet(&mut claim);
         }
         // One record must not get two machines.

@@ -4,6 +4,10 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []    # - name: mine
 
+# Take the pools from Karpenter's NodePools, and follow their changes (docs/getting-started/eks.md). This also grants the
+# permissions for that. `config` is then optional, and adds Ostler's own settings.
+followNodePools: false
+
 # The content of ostler.yaml (docs/reference/configuration.md). Your file replaces all of it:
 # helm install … --set-file config=ostler.yaml
 # A Kubernetes workload without a `namespace` keeps its own objects in that of the release, and one without a `lease` gets one.

@@ -472,3 +472,25 @@ fn each_manual_starts_with_what_you_have_type_and_see() {
         assert!(places[0].is_some() && places.is_sorted(), "{page}: {places:?}");
     }
 }
+
+#[test]
+fn one_value_follows_the_node_pools_with_their_permissions() {
+    let helm = Helm::new();
+    let chart = helm.renders("ostler", Some("followNodePools: true"));
+    for (at, object) in
+        objects(&text("deploy/karpenter.yaml").replace("ostler-karpenter", "ostler-nodepools"))
+    {
+        assert_eq!(chart.get(&at), Some(&object), "{at}");
+    }
+    assert!(chart["Role ostler/ostler"].to_string().contains("ostler-provider-karpenter"));
+
+    let config = configuration(&chart, "ConfigMap ostler/ostler");
+    let workload = json!({"kind": "kubernetes", "follow_node_pools": true, "namespace": "ostler", "lease": {"name": "ostler"}});
+    assert_eq!((&config["workloads"], &config["providers"]), (&json!({"cluster": workload}), &Value::Null));
+
+    let own = "{workloads: {prod: {max_nodes: 9}}, providers: {aws: {type: nodeclaims}}}";
+    let chart = helm.renders("ostler", Some(&json!({"followNodePools": true, "config": own}).to_string()));
+    let prod = &configuration(&chart, "ConfigMap ostler/ostler")["workloads"]["prod"];
+    assert_eq!((&prod["max_nodes"], &prod["follow_node_pools"]), (&json!(9), &json!(true)));
+    assert!(chart["Role ostler/ostler"].to_string().contains("ostler-provider-aws"));
+}

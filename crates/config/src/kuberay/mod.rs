@@ -212,6 +212,7 @@ fn read(cluster: &RayCluster, options: &KubeRayOptions, file: &File<'_>) -> Conf
         api: service::api(Settings::read(&nothing), &nothing),
         deadlines: Settings::read(&nothing),
         warnings: Vec::new(),
+        following: None,
     }
 }
 

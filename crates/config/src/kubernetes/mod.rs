@@ -5,6 +5,8 @@ mod pools;
 mod repair;
 mod rules;
 
+pub(crate) use pools::count_as_a_node;
+
 use crate::configuration::{OfferingConfig, WorkloadConfig, WorkloadKind};
 use crate::cursor::Cursor;
 use crate::headroom::Auto;
@@ -164,6 +166,9 @@ settings! {
         max_spot_share: Option<u32> [5..=100] = ("a third");
         /// Tags for each machine, for example for cost reports. Machines that already exist keep the tags they have.
         tags: Tags = ("none");
+        /// Have a pool for each of Karpenter's NodePools, and follow their changes. `pools` is then optional, and adds
+        /// settings to the NodePools of the same names. See `docs/providers/karpenter.md`.
+        follow_node_pools: bool = false;
         /// The node pools, each under a name of your choice.
         pools: Named<NodePool> = required;
     }
@@ -310,7 +315,7 @@ settings! {
 
     /// Limits on all offerings of a pool together. They stop launches; they never remove a node.
     struct PoolLimits("workloads.NAME.pools.POOL.limits") {
-        /// Totals of the nodes' `capacity`, such as `{cpu: 1000, memory: 1000Gi}`.
+        /// Totals of the nodes' `capacity`, such as `{cpu: 1000, memory: 1000Gi}`. `nodes` counts the nodes.
         resources: NodeResources = ("no limit");
     }
 

@@ -17,6 +17,14 @@ use std::sync::Arc;
 
 /// The kubelet's own default.
 const PODS_PER_NODE: i64 = 110;
+/// As in Karpenter, the limit on this resource is one on the number of nodes.
+const NODES: &str = "nodes";
+
+pub(crate) fn count_as_a_node(offering: &mut Offering) {
+    if offering.pool.limits.0.contains_key(NODES) {
+        offering.capacity.0.insert(NODES.into(), Quantity::ONE);
+    }
+}
 
 /// The offerings of a pool. One with `requirements` counts as plain until these are expanded.
 pub(super) fn node_pool(
@@ -99,7 +107,7 @@ fn check_limits(settings: &NodePool, at: &Cursor<'_>) {
     let declared = own.chain([&settings.resources, &settings.capacity]);
     let limits = at.key("limits");
     let limits = limits.key("resources");
-    for (name, _) in settings.limits.resources.0.iter() {
+    for (name, _) in settings.limits.resources.0.iter().filter(|(name, _)| &***name != NODES) {
         if declared.clone().all(|resources| resources.0.get(name).is_zero()) {
             let at = limits.key(name);
             let message = format!("{at} has no effect, because the pool has no `{name}` in its `resources`");
@@ -145,6 +153,7 @@ impl Source {
             capacity: settings.capacity.0,
             ..Offering::new(id, self.pool.clone())
         };
+        count_as_a_node(&mut offering);
         if self.from_settings {
             offering.launch_hash = node_hash(&offering, &node, &template);
             add_taints(&mut template, &node);

@@ -18,8 +18,11 @@ impl WorkloadConfig {
             origin.map_or(pool.pool.name.as_str(), |origin| origin) == name
         };
 
-        let wanted =
-            self.expansion.wanted().filter(|(pool, _)| is_converted(pool) && has_labels(node, &pool.labels));
+        // A followed pool also takes the nodes from before its last change, so that it can renew them.
+        let suits = |(pool, wanted): &(&Offering, &Wanted)| {
+            is_converted(pool) && (wanted.is_followed || has_labels(node, &pool.labels))
+        };
+        let wanted = self.expansion.wanted().filter(suits);
         let derived = wanted.flat_map(|(pool, wanted)| derived_ids(pool, wanted, node));
 
         let listed = self.offerings.iter().map(|one| &one.offering).filter(|one| !one.is_from_catalogue());
@@ -32,9 +35,9 @@ impl WorkloadConfig {
 }
 
 fn derived_ids(pool: &Offering, wanted: &Wanted, node: &KubeNode) -> Vec<OfferingId> {
-    let Some((variant, _)) = wanted.variants.iter().find(|(_, labels)| has_labels(node, labels)) else {
-        return Vec::new();
-    };
+    let variant =
+        wanted.variants.iter().find(|(_, labels)| has_labels(node, labels)).map(|(name, _)| name.as_str());
+    let Some(variant) = variant.or(wanted.is_followed.then_some("")) else { return Vec::new() };
     let capacity = Capacity::ALL.into_iter().find(|one| one.name() == label(node, CAPACITY_TYPE));
     let open = open_labels::suffix(&wanted.open.of_node(&node.labels));
     let adapters: &[&str] = if node.allocatable.get(EFA).is_zero() { &[""] } else { &["+efa", ""] };

@@ -190,6 +190,8 @@ impl WorkloadConfig {
         let demanded = selected.labels.get(name).cloned().unwrap_or_default();
         let in_any_zone = types_in_any_zone(offerings.as_deref().unwrap_or_default());
 
+        let first = self.offerings.len();
+
         // A type has an offering for each zone and capacity type, and these share the text of its labels.
         let mut types: BTreeMap<&str, OfferingConfig> = BTreeMap::new();
         for priced_type in offerings.iter().flatten() {
@@ -219,6 +221,26 @@ impl WorkloadConfig {
                     self.add(config, priced_type.clone());
                 }
             }
+        }
+
+        if wanted.is_followed {
+            let in_use = keep.iter().filter(|id| !self.expansion.offerings.contains_key(*id));
+            let own: Vec<_> = in_use.filter(|id| id.presumed_pool() == name.as_str()).collect();
+            for id in own {
+                let priced_type =
+                    catalogue.of_machines(&wish, &identity(id).unwrap_or_else(super::excluded::unknown_type));
+                let of_type = wanted.of_type(&pool, written, &priced_type, &selected.device_classes);
+                let config = wanted.offering(
+                    &of_type,
+                    id.clone(),
+                    &priced_type,
+                    &Labels::new(),
+                    &catalogue.live,
+                    &class,
+                );
+                self.add(super::excluded::marked(config), priced_type);
+            }
+            super::excluded::forbid_launches(&mut self.offerings[first..]);
         }
 
         if let Err(excluded) = &offerings {

@@ -4,6 +4,7 @@
 //! the file is read, and again whenever prices change.
 
 mod adopt;
+mod excluded;
 mod expand;
 mod kubelet;
 mod labels;
@@ -101,7 +102,10 @@ pub(crate) fn expand(
         prices::check_places(&catalogue.own, &places, &pool_at.key("requirements"));
 
         let wanted = Wanted::of(requirements, configured, &pool_at, (&workload, provider), catalogue);
-        check_wish(&wanted, &pool_at.key("requirements"), provider);
+        // The converter has judged the requirements of a NodePool.
+        if !wanted.is_followed {
+            check_wish(&wanted, &pool_at.key("requirements"), provider);
+        }
         all.insert(configured.offering.id.clone(), wanted);
     }
     if all.is_empty() {

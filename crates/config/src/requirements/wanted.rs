@@ -46,6 +46,8 @@ pub(super) struct Wanted {
     /// The combinations of the user's own labels. Each has its offerings, and adds this to their names.
     pub(super) variants: Vec<(String, Labels)>,
     pub(super) open: OpenLabels,
+    /// The pool is a NodePool that Ostler follows.
+    pub(super) is_followed: bool,
     time_slices: u32,
     labels: TypeLabels,
     launcher: Launcher,
@@ -86,17 +88,30 @@ impl Wanted {
             _ => TypeLabels::of_karpenter(catalogue.is_ec2.then_some(domain), &requirements)
                 .with_class(&configured.template["node_class"]),
         };
+        let is_followed = configured.template["node_pool"]["followed"] == true;
         let wish = Wish {
             preferences: preferences(&requirements, &launcher, is_kubernetes),
             requirements,
             shape: if is_kubernetes { node_shape(at) } else { Shape::Worker },
-            limits: configured.offering.pool.limits.clone(),
+            // A pod that waits for a higher limit is then told so.
+            limits: if is_followed { Resources::default() } else { configured.offering.pool.limits.clone() },
             // Without subnets, the launch template decides the zone.
             by_zone: is_kubernetes && launcher != Launcher::Ec2 { subnets: Vec::new() },
             ..Wish::default()
         };
         let undecided = catalogue.undecided(&wish).into_iter().cloned().collect();
-        Self { wish, catalogue, undecided, passed_on, variants, open, time_slices, labels, launcher }
+        Self {
+            wish,
+            catalogue,
+            undecided,
+            passed_on,
+            variants,
+            open,
+            is_followed,
+            time_slices,
+            labels,
+            launcher,
+        }
     }
 
     pub(super) fn subnets(&self) -> &[String] {
@@ -177,6 +192,7 @@ impl Wanted {
         };
         expected.extend(self.labels.expected(&priced_type.machine));
         offering.capacity = priced_type.machine.capacity();
+        crate::kubernetes::count_as_a_node(offering);
         offering.labels.extend(self.open.defaults());
         offering.resources.overwrite(&self.add_ons(priced_type, device_classes, &written.offering));
         config

@@ -40,7 +40,7 @@ impl Change {
 /// The file with a changed setting.
 pub(super) fn apply(root: &Rc<Node>, change: &Change, file: &File<'_>) -> Rc<Node> {
     let path: Vec<&str> = change.path.split('.').collect();
-    let value = node(&change.value);
+    let value = Node::of_json(&change.value, Place::default());
     if SECTIONS.contains(&path[0]) {
         return put(Some(root), &path, &value);
     }
@@ -94,27 +94,4 @@ fn put(section: Option<&Node>, path: &[&str], value: &Rc<Node>) -> Rc<Node> {
         None => entries.push(Entry { key: (*key).to_owned(), key_at: Place::default(), value: below }),
     }
     Rc::new(Node::new(at, Value::Map(entries.into_iter().collect())))
-}
-
-/// A value that is in no line of the file.
-fn node(value: &Json) -> Rc<Node> {
-    let value = match value {
-        Json::Null => Value::Null,
-        Json::Bool(flag) => Value::Flag(*flag),
-        Json::Number(number) => {
-            let text = number.to_string();
-            text.parse().map_or(Value::Decimal(text), Value::Integer)
-        }
-        Json::String(text) => Value::Text(text.clone()),
-        Json::Array(items) => Value::List(items.iter().map(node).collect()),
-        Json::Object(map) => {
-            let entry = |(key, value): (&String, &Json)| Entry {
-                key: key.clone(),
-                key_at: Place::default(),
-                value: node(value),
-            };
-            Value::Map(map.iter().map(entry).collect())
-        }
-    };
-    Rc::new(Node::new(Place::default(), value))
 }

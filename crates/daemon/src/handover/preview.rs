@@ -52,7 +52,9 @@ pub(super) fn of(
         };
 
         fleet.push(offering);
-        if let Some(bound) = exceeded(snapshot, &fleet, offering) {
+        let is_followed =
+            config.following.as_ref().is_some_and(|following| following.workload == workload.id);
+        if let Some(bound) = exceeded(snapshot, &fleet, offering, is_followed) {
             fleet.pop();
             nodes.insert(node.id.clone(), Prospect::Refused(format!("it would exceed {bound}")));
             continue;
@@ -117,7 +119,12 @@ fn site(config: &Configuration, offering: &Offering) -> Option<String> {
 }
 
 /// The setting that does not allow so many machines.
-fn exceeded(snapshot: &Snapshot, fleet: &[&Offering], newest: &Offering) -> Option<String> {
+fn exceeded(
+    snapshot: &Snapshot,
+    fleet: &[&Offering],
+    newest: &Offering,
+    is_followed: bool,
+) -> Option<String> {
     let pool = &newest.pool;
     let members: Vec<_> = fleet.iter().filter(|one| one.pool.name == pool.name).collect();
     let alike = members.iter().filter(|one| one.id == newest.id).count();
@@ -129,6 +136,10 @@ fn exceeded(snapshot: &Snapshot, fleet: &[&Offering], newest: &Offering) -> Opti
         return Some(format!("`max` of pool {}", pool.name));
     }
 
+    // The limits are those that the node has had under Karpenter, where they only stop launches too.
+    if is_followed {
+        return None;
+    }
     let total = |name: &str| {
         members.iter().map(|one| one.capacity.get(name).max(one.resources.get(name))).sum::<Quantity>()
     };

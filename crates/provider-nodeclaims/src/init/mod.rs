@@ -10,7 +10,7 @@ mod pool;
 pub(crate) mod requirement;
 mod types;
 
-pub(crate) use pool::is_of_cloud;
+pub(crate) use pool::{NODES_MAX, is_of_cloud};
 pub use types::InstanceTypes;
 
 use k8s_openapi::api::core::v1::Node;
@@ -23,7 +23,7 @@ use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
 /// NVIDIA's label with the number of time slices of each GPU.
-const GPU_REPLICAS: &str = "nvidia.com/gpu.replicas";
+pub(crate) const GPU_REPLICAS: &str = "nvidia.com/gpu.replicas";
 /// The fields that are converted, by the object that has them.
 const FIELDS: [(&str, &[&str]); 5] = [
     ("/spec", &["template", "disruption", "limits", "weight", "replicas"]),
@@ -55,7 +55,7 @@ pub async fn node_pools(connection: &Connection) -> Result<Vec<Value>, KubeError
     Ok(found.items.iter().map(|pool| typed(json!(pool))).collect())
 }
 
-/// All NodePools, and as far as they can be read, their node classes and the nodes with time slices.
+/// All NodePools, and as far as they can be read, their node classes, Karpenter's Service and the nodes with time slices.
 ///
 /// # Errors
 /// As for [`node_pools`].
@@ -68,6 +68,7 @@ pub async fn objects(connection: &Connection) -> Result<Vec<Value>, KubeError> {
         objects.extend(read_class(&client, group, kind, name).await);
     }
 
+    objects.extend(crate::service::find(&client).await.ok().flatten());
     let sliced = Api::<Node>::all(client).list(&ListParams::default().labels(GPU_REPLICAS)).await;
     objects.extend(sliced.into_iter().flatten().map(|node| json!(node)));
     Ok(objects)
@@ -91,7 +92,7 @@ pub fn configuration(
     let (mut pools, mut budgets, mut notes) = (Map::new(), Vec::new(), Vec::new());
     let mut are_built_in = true;
     for (index, object) in objects.iter().enumerate() {
-        let mut source = Source { index, object, notes: &mut notes };
+        let mut source = Source { index, object, is_followed: false, notes: &mut notes };
         match object["kind"].as_str().filter(|_| text(&object["apiVersion"]).starts_with("karpenter.sh/")) {
             Some("NodePool" | "Provisioner") => source.check(&pools)?,
             Some("NodeOverlay") => {
@@ -117,6 +118,17 @@ pub fn configuration(
         .filter_map(|pool| pool["labels"][ostler_model::kube::NODE_POOL].as_str().map(str::to_owned));
     notes.extend(pods.tied_to_others(&named.collect()).map(|warning| format!("Workloads: {warning}")));
 
+    let mut workload = workload(pools, &budgets);
+    pods.add_schedulers(&mut workload, &mut notes);
+    notes.push("Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`".to_owned());
+    let mut settings = String::from("workloads:\n  cluster:\n");
+    write_settings(&mut settings, &workload, 4);
+    settings.push_str(&types::provider(types, are_built_in, objects, &mut notes));
+    Ok(Some(Converted::new(HEADER, &notes, &settings)))
+}
+
+/// The section of a workload with these pools, and the budgets of each.
+pub(crate) fn workload(pools: Map<String, Value>, budgets: &[(String, Vec<Value>)]) -> Value {
     let has_weight = pools.values().any(|pool| !pool["priority"].is_null());
     let mut workload = json!({
         "kind": "kubernetes",
@@ -124,24 +136,43 @@ pub fn configuration(
         "buy_for_preferences": true,
         "pools": pools,
     });
-    let budgets = budget::of_workload(&budgets);
+    let budgets = budget::of_workload(budgets);
     // Karpenter moves pods whatever volumes they have.
     workload["scale_down"]["local_storage"] = true.into();
     if !budgets.is_empty() {
         workload["scale_down"]["budgets"] = budgets.into();
     }
-    pods.add_schedulers(&mut workload, &mut notes);
-    notes.push("Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`".to_owned());
-    let mut settings = String::from("workloads:\n  cluster:\n");
-    write_settings(&mut settings, &workload, 4);
-    settings.push_str(&types::provider(types, are_built_in, &mut notes));
-    Ok(Some(Converted::new(HEADER, &notes, &settings)))
+    workload
+}
+
+/// The pool and the budgets of a NodePool that Ostler follows. `objects` are its node class and its nodes.
+pub(crate) fn followed(
+    node_pool: &Value,
+    objects: &[Value],
+    table: Option<&str>,
+    notes: &mut Vec<String>,
+) -> Result<(Value, Vec<Value>), String> {
+    let types =
+        table.map(|text| InstanceTypes::of_provider(text, offerings::is_on_aws(node_pool))).transpose()?;
+    let mut source = Source { index: 0, object: node_pool, is_followed: true, notes };
+    let mut convert = || {
+        source.check(&Map::new())?;
+        Ok((budget::of_pool(&mut source)?, pool::pool(&mut source, types.as_ref(), objects)?))
+    };
+
+    let prefix = format!("NodePool {}: ", name(node_pool));
+    let (budgets, mut pool) =
+        convert().map_err(|invalid: Invalid| invalid.message.replacen(&prefix, "", 1))?;
+    pool["template"]["node_pool"]["followed"] = true.into();
+    Ok((pool, budgets))
 }
 
 /// The object that is being converted. Fields are named by JSON pointers.
 struct Source<'a> {
     index: usize,
     object: &'a Value,
+    /// Its settings replace earlier ones while the pool has nodes.
+    is_followed: bool,
     notes: &'a mut Vec<String>,
 }
 

@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 /// The maximum of a pool whose NodePool has no limit.
 const NODES_DEFAULT: u64 = 1000;
 /// The most nodes that Kubernetes supports in a cluster.
-const NODES_MAX: u64 = 5000;
+pub(crate) const NODES_MAX: u64 = 5000;
 /// Labels that a cloud sets, outside the domains of Kubernetes and Karpenter.
 const CLOUD_LABELS: [&str; 3] = ["eks.amazonaws.com/", "kubernetes.azure.com/", "topology.k8s.aws/"];
 const DAY: u64 = 24 * 3600;
@@ -33,7 +33,14 @@ pub(super) fn pool(
     let mut pool = json!({ "provider": "karpenter", "template": template(source)? });
     let has_reservations = node_class::has_reservations(source, objects);
     let kubelet = node_class::kubelet(source, objects);
+    let earlier_notes = source.notes.len();
     let mut found = offerings(source, types, has_reservations, kubelet, &mut requirements);
+    if source.is_followed && found.is_empty() {
+        let why = source.notes.last().and_then(|note| note.split_once(": ")).map_or("", |(_, why)| why);
+        let advice = "no instance types of this cloud are known; set `prices` of the provider";
+        let why = if source.notes.len() > earlier_notes { why } else { advice };
+        return Err(source.invalid("/spec/template/spec/requirements", &format!("allow no machine: {why}")));
+    }
     size(source, &mut found, &mut pool)?;
     if found.is_empty() {
         source.note("it has no offerings, so Ostler cannot launch its nodes. Pass --instance-types with types that it allows, or add `resources`");
@@ -98,7 +105,9 @@ fn size(source: &mut Source<'_>, offerings: &mut Vec<PricedType>, pool: &mut Val
     let has = |resource: &str| offerings.iter().any(|one| capacity(one, resource) > 0.0);
     let counted: BTreeSet<String> =
         limits.iter().map(|(resource, ..)| resource.clone()).filter(|one| has(one)).collect();
-    offerings.retain(|one| limits.iter().all(|(resource, _, amount)| capacity(one, resource) <= *amount));
+    if !source.is_followed {
+        offerings.retain(|one| limits.iter().all(|(resource, _, amount)| capacity(one, resource) <= *amount));
+    }
     if had_any && offerings.is_empty() {
         source.note("its limits do not allow a single node");
     }
@@ -107,6 +116,9 @@ fn size(source: &mut Source<'_>, offerings: &mut Vec<PricedType>, pool: &mut Val
         let smallest = offerings.iter().map(|one| capacity(one, &resource)).reduce(f64::min);
         if resource == "nodes" {
             bounds.push(amount as u64);
+            if source.is_followed {
+                pool["limits"]["resources"]["nodes"] = (amount as u64).into();
+            }
         } else if matches!(&*resource, "cpu" | "memory") || counted.contains(&resource) {
             pool["limits"]["resources"][&resource] = number(&written);
             bounds.extend(
@@ -117,6 +129,11 @@ fn size(source: &mut Source<'_>, offerings: &mut Vec<PricedType>, pool: &mut Val
         }
     }
     let replicas = source.count("/spec/replicas")?;
+    // A lower maximum removes nodes, while a lower limit of a NodePool only stops launches.
+    if source.is_followed {
+        let nodes = pool["limits"]["resources"]["nodes"].as_u64();
+        bounds = vec![replicas.zip(nodes).map_or(NODES_MAX, |(replicas, nodes)| replicas.max(nodes))];
+    }
     // Ostler renews one node of a pool at a time, so one spare place is enough.
     bounds.extend(replicas.map(|replicas| replicas.saturating_add(replicas.min(1))));
     let max = bounds.into_iter().min().unwrap_or_else(|| {

@@ -1,12 +1,11 @@
 //! What `--instance-types` says, and how the converted file gets at it.
 
-use ostler_catalogue::Prices;
+use crate::service::{self, USUAL_URL};
+use ostler_catalogue::{AWS, Prices};
 use ostler_config::write_settings;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// Where Karpenter's chart serves its metrics.
-const USUAL_URL: &str = "http://karpenter.kube-system:8080/metrics";
 /// A longer table is not copied into the file, because that must fit into a ConfigMap.
 const COPIED_BYTES_MAX: usize = 8_000;
 
@@ -35,6 +34,12 @@ impl InstanceTypes {
         })
     }
 
+    /// The table of a provider. Where Ostler knows the cloud's types, it only corrects them.
+    pub(super) fn of_provider(text: &str, are_built_in: bool) -> Result<Self, String> {
+        let copy = (!are_built_in).then(|| text.to_owned());
+        Ok(Self { prices: Prices::read(text)?.into(), origin: String::new(), copy })
+    }
+
     /// What is doubtful in the table.
     pub fn warnings(&self) -> &[String] {
         &self.prices.warnings
@@ -47,18 +52,27 @@ impl InstanceTypes {
 }
 
 /// The provider's section. `are_built_in`: Ostler knows the types of all pools.
-pub(super) fn provider(types: Option<&InstanceTypes>, are_built_in: bool, notes: &mut Vec<String>) -> String {
+pub(super) fn provider(
+    types: Option<&InstanceTypes>,
+    are_built_in: bool,
+    objects: &[Value],
+    notes: &mut Vec<String>,
+) -> String {
     let mut settings = json!({ "type": "nodeclaims" });
-    let usual = format!(
-        "Live prices come from {USUAL_URL}, which works only inside the cluster. Correct `prices_url` if Karpenter is elsewhere"
-    );
+    let found = objects.iter().find_map(service::metrics_url);
+    let url = found.as_deref().unwrap_or(USUAL_URL);
+    let doubt = if found.is_some() { "" } else { ". Correct `prices_url` if Karpenter is elsewhere" };
+    let usual = format!("Live prices come from {url}, which works only inside the cluster{doubt}");
+    let mut node_pools = objects.iter().filter(|object| object["kind"] == "NodePool");
+    let is_auto_mode =
+        node_pools.all(|one| one["spec"]["template"]["spec"]["nodeClassRef"]["group"] == AWS[1]);
     match types {
         Some(InstanceTypes { copy: Some(_), .. }) => {}
         Some(InstanceTypes { origin, .. }) if origin.contains("://") => {
             settings["prices_url"] = origin.as_str().into();
             if ["//127.", "//localhost", "//[::1]"].iter().any(|host| origin.contains(host)) {
                 notes.push(format!(
-                    "`prices_url` works only on this host. Inside the cluster, set it to {USUAL_URL}"
+                    "`prices_url` works only on this host. Inside the cluster, set it to {url}"
                 ));
             }
         }
@@ -66,8 +80,11 @@ pub(super) fn provider(types: Option<&InstanceTypes>, are_built_in: bool, notes:
             settings["prices_file"] = origin.as_str().into();
             notes.push("The instance types are too many to copy. Inside the cluster, mount `prices_file` or set `prices_url`".to_owned());
         }
+        _ if is_auto_mode && found.is_none() => notes.push(
+            "EKS Auto Mode exports no prices, so the built-in ones of us-east-1 apply. For others, set `prices_file`".to_owned(),
+        ),
         _ if are_built_in => {
-            settings["prices_url"] = USUAL_URL.into();
+            settings["prices_url"] = url.into();
             notes.push(usual);
             notes.extend(types.map(|_| {
                 "The prices of --instance-types are not copied. To use them, set `prices_file`".to_owned()

@@ -4,6 +4,7 @@ as well. Every template includes this first. The first release ran one replica, 
 */}}
 {{- define "ostler.defaults" -}}
 {{- $defaults := dict
+  "followNodePools" false
   "record" false
   "replicas" 1
   "api" (dict "listen" "0.0.0.0:8270" "tokenSecret" "")
@@ -30,6 +31,9 @@ as well. Every template includes this first. The first release ran one replica, 
 {{- define "ostler.config" -}}
 {{- $config := fromYaml .Values.config -}}
 {{- if hasKey $config "Error" }}{{ fail (printf "config is no YAML: %s" (get $config "Error")) }}{{ end -}}
+{{- if .Values.followNodePools }}
+{{- $config = include "ostler.following" $config | fromJson }}
+{{- end }}
 {{- range $name, $workload := required "config names no workloads" $config.workloads }}
 {{- if eq $workload.kind "kubernetes" }}
 {{- $_ := merge $workload (dict "namespace" $.Release.Namespace "lease" (dict "name" "ostler")) }}
@@ -44,6 +48,29 @@ as well. Every template includes this first. The first release ran one replica, 
 {{- $_ := set $config.api "admin_token_file" "/run/ostler/admin-token" }}
 {{- end }}
 {{- toYaml $config }}
+{{- end }}
+
+{{/* A configuration whose Kubernetes workload follows the NodePools, as JSON. The example of values.yaml is left out. */}}
+{{- define "ostler.following" -}}
+{{- $example := fromYaml `{
+  workloads: {cluster: {kind: kubernetes, pools: {general: {provider: cloud, max: 10, resources: {cpu: 3.92, memory: 14Gi}, price: 0.192}}}},
+  providers: {cloud: {type: externalgrpc, address: "cloud-provider.kube-system:8086"}}}` -}}
+{{- $config := ternary dict . (deepEqual . $example) -}}
+{{- $_ := set $config "workloads" (default dict $config.workloads) -}}
+{{- $clusters := list -}}
+{{- range $config.workloads }}{{ if eq (default "kubernetes" .kind) "kubernetes" }}{{ $clusters = append $clusters . }}{{ end }}{{ end -}}
+{{- if not $clusters }}{{ $clusters = list dict }}{{ $_ := set $config.workloads "cluster" (first $clusters) }}{{ end -}}
+{{- if gt (len $clusters) 1 }}{{ fail "followNodePools: config must have at most one workload of kind kubernetes" }}{{ end -}}
+{{- $_ := merge (first $clusters) (dict "kind" "kubernetes" "follow_node_pools" true) -}}
+{{- toJson $config -}}
+{{- end }}
+
+{{/* The provider of the followed NodePools, by the rule of Ostler itself. Empty if the configuration follows none. */}}
+{{- define "ostler.follower" -}}
+{{- $config := fromYaml (include "ostler.config" .) -}}
+{{- $names := list -}}
+{{- range $name, $provider := $config.providers }}{{ if eq (default "" $provider.type) "nodeclaims" }}{{ $names = append $names $name }}{{ end }}{{ end -}}
+{{- range $config.workloads }}{{ if .follow_node_pools }}{{ ternary (first $names) "karpenter" (eq (len $names) 1) }}{{ end }}{{ end -}}
 {{- end }}
 
 {{/* The names of the Leases in the configuration, as a JSON list. */}}
@@ -66,8 +93,9 @@ as well. Every template includes this first. The first release ran one replica, 
 {{- range until 8 }}{{ $names = append $names (printf "%s-records-%d" $.Release.Name .) }}{{ end -}}
 {{- range until 5 }}{{ $names = append $names (printf "%s-archive-%d" $.Release.Name .) }}{{ end -}}
 {{- range $name, $provider := (fromYaml (include "ostler.config" .)).providers -}}
-{{- if eq $provider.type "externalgrpc" }}{{ $names = append $names (printf "%s-provider-%s" $.Release.Name $name) }}{{ end -}}
+{{- if eq (default "" $provider.type) "externalgrpc" }}{{ $names = append $names (printf "%s-provider-%s" $.Release.Name $name) }}{{ end -}}
 {{- end -}}
+{{- with include "ostler.follower" . }}{{ $names = append $names (printf "%s-provider-%s" $.Release.Name .) }}{{ end -}}
 {{- $names | toJson -}}
 {{- end }}
 
