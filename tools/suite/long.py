@@ -45,10 +45,15 @@ async def ray(suite: Suite) -> None:
 
 async def kubernetes(suite: Suite) -> None:
     system = await suite.program("system", "controllers", "helm", "moto-env", "ray-env")
-    cores = dict.fromkeys(["worlds", "machines", "karpenter_aws", "kube_client", "kwok", "kube_lab"], CONTROL_PLANE)
-    # Moto and Karpenter are busy with hundreds of launches.
-    cores["karpenter_aws"] *= 2
+    cores = dict.fromkeys(["worlds", "machines", "kube_client", "kwok", "kube_lab"], CONTROL_PLANE)
+    # Each of these takes minutes, so they run side by side.
+    series = [test for test in system.module("following") if "::series_" in test]
+    others = [test for test in system.module("following") if test not in series]
     await suite.run(
+        *(named_tests("kubernetes", system, BUSY, [test], test) for test in series),
+        named_tests("kubernetes", system, CONTROL_PLANE, others, "following"),
+        # Moto and Karpenter are busy with hundreds of launches. The chart's pods need addresses of their own.
+        replace(module("kubernetes", system, "karpenter_aws", 2 * CONTROL_PLANE), user="namespace-root"),
         *on_control_planes("kubernetes", system, system.module("kubernetes"), 3),
         *(module("kubernetes", system, name, share) for name, share in cores.items()),
         replace(module("kubernetes", system, "on_call", CONTROL_PLANE), user="namespace-root"),

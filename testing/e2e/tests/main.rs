@@ -3,6 +3,7 @@
 //! Run each module in a process of its own, as `tools/suite` does: the tests of a process share one control plane.
 
 mod aws;
+mod following;
 mod karpenter_aws;
 mod kube_client;
 mod kube_lab;

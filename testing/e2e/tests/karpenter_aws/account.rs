@@ -19,8 +19,9 @@ use tokio::process::{Child, Command};
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(300);
 const KUBELETS: &str = "ec2";
-/// Only the machines of this node class get a node.
+/// Only the machines of these node classes get a node.
 pub(crate) const JOINING: &str = "default";
+const ALSO_JOINING: &str = "large-disk";
 
 pub(crate) struct Account {
     pub(crate) lab: Lab,
@@ -135,7 +136,9 @@ async fn register_nodes(client: Client) {
     let mut registered = BTreeSet::new();
     loop {
         for claim in claims(&client).list(&Default::default()).await.into_iter().flatten() {
-            if claim.data["spec"]["nodeClassRef"]["name"] == JOINING
+            if [JOINING, ALSO_JOINING]
+                .iter()
+                .any(|class| claim.data["spec"]["nodeClassRef"]["name"] == *class)
                 && !registered.contains(&claim.name_any())
                 && let Some(node) = node_of(&claim)
                 && Api::all(client.clone()).create(&Default::default(), &node).await.is_ok()

@@ -1,125 +1,230 @@
-//! The commands of `docs/getting-started/eks.md`, as they are written.
+//! `docs/getting-started/eks.md`. Each block of commands is given to a shell as it stands on the page.
 
-use super::account::{Account, JOINING, PATIENCE};
+use super::account::{Account, PATIENCE};
 use super::switch::deploy;
+use super::system_nodes;
 use kube::ResourceExt;
-use ostler_model::kube::OWN_POOL;
-use ostler_testkit::kube::wait_until;
-use ostler_testkit::ports::free_port;
-use ostler_testkit::project;
-use serde_json::json;
-use tokio::process::Child;
+use kube::api::DynamicObject;
+use ostler_e2e::ostler_binary;
+use ostler_model::kube::{NODE_POOL, OWN_POOL};
+use ostler_testkit::kube::{program, wait_until};
+use ostler_testkit::{helm, project};
+use serde_json::{Value, json};
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::time::{Duration, Instant};
+
+const PAGE: &str = include_str!("../../../../docs/getting-started/eks.md");
+const CATEGORY: &str = "karpenter.k8s.aws/instance-category";
+const EDIT_WITHIN: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_chart_takes_a_cluster_over_and_gives_it_back() {
+async fn the_page_leads_there_and_back() {
     let account = Account::new().await;
-    let category = json!({"key": "karpenter.k8s.aws/instance-category", "operator": "In", "values": ["m"]});
-    account.create(&json!({
-        "apiVersion": "karpenter.sh/v1", "kind": "NodePool", "metadata": {"name": "general"},
-        "spec": {
-            "disruption": {"consolidateAfter": "1h"},
-            "template": {"spec": {"nodeClassRef": account.node_class(JOINING, &["x86_64"]), "requirements": [category]}},
-        },
-    }));
-    deploy(&account, "web", json!({"cpu": "1"}), json!({"karpenter.k8s.aws/instance-family": "m5a"})).await;
-    let web = account.kubectl("get pods -l app=web -o name");
-
-    let mut terminal = Terminal { account: &account, api: format!("127.0.0.1:{}", free_port()), pod: None };
-    terminal.follow("1. ", "per hour for 1 node").await;
-    terminal.follow("2. ", "general").await;
-    terminal.follow("3. ", "[shadow]").await;
-    assert!(!account.ostler_log().contains("is not stopped"), "a shadow is no rival of Karpenter");
-    terminal.follow("4. ", "Handed ").await;
-
-    let claim = deploy(&account, "api", json!({"cpu": "3"}), json!({})).await;
-    assert!(claim.labels().contains_key(OWN_POOL), "{claim:?}");
-    let node = account.kubectl("get pods -l app=web -o jsonpath={.items[0].spec.nodeName}");
-    terminal.ask_pod(&format!("ostler explain {node} --token-file token"), "Reason").await;
-
-    terminal.follow("Go back", "uninstalled").await;
-    assert_eq!(account.kubectl("get pods -l app=web -o name"), web);
-    assert!(account.claims().await.iter().all(|claim| claim.owner_references()[0].name == "general"));
+    let reader = Reader::new(&account);
+    tokio::select! {
+        () = system_nodes::serve(&account, "karpenter.scaling.svc") => {}
+        () = reader.follows_the_page() => {}
+    }
 }
 
-/// The nodes run no containers. So a process takes the place of Ostler's pod, with its configuration and its account.
-struct Terminal<'a> {
+fn blocks(section: &str, language: &str) -> Vec<String> {
+    section
+        .split("```")
+        .filter_map(|block| Some(block.strip_prefix(language)?.strip_prefix('\n')?.to_owned()))
+        .collect()
+}
+
+fn is_ostlers(claim: &DynamicObject) -> bool {
+    claim.labels().contains_key(OWN_POOL)
+}
+
+/// Somebody with a clone of the repository, and the programs that the page asks for.
+struct Reader<'a> {
     account: &'a Account,
-    api: String,
-    pod: Option<Child>,
 }
 
-impl Terminal<'_> {
-    async fn follow(&mut self, heading: &str, expected: &str) {
-        let page = include_str!("../../../../docs/getting-started/eks.md");
-        let section = page.split("\n## ").find(|section| section.starts_with(heading)).expect("the heading");
-        let commands: String = section.split("```").filter_map(|block| block.strip_prefix("sh\n")).collect();
-
-        let mut said = String::new();
-        for line in commands.replace("\\\n", "").lines() {
-            said += &format!("$ {line}\n{}", self.enter(line).await);
+impl<'a> Reader<'a> {
+    fn new(account: &'a Account) -> Self {
+        let bin = account.path("bin");
+        std::fs::create_dir(&bin).expect("a directory");
+        for (target, link) in
+            [(ostler_binary().to_owned(), bin.join("ostler")), (helm().to_owned(), bin.join("helm"))]
+        {
+            symlink(target, link).expect("a link");
         }
-        assert!(said.contains(expected), "{said}");
+        symlink(project("deploy"), account.path("deploy")).expect("a link");
+
+        let kubectl = format!("#!/bin/sh\nPATH=/usr/bin:/bin exec {} kubectl \"$@\"\n", program().display());
+        std::fs::write(bin.join("kubectl"), kubectl).expect("a file");
+        std::fs::set_permissions(bin.join("kubectl"), PermissionsExt::from_mode(0o755)).expect("the file");
+        Self { account }
     }
 
-    async fn enter(&mut self, line: &str) -> String {
-        if let Some((_, in_pod)) = line.split_once(" exec deploy/ostler -- ") {
-            return self.ask_pod(&in_pod.replace("/etc/ostler-api/", ""), "planned").await;
-        }
+    /// All commands must succeed.
+    #[allow(clippy::print_stdout, reason = "a test that fails shows what the commands have said")]
+    async fn type_in(&self, commands: &str) -> String {
+        let mut shell = self.account.command("/bin/sh -ec \"$COMMANDS\" 2>&1");
+        let done = shell
+            .env("COMMANDS", commands)
+            .env("PATH", self.account.path("bin"))
+            .output()
+            .await
+            .expect("a shell");
 
-        if let Some(arguments) = line.strip_prefix("kubectl ") {
-            if arguments.ends_with("--replicas=0") {
-                self.stop_pod().await;
-            }
-            return self
-                .account
-                .kubectl(&arguments.replace("-f deploy/", &format!("-f {}", project("deploy/"))));
-        }
-
-        let Some(arguments) = line.strip_prefix("helm ") else { return self.account.run(line).await };
-        let arguments = arguments.replace("deploy/", &project("deploy/"));
-        let said = self.account.run(&format!("{} {arguments}", ostler_testkit::helm().display())).await;
-        if !arguments.starts_with("uninstall") {
-            self.restart_pod().await;
-        }
+        let said = String::from_utf8_lossy(&done.stdout).into_owned();
+        println!("$ {commands}\n{said}");
+        assert!(done.status.success(), "{}", self.account.logs());
         said
     }
 
-    async fn ask_pod(&self, command: &str, expected: &str) -> String {
-        let command = format!("{command} --api http://{}", self.api);
-        wait_until(&command, PATIENCE, async || {
-            let said = self.account.try_run(&command).await?;
-            if said.contains(expected) { Ok(()) } else { Err(said) }
-        })
-        .await;
-        self.account.run(&command).await
+    async fn paste(&self, heading: &str, block: usize, expected: &str) -> String {
+        let section = PAGE.split("\n## ").find(|section| section.starts_with(heading)).expect("the heading");
+        let said = self.type_in(&blocks(section, "sh")[block]).await;
+        assert!(said.contains(expected), "it does not say {expected:?}");
+        said
     }
 
-    async fn restart_pod(&mut self) {
-        self.stop_pod().await;
+    async fn follows_the_page(&self) {
+        assert_eq!(blocks(PAGE, "sh").len(), 8, "each block is pasted below");
+        self.has_a_cluster_with_karpenter().await;
+        self.paste("1. ", 0, "per hour").await;
 
+        let running = self.apps();
+        self.paste("2. ", 0, "[shadow]").await;
+        self.paste("3. ", 0, "as general/").await;
+        self.paste("3. ", 1, "Handed 1 node over").await;
+        assert_eq!(self.apps(), running);
+        self.each_autoscaler_has_its_node_pool().await;
+
+        self.edits_the_node_pool().await;
+        self.lowers_the_limit().await;
+
+        let running = self.apps();
+        self.paste("5. ", 0, "Handed 2 nodes over").await;
+        assert_eq!(self.apps(), running);
+        assert!(is_ostlers(&self.deploy("report", "batch", "3").await));
+        let status = self.type_in("ostler status --namespace ostler").await;
+        assert!(!status.contains("OSTLER-"), "it has all permissions, and has found Karpenter's prices");
+
+        let running = self.apps();
+        self.paste("Go back", 0, "uninstalled").await;
+        assert_eq!(self.apps(), running);
+        self.karpenter_has_everything_again().await;
+    }
+
+    /// Karpenter is not in its usual namespace.
+    async fn has_a_cluster_with_karpenter(&self) {
         let account = self.account;
-        let configuration = account
-            .kubectl("-n ostler get configmap ostler -o jsonpath={.data.ostler\\.yaml}")
-            .replace("http://karpenter.kube-system:8080/metrics", &account.prices_url)
-            .replace("0.0.0.0:8270", &self.api)
-            .replace("/run/ostler/", "")
-            .replace("/etc/ostler-api/", "");
-        std::fs::write(account.path("pod.yaml"), configuration).expect("a file");
-        std::fs::write(account.path("token"), "0123456789abcdef0123456789abcdef").expect("a file");
+        let port: u16 = account
+            .prices_url
+            .trim_end_matches("/metrics")
+            .rsplit(':')
+            .next()
+            .and_then(|port| port.parse().ok())
+            .expect("a port");
+        account.kubectl("create namespace scaling");
+        account.create(&json!({
+            "apiVersion": "v1", "kind": "Service",
+            "metadata": {"name": "karpenter", "namespace": "scaling", "labels": {"app.kubernetes.io/name": "karpenter"}},
+            "spec": {"ports": [{"name": "http-metrics", "port": port}]},
+        }));
 
-        let arguments = account
-            .kubectl("-n ostler get deploy ostler -o jsonpath={.spec.template.spec.containers[0].args[*]}")
-            .replace("/etc/ostler/ostler.yaml", "pod.yaml")
-            .replace("/var/lib/ostler/", "");
-        let mut command = account.command(&format!("ostler {arguments} 2> ostler.log"));
-        command.env("KUBECONFIG", account.lab.kubeconfig_of("ostler", "ostler").await);
-        self.pod = Some(command.spawn().expect("a shell"));
-        self.ask_pod("ostler status --token-file token", "planned").await;
+        for class in ["default", "large-disk"] {
+            account.node_class(class, &["x86_64"]);
+        }
+        let disk = json!({"spec": {"blockDeviceMappings": [{"deviceName": "/dev/xvda", "rootVolume": true, "ebs": {"volumeSize": "200Gi"}}]}});
+        account.kubectl(&format!("patch ec2nodeclass large-disk --type=merge --patch={disk}"));
+
+        let mut node_pool: Value = serde_saphyr::from_str(&blocks(PAGE, "yaml")[0]).expect("YAML");
+        for name in ["general", "batch"] {
+            node_pool["metadata"]["name"] = name.into();
+            account.create(&node_pool);
+        }
+        tokio::join!(self.deploy("web", "general", "1500m"), self.deploy("jobs", "batch", "1500m"));
     }
 
-    async fn stop_pod(&mut self) {
-        if let Some(mut pod) = self.pod.take() {
-            pod.kill().await.expect("it ends");
+    /// The small types keep each pod on a node of its own.
+    async fn deploy(&self, app: &str, node_pool: &str, cores: &str) -> DynamicObject {
+        let size = if cores == "3" { "xlarge" } else { "large" };
+        deploy(
+            self.account,
+            app,
+            json!({"cpu": cores}),
+            json!({NODE_POOL: node_pool, "karpenter.k8s.aws/instance-size": size}),
+        )
+        .await
+    }
+
+    fn apps(&self) -> String {
+        self.account.kubectl("get pods,nodes --output=name")
+    }
+
+    async fn each_autoscaler_has_its_node_pool(&self) {
+        let (api, import) =
+            tokio::join!(self.deploy("api", "general", "1500m"), self.deploy("import", "batch", "1500m"));
+        assert!(is_ostlers(&api) && !is_ostlers(&import), "{api:?} {import:?}");
+        assert_eq!(self.account.claims().await.len(), 4, "no pod has got two nodes");
+    }
+
+    async fn claims_of(&self, node_pool: &str) -> Vec<DynamicObject> {
+        self.account
+            .claims()
+            .await
+            .into_iter()
+            .filter(|claim| claim.labels()[NODE_POOL] == node_pool)
+            .collect()
+    }
+
+    async fn until(&self, what: &str, is_so: impl AsyncFn() -> bool) {
+        wait_until(what, PATIENCE, async || if is_so().await { Ok(()) } else { Err(self.account.logs()) })
+            .await;
+    }
+
+    /// One node was adopted and the other launched, and both are renewed.
+    async fn edits_the_node_pool(&self) {
+        let has_class = |claim: &DynamicObject| claim.data["spec"]["nodeClassRef"]["name"] == "large-disk";
+        let is_new = |claim: &DynamicObject| {
+            has_class(claim) && claim.labels().get(CATEGORY).is_some_and(|own| own == "r")
+        };
+
+        let began = Instant::now();
+        self.paste("4. ", 0, "patched").await;
+        self.until("a renewal begins", async || self.claims_of("general").await.iter().any(has_class)).await;
+        assert!(began.elapsed() < EDIT_WITHIN, "{:?}\n{}", began.elapsed(), self.account.logs());
+
+        self.until("all nodes are renewed", async || self.claims_of("general").await.iter().all(is_new))
+            .await;
+        self.type_in("kubectl wait --for=condition=Available --timeout=180s deployment --all").await;
+    }
+
+    async fn lowers_the_limit(&self) {
+        let began = Instant::now();
+        self.paste("4. ", 1, "annotated").await;
+        let reloads = || self.account.ostler_log().matches("configuration reloaded").count();
+        let earlier = reloads();
+        self.until("Ostler has read it", async || reloads() > earlier || began.elapsed() > EDIT_WITHIN / 2)
+            .await;
+
+        let pod = json!({"nodeSelector": {NODE_POOL: "general"}, "containers": [{"name": "c", "image": "none", "resources": {"limits": {"cpu": "20"}}}]});
+        self.account
+            .create(&json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "large"}, "spec": pod}));
+        let status = async || self.type_in("ostler status --namespace ostler").await;
+        self.until("status names the limit", async || status().await.contains("limits.resources.cpu")).await;
+        assert!(began.elapsed() < EDIT_WITHIN, "{:?}", began.elapsed());
+
+        assert_eq!(self.claims_of("general").await.len(), 2);
+        self.type_in("kubectl delete pod large").await;
+    }
+
+    async fn karpenter_has_everything_again(&self) {
+        let limits = self.account.kubectl("get nodepools --output=jsonpath={.items[*].spec.limits.cpu}");
+        assert_eq!(limits, "100 16", "those of batch and general");
+        for claim in self.account.claims().await {
+            assert!(
+                !is_ostlers(&claim) && claim.owner_references()[0].name == claim.labels()[NODE_POOL],
+                "{claim:?}"
+            );
         }
+        assert!(!is_ostlers(&self.deploy("late", "general", "3").await));
     }
 }

@@ -3,4 +3,5 @@
 mod account;
 mod eks;
 mod switch;
+mod system_nodes;
 mod types;

@@ -129,12 +129,18 @@ pub(crate) async fn deploy(account: &Account, app: &str, limits: Value, selector
 }
 
 async fn claim_under(account: &Account, app: &str) -> DynamicObject {
-    account.kubectl(&format!("wait --for=condition=Available --timeout=180s deployment/{app}"));
     let find = async || {
+        let available =
+            account.kubectl(&format!("get deployment {app} -o jsonpath={{.status.availableReplicas}}"));
+        if available != "1" {
+            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+            return Err(account.logs());
+        }
+
         let node = account.kubectl(&format!("get pods -l app={app} -o jsonpath={{.items[*].spec.nodeName}}"));
         account.claims().await.into_iter().find(|claim| claim.data["status"]["nodeName"] == node).ok_or(node)
     };
-    wait_until("a claim names the pod's node", PATIENCE, async || find().await.map(drop)).await;
+    wait_until("the pod runs, and a claim names its node", PATIENCE, async || find().await.map(drop)).await;
     find().await.expect("the claim")
 }
 

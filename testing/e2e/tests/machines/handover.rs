@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use std::time::Duration;
 
 pub(crate) const PAGE: &str = include_str!("../../../../docs/providers/karpenter.md");
+pub(crate) const RUN: &str = "ostler run -f ostler.yaml";
 /// The pods that the disruption budget keeps.
 const AVAILABLE: usize = 2;
 const WAY_BACK: &str = "`ostler handover --to-karpenter --keep-nodes`";
@@ -100,8 +101,8 @@ async fn there_and_back(cluster: &Cluster, shell: &Shell<'_>) {
         shell.kubectl("get nodepool general -o jsonpath={.spec}")
             + &shell.kubectl("get nodepool static -o jsonpath={.spec}")
     };
-    let [convert, check, savings, run, _, _, there, back] =
-        ["Convert", "Switch", "Replace the nodes instead"].map(|heading| printed(PAGE, heading)).concat()[..]
+    let [convert, check, savings, there, back] =
+        ["Convert", "Replace the nodes instead"].map(|heading| printed(PAGE, heading)).concat()[..]
     else {
         panic!("the page has other commands");
     };
@@ -133,7 +134,7 @@ async fn there_and_back(cluster: &Cluster, shell: &Shell<'_>) {
     shell.run(convert, 0, &[]).await;
     assert_eq!(shell.read("ostler.yaml"), converted, "stopped NodePools give the same");
 
-    let mut ostler = shell.start(run, &converted).await;
+    let mut ostler = shell.start(RUN, &converted).await;
     consolidate("WhenEmpty");
     shell.run(there, 1, &["NodePool general does not let pods be moved"]).await;
     consolidate("WhenEmptyOrUnderutilized");

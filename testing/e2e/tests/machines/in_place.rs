@@ -1,9 +1,9 @@
-//! From a real Karpenter to Ostler and back without an eviction, with the commands of docs/providers/karpenter.md.
+//! From a real Karpenter to Ostler and back without an eviction, with a converted file.
 //! `make bench-handover` runs this with more `NODES`.
 
-use super::handover::{PAGE, node_pool};
+use super::handover::{RUN, node_pool};
 use super::nodeclaims::Cluster;
-use super::shell::{Shell, printed};
+use super::shell::Shell;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 use tokio::process::Child;
@@ -67,7 +67,8 @@ async fn nodes_change_hands_without_an_eviction() {
 impl<'a> Switch<'a> {
     async fn under_karpenter(cluster: &'a Cluster) -> Self {
         let nodes = std::env::var("NODES").map_or(3, |count| count.parse().expect("NODES is a number"));
-        let (there, back) = (printed(PAGE, "Switch")[2], printed(PAGE, "Go back")[0]);
+        let (there, back) =
+            ("ostler handover --from-karpenter --in-place", "ostler handover --to-karpenter --in-place");
         let mut switch =
             Self { cluster, shell: Shell::new(&cluster.lab), nodes, converted: String::new(), there, back };
 
@@ -135,7 +136,7 @@ impl<'a> Switch<'a> {
     }
 
     async fn start(&self, configuration: &str) -> Child {
-        self.shell.start(printed(PAGE, "Switch")[0], configuration).await
+        self.shell.start(RUN, configuration).await
     }
 
     /// Runs a handover that ends at its first write to this resource, as if it had been killed there.
@@ -214,7 +215,7 @@ impl<'a> Switch<'a> {
             "protected by",
             "No node is due",
         ];
-        self.shell.run(printed(PAGE, "Switch")[1], 0, &shown).await;
+        self.shell.run(&format!("{} --dry-run", self.there), 0, &shown).await;
         self.shell.run(&format!("{} --timeout 1s", self.back), 1, &["stop it first"]).await;
         assert_eq!(self.metadata(), before);
 

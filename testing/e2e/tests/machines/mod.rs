@@ -5,7 +5,7 @@ mod cluster_autoscaler;
 mod handover;
 mod in_place;
 mod kuberay;
-mod nodeclaims;
+pub(crate) mod nodeclaims;
 mod one_node_pool;
 mod pods;
 mod prices;

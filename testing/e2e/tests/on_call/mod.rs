@@ -3,3 +3,5 @@
 mod page;
 mod permissions;
 mod release;
+
+pub(crate) use release::new_address;

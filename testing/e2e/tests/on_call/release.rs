@@ -205,7 +205,7 @@ impl Release {
 }
 
 /// The API server refuses to be a proxy for loopback addresses, so each pod gets another address of the loopback device.
-pub(super) fn new_address() -> String {
+pub(crate) fn new_address() -> String {
     static COUNT: AtomicU8 = AtomicU8::new(1);
     let ip = |arguments: &[&str]| Command::new("ip").args(arguments).output().expect("ip can be started");
     let advice = "run this in `tools/suite/sandbox.sh --as namespace-root`";

@@ -1,0 +1,62 @@
+//! An API server in memory, with the controllers that NodePools need. A control plane for each of a hundred series would
+//! take an hour.
+
+mod controllers;
+mod server;
+mod store;
+
+pub(super) use store::merge;
+
+use parking_lot::Mutex;
+use serde_json::json;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use store::Store;
+use tokio::task::JoinSet;
+
+pub(super) struct Mock {
+    store: Arc<Mutex<Store>>,
+    home: tempfile::TempDir,
+    _tasks: JoinSet<()>,
+}
+
+impl Mock {
+    pub(super) async fn start() -> Self {
+        let store = Arc::new(Mutex::new(Store::default()));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let kubeconfig = json!({
+            "apiVersion": "v1", "kind": "Config", "current-context": "mock",
+            "clusters": [{"name": "mock", "cluster": {"server": format!("http://{}", listener.local_addr().expect("an address"))}}],
+            "users": [{"name": "mock", "user": {}}],
+            "contexts": [{"name": "mock", "context": {"cluster": "mock", "user": "mock"}}],
+        });
+        let home = tempfile::tempdir().expect("a directory");
+        std::fs::write(home.path().join("kubeconfig"), kubeconfig.to_string()).expect("a file");
+        for namespace in ["default", "kube-system", "ostler"] {
+            store.lock().put("namespaces", json!({"metadata": {"name": namespace}}));
+        }
+
+        let mut tasks = JoinSet::new();
+        let routes = axum::Router::new().fallback(server::answer).with_state(store.clone());
+        tasks.spawn(async { axum::serve(listener, routes).await.expect("it serves") });
+
+        let controlled = store.clone();
+        tasks.spawn(async move {
+            loop {
+                tokio::time::sleep(Duration::from_millis(200)).await;
+                controllers::reconcile(&mut controlled.lock());
+            }
+        });
+        Self { store, home, _tasks: tasks }
+    }
+
+    pub(super) fn kubeconfig(&self) -> PathBuf {
+        self.home.path().join("kubeconfig")
+    }
+
+    /// From now on, each list of the NodePools has this status, and no items.
+    pub(super) fn answer_node_pools_with(&self, status: Option<u16>) {
+        self.store.lock().node_pools_answer = status;
+    }
+}

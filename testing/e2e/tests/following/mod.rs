@@ -1,0 +1,57 @@
+//! Ostler follows NodePools while people and programs change them, against a mock and against a real Karpenter.
+
+mod bad_input;
+mod manifest;
+mod mock;
+mod series;
+mod watcher;
+mod world;
+
+use crate::machines::nodeclaims::Cluster;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+use tokio::task::{JoinSet, LocalSet};
+use world::World;
+
+/// A series mostly waits.
+const AT_ONCE: usize = 20;
+
+/// `OSTLER_E2E_SEED` is the first, and `SERIES` their number.
+fn seeds(usual_count: u64) -> std::ops::Range<u64> {
+    let number =
+        |name: &str, usual| std::env::var(name).map_or(usual, |text| text.parse().expect("a number"));
+    let first = number("OSTLER_E2E_SEED", 1);
+    first..first + number("SERIES", usual_count)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn series_against_a_mock() {
+    let turns = Arc::new(Semaphore::new(AT_ONCE));
+    let play = |seed| {
+        let turns = turns.clone();
+        async move {
+            let _turn = turns.acquire().await;
+            let mock = mock::Mock::start().await;
+            series::play(World::new(&mock.kubeconfig(), &mock.kubeconfig()).await, seed).await;
+        }
+    };
+
+    let (tasks, mut all) = (LocalSet::new(), JoinSet::new());
+    for seed in seeds(100) {
+        all.spawn_local_on(play(seed), &tasks);
+    }
+    let mut failed = 0;
+    while let Some(ended) = tasks.run_until(all.join_next()).await {
+        failed += usize::from(ended.is_err());
+    }
+    assert_eq!(failed, 0, "so many series have failed, each with its seed and its steps above");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn series_with_karpenter() {
+    for seed in seeds(3) {
+        let cluster = Cluster::new().await;
+        let account = cluster.lab.kubeconfig_of("ostler", "ostler").await;
+        series::play(World::new(cluster.lab.kubeconfig(), &account).await, seed).await;
+    }
+}
