@@ -245,7 +245,7 @@ async fn turning_it_on_for_a_converted_file_outdates_no_node() {
         .await
         .expect("it runs");
     let converted = String::from_utf8_lossy(&init.stdout)
-        .replace("kind: kubernetes\n", "kind: kubernetes\n    replace_outdated: true\n");
+        .replace("kind: kubernetes\n", "kind: kubernetes\n    node_settle: 2s\n    replace_outdated: true\n");
     scene.world.write("ostler.yaml", &converted);
     scene.start().await;
 
