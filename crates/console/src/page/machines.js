@@ -8,7 +8,7 @@ import { clock, machineName, now, podName, price, say, span, t } from "./words.j
 const BARS_MAX = 60;
 export const SYMBOLS = { queued: "○", booting: "◐", ready: "●", not_ready: "!", cordoned: "⊘", draining: "↓", ending: "×", failed: "!" };
 /** Reasons that the picture itself gives. */
-const OBVIOUS = /^(pod \S+ fits on no other node: (there is none that stays|none has enough room|other pods that must move need the room)|starting|shutting down|in use|counts toward the target)$/;
+const OBVIOUS = /^(starting|shutting down|in use|counts toward the target)$/;
 let chosen = null;
 
 export function drawMachines(place, { head, machines }, ask) {
