@@ -81,6 +81,8 @@ pub enum EndCause {
     RoomInLimits,
     /// Its node has just joined, and nothing has needed it for most of its boot.
     NeverNeeded,
+    /// Its node keeps running, and is Karpenter's again.
+    HandedBack,
 }
 
 impl LaunchCause {
@@ -130,6 +132,7 @@ impl EndCause {
             Self::NeverJoined => "never_joined",
             Self::InstallFailed => "install_failed",
             Self::Vanished => "vanished",
+            Self::HandedBack => "handed_back",
             Self::Replaced => "replaced",
             Self::Asked => "asked",
             Self::Surplus => "surplus",

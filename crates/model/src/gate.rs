@@ -52,6 +52,7 @@ impl Motive {
             | EndCause::NeverJoined
             | EndCause::InstallFailed
             | EndCause::Vanished
+            | EndCause::HandedBack
             | EndCause::Replaced => Self::Order,
             EndCause::Reclaimed => Self::Notice,
         }

@@ -102,6 +102,7 @@ reasons! {
     Self::Removed { cause: E::Unready } => "removed_unready", "The node was not ready for too long.", "";
     Self::Removed { cause: E::Reclaimed } => "removed_reclaimed", "The provider announced that it will take the machine away: a spot interruption, maintenance or a time limit.", "";
     Self::Removed { cause: E::Shutdown } => "removed_shutdown", "`ostler down` removes all nodes that Ostler launched.", "";
+    Self::Removed { cause: E::HandedBack } => "handed_back", "`ostler handover` has given the node back to Karpenter. It keeps running.", "";
     Self::Removed { .. } => "removed", "The node is removed.", "";
     Self::DrainRejected { .. } => "drain_rejected", "The cluster rejected the drain because the node is in use again. The node stays.", "";
     Self::DrainFailed { .. } => "drain_failed", "The drain could not be started. The node stays.", "";

@@ -375,6 +375,7 @@ impl Vocabulary {
             (EndCause::NeverJoined, _) => "the node never joined the cluster",
             (EndCause::InstallFailed, _) => "setup failed",
             (EndCause::Vanished, _) => "the machine is gone, and Ostler did not terminate it",
+            (EndCause::HandedBack, _) => "the node was handed back to Karpenter, and keeps running",
             (EndCause::Replaced, Self::Polars) => "another worker is now running on its machine",
             (EndCause::Replaced, _) => "another node is now running on its machine",
             (EndCause::Asked, Self::Polars) => "the scheduler asked to delete it",

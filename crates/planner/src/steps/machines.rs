@@ -13,6 +13,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::ToString;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, State, StateName};
+use ostler_model::kube::NODE_POOL;
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndCause, InstanceId, NodeId, NodeKind, OfferingId, WorkloadState,
 };
@@ -209,15 +210,26 @@ fn end_vanished(draft: &mut Draft<'_>, machines: &[&CloudInstance], state: &Work
         let gone = instance.state().cloud().is_some_and(|cloud| !is_there(cloud));
         if gone && draft.looks.has_vanished(instance, is_up(instance)) {
             // For a machine that we asked to end this is the good end, and the record keeps its own cause.
-            let announced = draft.memory.announced.contains_key(instance.id()).then_some(EndCause::Reclaimed);
-            let event = Event::MachineGone { cause: announced.unwrap_or(EndCause::Vanished) };
-            let reason = match instance.state().end_cause().or(announced) {
+            let known = known_end(draft, instance);
+            let event = Event::MachineGone { cause: known.unwrap_or(EndCause::Vanished) };
+            let reason = match instance.state().end_cause().or(known) {
                 Some(cause) => Reason::Removed { cause },
                 None => Reason::MachineVanished,
             };
             draft.apply(serial, event, reason);
         }
     }
+}
+
+/// Why the provider no longer lists the machine, if that can be told.
+fn known_end(draft: &Draft<'_>, instance: &Instance) -> Option<EndCause> {
+    if draft.memory.announced.contains_key(instance.id()) {
+        return Some(EndCause::Reclaimed);
+    }
+
+    let node = draft.node_of(instance)?;
+    let is_karpenters = node.pool.is_none() && node.labels.contains_key(NODE_POOL);
+    is_karpenters.then_some(EndCause::HandedBack)
 }
 
 /// Creates records for our machines that have none: their launch was given up, or the store was lost.
