@@ -101,7 +101,9 @@ pub(crate) fn limits(pool: &Value) -> Result<Map<String, Value>, String> {
         None => limits_in_spec(&last_applied(pool).ok_or_else(|| unsaved("limits", LIMITS))?),
     };
 
-    let unedited = saved(pool, LIMITS_AT_HANDOVER).ok().flatten().unwrap_or_else(|| saved_limits.clone());
+    // Without the copy, a limit that stands in both places is taken from the spec, as earlier releases did.
+    let in_both = || saved_limits.clone().into_iter().filter(|(key, _)| limits.contains_key(key)).collect();
+    let unedited: Map<String, Value> = saved(pool, LIMITS_AT_HANDOVER).ok().flatten().unwrap_or_else(in_both);
     let is_edited = |key: &&String| *key != stopping && saved_limits.get(*key) != unedited.get(*key);
     let edited = saved_limits.keys().chain(unedited.keys()).filter(is_edited).map(String::as_str);
 
@@ -196,7 +198,18 @@ pub(crate) fn patch_for_git(pool: &Value) -> Value {
             patch["metadata"]["annotations"][annotation] = own.to_string().into();
         }
     }
+
+    if let Some(others) = other_limits(pool).filter(|others| !others.is_empty()) {
+        patch["metadata"]["annotations"][LIMITS_AT_HANDOVER] = Value::from(others).to_string().into();
+    }
     patch
+}
+
+/// The limits that stay in the spec of a stopped NodePool. `None` if its own limits are not known.
+fn other_limits(pool: &Value) -> Option<Map<String, Value>> {
+    let mut others = limits_in_spec(pool);
+    others.remove(stopping_limit(pool));
+    limits(pool).is_ok().then_some(others)
 }
 
 /// The merge patch that undoes [`patch_for_git`]; `None` if the NodePool is Karpenter's.
@@ -212,7 +225,7 @@ pub(crate) fn reverse_patch(pool: &Value) -> Result<Option<Value>, String> {
     for key in limits_in_spec(pool).keys() {
         own_limits.entry(key).or_insert(Value::Null);
     }
-    let metadata = json!({"annotations": {(LIMITS): null, (BUDGETS): null}});
+    let metadata = json!({"annotations": {(LIMITS): null, (BUDGETS): null, (LIMITS_AT_HANDOVER): null}});
     Ok(Some(json!({"metadata": metadata, "spec": spec(own_limits.into(), budgets(pool)?)})))
 }
 
@@ -223,17 +236,14 @@ fn spec(limits: Value, budgets: Value) -> Value {
 /// After this, Karpenter launches and disrupts nothing in the NodePool.
 pub(crate) async fn stop(client: &kube::Client, pool: &Value) -> Result<(), KubeError> {
     let mut patch = patch_for_git(pool);
-    if limits(pool).is_ok() {
-        let mut in_spec = limits_in_spec(pool);
-        in_spec.remove(stopping_limit(pool));
-        patch["metadata"]["annotations"][LIMITS_AT_HANDOVER] = Value::from(in_spec).to_string().into();
+    if let Some(others) = other_limits(pool) {
+        patch["metadata"]["annotations"][LIMITS_AT_HANDOVER] = Value::from(others).to_string().into();
     }
     write(client, pool, &patch, Disown::Metadata).await
 }
 
 /// Applies the NodePool's [`reverse_patch`].
-pub(crate) async fn restore(client: &kube::Client, pool: &Value, mut patch: Value) -> Result<(), KubeError> {
-    patch["metadata"]["annotations"][LIMITS_AT_HANDOVER] = Value::Null;
+pub(crate) async fn restore(client: &kube::Client, pool: &Value, patch: Value) -> Result<(), KubeError> {
     write(client, pool, &patch, Disown::Everything).await
 }
 
@@ -296,5 +306,18 @@ mod tests {
             Ok(with("8Gi")),
             "an earlier release"
         );
+    }
+
+    #[test]
+    fn every_limit_of_a_node_pool_that_git_creates_as_stopped_can_be_edited() {
+        let edited = json!({"cpu": "4", "memory": "1Gi", "nvidia.com/gpu": "2"});
+        let running = json!({"spec": {"limits": {"cpu": "4", "memory": "8Gi"}}});
+        let mut annotations = patch_for_git(&running)["metadata"]["annotations"].take();
+        annotations[LIMITS] = edited.to_string().into();
+        assert_eq!(own_limits(annotations), Ok(edited.clone()), "from the printed patch");
+
+        let mut by_hand = stopped(json!({LIMITS: edited.to_string()}));
+        by_hand["spec"]["limits"] = json!({"cpu": "0"});
+        assert_eq!(limits(&by_hand).map(Value::from), Ok(edited), "as the manual shows it");
     }
 }
