@@ -50,13 +50,14 @@ fn pods_on(store: &Store, node: &str) -> u64 {
 
 /// A claim goes with the NodePool that owns it, and a pod with its node.
 fn collect_garbage(store: &mut Store) {
-    let owners: [(&str, &str, fn(&Value) -> &Value); 2] = [
-        ("nodeclaims", "nodepools", |claim| &claim["metadata"]["ownerReferences"][0]["name"]),
-        ("pods", "nodes", |pod| &pod["spec"]["nodeName"]),
+    let owners = [
+        ("nodeclaims", "nodepools", "/metadata/ownerReferences/0/name"),
+        ("pods", "nodes", "/spec/nodeName"),
     ];
     for (resource, of_owner, owner) in owners {
         for object in store.all(resource) {
-            if owner(&object).as_str().is_some_and(|owner| store.get(of_owner, owner).is_none()) {
+            let owner = object.pointer(owner).and_then(Value::as_str);
+            if owner.is_some_and(|owner| store.get(of_owner, owner).is_none()) {
                 store.remove(resource, name(&object));
             }
         }
