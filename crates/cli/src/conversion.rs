@@ -2,7 +2,9 @@
 
 use ostler_catalogue::{Live, NodeClass};
 use ostler_cluster_autoscaler::init as cluster_autoscaler;
-use ostler_config::{Overrides, WorkloadConfig, write_settings};
+use ostler_config::{
+    Configuration, NodePoolSettings, Overrides, WorkloadConfig, load_manifests, write_settings,
+};
 use ostler_kube_client::survey::Survey;
 use ostler_kube_client::{Cause, Connection};
 use ostler_model::kube::{DeviceClasses, KubeNode, NODE_POOL, PodSpec, ZONE};
@@ -86,6 +88,23 @@ fn without_pools(mut workload: Value) -> String {
     let mut text = String::new();
     write_settings(&mut text, &file, 0);
     text
+}
+
+/// Gives a file that follows NodePools those of a recording. Any other file is returned as it is.
+pub(crate) fn with_node_pools(
+    file: Configuration,
+    recorded: Option<&Conversion>,
+) -> Result<Configuration, String> {
+    let Some(following) = &file.following else { return Ok(file) };
+    let conversion = recorded
+        .filter(|conversion| conversion.from == Autoscaler::Karpenter)
+        .ok_or("the recording has none. Use a file from `ostler init --from-karpenter`")?;
+
+    let documents = load_manifests(&conversion.configuration, Path::new("converted"))
+        .map_err(|mistakes| mistakes.to_string())?;
+    let workload = documents.first().map(|converted| converted.object["workloads"]["cluster"].clone());
+    let settings = NodePoolSettings { workload: workload.unwrap_or_default(), ..NodePoolSettings::default() };
+    following.with(&settings).map(|loaded| loaded.configuration).map_err(|mistakes| mistakes.to_string())
 }
 
 /// A conversion, applied to the nodes and pods of its cluster.

@@ -38,10 +38,22 @@ impl ConnectionArgs {
     /// What is given takes the place of what the configuration of a Kubernetes workload says.
     pub(crate) fn apply_to(&self, workload: &mut ostler_config::WorkloadConfig) {
         if let ostler_config::WorkloadKind::Kubernetes(cluster) = &mut workload.kind {
-            let own = &mut cluster.connection;
-            own.kubeconfig = self.kubeconfig.clone().or(own.kubeconfig.take());
-            own.context = self.context.clone().or(own.context.take());
+            self.take_place_of(&mut cluster.connection);
         }
+    }
+
+    /// Followed NodePools are in the cluster of their workload, so the flags name that too.
+    pub(crate) fn apply_to_node_pools(&self, file: &mut ostler_config::Configuration) {
+        let provider =
+            file.following.as_ref().and_then(|following| file.providers.get_mut(&following.provider));
+        if let Some(ostler_config::ProviderConfig::NodeClaims(karpenter)) = provider {
+            self.take_place_of(&mut karpenter.connection);
+        }
+    }
+
+    fn take_place_of(&self, own: &mut ostler_config::KubeConnection) {
+        own.kubeconfig = self.kubeconfig.clone().or(own.kubeconfig.take());
+        own.context = self.context.clone().or(own.context.take());
     }
 }
 

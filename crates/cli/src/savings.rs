@@ -177,8 +177,12 @@ fn no_region() -> Trouble {
 
 fn workload(args: &SavingsArgs, given: Option<&Prices>) -> Result<WorkloadConfig, Trouble> {
     let path = args.file.as_deref();
-    let mut config =
+    let mut file =
         configuration::load(path.map_or(Source::BuiltIn(DEFAULTS), Source::File), &Overrides::default())?;
+    args.connection.apply_to_node_pools(&mut file);
+    let mut config = runtime()?.block_on(ostler_daemon::with_node_pools(file)).map_err(trouble)?;
+    args.connection.apply_to_node_pools(&mut config);
+
     config.workloads.retain(|one| {
         one.policy.kubernetes().is_some()
             && args.workload.as_deref().is_none_or(|name| name == one.id.as_str())

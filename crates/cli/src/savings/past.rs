@@ -4,7 +4,7 @@ use super::comparison::Comparison;
 use super::{SavingsArgs, page, priced};
 use crate::args::Format;
 use crate::configuration::{self, Source};
-use crate::conversion::Converted;
+use crate::conversion::{self, Converted};
 use crate::exit::{Exit, Trouble};
 use crate::histories::{self, Passes};
 use crate::out::Out;
@@ -145,7 +145,15 @@ impl Settings {
         };
 
         let overrides = Overrides { check_only: true, look_only: true, ..Overrides::default() };
-        let mut configuration = configuration::load(source, &overrides)?;
+        let file = configuration::load(source, &overrides)?;
+        let mut configuration =
+            conversion::with_node_pools(file, history.conversion.as_ref()).map_err(|why| {
+                let why = why.replace(char::is_control, " ");
+                Trouble::Usage(format!(
+                    "cannot give {} the recorded NodePools: {why}",
+                    source.path().display()
+                ))
+            })?;
         configuration.workloads.retain(|workload| Kind::of(&workload.policy) == history.kind);
         if configuration.workloads.len() > 1 {
             configuration.workloads.retain(|workload| workload.id == history.workload);

@@ -83,6 +83,20 @@ fn the_first_line_is_that_of_the_converted_file() {
 }
 
 #[test]
+fn a_file_that_follows_node_pools_adds_to_the_recorded_ones() {
+    let world = record(&cluster("m6i.xlarge", "on-demand"), "karpenter.k8s.aws", json!({}));
+    let saved_with = |settings: &str| {
+        let file =
+            format!("workloads: {{cluster: {{kind: kubernetes, follow_node_pools: true, {settings}}}}}");
+        std::fs::write(world.path().join("follow.yaml"), file).unwrap();
+        percent_saved(&json(&world, "savings --from recorded -f follow.yaml"), "/rows/0")
+    };
+
+    assert_eq!(saved_with(""), percent_saved(&json(&world, "savings --from recorded"), "/rows/0"));
+    assert_eq!(saved_with("pools: {general: {min: 6}}"), 0);
+}
+
+#[test]
 fn without_known_types_the_rules_apply_to_the_types_that_ran() {
     let cluster = cluster("Standard_D4s_v5", "on-demand");
     let never = json!({"disruption": {"consolidateAfter": "Never"}});

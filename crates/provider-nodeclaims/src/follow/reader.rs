@@ -6,7 +6,7 @@ use crate::service::{self, USUAL_URL};
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use kube::{Client, ResourceExt};
-use ostler_kube_client::convert::{name, text};
+use ostler_kube_client::convert::text;
 use ostler_kube_client::{Connection, KubeError, Machines, status};
 use ostler_model::WorkloadId;
 use ostler_model::kube::{CONVERTED_FROM, NODE_POOL, label_value};
@@ -56,30 +56,6 @@ pub(super) fn class_of(node_pool: &Value) -> Value {
 }
 
 impl Look {
-    /// A cluster that has only these objects.
-    pub fn of(objects: &[Value]) -> Self {
-        let of_kind = |kind: &Value| {
-            objects.iter().filter(|object| object["kind"] == *kind).cloned().collect::<Vec<_>>()
-        };
-        let node_pools = of_kind(&"NodePool".into());
-        let class = |reference: Value| {
-            let found =
-                of_kind(&reference["kind"]).into_iter().find(|class| reference["name"] == name(class));
-            (
-                reference.to_string(),
-                found.map_or_else(|| Class::Absent("does not exist".to_owned()), Class::Found),
-            )
-        };
-
-        Self {
-            classes: node_pools.iter().map(class_of).map(class).collect(),
-            node_pools: Ok(node_pools),
-            nodes: of_kind(&"Node".into()),
-            prices_url: objects.iter().find_map(service::metrics_url),
-            fleets: Some(BTreeMap::new()),
-        }
-    }
-
     /// Why the NodePools could not be listed.
     pub fn failure(&self) -> Option<&str> {
         self.node_pools.as_ref().err().map(String::as_str)

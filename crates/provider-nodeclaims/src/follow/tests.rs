@@ -1,10 +1,47 @@
+use super::reader::{Class, class_of};
 use super::*;
-use ostler_config::{NodePoolSettings, WorkloadConfig};
+use crate::service;
+use ostler_config::{Configuration, NodePoolSettings, WorkloadConfig};
+use ostler_kube_client::convert::name;
 use ostler_model::kube::{DrainReason, Share};
-use ostler_model::{Offering, Quantity};
-use serde_json::json;
-use std::collections::BTreeSet;
+use ostler_model::{Offering, Quantity, Timestamp};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+
+const FILE: &str = "workloads: {cluster: {kind: kubernetes, follow_node_pools: true}}\n";
+
+impl Look {
+    /// A cluster that has only these objects.
+    fn of(objects: &[Value]) -> Self {
+        let of_kind = |kind: &Value| {
+            objects.iter().filter(|object| object["kind"] == *kind).cloned().collect::<Vec<_>>()
+        };
+        let node_pools = of_kind(&"NodePool".into());
+        let class = |reference: Value| {
+            let found =
+                of_kind(&reference["kind"]).into_iter().find(|class| reference["name"] == name(class));
+            (
+                reference.to_string(),
+                found.map_or_else(|| Class::Absent("does not exist".to_owned()), Class::Found),
+            )
+        };
+
+        Self {
+            classes: node_pools.iter().map(class_of).map(class).collect(),
+            node_pools: Ok(node_pools),
+            nodes: of_kind(&"Node".into()),
+            prices_url: objects.iter().find_map(service::metrics_url),
+            fleets: Some(BTreeMap::new()),
+        }
+    }
+}
+
+fn configuration(file: &Configuration, objects: &[Value]) -> Result<Configuration, String> {
+    let mut follower = Follower::new(file.clone(), Memory::default());
+    follower.take(&Look::of(objects), Timestamp::default());
+    follower.configuration()
+}
 
 fn load(text: &str) -> Result<Configuration, String> {
     let read = |_: &Path| Err("there are no other files".to_owned());

@@ -36,6 +36,11 @@ async fn an_estimate_keeps_the_disruption_policy_of_the_node_pool() {
     ];
     shell.run("ostler savings --prices types.txt", 0, &lines).await;
 
+    let provider = "providers: {karpenter: {prices_file: types.txt}}";
+    let workload = "workloads: {cluster: {kind: kubernetes, follow_node_pools: true}}";
+    shell.write("follow.yaml", &format!("{workload}\n{provider}\n"));
+    shell.run("ostler savings -f follow.yaml", 0, &lines[..1]).await;
+
     let chart = project("deploy/helm/ostler");
     let rendered = std::process::Command::new(helm())
         .args(["template", "recorder", &chart, "--namespace=default", "--set=record=true"])
