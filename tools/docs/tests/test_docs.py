@@ -14,6 +14,7 @@ ROOT = Path(__file__).resolve().parents[3]
 BLOCK = re.compile(r"^( *)```(\w*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
 LINK = re.compile(r"\]\(([^)\s]+)\)")
 PAGE = re.compile(r"(?<![\w-])docs/[\w/.-]+\.(?:md|json|png)\b")
+REQUIREMENTS = re.compile(r"^ +requirements:(.*\n(?: +- .*\n)*)", re.MULTILINE)
 URL = re.compile(r"\w+://\S+")
 
 
@@ -93,6 +94,15 @@ class Links(unittest.TestCase):
 
 
 class Examples(unittest.TestCase):
+    def test_requirements_exclude_other_architectures_and_old_generations(self):
+        """Readers copy these pools, and the cheapest types are often Arm or very old."""
+        found = [(page, block) for page, text in examples() for block in REQUIREMENTS.findall(text)]
+        self.assertGreater(len(found), 2)
+        for page, block in found:
+            with self.subTest(page=str(page)):
+                self.assertIn("kubernetes.io/arch", block)
+                self.assertRegex(block, "instance-(generation|family|type)")
+
     def test_configurations_are_accepted_and_scenarios_pass(self):
         ostler = Path(os.environ["OSTLER_BIN"]).resolve()
         found = list(examples())
