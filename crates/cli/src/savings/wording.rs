@@ -223,7 +223,7 @@ fn predicted_evictions(count: usize) -> String {
     if count <= FEW { count.to_string() } else { format!("{}-{}", count - count / 5, count + count / 5) }
 }
 
-/// `docs/guides/recording.md` has the measurements.
+/// `docs/benchmarks.md` has the measurements.
 const fn measured_error(kind: Kind) -> &'static str {
     match kind {
         Kind::Kubernetes => "In live tests, its bill was off by up to 4%.",
