@@ -130,7 +130,7 @@ fn each_node_pool_keeps_its_settings() {
         # Not converted, or not exactly:
         # - NodePool general: `minValues` of karpenter.k8s.aws/instance-generation is left out. Ostler names the cheapest offerings, and tries others if they are refused
         # - NodePool general: EC2NodeClass default was not found, so the default disk and pod limit are assumed. If it has others, set `resources` of the pool
-        # - NodePool general: it has a weight and a limit. If these stand for a Savings Plan or Reserved Instances, add `prepaid: true`; see docs/cost.md
+        # - NodePool general: it has a weight and a limit. If these stand for a Savings Plan or Reserved Instances, add `prepaid: true`; see docs/guides/machines.md
         # - NodePool database: EC2NodeClass default was not found, so the default disk and pod limit are assumed. If it has others, set `resources` of the pool
         # - Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`
         # - Live prices come from http://karpenter.kube-system:8080/metrics, which works only inside the cluster. Correct `prices_url` if Karpenter is elsewhere

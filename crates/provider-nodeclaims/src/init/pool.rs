@@ -57,7 +57,7 @@ pub(super) fn pool(
     if let Some(weight) = source.count("/spec/weight")? {
         pool["priority"] = weight.into();
         if !pool["limits"].is_null() {
-            source.note("it has a weight and a limit. If these stand for a Savings Plan or Reserved Instances, add `prepaid: true`; see docs/cost.md");
+            source.note("it has a weight and a limit. If these stand for a Savings Plan or Reserved Instances, add `prepaid: true`; see docs/guides/machines.md");
         }
     }
     for (theirs, ours) in [("taints", "taints"), ("startupTaints", "startup_taints")] {
