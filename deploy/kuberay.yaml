@@ -1,4 +1,4 @@
-# Lets Ostler in the head pod of a RayCluster follow Karpenter or Cluster Autoscaler (docs/guides/moves.md). It is not needed if
+# Lets Ostler in the head pod of a RayCluster follow Karpenter or Cluster Autoscaler (docs/guides/kuberay.md). It is not needed if
 # Ostler scales the nodes too. Replace `demo` with the name of your RayCluster, and `default` with its namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
