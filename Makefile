@@ -59,7 +59,7 @@ TRIPLE_amd64 := x86_64-unknown-linux-gnu
 TRIPLE_arm64 := aarch64-unknown-linux-gnu
 TRIPLE = $(or $(TRIPLE_$(ARCH)),$(error ARCH is amd64 or arm64, not $(ARCH)))
 
-dist: ## Build a wheel, a tarball and an image (ARCH=arm64 for Arm)
+dist: helm ## Build a wheel, a tarball, an image and the chart (ARCH=arm64 for Arm)
 	$(call step,building the packages (about 25 minutes on two cores the first time))
 	$(if $(ARCH),rustup target add $(TRIPLE))
 	tools/dist/package.sh dist$(ARCH:%=/%) --release --zig --compatibility manylinux_2_17 \

@@ -1,5 +1,6 @@
 #!/bin/sh
-# Builds `ostler` and packages it three times: as a wheel, as a tarball and as a container image.
+# Builds `ostler` and packages it three times: as a wheel, as a tarball and as a container image. It also packages the
+# chart, with the Helm of `make helm`.
 #
 #   tools/dist/package.sh DIRECTORY [OPTION …]        options of `maturin build`
 set -eu
@@ -31,5 +32,6 @@ cp README.md LICENSE LICENSE-THIRD-PARTY "$dir/$name"
 tar -C "$dir" -czf "$dir/$name.tar.gz" "$name"
 tools/dist/image.py "$dir/$name/ostler" "$dir/$name-image.tar"
 rm -r "$dir/unpacked" "${dir:?}/$name"
+"$env/../helm-env/bin/helm" package deploy/helm/ostler --destination "$dir" >&2
 (cd "$dir" && sha256sum ostler* >SHA256SUMS)
 ls -sh "$dir" >&2

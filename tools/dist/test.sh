@@ -23,7 +23,11 @@ unshare --map-root-user "$(command -v chroot)" "$work/image" /bin/sh -c '/usr/lo
 image=$(sed -n 's/^ *image: //p' deploy/ostler.yaml)
 tar -xOf "$dir"/*-image.tar index.json | grep -qF "/$image\""
 
-(cd "$dir" && [ "$(sha256sum --check SHA256SUMS | grep -c ': OK$')" = 3 ])
+# The packaged chart runs that image too.
+helm=${XDG_CACHE_HOME:-$HOME/.cache}/ostler/helm-env/bin/helm
+"$helm" template ostler "$dir"/*.tgz --kube-version 1.34.0 | grep -qE "image: \"?$image\"?$"
+
+(cd "$dir" && [ "$(sha256sum --check SHA256SUMS | grep -c ': OK$')" = 4 ])
 for licenses in "$work/tarball" "$work/image/usr/share/doc/ostler" "$work"/venv/lib/*/site-packages/ostler*/licenses; do
     grep -q '^tokio ' "$licenses/LICENSE-THIRD-PARTY"
 done

@@ -131,7 +131,7 @@ async def tools(suite: Suite) -> None:
     await suite.prepare("lint-env", "ray-env", tests=["system"])
     # A test of the lints uses this release of Go, and cannot download it in the sandbox.
     await suite.need(setup("go-toolchain", "sh", "-c", ". tools/go-toolchain.sh && go version"))
-    folders = ["suite", "lint", "days", "ray-env", "conda"]
+    folders = ["suite", "lint", "days", "ray-env", "conda", "dist"]
     await suite.run(*(unittests("tools", f"tools/{folder}") for folder in folders))
 
 
@@ -141,6 +141,6 @@ async def dist(suite: Suite) -> None:
     target = TARGET / "dist-build"
     options = ["--profile=dev", "--strip=false", "--compatibility=linux"]
     package = setup("packages", "tools/dist/package.sh", str(target / "dist"), *options, lock="cargo")
-    await suite.need(make("image-packages"))
+    await suite.need(make("image-packages"), make("helm"))
     await suite.need(replace(package, environment={"CARGO_TARGET_DIR": str(target), "GZIP_LEVEL": "1"}))
-    await suite.run(Job("dist", "the wheel, the tarball and the image", ["tools/dist/test.sh", target / "dist"]))
+    await suite.run(Job("dist", "the packages", ["tools/dist/test.sh", target / "dist"]))
