@@ -122,6 +122,7 @@ fn the_chart_makes_the_objects_of_the_manifests() {
         "/spec/selector/matchLabels",
         "/spec/template/metadata/labels",
         "/spec/template/spec/topologySpreadConstraints/0/labelSelector/matchLabels",
+        "/spec/template/spec/topologySpreadConstraints/1/labelSelector/matchLabels",
     ] {
         leaves_out_the_release(deployment, labels);
     }

@@ -73,7 +73,7 @@ fn a_young_node_that_was_handed_back_is_no_failed_launch() {
     let after_its_machine_left = |node: &str| {
         let record = "policy kubernetes\npool a cpu=4 pods=10\ninst i1 a running age=5 unlisted lost";
         let plan = changed(&format!("{record}\n{node} label:karpenter.sh/nodepool=a"), |_| {});
-        (plan.steps[0].reason.code(), plan.memory.is_some_and(|memory| !memory.attempts.suspects.is_empty()))
+        (plan.steps[0].reason.code(), plan.memory.is_some_and(|memory| memory.attempts != Default::default()))
     };
 
     assert_eq!(after_its_machine_left("node n-i1 - cloud=aws:///i-1"), ("handed_back", false));
