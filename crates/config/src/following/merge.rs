@@ -108,7 +108,11 @@ fn provider_name(providers: &Cursor<'_>, workload: &Cursor<'_>) -> String {
         return only.to_owned();
     }
 
-    if !names.contains(&PROVIDER) && (providers.key(PROVIDER).is_set() || !names.is_empty()) {
+    // A section of the usual name needs no `type`.
+    let usual = providers.key(PROVIDER);
+    let is_clear =
+        if usual.is_set() { makes_claims(&usual) || !usual.key("type").is_set() } else { names.is_empty() };
+    if !is_clear {
         let at = workload.key(SETTING);
         let hint = format!(
             "give the name `{PROVIDER}` to the provider of type `nodeclaims` that launches their nodes"
