@@ -1,4 +1,9 @@
-//! The connections to workloads and providers, as the configuration names them, and what a launch needs to know.
+//! The connections to workloads and providers, as the configuration names them.
+
+mod launch;
+mod setups;
+
+pub(crate) use launch::LaunchContext;
 
 use crate::calls::Calls;
 use crate::clock::now;
@@ -7,17 +12,13 @@ use crate::handover::ClusterAutoscalers;
 use crate::kubernetes::wants_other_leases;
 use crate::offers::{Answers, Known, complete};
 use crate::prices::{self, Market};
-use crate::restrictions::Restrictions;
-use crate::sites;
 use ostler_config::{Configuration, OfferingConfig, ProviderConfig, WorkloadKind};
 use ostler_console::Wording;
-use ostler_engine::{Setup, Source};
+use ostler_engine::Source;
 use ostler_lifecycle::State;
-use ostler_model::{
-    InstanceId, Millis, Node, NodeKind, OfferingId, ProviderId, Timestamp, WorkloadId, WorkloadPolicy,
-};
+use ostler_model::{Millis, Node, OfferingId, ProviderId, Timestamp, WorkloadId};
 use ostler_planner::{Plan, Reason, Step, Vocabulary};
-use ostler_provider::{LaunchSpec, Listing, OpenLaunch, Provider, ServedPool, Taints};
+use ostler_provider::{Listing, OpenLaunch, Provider, ServedPool};
 use ostler_workload::Workload;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -105,43 +106,6 @@ struct Shutdown {
     begun: Timestamp,
     /// Running work gets the `drain_grace` of its workload.
     drain: bool,
-}
-
-/// What a launch needs beside its record.
-#[derive(Debug, Clone)]
-pub(crate) struct LaunchContext {
-    pub(crate) provider: Arc<dyn Provider>,
-    pub(crate) pool: OfferingConfig,
-    pub(crate) environment: BTreeMap<String, String>,
-    pub(crate) name_variable: Option<&'static str>,
-}
-
-impl LaunchContext {
-    /// What the provider is asked for.
-    pub(crate) fn spec(&self, instance: InstanceId, attempt: u32) -> LaunchSpec {
-        let pool = &self.pool.offering;
-        let mut environment = self.environment.clone();
-        environment.extend(self.name_variable.map(|name| (name.to_owned(), instance.to_string())));
-        let taints = match &pool.node {
-            Some(node) => Taints { permanent: node.taints.clone(), startup: node.startup_taints.clone() },
-            None => Taints::default(),
-        };
-
-        LaunchSpec {
-            workload: pool.pool.workload.clone(),
-            pool: pool.id.clone(),
-            instance,
-            attempt,
-            kind: NodeKind::Worker,
-            instance_type: pool.instance_type.clone(),
-            resources: pool.resources.clone(),
-            labels: pool.labels.clone(),
-            taints,
-            tags: self.pool.tags.clone(),
-            template: self.pool.template.clone(),
-            environment,
-        }
-    }
 }
 
 impl Connections {
@@ -419,36 +383,10 @@ impl Connections {
         }
     }
 
-    pub(crate) fn launch_context(
-        &self,
-        workload: &WorkloadId,
-        offering: &OfferingId,
-    ) -> Option<LaunchContext> {
-        let parts = self.parts.lock();
-        let configured = parts.pool(workload, offering)?.clone();
-        let provider = parts.providers.get(&configured.offering.pool.provider)?.clone();
-        let connected = parts.workloads.get(workload)?;
-        let (mut environment, name_variable) = (connected.environment.clone(), connected.name_variable);
-        environment.extend(connected.workload.variables());
-        Some(LaunchContext { provider, pool: configured, environment, name_variable })
-    }
-
     /// See [`Provider::nodes`].
     pub(crate) fn tell_nodes(&self, workload: &WorkloadId, nodes: Option<&Arc<Vec<Node>>>) {
         let providers: Vec<_> = self.parts.lock().providers.values().cloned().collect();
         providers.iter().for_each(|provider| provider.nodes(workload, nodes));
-    }
-
-    /// Those of all providers, as of their last listings.
-    pub(crate) fn restrictions(&self) -> Restrictions {
-        let parts = self.parts.lock();
-        parts
-            .calls
-            .values()
-            .map(|calls| calls.restrictions())
-            .chain(parts.written.as_deref().map(Restrictions::of_followed))
-            .reduce(Restrictions::merged)
-            .unwrap_or_default()
     }
 
     /// What a person should know about providers and workloads.
@@ -463,54 +401,6 @@ impl Connections {
             parts.market.problems(now()).map(|(provider, problem)| format!("Provider {provider}: {problem}"));
         let prices = sources.chain(expansions.flat_map(|expansion| expansion.problems.clone()));
         configuration.chain(parts.offers.warnings()).chain(prices).chain(providers).chain(workloads).collect()
-    }
-
-    /// The workloads for the engine.
-    pub(crate) fn setups(&self) -> Vec<Setup> {
-        let restrictions = self.restrictions();
-        let parts = self.parts.lock();
-        let Some(config) = &parts.config else { return Vec::new() };
-        let setup = |workload: &ostler_config::WorkloadConfig| {
-            let provider_of =
-                |configured: &OfferingConfig| parts.providers.get(&configured.offering.pool.provider);
-            let joins = |configured: &OfferingConfig| {
-                provider_of(configured).is_none_or(|p| p.capabilities().joins_by_itself)
-            };
-            let mut policy = workload.policy.clone();
-            policy.ownership = sites::ownership(config, workload);
-            if let ostler_model::WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
-                for (_, pool) in restrictions.suspended.iter().filter(|(id, _)| *id == workload.id) {
-                    kube.pools.entry(pool.into()).or_default().is_suspended = true;
-                }
-                if takes_any_scheduler(config, &workload.id) {
-                    kube.schedulers.extend(parts.schedulers.iter().cloned());
-                }
-            }
-            policy.install = policy.install || !workload.offerings.iter().all(joins);
-            if policy.install {
-                let joining = workload.offerings.iter().filter(|configured| joins(configured));
-                policy.joining_pools = joining.map(|one| one.offering.id.clone()).collect();
-            }
-            let blind = |configured: &&OfferingConfig| {
-                provider_of(configured).is_some_and(|p| p.capabilities().chooses_victims)
-            };
-            if let WorkloadPolicy::Polars(polars) = &mut policy.workload {
-                polars.blind_pools =
-                    workload.offerings.iter().filter(blind).map(|one| one.offering.id.clone()).collect();
-            }
-            let grace = |shutdown: Shutdown| if shutdown.drain { policy.drain_grace } else { Millis(0) };
-            policy.shutdown = parts.shutdown.map(|shutdown| shutdown.begun + grace(shutdown));
-            Setup {
-                workload: workload.id.clone(),
-                policy,
-                offerings: workload
-                    .offerings
-                    .iter()
-                    .map(|one| restrictions.applied_to(&one.offering))
-                    .collect(),
-            }
-        };
-        config.workloads.iter().map(setup).collect()
     }
 }
 
