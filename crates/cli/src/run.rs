@@ -14,7 +14,7 @@ use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::os::unix::net::UnixDatagram;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -79,6 +79,18 @@ pub(crate) fn runtime() -> Result<Runtime, Trouble> {
     runtime.map_err(|error| trouble(format!("the runtime cannot start: {error} [OSTLER-D010]")))
 }
 
+/// A shadow may be given the file of a live Ostler, as when an upgrade of the chart ends shadow mode.
+fn is_missing_in_shadow(configuration: &Configuration, admin_token_file: &Path) -> bool {
+    let is_missing = configuration.is_shadow() && !admin_token_file.exists();
+    if is_missing {
+        tracing::warn!(
+            "this shadow has no admin token, because {} does not exist",
+            admin_token_file.display()
+        );
+    }
+    is_missing
+}
+
 pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
     let Daemon { configuration, reloads, record, down, adopt_options, take_over } = this;
     let shutdown = signalled()?;
@@ -88,7 +100,8 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
     let follow = |file: Option<PathBuf>| {
         file.map(Token::follow).transpose().map_err(|error| trouble(format!("{error} [OSTLER-D011]")))
     };
-    let tokens = Tokens { read: follow(api.token_file)?, admin: follow(api.admin_token_file)? };
+    let admin_token_file = api.admin_token_file.filter(|file| !is_missing_in_shadow(&configuration, file));
+    let tokens = Tokens { read: follow(api.token_file)?, admin: follow(admin_token_file)? };
     let listener = listen(api.listen).await.map_err(|error| {
         let mut reason = error.to_string();
         if configuration.is_shadow() {

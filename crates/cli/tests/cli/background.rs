@@ -100,6 +100,18 @@ fn a_shadow_runs_beside_a_live_ostler_with_the_same_file() {
 }
 
 #[test]
+fn only_a_shadow_starts_without_its_admin_token() {
+    let cloud = Cloud::new();
+    let Started(site) = &Started(Site::on(&cloud));
+    std::fs::remove_file(site.path("admin")).unwrap();
+
+    let (code, said) = site.call("start -f ostler.yaml");
+    assert!(code != 0 && said.contains("OSTLER-D011"), "{said}");
+    assert_eq!(site.call("start -f ostler.yaml --shadow").0, 0);
+    assert_eq!(site.call("stop -f ostler.yaml --shadow").0, 0);
+}
+
+#[test]
 fn a_shadow_answers_a_scheduler_and_launches_nothing() {
     let cloud = Cloud::new();
     let mut site = Site::on(&cloud);
