@@ -3,10 +3,12 @@
 use super::manifest::{BUDGETS, CLASSES, LARGE, LIMITS, Limit, Manifest, SMALL, cores};
 use super::watcher::Watcher;
 use super::world::World;
+use crate::machines::nodeclaims::KUBELETS;
 use kube::ResourceExt;
 use ostler_model::kube::{INSTANCE_TYPE, OWN_POOL};
+use ostler_provider_kwok::SITE;
 use ostler_testkit::Dice;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::process::Stdio;
 use std::time::Duration;
@@ -96,8 +98,19 @@ pub(super) async fn play(mut world: World, seed: u64) {
     println!("seed {seed}: {launches} launches, {drains} drains");
 }
 
+/// Karpenter itself runs somewhere, so its cluster is never without a node. `handover` needs one for its questions.
+fn system_node() -> Value {
+    let size = json!({"cpu": "2", "memory": "8Gi", "pods": "29"});
+    json!({
+        "apiVersion": "v1", "kind": "Node", "metadata": {"labels": {SITE: KUBELETS}},
+        "spec": {"taints": [{"key": "CriticalAddonsOnly", "effect": "NoSchedule"}]},
+        "status": {"capacity": size, "allocatable": size, "conditions": [{"type": "Ready", "status": "True"}]},
+    })
+}
+
 impl Series {
     async fn begin(&mut self) {
+        self.world.apply("system", system_node()).await;
         self.world.restart().await;
         let names = [self.create().await, self.create().await];
         for name in &names {
