@@ -2,7 +2,7 @@
 
 use super::manifest::{BUDGETS, CLASSES, LARGE, LIMITS, Limit, Manifest, SMALL, cores};
 use super::watcher::Watcher;
-use super::world::World;
+use super::world::{FOLLOW, World};
 use crate::machines::nodeclaims::KUBELETS;
 use kube::ResourceExt;
 use ostler_model::kube::{INSTANCE_TYPE, OWN_POOL};
@@ -110,6 +110,8 @@ fn system_node() -> Value {
 
 impl Series {
     async fn begin(&mut self) {
+        // An empty node whose drain was cancelled would otherwise stay for longer than the series waits.
+        self.world.configure(&format!("{FOLLOW}, scale_down: {{delay_after_failure: 5s}}"));
         self.world.apply("system", system_node()).await;
         self.world.restart().await;
         let names = [self.create().await, self.create().await];
