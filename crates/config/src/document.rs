@@ -5,7 +5,7 @@ use crate::custom::CallsConfig;
 use crate::diagnostic::Code;
 use crate::kubernetes::{KubeConnection, KwokTemplate};
 use crate::nodeclaims::NodeClaimsTemplate;
-use crate::ostler::Ostler;
+use crate::ostler::{Ostler, Workload};
 use crate::pods::PodsTemplate;
 use crate::providers::{CallLimits, ProcessTemplate};
 use crate::ray_cluster::RayCluster;
@@ -13,7 +13,10 @@ use crate::ray_variables::RayVariables;
 use crate::requirements::{PriceConfig, Wishes};
 use crate::settings::{Default, Section, Setting};
 use crate::ssh::{InstallTemplate, LoginConfig, RayNodesTemplate, SshTemplate};
+use crate::value::Value;
 use serde_json::{Map, Value as Json, json};
+
+const TABLE_HEAD: &str = "| setting | value | default | meaning |\n|---|---|---|---|\n";
 
 /// The JSON schema of `ostler.yaml` (draft 2020-12).
 pub fn schema() -> Json {
@@ -64,10 +67,19 @@ pub fn reference_page() -> String {
          Unknown settings are errors, except for top-level keys that begin with `x-`, which can hold anchors. So are \
          values with two readings, such as `5M`, `1,000` and `010`. `ostler check FILE` reports all errors at once. For \
          editors there is a JSON schema, `docs/reference/ostler.schema.json`.\n\n\
-         A file may be in UTF-8 or UTF-16, and may have up to 4 MiB.\n\n# ostler.yaml\n",
+         A file may be in UTF-8 or UTF-16, and may have up to 4 MiB.\n",
     );
-    let shared = shared_sections();
 
+    page.push_str(
+        "\n# Common settings\n\nMost files need only these, and a [provider](../providers/README.md). Write them under \
+         `workloads.NAME`. Each name links to the section with its related settings.\n",
+    );
+    for workload in Workload::sections() {
+        write_common_settings(&mut page, &workload);
+    }
+
+    page.push_str("\n# ostler.yaml\n");
+    let shared = shared_sections();
     let of_ostler = [
         Section::of::<Ostler>(),
         Section::of::<ProcessTemplate>(),
@@ -93,7 +105,39 @@ pub fn reference_page() -> String {
     page
 }
 
-/// Groups of settings that several sections have. Each title is made of plain words, since it becomes an anchor.
+/// One table for a kind of workload, with the settings of its pools first.
+fn write_common_settings(page: &mut String, workload: &Section) {
+    let (tag, kind) = workload.tag.expect("each workload has a kind");
+    page.push_str(&format!("\n## Common settings ({tag}: {kind})\n\n{TABLE_HEAD}"));
+
+    let (of_pools, others): (Vec<_>, Vec<_>) =
+        common_rows(workload).into_iter().partition(|row| row.starts_with("| [`pools."));
+    page.extend(of_pools.into_iter().chain(others));
+}
+
+/// The common settings of a section and of those below it, each named by its path in the workload.
+fn common_rows(section: &Section) -> Vec<String> {
+    let path = section.title.split(' ').next().unwrap_or_default();
+
+    let mut rows = Vec::new();
+    for setting in &section.settings {
+        if setting.spec.is_common {
+            let name = format!("{path}.{}", setting.spec.name);
+            let name = name.trim_start_matches("workloads.NAME.");
+            rows.push(row(&format!("[`{name}`](#{})", anchor(section.title)), setting));
+        }
+        rows.extend((setting.sections)().iter().flat_map(common_rows));
+    }
+    rows
+}
+
+/// The anchor that GitHub gives to a heading.
+fn anchor(title: &str) -> String {
+    let is_kept = |character: &char| character.is_alphanumeric() || "_- ".contains(*character);
+    title.to_lowercase().chars().filter(is_kept).collect::<String>().replace(' ', "-")
+}
+
+/// Groups of settings that several sections have.
 fn shared_sections() -> [Section; 7] {
     [
         Section { title: "Requirements", ..Section::of::<Wishes>() },
@@ -118,11 +162,13 @@ pub(crate) fn write_section_without(page: &mut String, section: &Section, shared
         return; // several kinds have this section
     }
     page.push_str(&head);
-    page.push_str("| setting | value | default | meaning |\n|---|---|---|---|\n");
+    page.push_str(TABLE_HEAD);
 
     let groups: Vec<&Section> =
         shared.iter().filter(|group| group.settings.iter().all(|setting| has(section, setting))).collect();
-    for setting in &section.settings {
+    let (required, optional): (Vec<_>, Vec<_>) =
+        section.settings.iter().partition(|setting| matches!(setting.spec.default, Default::Required));
+    for setting in required.into_iter().chain(optional) {
         if !groups.iter().any(|group| has(group, setting)) {
             page.push_str(&setting_row(setting));
         }
@@ -142,21 +188,24 @@ fn has(section: &Section, setting: &Setting) -> bool {
     section.settings.iter().any(|own| own.spec.name == setting.spec.name && setting_row(own) == row)
 }
 
-fn setting_row(Setting { spec, what, .. }: &Setting) -> String {
+fn setting_row(setting: &Setting) -> String {
+    row(&format!("`{}`", setting.spec.name), setting)
+}
+
+fn row(name: &str, Setting { spec, what, .. }: &Setting) -> String {
     let default = match spec.default {
         Default::Required => "**required**".to_owned(),
         Default::Is(text) => format!("`{text}`"),
         Default::Unset(meaning) => meaning.to_owned(),
         Default::Flat => unreachable!("a section lists the settings themselves"),
     };
-    format!("| `{}` | {} | {default} | {} |\n", spec.name, what(), spec.doc.trim())
+    format!("| {name} | {} | {default} | {} |\n", what(), spec.doc.trim())
 }
 
 fn link_row(group: &Section) -> String {
     let names: Vec<String> =
         group.settings.iter().map(|setting| format!("`{}`", setting.spec.name)).collect();
-    let anchor = group.title.to_lowercase().replace(' ', "-");
-    format!("| {} | | | See [{}](#{anchor}). |\n", names.join(", "), group.title)
+    format!("| {} | | | See [{}](#{}). |\n", names.join(", "), group.title, anchor(group.title))
 }
 
 /// The rows of `docs/reference/errors.md` for configurations.

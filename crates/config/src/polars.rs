@@ -25,9 +25,9 @@ settings! {
     /// The service that the Polars scheduler asks to scale its cluster.
     struct PolarsConfig("workloads.NAME (kind: polars)") {
         /// The service over REST. Set this or `grpc`, or both.
-        rest: Option<Rest> = ("no REST");
+        rest: Option<Rest> = ("no REST"), common;
         /// The service over gRPC.
-        grpc: Option<Grpc> = ("no gRPC");
+        grpc: Option<Grpc> = ("no gRPC"), common;
         /// Serve REST and gRPC over TLS. The `uri` in the scheduler's configuration then starts with `https://`.
         tls: Option<Tls> = ("no TLS");
         /// Who may use the service. Required if other hosts can reach it.
@@ -115,7 +115,7 @@ settings! {
         /// Only report what would be done, for example next to another autoscaler. Same as `ostler run --shadow`.
         shadow: bool = false;
         /// When a worker counts as available.
-        ready: Ready = ("defaults");
+        ready: Ready = ("defaults"), common;
         /// Maximum number of workers in all pools together.
         max_workers: Option<u32> = ("the sum of the pools' `max`");
         /// Maximum number of launches in progress, over all pools.
@@ -130,7 +130,7 @@ settings! {
         /// How long a terminated machine may still be listed before it is terminated again.
         terminate_timeout: Millis = "5min";
         /// Limits on the resources and the cost of all machines together.
-        limits: Option<Totals> = ("no limits");
+        limits: Option<Totals> = ("no limits"), common;
         /// The largest percentage of a pool's cores that one instance type in one zone gets as spot machines. With `100`,
         /// only prices decide.
         max_spot_share: Option<u32> [5..=100] = ("a third");
@@ -144,14 +144,14 @@ settings! {
     /// of the line.
     struct WorkerPool("workloads.NAME.pools.POOL (kind: polars)") {
         /// One of `providers`.
-        provider: String = required;
+        provider: String = required, common;
         /// Minimum number of workers.
-        min: u32 = 0;
+        min: u32 = 0, common;
         /// Higher minimums by day and hour, each under a name of your choice. Use it to have machines ready before people or
         /// nightly jobs need them.
         schedule: Named<Scheduled> = ("none");
         /// Maximum number of workers.
-        max: u32 = required;
+        max: u32 = required, common;
         /// What it wants.
         wishes: Wishes = flat;
         /// Resources of each machine, for providers that need to know them.

@@ -29,7 +29,7 @@ settings! {
     /// Scales a Ray cluster.
     struct Ray("workloads.NAME (kind: ray)") {
         /// Address of the cluster's GCS.
-        address: Option<Address> = ("`$RAY_ADDRESS` or `127.0.0.1:6379`");
+        address: Option<Address> = ("`$RAY_ADDRESS` or `127.0.0.1:6379`"), common;
         /// How to authenticate.
         auth: Auth = ("defaults");
         /// For clusters that encrypt their connections (`RAY_USE_TLS`).
@@ -37,7 +37,7 @@ settings! {
         /// Time between two observations when nothing changes. Ray's own autoscaler waits 5 seconds.
         poll_interval: Millis [100..=DAY] = "1s";
         /// A Ray cluster file to use instead of `policy` and `pools`.
-        cluster_yaml: Option<PathBuf> = ("none");
+        cluster_yaml: Option<PathBuf> = ("none"), common;
         /// Only report what would be done, for example next to another autoscaler. Same as `ostler run --shadow`.
         shadow: bool = false;
         /// How to scale the cluster.
@@ -45,7 +45,7 @@ settings! {
         /// Stop the whole cluster when it is idle. Use it for clusters that people forget, whose head would run on.
         idle_stop: Option<IdleStopConfig> = ("never");
         /// Limits on the resources and the cost of all machines together.
-        limits: Option<Totals> = ("no limits");
+        limits: Option<Totals> = ("no limits"), common;
         /// The largest percentage of a pool's cores that one instance type in one zone gets as spot machines. With `100`,
         /// only prices decide.
         max_spot_share: Option<u32> [5..=100] = ("a third");
@@ -90,7 +90,7 @@ settings! {
         /// Maximum number of workers of all node types together.
         max_workers: Option<u32> = ("no limit");
         /// Remove nodes that have been idle for this long.
-        idle_timeout: OrNever = "5min";
+        idle_timeout: OrNever = "5min", common;
         /// Cancel launches that have not been needed for this long. With `never`, machines that were requested from the
         /// provider may join, and launches that were not requested yet are dropped at once (except with `ray-exact`).
         pending_idle_timeout: Option<OrNever> = ("as `never`, but a node that nothing has needed for most of its boot is removed when it has joined");
@@ -124,17 +124,17 @@ settings! {
     /// Machines of one kind. Ray calls this a node type.
     struct NodeType("workloads.NAME.pools.POOL (kind: ray)") {
         /// One of `providers`.
-        provider: String = required;
+        provider: String = required, common;
         /// What it wants.
         wishes: Wishes = flat;
         /// Resources of each machine, such as `{CPU: 4, GPU: 1, memory: 16GiB}`.
-        resources: Resources = ("those of the instance type, which `type: aws` knows; required for others");
+        resources: Resources = ("those of the instance type, which `type: aws` knows; required for others"), common;
         /// Labels of each machine.
         labels: Labels = ("none");
         /// Minimum number of workers.
-        min: u32 = 0;
+        min: u32 = 0, common;
         /// Maximum number of workers, not counting the head.
-        max: u32 = required;
+        max: u32 = required, common;
         /// What cluster files and RayClusters can set too.
         options: PoolOptions = flat;
         /// Settings for the provider. See the sections about templates.

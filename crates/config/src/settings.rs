@@ -17,6 +17,8 @@
 //! - `required`,
 //! - `("no limit")`: there is no default, and this is what that means,
 //! - `flat`: the settings of another struct, written in this section as well.
+//!
+//! A setting of a workload that most users need ends with `, common`. The reference page begins with those.
 
 use crate::cursor::Cursor;
 use crate::value::Value;
@@ -38,6 +40,7 @@ pub(crate) struct Spec {
     pub(crate) doc: &'static str,
     pub(crate) range: Range,
     pub(crate) default: Default,
+    pub(crate) is_common: bool,
 }
 
 /// The smallest and the largest value, if the declaration says so.
@@ -99,7 +102,7 @@ macro_rules! settings {
         $(#[doc = $about:literal])+
         struct $struct:ident($title:literal) {$(
             $(#[doc = $doc:literal])+
-            $name:ident: $type:ty $([$range:expr])? = $default:tt;
+            $name:ident: $type:ty $([$range:expr])? = $default:tt $(, $mark:ident)?;
         )*}
     )+) => {$(
         $(#[doc = $about])+
@@ -111,7 +114,7 @@ macro_rules! settings {
         )*}
         $crate::settings::settings! {
             $(#[doc = $about])+
-            impl $struct($title) {$( $(#[doc = $doc])+ $name: $type $([$range])? = $default; )*}
+            impl $struct($title) {$( $(#[doc = $doc])+ $name: $type $([$range])? = $default $(, $mark)?; )*}
         }
     )+};
     // For a struct of another crate.
@@ -119,7 +122,7 @@ macro_rules! settings {
         $(#[doc = $about:literal])+
         impl $struct:ident($title:literal) {$(
             $(#[doc = $doc:literal])+
-            $name:ident: $type:ty $([$range:expr])? = $default:tt;
+            $name:ident: $type:ty $([$range:expr])? = $default:tt $(, $mark:ident)?;
         )*}
     ) => {
         impl $crate::settings::Settings for $struct {
@@ -127,7 +130,7 @@ macro_rules! settings {
             const ABOUT: &'static str = concat!($($about),+);
             fn list() -> Vec<$crate::settings::Setting> {
                 vec![$( $crate::settings::Setting::of::<$type>(
-                    $crate::settings::spec!([$($doc)+] $name $([$range])? = $default)
+                    $crate::settings::spec!([$($doc)+] $name $([$range])? = $default $(, $mark)?)
                 ), )*]
             }
             fn read(at: &$crate::cursor::Cursor<'_>) -> Self {
@@ -138,13 +141,23 @@ macro_rules! settings {
 }
 
 macro_rules! spec {
-    ([$($doc:literal)+] $name:ident $([$range:expr])? = $default:tt) => {
+    ([$($doc:literal)+] $name:ident $([$range:expr])? = $default:tt $(, $mark:ident)?) => {
         $crate::settings::Spec {
             name: stringify!($name),
             doc: concat!($($doc),+),
             range: None$(.or(Some((*$range.start(), *$range.end()))))?,
             default: $crate::settings::default!($default),
+            is_common: $crate::settings::is_common!($($mark)?),
         }
+    };
+}
+
+macro_rules! is_common {
+    () => {
+        false
+    };
+    (common) => {
+        true
     };
 }
 
@@ -211,4 +224,4 @@ macro_rules! one_of {
     };
 }
 
-pub(crate) use {default, one_of, settings, spec};
+pub(crate) use {default, is_common, one_of, settings, spec};

@@ -160,7 +160,7 @@ settings! {
         /// offering, because only the server knows the rest.
         replace_outdated: bool = false;
         /// Limits on the resources and the cost of all machines together.
-        limits: Option<Totals> = ("no limits");
+        limits: Option<Totals> = ("no limits"), common;
         /// The largest percentage of a pool's cores that one instance type in one zone gets as spot machines. With `100`,
         /// only prices decide.
         max_spot_share: Option<u32> [5..=100] = ("a third");
@@ -168,7 +168,7 @@ settings! {
         tags: Tags = ("none");
         /// Have a pool for each of Karpenter's NodePools, and follow their changes. `pools` is then optional, and adds
         /// settings to the NodePools of the same names. See `docs/providers/karpenter.md`.
-        follow_node_pools: bool = false;
+        follow_node_pools: bool = false, common;
         /// The node pools, each under a name of your choice.
         pools: Named<NodePool> = required;
     }
@@ -182,7 +182,7 @@ settings! {
         utilization_threshold: u32 [0..=100] = 50;
         /// How long a node must have been unneeded. Time in which it is needed in between is taken off. While new
         /// pods keep arriving, `consolidate` waits up to five times as long before it moves the pods of a well-used node.
-        unneeded: Option<Millis> [0..=DAY] = ("`15min`");
+        unneeded: Option<Millis> [0..=DAY] = ("`15min`"), common;
         /// The same for a node without pods, other than those of DaemonSets.
         empty: Option<Millis> [0..=DAY] = ("`unneeded` if that is set, otherwise `1min`");
         /// How long a node must have been not ready.
@@ -216,7 +216,7 @@ settings! {
         /// Move pods with `emptyDir` or `hostPath` volumes, whose data they lose.
         local_storage: bool = false;
         /// Move pods with `emptyDir` volumes, whose data they lose. Pods with a `hostPath` volume need `local_storage`.
-        empty_dir: bool = false;
+        empty_dir: bool = false, common;
         /// Evict pods without a controller. Nothing creates them again.
         uncontrolled: bool = false;
         /// Keep a node until the pods on it that run to completion have finished: those of Jobs and RayClusters, and all whose
@@ -224,7 +224,7 @@ settings! {
         let_jobs_finish: bool = true;
         /// Limits on the number of nodes that are removed at the same time, each under a name of your choice. The tightest
         /// applies.
-        budgets: Named<Budget> = ("no limit");
+        budgets: Named<Budget> = ("no limit"), common;
     }
 
     /// Limits how many nodes are removed at the same time, or within some time.
@@ -253,14 +253,14 @@ settings! {
     /// Nodes of one kind, or of several kinds with common limits (`offerings`).
     struct NodePool("workloads.NAME.pools.POOL (kind: kubernetes)") {
         /// One of `providers`.
-        provider: String = required;
+        provider: String = required, common;
         /// Minimum number of nodes. With `offerings`, the first one provides them as far as its `max` allows, then the next.
-        min: u32 = 0;
+        min: u32 = 0, common;
         /// Higher minimums by day and hour, each under a name of your choice. Use it to have machines ready before people or
         /// nightly jobs need them.
         schedule: Named<Scheduled> = ("none");
         /// Maximum number of nodes.
-        max: u32 = required;
+        max: u32 = required, common;
         /// What it wants.
         wishes: Wishes = flat;
         /// With `requirements`: the node class makes the local disks of a type, if it has any, the node's `ephemeral-storage`.
@@ -278,9 +278,9 @@ settings! {
         /// Limits on the resources of all nodes of this pool together.
         limits: PoolLimits = ("no limits");
         /// Labels of each node.
-        labels: Labels = ("none");
+        labels: Labels = ("none"), common;
         /// Taints of each node, written as for `kubectl taint`.
-        taints: Vec<Taint> = ("none");
+        taints: Vec<Taint> = ("none"), common;
         /// Taints that a node starts with and loses before it accepts pods.
         startup_taints: Vec<Taint> = ("none");
         /// Price of a node per hour, in any currency as long as it is the same for all pools.
@@ -302,7 +302,7 @@ settings! {
         /// The provider's name for this type of machine.
         instance_type: Option<String> = ("none");
         /// Spare capacity to keep free on nodes of this pool.
-        headroom: Option<Headroom> = ("none");
+        headroom: Option<Headroom> = ("none"), common;
         /// When its nodes are removed.
         rules: Rules = flat;
         /// Tags for each machine of this pool, in addition to those of the workload.

@@ -18,7 +18,7 @@ settings! {
         /// Other scale-down settings for this pool. Use it to release expensive nodes sooner, or keep slow starters longer.
         scale_down: PoolScaleDown = ("the workload's");
         /// Replace nodes of this age, within the budgets. Use it to pick up patched images regularly.
-        max_age: Option<Millis> [60 * SECOND..=3650 * DAY] = ("no limit");
+        max_age: Option<Millis> [60 * SECOND..=3650 * DAY] = ("no limit"), common;
         /// If a node is outdated, too old, broken or too expensive and there is no room for its replacement, drain it first; its pods wait
         /// for the new node. Use it for reserved machines, of which you cannot have one more.
         drain_first: bool = false;

@@ -55,7 +55,7 @@ settings! {
         /// Which machines the pool may launch, in the keys and operators of Karpenter: a list of `{key, operator, values}`. Ostler
         /// then knows their types, sizes and prices, and the pool's `resources` are the same on all of them. For the provider
         /// types `aws`, `nodeclaims` and `kwok`. See `docs/guides/machines.md`.
-        requirements: Option<Vec<Requirement>> = ("the pool describes its machines itself");
+        requirements: Option<Vec<Requirement>> = ("the pool describes its machines itself"), common;
     }
 }
 

@@ -9,6 +9,20 @@ fn the_reference_page_is_up_to_date() {
 }
 
 #[test]
+fn the_reference_begins_with_a_few_common_settings_of_each_workload() {
+    let page = reference_page();
+    let (start, _) = page.split_once("\n# ostler.yaml\n").expect("the full reference follows");
+    let tables: Vec<&str> = start.split("\n## ").skip(1).collect();
+    assert_eq!(tables.len(), 3);
+
+    for table in tables {
+        let rows: Vec<&str> = table.lines().filter(|line| line.starts_with("| [")).collect();
+        assert!(rows[0].starts_with("| [`pools.POOL.provider`]"), "{table}");
+        assert!(rows.len() <= 15, "a long list no longer shows what matters: {table}");
+    }
+}
+
+#[test]
 fn the_schema_is_up_to_date() {
     let text = serde_json::to_string_pretty(&schema()).expect("JSON") + "\n";
     expect_file!["../../../../docs/reference/ostler.schema.json"].assert_eq(&text);
