@@ -67,6 +67,7 @@ codes! {
     NoConfigMap "C045" "Warning: the file is too large for the ConfigMap in which the chart installs it.";
     OneSpotMarket "C046" "Warning: a pool has only one spot market, so all of its spot machines can be reclaimed at once.";
     EstimatedPrice "C047" "Warning: a Ray node type has no known price, so Ostler estimates one from its size.";
+    TwoArchitectures "C048" "Warning: a pool may launch both amd64 and arm64 machines, and does not name an architecture. An image that is built for only one of them crashes on the other.";
 }
 
 impl fmt::Display for Code {

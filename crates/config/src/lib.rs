@@ -6,6 +6,7 @@
 //!   explains how to write one.
 //! - Nothing here touches files or the environment; callers pass functions that do.
 
+mod architectures;
 mod aws;
 mod characters;
 mod cluster_api;

@@ -1,6 +1,7 @@
 //! Node pools and their offerings.
 
 use super::{NodePool, OfferingSettings};
+use crate::architectures;
 use crate::configuration::{OfferingConfig, ProviderConfig};
 use crate::cursor::Cursor;
 use crate::diagnostic::Code;
@@ -10,7 +11,7 @@ use crate::providers::Providers;
 use crate::value::Named;
 use crate::yaml::MAX_VALUES;
 use ostler_model::kube::{NODE_POOL, NodeTemplate, OWN_POOL, PODS, Taint, Terms, label_value};
-use ostler_model::{Labels, Offering, OfferingId, Pool, PoolKind, Quantity, WorkloadId};
+use ostler_model::{Labels, Offering, OfferingId, Pool, PoolKind, ProviderId, Quantity, WorkloadId};
 use serde_json::{Value as Json, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,6 +29,22 @@ pub(crate) fn count_as_a_node(offering: &mut Offering) {
 
 /// The offerings of a pool. One with `requirements` counts as plain until these are expanded.
 pub(super) fn node_pool(
+    name: &str,
+    settings: &NodePool,
+    at: &Cursor<'_>,
+    owner: (&WorkloadId, &Tags),
+    providers: &Providers,
+) -> Vec<OfferingConfig> {
+    let offerings = offerings(name, settings, at, owner, providers);
+
+    let provider = providers.get(&ProviderId::from(settings.provider.as_str()));
+    if matches!(provider, Some(ProviderConfig::NodeClaims(_))) && settings.wishes.requirements.is_none() {
+        architectures::check_node_claims(&offerings, at);
+    }
+    offerings
+}
+
+fn offerings(
     name: &str,
     settings: &NodePool,
     at: &Cursor<'_>,

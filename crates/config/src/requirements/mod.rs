@@ -18,6 +18,7 @@ pub(crate) use kubelet::KubeletSettings;
 pub(crate) use prices::DiscountRule;
 pub use prices::PriceConfig;
 
+use crate::architectures;
 use crate::configuration::WorkloadConfig;
 use crate::cursor::Cursor;
 use crate::diagnostic::{Code, suggest};
@@ -164,6 +165,7 @@ fn check_wish(wanted: &Wanted, at: &Cursor<'_>, provider: &ProviderConfig) {
     let excluded = match wanted.catalogue.offerings(&wanted.wish, &BTreeSet::new()) {
         Ok(offerings) => {
             check_markets(&offerings, may_come, at);
+            architectures::check_requirements(&wanted.wish.requirements, &offerings, at);
             return check_values(wanted, at);
         }
         Err(excluded) => excluded,

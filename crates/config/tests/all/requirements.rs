@@ -138,10 +138,8 @@ fn workers_suit_their_image_and_are_not_burstable() {
 #[test]
 fn limits_count_what_the_catalogue_knows() {
     let limited = "kubernetes\n    limits: {per_hour: 5, resources: {cpu: 100}}";
-    check(
-        general(&text(limited, "requirements: [], limits: {resources: {cpu: 8}}", "type: kwok")),
-        expect!["fine"],
-    );
+    let pool = format!("requirements: [{M7I}], limits: {{resources: {{cpu: 8}}}}");
+    check(general(&text(limited, &pool, "type: kwok")), expect!["fine"]);
 }
 
 #[test]
@@ -153,19 +151,19 @@ fn mistakes_name_their_cause() {
             "type: kwok",
         ),
         (
-            "requirements: [{key: karpenter.k8s.aws/instance-famly, operator: Exists}]".to_owned(),
+            format!("requirements: [{M7I}, {{key: karpenter.k8s.aws/instance-famly, operator: Exists}}]"),
             "type: kwok",
         ),
         ("requirements: [{key: a, operator: Gt, values: [x]}]".to_owned(), "type: kwok"),
-        ("requirements: [], price: 1".to_owned(), "type: kwok"),
+        (format!("requirements: [{M7I}], price: 1"), "type: kwok"),
         ("requirements: []".to_owned(), "type: cluster-api"),
         (azure.to_owned(), "type: nodeclaims"),
         (azure.to_owned(), "type: nodeclaims, prices_url: 'http://k/metrics'"),
         ("requirements: []".to_owned(), "type: kwok, prices_file: gone.csv"),
-        ("requirements: []".to_owned(), "type: kwok, prices: m7i.large cheap"),
-        ("requirements: []".to_owned(), r#"type: kwok, prices: "m7i.large 1\nm7i.large 2""#),
+        (format!("requirements: [{M7I}]"), "type: kwok, prices: m7i.large cheap"),
+        (format!("requirements: [{M7I}]"), r#"type: kwok, prices: "m7i.large 1\nm7i.large 2""#),
         (
-            "requirements: []".to_owned(),
+            format!("requirements: [{M7I}]"),
             "type: kwok, discounts: [{percent: 9, requirements: [{key: family, operator: Exists}]}]",
         ),
     ]
@@ -193,7 +191,8 @@ fn mistakes_name_their_cause() {
 
 #[test]
 fn a_file_that_no_config_map_holds_gets_a_warning() {
-    let long = text("kubernetes", "requirements: []", "type: kwok") + &"# A comment.\n".repeat(90_000);
+    let long = text("kubernetes", &format!("requirements: [{M7I}]"), "type: kwok")
+        + &"# A comment.\n".repeat(90_000);
     let warnings = general(&long).expect("it is valid").warnings;
     assert_eq!(warnings.iter().map(|one| one.code.text()).collect::<Vec<_>>(), ["OSTLER-C045"]);
 }
@@ -259,6 +258,76 @@ fn the_first_node_is_expected_to_have_the_labels_of_its_cloud() {
     ] {
         let labels = node_labels(&on_cloud(group, "", prices).offerings[0].offering);
         assert_eq!(labels.get(&*format!("{group}/{label}")), Some(&value.into()));
+    }
+}
+
+fn warns_of_architectures(kind: &str, pool: &str, provider: &str) -> bool {
+    let loaded = general(&text(kind, pool, provider)).unwrap_or_else(|errors| panic!("{errors}"));
+    loaded.warnings.iter().any(|one| one.code.text() == "OSTLER-C048")
+}
+
+#[test]
+fn two_architectures_that_are_not_named_are_a_warning() {
+    let pool = format!(
+        "requirements: [{{key: karpenter.k8s.aws/instance-family, operator: In, values: [m7i, m7g]}}], {CLASS}"
+    );
+    check(
+        general(&text("kubernetes", &pool, "type: nodeclaims")),
+        expect![[r#"
+        warning: `workloads.w.pools.p.requirements` allow both amd64 (m7i.large) and arm64 (m7g.medium), so an image that is built for only one of them can crash [OSTLER-C048]
+         --> ostler.yaml:5:46
+        5 |       p: {provider: c, max: 9, requirements: [{key: karpenter.k8s.aws/instance-family, operator: In, values: [m7i, m7g]}
+          |                                              ^
+         hint: add `{key: kubernetes.io/arch, operator: In, values: [amd64]}`, or list both if all your images run on both
+    "#]],
+    );
+
+    for (requirement, is_warned) in [
+        ("", true),
+        ("{key: karpenter.k8s.aws/instance-category, operator: In, values: [c, m]}", true),
+        ("{key: node.kubernetes.io/instance-type, operator: In, values: [m7i.large, m7g.large]}", true),
+        ("{key: kubernetes.io/arch, operator: Exists}", true),
+        ("{key: kubernetes.io/arch, operator: In, values: [amd64]}", false),
+        ("{key: kubernetes.io/arch, operator: In, values: [amd64, arm64]}", false),
+        ("{key: beta.kubernetes.io/arch, operator: In, values: [amd64, arm64]}", false),
+        ("{key: kubernetes.io/arch, operator: NotIn, values: [arm64]}", false),
+        ("{key: karpenter.k8s.aws/instance-family, operator: In, values: [m7g, c7g]}", false),
+    ] {
+        let pool = format!("requirements: [{requirement}], {CLASS}");
+        assert_eq!(warns_of_architectures("kubernetes", &pool, "type: nodeclaims"), is_warned, "{pool}");
+    }
+}
+
+#[test]
+fn pools_whose_architecture_is_decided_elsewhere_get_no_warning() {
+    let labelled = format!("requirements: [], labels: {{kubernetes.io/arch: arm64}}, {CLASS}");
+    assert!(!warns_of_architectures("kubernetes", &labelled, "type: nodeclaims"));
+
+    // These pools boot one image, so they launch only amd64 unless they say otherwise.
+    assert!(!warns_of_architectures("kubernetes", "requirements: []", AWS));
+    assert!(!warns_of_architectures("ray", "requirements: []", AWS));
+
+    // Karpenter has launched the same machines, and the file is not the place to change that.
+    let followed = CLASS.replace("template: {", "template: {node_pool: {name: p, followed: true}, ");
+    assert!(!warns_of_architectures(
+        "kubernetes",
+        &format!("requirements: [], {followed}"),
+        "type: nodeclaims"
+    ));
+}
+
+#[test]
+fn a_pool_that_leaves_the_architecture_to_karpenter_gets_a_warning() {
+    let required = "template: {requirements: [{key: kubernetes.io/arch, operator: In, values: [amd64]}], ";
+    for (settings, is_warned) in [
+        (CLASS.to_owned(), true),
+        (format!("offerings: {{a: {{instance_type: m7i.large}}, b: {{price: 1}}}}, {CLASS}"), true),
+        (format!("instance_type: m7i.large, {CLASS}"), false),
+        (format!("labels: {{kubernetes.io/arch: amd64}}, {CLASS}"), false),
+        (CLASS.replace("template: {", required), false),
+    ] {
+        let pool = format!("resources: {{cpu: 2}}, {settings}");
+        assert_eq!(warns_of_architectures("kubernetes", &pool, "type: nodeclaims"), is_warned, "{pool}");
     }
 }
 
