@@ -112,9 +112,9 @@ fn say(args: &CheckArgs, problems: Option<&[LiveProblem]>, well: bool, out: &mut
     match problems {
         None if well => out.line(&format!("{file} is valid")),
         None => Ok(()),
-        Some([]) if args.launch => {
-            out.line(&format!("{file}: every provider and workload can be used, and machines come and go"))
-        }
+        Some([]) if args.launch => out.line(&format!(
+            "{file}: every provider and workload can be used, and machines can be launched and terminated"
+        )),
         Some([]) => out.line(&format!("{file}: every provider and workload can be used")),
         Some(problems) => out.lines(problems.iter().map(sentence)),
     }

@@ -156,7 +156,7 @@ fn text(explanations: &[Explanation], out: &mut Out) -> io::Result<()> {
             because_text(because, out)?;
         }
         let facts: Vec<Vec<String>> =
-            one.facts.iter().map(|fact| vec![fact.name.clone(), fact.value.clone()]).collect();
+            one.facts.iter().map(|fact| vec![fact.title().to_owned(), fact.value.clone()]).collect();
         if !facts.is_empty() {
             out.line("")?;
         }

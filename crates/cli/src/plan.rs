@@ -16,7 +16,7 @@ use std::io;
 
 /// Arguments of `ostler plan`.
 #[derive(Debug, Args)]
-#[command(mut_arg("path", |arg| arg.help("A recording from `ostler run --record` or `ostler snapshot`; `-` reads stdin")))]
+#[command(mut_arg("path", |arg| arg.help("A plan snapshot from `ostler run --record` or `ostler snapshot`; `-` reads stdin")))]
 pub(crate) struct PlanArgs {
     #[command(flatten)]
     snapshot: FileArg,

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 /// Arguments of `ostler replay`.
 #[derive(Debug, Args)]
-#[command(mut_arg("path", |arg| arg.help("A recording, or a directory of recordings")))]
+#[command(mut_arg("path", |arg| arg.help("A plan snapshot, or a directory of `ostler run --record`")))]
 pub(crate) struct ReplayArgs {
     #[command(flatten)]
     path: FileArg,
@@ -76,7 +76,7 @@ pub(crate) fn replay(args: &ReplayArgs, out: &mut Out) -> Result<Exit, Trouble> 
     }
     if args.format.format == Format::Text {
         let bad =
-            if unreadable > 0 { format!(", {unreadable} recordings unreadable") } else { String::new() };
+            if unreadable > 0 { format!(", {unreadable} plan snapshots unreadable") } else { String::new() };
         out.line(&format!("{count} plans compared, {differ} differ{bad}"))?;
         out.line(&format!("launches: {} recorded, {} now", launches[0], launches[1]))?;
         out.line(&format!("removals: {} recorded, {} now", removals[0], removals[1]))?;

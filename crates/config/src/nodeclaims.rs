@@ -26,7 +26,7 @@ settings! {
         requirements: Vec<Json> = ("none");
         /// The NodePool from which the pool was converted.
         node_pool: Option<NodePoolOrigin> = ("none");
-        /// When Karpenter ends a node that cannot be drained, such as `1h`.
+        /// How long Karpenter waits for the drain of a node before it terminates the machine, such as `1h`.
         termination_grace_period: Option<String> = ("never");
         /// Annotations of each node.
         annotations: Labels = ("none");

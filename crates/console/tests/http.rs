@@ -363,7 +363,7 @@ async fn metrics_for_a_scraper() {
         # TYPE ostler_machines_held gauge
         # HELP ostler_machines_held_price_per_hour What those machines cost in an hour, from the configured prices.
         # TYPE ostler_machines_held_price_per_hour gauge
-        # HELP ostler_nodes_overdue Nodes that should have gone, and stay for work that would not survive their removal. The label says why they should be removed.
+        # HELP ostler_nodes_overdue Nodes that are due for removal, and stay for work that would not survive their removal. The label says why they should be removed.
         # TYPE ostler_nodes_overdue gauge
         # HELP ostler_pool_machines Machines of the pool by state, without terminated ones.
         # TYPE ostler_pool_machines gauge

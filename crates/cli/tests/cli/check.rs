@@ -137,7 +137,7 @@ fn everything_can_be_used() {
     world.check(
         "check file.yaml --live --launch",
         expect![[r#"
-            file.yaml: every provider and workload can be used, and machines come and go
+            file.yaml: every provider and workload can be used, and machines can be launched and terminated
             --- exit 0
         "#]],
     );

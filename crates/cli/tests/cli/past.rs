@@ -47,7 +47,7 @@ fn an_hour_side_by_side_with_another_file() {
         In 1 h, the nodes cost 1.20; with Ostler 0.6030 (50% less)
         Nodes without a price, left out of the comparison: 1
         Pods that ran on nodes that are left out, left out with them: 1
-        No node came for waiting work, so a new one is assumed to take 1 min
+        No node was launched for waiting work, so a new one is assumed to take 1 min
 
           SETTINGS   COST    CHANGE    NODE-HOURS  LAUNCHES  EVICTIONS  WAIT (MEAN)  WAIT (95 %)  WAIT (MAX)  UNSERVED
           Actual     1.20    -         6.00        0         0          0.0 s        0.0 s        0.0 s       0
@@ -75,7 +75,7 @@ fn without_prices_core_hours_are_compared() {
     recorder(&world, 0).steady(120, &cluster(2, 3000).state());
     world.check("savings --from recorded", expect![[r#"
         In 2 min, the nodes had 0.2667 core-hours; with Ostler 0.2667 (the same)
-        No node came for waiting work, so a new one is assumed to take 1 min
+        No node was launched for waiting work, so a new one is assumed to take 1 min
 
           SETTINGS  CHANGE    NODE-HOURS  CORE-HOURS  LAUNCHES  EVICTIONS  WAIT (MEAN)  WAIT (95 %)  WAIT (MAX)  UNSERVED
           Actual    -         0.0667      0.2667      0         0          0.0 s        0.0 s        0.0 s       0
@@ -218,7 +218,7 @@ fn gaps_and_damaged_files_cost_only_their_own_time() {
         prod-0000000000001.changes is cut off or still being written, and is used as far as it is whole
         prod-0000000000002.changes overlaps the file before it, and is not used
         A file is not used: recorded/prod-0000000000003.changes: the recording cannot be read: unexpected end of file. Was it written by Ostler, and is it complete? [OSTLER-W001]
-        No node came for waiting work, so a new one is assumed to take 1 min
+        No node was launched for waiting work, so a new one is assumed to take 1 min
 
           SETTINGS  COST    CHANGE    NODE-HOURS  LAUNCHES  EVICTIONS  WAIT (MEAN)  WAIT (95 %)  WAIT (MAX)  UNSERVED
           Actual    0.0167  -         0.0833      0         0          0.0 s        0.0 s        0.0 s       0
@@ -278,7 +278,7 @@ fn wrong_input_is_named() {
         --- exit 3
         $ savings --from recorded
         There are no nodes to compare.
-        No node came for waiting work, so a new one is assumed to take 1 min
+        No node was launched for waiting work, so a new one is assumed to take 1 min
         --- exit 1
         $ savings --from recorded --workload other
         --- stderr
@@ -336,7 +336,7 @@ fn a_node_group_keeps_its_size_and_waiting_pods_wait() {
         Also without minimum sizes: 0.2015 (33% less)
         Also with nodes for the work that waited: 0.3015, but more work would have run (132% of the requested memory)
         Pods that waited for longer than a launch takes, and wait on both sides: 1
-        No node came for waiting work, so a new one is assumed to take 1 min
+        No node was launched for waiting work, so a new one is assumed to take 1 min
 
           SETTINGS  COST    CHANGE    NODE-HOURS  LAUNCHES  EVICTIONS  WAIT (MEAN)  WAIT (95 %)  WAIT (MAX)  UNSERVED
           Actual    0.3000  -         1.50        0         0          30 min       30 min       30 min      1

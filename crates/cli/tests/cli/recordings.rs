@@ -293,7 +293,7 @@ fn a_directory_planned_again() {
     write(&world, "demo-3.json", "{\"format\": 1");
     write(&world, "demo-4.json", "{\"format\": 7}");
     world.check("replay .", expect![[r#"
-        2 plans compared, 0 differ, 2 recordings unreadable
+        2 plans compared, 0 differ, 2 plan snapshots unreadable
         launches: 1 recorded, 1 now
         removals: 0 recorded, 0 now
         --- stderr

@@ -1,6 +1,7 @@
 //! What a release has offered to programs stays. `data/released` holds it, and may only grow.
 
 use crate::world::World;
+use ostler_console::{Counters, ReadModel};
 use ostler_planner::REASONS;
 use ostler_testkit::project;
 use ostler_wire::{Recording, Status};
@@ -9,6 +10,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 type Names = BTreeSet<String>;
 
@@ -47,6 +49,40 @@ fn plans_keep_every_released_field() {
         let recording = Recording::from_text(&recording_with(released)).expect("a recording");
         json(Recording::plan_text(&recording.plan.expect("a plan")).as_bytes()).remove(0)
     });
+}
+
+/// A Kubernetes cluster with an unneeded node, as release 0.3.0 showed it.
+#[derive(Debug)]
+struct UnneededNode;
+
+impl ReadModel for UnneededNode {
+    fn status(&self) -> Status {
+        let documents = json(include_bytes!("../data/released/status-3c758af8.jsonl"));
+        Status::deserialize(&documents[0]).expect("a status")
+    }
+
+    fn counters(&self) -> Counters {
+        Counters::default()
+    }
+
+    fn ready(&self) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+#[test]
+fn a_fact_with_a_new_label_keeps_its_name_in_json() {
+    let world = World::serving_this(Arc::new(UnneededNode), None);
+    let explain = |format: &str| {
+        world.command(&format!("explain i-692269c1-3 --format {format}")).output().expect("it runs").stdout
+    };
+
+    let text = String::from_utf8(explain("text")).expect("it is text");
+    assert!(text.contains("\n  removal ") && !text.contains("goes"), "{text}");
+
+    let facts = json(&explain("json")).remove(0)[0]["facts"].take();
+    let is_released = |fact: &Value| fact["name"] == "goes" && fact["label"] == "removal";
+    assert!(facts.as_array().is_some_and(|facts| facts.iter().any(is_released)), "{facts}");
 }
 
 /// Reads the documents that releases have printed, and prints them again as today's commands would.

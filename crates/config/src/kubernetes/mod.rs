@@ -132,8 +132,9 @@ settings! {
         expendable_below: i32 = "-10";
         /// How long a pod must have been pending before a node is added for it.
         new_pod_delay: Millis [0..=DAY] = "0s";
-        /// Buy nodes that meet the preferences of pending pods, also if that costs more, and keep them: preferred node
-        /// affinity, pod affinity and anti-affinity, and spreads with `ScheduleAnyway`. Karpenter does this by default.
+        /// Launch nodes that meet the preferences of pending pods, also if that costs more, and keep them: preferred node
+        /// affinity, pod affinity and anti-affinity, and topology spread constraints with `ScheduleAnyway`. Karpenter does
+        /// this by default.
         buy_for_preferences: bool = false;
         /// How long a new node may take to get the labels that its pool declares, and to lose taints that it does
         /// not. After that, Ostler plans with what the node has.
@@ -209,7 +210,7 @@ settings! {
         /// `docs/guides/scale-down.md`.
         move_cost: Millis [0..=DAY] = "10min";
         /// Pending pods keep the nodes that they could run on (`reachable`), or all nodes (`strict`). Nodes above a
-        /// maximum and outdated ones go in either case.
+        /// maximum and outdated ones are removed in either case.
         while_pending: WhilePending = "reachable";
         /// How long a pending pod keeps the nodes that it could run on, with `while_pending: reachable`.
         pending_hold: Millis [0..=DAY] = "15min";

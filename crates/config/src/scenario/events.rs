@@ -86,7 +86,7 @@ settings! {
         machines: BTreeMap<OfferingId, u32> = ("not checked");
         /// Maximum number of requests (tasks, pods, queries) that still wait at the end.
         waiting: Option<u32> = ("not checked");
-        /// Maximum number of requests that fail because Ostler ended their machine.
+        /// Maximum number of requests that fail because Ostler terminated their machine.
         failed: Option<u32> = ("not checked");
         /// Maximum number of machines launched.
         launched: Option<u32> = ("not checked");

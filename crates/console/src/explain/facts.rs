@@ -449,7 +449,7 @@ impl Facts {
 
     fn named(&mut self, name: &str, value: &str) {
         if !value.is_empty() {
-            self.all.push(Fact { name: name.to_owned(), value: value.to_owned() });
+            self.all.push(Fact::new(name, value.to_owned()));
         }
     }
 

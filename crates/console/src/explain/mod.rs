@@ -93,8 +93,22 @@ pub struct Because {
 pub struct Fact {
     /// What it is about.
     pub name: String,
+    /// What people are shown in place of the name, which stays as it was released because programs read it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub label: Option<&'static str>,
     /// What is so.
     pub value: String,
+}
+
+impl Fact {
+    fn new(name: &str, value: String) -> Self {
+        Self { name: name.to_owned(), label: (name == "goes").then_some("removal"), value }
+    }
+
+    /// The name for people.
+    pub fn title(&self) -> &str {
+        self.label.unwrap_or(&self.name)
+    }
 }
 
 impl Because {

@@ -193,7 +193,7 @@ fn facts(disruption: &Disruption, part: &Part<'_>, language: Language) -> Vec<Fa
         if let Some(more @ 1..) = values.len().checked_sub(LISTED_MAX) {
             values.splice(LISTED_MAX.., [tr!(language, "… and {more} more", "… ほか {more} 件")]);
         }
-        facts.extend(values.into_iter().map(|value| Fact { name: language.pick(name).to_owned(), value }));
+        facts.extend(values.into_iter().map(|value| Fact::new(language.pick(name), value)));
     };
 
     if let Part::Pod(_, pod) = part {

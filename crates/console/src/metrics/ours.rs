@@ -130,7 +130,7 @@ metrics! {
     };
     "ostler_machines_held" Gauge ["workload", "reason"] "Machines that are left alone because Ostler cannot tell whether work runs on them, including those without proof of ownership. The label has the reason code." => |f, s| held(f, s, |_| 1.0);
     "ostler_machines_held_price_per_hour" Gauge ["workload", "reason"] "What those machines cost in an hour, from the configured prices." => |f, s| held(f, s, |price| price.0 as f64 / 1_000_000.0);
-    "ostler_nodes_overdue" Gauge ["workload", "cause"] "Nodes that should have gone, and stay for work that would not survive their removal. The label says why they should be removed." => overdue;
+    "ostler_nodes_overdue" Gauge ["workload", "cause"] "Nodes that are due for removal, and stay for work that would not survive their removal. The label says why they should be removed." => overdue;
     "ostler_pool_machines" Gauge ["workload", "pool", "state"] "Machines of the pool by state, without terminated ones." => |f, s| {
         pools(f, s, |s, names, pool| {
             for (state, &count) in &pool.states {

@@ -71,7 +71,7 @@ function body(answer) {
       t.locale === "en" && el("p", { className: "meaning" }, reason.meaning))),
     reasons.some((reason) => reason.advice) && el("h3", null, t.advice),
     ...reasons.map(({ advice }) => advice && el("p", { className: "advice" }, say(advice))),
-    facts.length > 0 && el("dl", { className: "facts" }, facts.map((fact) => [el("dt", null, say(fact.name)), el("dd", null, say(fact.value))])),
+    facts.length > 0 && el("dl", { className: "facts" }, facts.map((fact) => [el("dt", null, say(fact.label ?? fact.name)), el("dd", null, say(fact.value))])),
     journal.length > 0 && el("h3", null, t.history),
     journal.length > 0 && el("ol", { className: "lines" }, journal.map((line) =>
       el("li", null, el("time", null, moment(line.at)), el("p", null, say(about(line)[1]))))),

@@ -48,7 +48,7 @@ impl<T: Copy> Spending<T> {
             ("stranded", self.stranded),
             ("DaemonSets", self.daemon_sets),
             ("free", self.free),
-            ("held", self.held),
+            ("pinned", self.held),
             ("empty", self.empty),
             ("booting", self.booting),
         ]

@@ -24,7 +24,7 @@ impl Trial<'_> {
         let timing = self.history.timing;
         if timing.is_assumed {
             lines.push(format!(
-                "No node came for waiting work, so a new one is assumed to take {}",
+                "No node was launched for waiting work, so a new one is assumed to take {}",
                 timing.start()
             ));
         }
