@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 const WORKLOADS: [&str; 3] = ["kubernetes", "polars", "ray"];
-const RELEASES: [&str; 4] = [".", "784708c", "e7f56f0", "3c758af8"];
-const LIVE_RUNS: [&str; 3] = ["784708c", "e7f56f0", "3c758af8"];
+const RELEASES: [&str; 5] = [".", "784708c", "e7f56f0", "3c758af8", "12921a78"];
+const LIVE_RUNS: [&str; 4] = ["784708c", "e7f56f0", "3c758af8", "12921a78"];
 
 fn file(name: &str) -> PathBuf {
     Path::new("tests/format_1").join(name)
@@ -89,6 +89,7 @@ fn the_pools_that_kubernetes_remembered_are_still_known() {
         ("784708c", "general", 200_000),
         ("e7f56f0", "general", 200_000),
         ("3c758af8", "general/m6i.large-on-demand-us-east-1a", 96_000),
+        ("12921a78", "general/m6i.large-on-demand-us-east-1a", 96_000),
     ] {
         let known = recording(&format!("{release}/kubernetes")).snapshot.memory.known_offerings;
         assert_eq!(

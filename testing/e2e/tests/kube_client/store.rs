@@ -48,6 +48,7 @@ async fn config_maps_of_format_1_open_whole() {
         ("784708c", "ostler", [("kubernetes", 6, 4), ("polars", 288, 8), ("ray", 10, 5)], 626),
         ("e7f56f0", "released", [("kubernetes", 14, 3), ("polars", 9, 3), ("ray", 5, 2)], 38),
         ("3c758af8", "third", [("kubernetes", 13, 5), ("polars", 5, 2), ("ray", 5, 1)], 34),
+        ("12921a78", "fifth", [("kubernetes", 10, 5), ("polars", 6, 2), ("ray", 7, 1)], 35),
     ] {
         let samples = project("crates/wire/tests/format_1");
         world.lab.create(format!("{samples}/{release}/configmaps.json").as_ref());
