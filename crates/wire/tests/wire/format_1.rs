@@ -3,7 +3,7 @@
 
 use ostler_lifecycle::Instance;
 use ostler_model::{InstanceId, Millis, OfferingId, Price, WorkloadId};
-use ostler_planner::{Memory, Report, plan};
+use ostler_planner::{Memory, Report, Snapshot, plan};
 use ostler_store::{HISTORY_KEPT, History, SqliteStore, Store};
 use ostler_wire::{Recording, memory_from_text, memory_to_text, record_from_text};
 use std::collections::BTreeMap;
@@ -193,6 +193,44 @@ fn a_replacement_that_is_under_way_is_finished() {
         memory = plan.memory.unwrap_or(snapshot.memory);
     }
     assert_eq!(Vec::from_iter(states.into_values()), ["terminated", "running"]);
+    assert_eq!(memory.kube.changes, []);
+}
+
+/// Release 0.5.0 was killed when it had evicted one of the two pods of a node, and while another pool backed off for 90
+/// seconds. It made the recordings after its restart, of which only what it observed is used here.
+#[test]
+fn a_drain_and_a_back_off_that_are_under_way_go_on() {
+    let (_directory, path) = copy("12921a78/interrupted.sqlite");
+    let store = SqliteStore::open(&path, 100).expect("it opens");
+    let found = store.load(&WorkloadId::from("prod")).expect("it can be read");
+    let mut memory: Memory = memory_from_text(&found.memory.expect("a memory")).expect("it can be read");
+    let record = |(id, text): &(InstanceId, String)| (id.clone(), record_from_text(text).expect("a record"));
+    let mut records: BTreeMap<InstanceId, Instance> = found.instances.iter().map(record).collect();
+
+    let mut story = Vec::new();
+    for number in 1..=5 {
+        let Recording { snapshot, plan: recorded, .. } = recording(&format!("12921a78/interrupted-{number}"));
+        let snapshot = Snapshot { instances: records.values().cloned().collect(), memory, ..snapshot };
+        let plan = plan(&snapshot);
+        assert_eq!(plan.steps, recorded.expect("a plan").steps, "plan {number}");
+
+        records.extend(plan.changed.iter().map(|record| (record.id().clone(), record.clone())));
+        let states: Vec<String> = records.values().map(|record| record.state().name().to_string()).collect();
+        let until = plan.report.pools.iter().find_map(|pool| pool.backing_off_until);
+        let seconds = until.map_or(0, |until| until.since(snapshot.now).0 / 1000);
+        story.push(format!("{}; backs off for {seconds} s", states.join(", ")));
+        memory = plan.memory.unwrap_or(snapshot.memory);
+    }
+
+    // The second refusal doubles the wait, so the first one is remembered.
+    let expected = [
+        "draining, running, allocation_failed; backs off for 69 s",
+        "terminating, running, allocation_failed; backs off for 57 s",
+        "terminated, running, allocation_failed; backs off for 57 s",
+        "terminated, running, allocation_failed, requested; backs off for 0 s",
+        "terminated, running, allocation_failed, allocation_failed; backs off for 180 s",
+    ];
+    assert_eq!(story, expected);
     assert_eq!(memory.kube.changes, []);
 }
 
