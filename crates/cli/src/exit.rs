@@ -38,6 +38,8 @@ pub(crate) enum Trouble {
     Daemon(String),
     #[error("{0} [OSTLER-U030]")]
     BadInput(String),
+    #[error("cannot convert Cluster Autoscaler: {0} [OSTLER-U031]")]
+    NotConverted(String),
     #[error("{0} [OSTLER-U000]")]
     Usage(String),
     #[error("Ostler manages no {kind} `{name}`. `ostler status -v` lists all names [OSTLER-U010]")]

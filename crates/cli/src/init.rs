@@ -202,9 +202,7 @@ fn from_cluster_autoscaler(args: InitArgs, manifests: &Manifests) -> Result<Conv
         };
 
         let converted = cluster_autoscaler::configuration(&objects, &pods).await;
-        converted.map_err(|why| {
-            trouble(format!("cannot convert Cluster Autoscaler: {}", why.replace(char::is_control, " ")))
-        })
+        converted.map_err(|why| Trouble::NotConverted(why.replace(char::is_control, " ")))
     })
 }
 

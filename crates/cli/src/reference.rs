@@ -52,6 +52,7 @@ const ERRORS: &[(&str, &str)] = &[
         "OSTLER-U030",
         "A manifest or a list of prices cannot be used. The message names the place and the cause.",
     ),
+    ("OSTLER-U031", "Cluster Autoscaler or its groups cannot be found or read. The message names the cause."),
     ("OSTLER-U040", "Ostler or Ray's autoscaler did not start. The message names its log."),
     ("OSTLER-U041", "Ostler or Ray's autoscaler could not be stopped."),
 ];
