@@ -226,7 +226,7 @@ fn predicted_evictions(count: usize) -> String {
 /// `docs/benchmarks.md` has the measurements.
 const fn measured_error(kind: Kind) -> &'static str {
     match kind {
-        Kind::Kubernetes => "In live tests, its bill was off by up to 4%.",
+        Kind::Kubernetes => "In live tests, its predicted bill was up to 4% too low.",
         Kind::Ray => "In a live test, the two bills were off by up to 7%.",
         Kind::Polars => "Its error has not been measured for Polars.",
     }
