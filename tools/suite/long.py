@@ -6,6 +6,7 @@ from cargo import OSTLER, TARGET, Program
 from jobs import CACHE, Job
 from short import kubernetes_paths
 from suite import (
+    ALONE,
     BUSY,
     CONTROL_PLANE,
     KUBERAY,
@@ -46,11 +47,11 @@ async def ray(suite: Suite) -> None:
 async def kubernetes(suite: Suite) -> None:
     system = await suite.program("system", "controllers", "helm", "moto-env", "ray-env")
     cores = dict.fromkeys(["worlds", "machines", "kube_client", "kwok", "kube_lab"], CONTROL_PLANE)
-    # Each of these takes minutes, so they run side by side.
-    series = [test for test in system.module("following") if "::series_" in test]
+    # The series against a mock run twenty Ostlers at once. Beside them, another Ostler can lose its Lease.
+    series = {test: ALONE if "mock" in test else BUSY for test in system.module("following") if "::series_" in test}
     others = [test for test in system.module("following") if test not in series]
     await suite.run(
-        *(named_tests("kubernetes", system, BUSY, [test], test) for test in series),
+        *(named_tests("kubernetes", system, share, [test], test) for test, share in series.items()),
         named_tests("kubernetes", system, CONTROL_PLANE, others, "following"),
         # Moto and Karpenter are busy with hundreds of launches. The chart's pods need addresses of their own.
         replace(module("kubernetes", system, "karpenter_aws", 2 * CONTROL_PLANE), user="namespace-root"),
