@@ -9,6 +9,7 @@
 # - Unlike Cluster Autoscaler, Ostler lets Jobs finish. See `scale_down.let_jobs_finish`
 workloads:
   cluster:
+    cluster_autoscaler: {name: autoscaler, namespace: kube-system}
     expander: least-waste
     kind: kubernetes
     pools:

@@ -13,6 +13,7 @@
 # - Unlike Cluster Autoscaler, Ostler lets Jobs finish. See `scale_down.let_jobs_finish`
 workloads:
   cluster:
+    cluster_autoscaler: {name: autoscaler, namespace: kube-system}
     drain: {timeout: "2min"}
     expander: cost
     expendable_below: -1
