@@ -234,8 +234,10 @@ fn karpenter_is_found_in_any_namespace() {
     };
     assert_eq!(found(&file("")), url);
     assert_eq!(
-        found(&load(&format!("{FILE}providers: {{karpenter: {{prices_url: 'http://own/'}}}}")).unwrap()),
-        "http://own/"
+        found(
+            &load(&format!("{FILE}providers: {{karpenter: {{prices_url: 'http://own/metrics'}}}}")).unwrap()
+        ),
+        "http://own/metrics"
     );
     assert!(
         crate::init::configuration(&objects, None, &Default::default()).unwrap().unwrap().text.contains(url)
