@@ -1,5 +1,5 @@
-//! The API server makes whoever changes a field its manager, and a server-side apply of another value then conflicts. A
-//! handover changes the user's own objects, so it gives those fields up again.
+//! Kubernetes records who last changed each field, and refuses a server-side apply that would overwrite someone else's
+//! change. A handover edits the user's own objects, so it gives up its ownership of those fields afterwards.
 
 use crate::status;
 use kube::api::{Api, Patch, PatchParams};
