@@ -5,6 +5,7 @@ use crate::run::trouble;
 use ostler_config::{Configuration, WorkloadKind};
 use ostler_daemon::{Heartbeat, Held, Standby};
 use ostler_store::{LeaderError, Store, Term};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Runs `work` while this process holds the Leases of the configuration. It waits for them only as long as an Ostler
@@ -19,7 +20,7 @@ pub(crate) async fn with_leases<T>(
     };
     let longest = configuration.workloads.iter().filter_map(|workload| duration(&workload.kind)).max();
     let wait = Duration::from_millis(2 * longest.unwrap_or_default());
-    let (heartbeat, standby) = (Heartbeat::default(), Standby::default());
+    let (heartbeat, standby) = (Heartbeat::default(), Arc::new(Standby::default()));
     let held =
         match tokio::time::timeout(wait, ostler_daemon::lead(configuration, &heartbeat, &standby)).await {
             Ok(held) => held.map_err(trouble)?,

@@ -111,7 +111,7 @@ fn wait_here<T>(future: impl Future<Output = T>) -> T {
 pub async fn lead(
     configuration: &Configuration,
     heartbeat: &Heartbeat,
-    standby: &Standby,
+    standby: &Arc<Standby>,
 ) -> Result<Vec<Held>, DaemonError> {
     let mut held = Vec::new();
     for (workload, kind, lease) in leases(configuration) {
@@ -126,7 +126,8 @@ pub async fn lead(
         let heartbeat = heartbeat.clone();
         let alive = move || heartbeat.hangs_for().is_none();
         let client = client_with(workload, kind, workload.access());
-        let got = lease.hold(&client, |wait| standby.note(wait), alive).await;
+        let standby = standby.clone();
+        let got = lease.hold(&client, move |wait| standby.note(wait), alive).await;
         let got = got.map_err(|error| DaemonError::Unusable(format!("workload {}: {error}", workload.id)))?;
         tracing::info!(workload = %workload.id, term = got.term(), "this Ostler holds the Lease");
         held.push(got);

@@ -4,6 +4,7 @@
 //! [`require`] finds missing permissions before they are needed. [`Machines`] is for providers whose machines are objects.
 
 mod annotate;
+mod background;
 mod connection;
 pub mod convert;
 mod error;
@@ -21,6 +22,7 @@ pub mod survey;
 mod transport;
 
 pub use annotate::{annotate_pod, would_change_spec};
+pub use background::Background;
 pub use connection::Connection;
 pub use error::{Cause, KubeError, is_silence, reason, status};
 pub use evict::evict;

@@ -2,10 +2,10 @@
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Api, PostParams};
-use ostler_kube_client::{Cause, Connection, KubeError, status};
+use ostler_kube_client::{Background, Cause, Connection, KubeError, status};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
-use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
+use tokio::runtime::{Handle, RuntimeFlavor};
 
 /// An API server that needs longer is as good as away.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -15,25 +15,14 @@ const NEEDS: &str = "the permissions in deploy/rbac.yaml";
 #[derive(Debug, Clone)]
 pub(crate) struct ConfigMaps {
     api: Api<ConfigMap>,
-    runtime: Arc<OwnRuntime>,
+    /// Callers on any thread can wait for a call that runs there.
+    background: Arc<Background>,
 }
-
-/// So that callers on any thread can wait for a call.
-#[derive(Debug)]
-struct OwnRuntime(Option<Runtime>);
 
 impl ConfigMaps {
     pub(crate) fn open(connection: &Connection, namespace: &str) -> Result<Self, KubeError> {
-        let runtime = Builder::new_multi_thread().worker_threads(1).thread_name("store").enable_all().build();
-        let runtime = runtime.map_err(|error| KubeError {
-            cause: Cause::Config,
-            message: format!("cannot start a thread for the connection to Kubernetes: {error}"),
-        })?;
-        let client = {
-            let _inside = runtime.enter();
-            connection.client()?
-        };
-        Ok(Self { api: Api::namespaced(client, namespace), runtime: Arc::new(OwnRuntime(Some(runtime))) })
+        let (background, client) = Background::connect("store", connection)?;
+        Ok(Self { api: Api::namespaced(client, namespace), background: Arc::new(background) })
     }
 
     pub(crate) fn get(&self, name: &str) -> Result<Option<ConfigMap>, KubeError> {
@@ -66,11 +55,9 @@ impl ConfigMaps {
         call: impl Future<Output = Result<T, kube::Error>> + Send + 'static,
     ) -> Result<T, KubeError> {
         let (answer, answered) = mpsc::sync_channel(1);
-        if let Some(runtime) = &self.runtime.0 {
-            runtime.spawn(async move {
-                let _ = answer.send(tokio::time::timeout(PATIENCE, call).await);
-            });
-        }
+        self.background.spawn(async move {
+            let _ = answer.send(tokio::time::timeout(PATIENCE, call).await);
+        });
         // The threads of another runtime have more to do than to wait for this.
         let is_worker =
             Handle::try_current().is_ok_and(|it| it.runtime_flavor() == RuntimeFlavor::MultiThread);
@@ -91,13 +78,4 @@ fn is_gone(error: &kube::Error) -> bool {
     let kube::Error::Api(status) = error else { return false };
     let is_it = |kind: &str| kind.eq_ignore_ascii_case("configmaps");
     status.code == 404 && status.details.as_ref().is_some_and(|details| is_it(&details.kind))
-}
-
-impl Drop for OwnRuntime {
-    /// To drop a runtime is to wait for it, which is not allowed on every thread.
-    fn drop(&mut self) {
-        if let Some(runtime) = self.0.take() {
-            runtime.shutdown_background();
-        }
-    }
 }

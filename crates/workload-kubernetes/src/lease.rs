@@ -13,16 +13,19 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use k8s_openapi::jiff;
 use kube::ResourceExt;
 use kube::api::{Api, PostParams};
-use ostler_kube_client::{reason, retry_after, status};
+use ostler_kube_client::{Background, reason, retry_after, status};
 use ostler_model::FailureClass;
 use ostler_workload::WorkloadError;
 use rustix::time::{ClockId, clock_gettime};
 use std::net::SocketAddr;
+use std::panic::resume_unwind;
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+/// With the default length, that is every two seconds, as for the components of Kubernetes.
+const RENEWALS_PER_LENGTH: u32 = 5;
 /// A try to renew that fails is repeated after this.
 const AGAIN: Duration = Duration::from_millis(500);
 /// Another's Lease is looked at this often, and when it runs out.
@@ -41,7 +44,7 @@ pub struct Lease {
     pub name: String,
     /// Who asks; no two that run at the same time may have the same name (pod name and process, say).
     pub holder: String,
-    /// For how long it holds without being renewed; whole seconds. It is renewed three times as often.
+    /// For how long it holds without being renewed; whole seconds.
     pub lasts: Duration,
     /// The installation that the holder is a replica of, if that is known. A Lease never passes to another one, which would
     /// have other records and other pools.
@@ -94,8 +97,10 @@ impl Claim {
 pub struct Held {
     term: u64,
     claim: Claim,
-    stop: Option<oneshot::Sender<()>>,
+    stop: oneshot::Sender<()>,
     renewing: JoinHandle<()>,
+    /// A renewal that waited for busy workers could miss its deadline.
+    _thread: Background,
 }
 
 impl Held {
@@ -118,19 +123,9 @@ impl Held {
     }
 
     /// Gives it up, so that the next one need not wait.
-    pub async fn release(mut self) {
-        if let Some(stop) = self.stop.take() {
-            let _ = stop.send(()); // it may be lost already
-        }
-        let _ = (&mut self.renewing).await; // a panic in there loses it as well
-    }
-}
-
-impl Drop for Held {
-    fn drop(&mut self) {
-        if self.stop.is_some() {
-            self.renewing.abort();
-        }
+    pub async fn release(self) {
+        let _ = self.stop.send(()); // it may be lost already
+        let _ = self.renewing.await; // a panic in there loses it as well
     }
 }
 
@@ -149,11 +144,25 @@ impl Lease {
     pub async fn hold(
         &self,
         config: &Config,
-        waits_for: impl Fn(Wait),
+        waits_for: impl Fn(Wait) + Send + 'static,
         alive: impl Fn() -> bool + Send + 'static,
     ) -> Result<Held, WorkloadError> {
-        let client = config.connection.client().map_err(translate)?;
+        let (thread, client) = Background::connect("lease", &config.connection).map_err(translate)?;
         let leases = Api::namespaced(client, &config.namespace);
+
+        let acquiring =
+            thread.spawn(self.clone().acquire(leases.clone(), config.namespace.clone(), waits_for));
+        let (object, asked) = acquiring.await.unwrap_or_else(|error| resume_unwind(error.into_panic()))?;
+        Ok(self.keep(thread, leases, object, asked, alive))
+    }
+
+    /// Returns the Lease, and when the request that got it was sent.
+    async fn acquire(
+        self,
+        leases: Api<Object>,
+        namespace: String,
+        waits_for: impl Fn(Wait),
+    ) -> Result<(Object, (Instant, Duration)), WorkloadError> {
         let mut seen: Option<Seen> = None;
         let mut reported = None;
         let mut report = move |wait: Wait| {
@@ -161,7 +170,7 @@ impl Lease {
                 waits_for(wait);
             }
         };
-        let what = format!("use Lease {} in namespace {}", self.name, config.namespace);
+        let what = format!("use Lease {} in namespace {namespace}", self.name);
 
         loop {
             let asked = (Instant::now(), since_boot());
@@ -173,7 +182,7 @@ impl Lease {
                 Err(error) => Err(error),
             };
             match tried {
-                Ok(Some(object)) => return Ok(self.keep(leases, object, asked, alive)),
+                Ok(Some(object)) => return Ok((object, asked)),
                 Ok(None) => {
                     if let Some(seen) = &seen {
                         report(Wait::Holder { name: seen.holder.clone(), api: seen.api });
@@ -259,6 +268,7 @@ impl Lease {
 
     fn keep(
         &self,
+        thread: Background,
         leases: Api<Object>,
         object: Object,
         asked: (Instant, Duration),
@@ -270,11 +280,11 @@ impl Lease {
         let renewing = Renewing { lease: self.clone(), leases, object, renewed: asked };
         let (until, claim) = watch::channel(renewing.until());
         let (stop, stopped) = oneshot::channel();
-        let renewing = tokio::spawn(async move {
+        let renewing = thread.spawn(async move {
             let loss = renewing.run(stopped, &until, alive).await;
             until.send_modify(|until| *until = Err(loss));
         });
-        Held { term, claim: Claim(claim), stop: Some(stop), renewing }
+        Held { term, claim: Claim(claim), stop, renewing, _thread: thread }
     }
 }
 
@@ -306,6 +316,11 @@ impl Renewing {
         self.renewed.0 + self.lease.lasts * 2 / 3
     }
 
+    /// This counts from when the last renewal was sent, so that a slow answer does not shorten the time for the next.
+    fn due(&self) -> Instant {
+        self.renewed.0 + self.lease.lasts / RENEWALS_PER_LENGTH
+    }
+
     fn until(&self) -> Until {
         Ok(self.renewed.1 + self.lease.lasts * 2 / 3)
     }
@@ -317,8 +332,7 @@ impl Renewing {
         until: &watch::Sender<Until>,
         alive: impl Fn() -> bool,
     ) -> Loss {
-        let every = self.lease.lasts / 3;
-        let mut wait = every;
+        let mut next_try = self.due();
         loop {
             tokio::select! {
                 told = &mut stopped => {
@@ -327,19 +341,18 @@ impl Renewing {
                     }
                     return Loss::NotRenewed;
                 }
-                () = tokio::time::sleep(wait) => {}
+                () = tokio::time::sleep_until(next_try) => {}
             }
             let end = self.end();
             if !alive() {
-                let left = end.saturating_duration_since(Instant::now());
-                if left.is_zero() {
+                if Instant::now() >= end {
                     tracing::error!(
                         lease = self.lease.name,
                         "the task that renews the Lease hangs; giving up the Lease"
                     );
                     return Loss::NotRenewed;
                 }
-                wait = AGAIN.min(left);
+                next_try = end.min(Instant::now() + AGAIN);
                 continue;
             }
             let Ok(result) = tokio::time::timeout_at(end, self.renew()).await else {
@@ -351,7 +364,7 @@ impl Renewing {
             };
             match result {
                 Ok(true) => {
-                    wait = every;
+                    next_try = self.due();
                     until.send_modify(|until| *until = self.until());
                 }
                 Ok(false) => {
@@ -364,7 +377,7 @@ impl Renewing {
                         error = reason(&error),
                         "cannot renew the Lease, trying again"
                     );
-                    wait = AGAIN.min(end.saturating_duration_since(Instant::now()));
+                    next_try = end.min(Instant::now() + AGAIN);
                 }
             }
         }

@@ -4,6 +4,7 @@
 
 mod drains;
 mod gate;
+mod lease;
 mod looks;
 mod outage;
 mod store;

@@ -1,13 +1,11 @@
-//! What is told, and who leads.
+//! Events and the status.
 
-use super::world::{PATIENCE, World};
+use super::world::World;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::Api;
 use ostler_model::{NodeId, Timestamp};
 use ostler_workload::{Event, NodeNews, NodeNotice, PodNews, PodNotice, Published, Severity, Workload};
-use ostler_workload_kubernetes::lease::{Lease, Loss};
 use serde_json::json;
-use std::time::{Duration, Instant};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn events_and_the_status_are_written_once() {
@@ -94,78 +92,4 @@ async fn a_flood_of_notices_is_told_bit_by_bit() {
         });
         assert_eq!(flood.count(), told);
     }
-}
-
-/// Whoever slept over the end of its term knows it before anybody tells it.
-#[tokio::test]
-async fn a_claim_ends_by_our_own_clock() {
-    let world = World::shared().await;
-    let lease = Lease {
-        name: "ostler".into(),
-        holder: "sleeper".into(),
-        lasts: Duration::from_secs(6),
-        release: None,
-        api: None,
-    };
-    // A busy API server may miss a renewal. Then the Lease is rightly lost, and is taken again.
-    let (config, begun) = (world.config(), Instant::now());
-    let held = loop {
-        let held = lease.hold(&config, |_| (), || true).await.expect("the Lease");
-        tokio::time::sleep(lease.lasts * 2 / 3).await;
-        if held.claim().holds() {
-            break held;
-        }
-        assert!(begun.elapsed() < PATIENCE, "it is never renewed");
-    };
-    let claim = held.claim();
-    // Nothing of this runtime runs meanwhile.
-    std::thread::sleep(Duration::from_millis(4500));
-    assert!(!claim.holds(), "two thirds are over");
-    let loss = tokio::time::timeout(PATIENCE, held.lost()).await.expect("the loss is told");
-    assert_eq!(loss, Loss::NotRenewed);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn one_leads_at_a_time_and_the_term_rises() {
-    let world = World::shared().await;
-    let config = world.config();
-    let lease = |holder: &str| Lease {
-        name: "ostler".into(),
-        holder: holder.into(),
-        lasts: Duration::from_secs(9),
-        release: None,
-        api: None,
-    };
-    let first = lease("a").hold(&config, |_| (), || true).await.expect("the Lease");
-    let waiting =
-        tokio::time::timeout(Duration::from_secs(12), lease("b").hold(&config, |_| (), || true)).await;
-    assert!(waiting.is_err(), "the first renews it");
-    let term = first.term();
-    first.release().await;
-    let begun = Instant::now();
-    let second = tokio::time::timeout(PATIENCE, lease("b").hold(&config, |_| (), || true))
-        .await
-        .expect("in time")
-        .expect("the Lease");
-    println!("taken over {:?} after it was given up", begun.elapsed());
-    assert!(second.term() > term);
-
-    // The second dies without a word.
-    let term = second.term();
-    drop(second);
-    let begun = Instant::now();
-    let third = tokio::time::timeout(PATIENCE, lease("c").hold(&config, |_| (), || true))
-        .await
-        .expect("in time")
-        .expect("the Lease");
-    println!("taken over {:?} after its holder died", begun.elapsed());
-    assert!(third.term() > term && begun.elapsed() >= Duration::from_secs(6));
-
-    // Somebody takes it by force: the third hears of it.
-    let leases: Api<k8s_openapi::api::coordination::v1::Lease> =
-        Api::namespaced(world.admin.clone(), "ostler");
-    let forced = json!({"spec": {"holderIdentity": "x", "leaseTransitions": 99}});
-    leases.patch("ostler", &Default::default(), &kube::api::Patch::Merge(forced)).await.expect("a patch");
-    let loss = tokio::time::timeout(PATIENCE, third.lost()).await.expect("the loss is told");
-    assert_eq!(loss, Loss::Taken);
 }

@@ -19,6 +19,8 @@ const QUEUED: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Symptom {
+    /// The request succeeds after this time.
+    Delay(Duration),
     SlowThrottling,
     Hang,
     /// The request takes effect, but the client gets a 504.
@@ -106,6 +108,10 @@ async fn answer(State(proxy): State<Proxy>, request: Request) -> Response {
     }
 
     match fault.symptom {
+        Symptom::Delay(delay) => {
+            tokio::time::sleep(delay).await;
+            proxy.forward(request).await
+        }
         Symptom::SlowThrottling => {
             tokio::time::sleep(QUEUED).await;
             (StatusCode::TOO_MANY_REQUESTS, [(header::RETRY_AFTER, "8")], "overloaded").into_response()

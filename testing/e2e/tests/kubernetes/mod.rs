@@ -16,7 +16,7 @@ mod drains;
 mod external;
 mod eye;
 mod faults;
-mod faulty_proxy;
+pub(crate) mod faulty_proxy;
 mod growth;
 mod headroom;
 mod leaders;
