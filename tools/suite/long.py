@@ -47,14 +47,20 @@ async def ray(suite: Suite) -> None:
 async def kubernetes(suite: Suite) -> None:
     system = await suite.program("system", "controllers", "helm", "moto-env", "ray-env")
     cores = dict.fromkeys(["worlds", "machines", "kube_client", "kwok", "kube_lab"], CONTROL_PLANE)
-    # The series against a mock run twenty Ostlers at once. Beside them, another Ostler can lose its Lease.
+    # The series against a mock run twenty Ostlers at once.
     series = {test: ALONE if "mock" in test else BUSY for test in system.module("following") if "::series_" in test}
     others = [test for test in system.module("following") if test not in series]
+    # Moto and Karpenter keep a core busy for each of these tests, and that of the EKS page measures times.
+    on_aws = {test: ALONE if "::eks::" in test else BUSY for test in system.module("karpenter_aws")}
+    long_ones = [named_tests("kubernetes", system, share, [test], test) for test, share in series.items()]
+    # The chart's pods need addresses of their own.
+    long_ones += [
+        replace(named_tests("kubernetes", system, share, [test], test), user="namespace-root")
+        for test, share in on_aws.items()
+    ]
     await suite.run(
-        *(named_tests("kubernetes", system, share, [test], test) for test, share in series.items()),
+        *sorted(long_ones, key=lambda job: -job.cores),
         named_tests("kubernetes", system, CONTROL_PLANE, others, "following"),
-        # Moto and Karpenter are busy with hundreds of launches. The chart's pods need addresses of their own.
-        replace(module("kubernetes", system, "karpenter_aws", 2 * CONTROL_PLANE), user="namespace-root"),
         *on_control_planes("kubernetes", system, system.module("kubernetes"), 3),
         *(module("kubernetes", system, name, share) for name, share in cores.items()),
         replace(module("kubernetes", system, "on_call", CONTROL_PLANE), user="namespace-root"),
