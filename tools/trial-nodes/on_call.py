@@ -15,17 +15,26 @@ def run_page(evicted_pod: str, node: str, pool: str) -> None:
     kubectl("run", "stuck", "--image=none", '--overrides={"spec": {"nodeSelector": {"team": "nobody"}}}')
     names = {"EVICTED_POD": evicted_pod, "PENDING_POD": "stuck", "NODE": node, "POOL": pool}
     answers = {"EVICTED_POD": "evicted", "PENDING_POD": "pending", "status": "EVICTIONS"}
-    # Ostler has to see the new pod first.
-    wait_until("Ostler knows the pod", lambda: "stuck" in run(OSTLER, "status", "--json", "-n", "ostler"))
+    wait_until("Ostler has seen the new pod", lambda: _is_known("stuck"))
 
     for line in _commands():
         command = re.sub("|".join(names), lambda found: names[found[0]], line)
         said = run(OSTLER, *command.split()[1:])
+        with open("on-call.log", "a") as log:
+            print(f"$ {command}\n{said}", file=log)
+
         for word, answer in answers.items():
             if word in line and answer not in said:
                 raise Failure(f"`{command}` does not say {answer!r}:\n{said}")
 
     kubectl("delete", "pod", "stuck")
+
+
+def _is_known(pod: str) -> bool:
+    try:
+        return "pending" in run(OSTLER, "explain", f"pod/{pod}", "-n", "ostler")
+    except Failure:
+        return False
 
 
 def _commands() -> list[str]:
