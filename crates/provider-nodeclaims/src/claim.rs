@@ -66,7 +66,7 @@ pub(crate) struct Template {
 }
 
 /// The object with the cloud's own settings: images, networks, roles.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NodeClass {
     pub(crate) group: String,

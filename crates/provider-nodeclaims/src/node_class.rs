@@ -31,7 +31,7 @@ pub(crate) async fn version(client: &kube::Client, class: &claim::NodeClass) -> 
     Some(Version { generation: object.metadata.generation, ids: ids.collect() })
 }
 
-async fn read(client: kube::Client, class: &claim::NodeClass) -> Option<DynamicObject> {
+pub(crate) async fn read(client: kube::Client, class: &claim::NodeClass) -> Option<DynamicObject> {
     let (kind, _) = discovery::group(&client, &class.group).await.ok()?.recommended_kind(&class.kind)?;
     Api::all_with(client, &kind).get(&class.name).await.ok()
 }

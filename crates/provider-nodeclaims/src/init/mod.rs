@@ -13,12 +13,14 @@ mod types;
 pub(crate) use pool::{NODES_MAX, is_of_cloud};
 pub use types::InstanceTypes;
 
+use crate::claim::NodeClass;
 use k8s_openapi::api::core::v1::Node;
-use kube::api::{Api, DynamicObject, ListParams};
+use kube::api::{Api, ListParams};
 use ostler_config::write_settings;
 use ostler_kube_client::convert::{self, Converted, Invalid, name, text};
 use ostler_kube_client::survey::Survey;
 use ostler_kube_client::{Connection, KubeError};
+use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
@@ -62,22 +64,15 @@ pub async fn node_pools(connection: &Connection) -> Result<Vec<Value>, KubeError
 pub async fn objects(connection: &Connection) -> Result<Vec<Value>, KubeError> {
     let (mut objects, client) = (node_pools(connection).await?, connection.client()?);
     let classes = objects.iter().map(|pool| &pool["spec"]["template"]["spec"]["nodeClassRef"]);
-    let classes: BTreeSet<_> =
-        classes.map(|class| ["group", "kind", "name"].map(|key| text(&class[key]))).collect();
-    for [group, kind, name] in &classes {
-        objects.extend(read_class(&client, group, kind, name).await);
+    let classes: BTreeSet<_> = classes.filter_map(|class| NodeClass::deserialize(class).ok()).collect();
+    for class in &classes {
+        objects.extend(crate::node_class::read(client.clone(), class).await.map(|found| json!(found)));
     }
 
     objects.extend(crate::service::find(&client).await.ok().flatten());
     let sliced = Api::<Node>::all(client).list(&ListParams::default().labels(GPU_REPLICAS)).await;
     objects.extend(sliced.into_iter().flatten().map(|node| json!(node)));
     Ok(objects)
-}
-
-async fn read_class(client: &kube::Client, group: &str, kind: &str, name: &str) -> Option<Value> {
-    let (resource, _) = kube::discovery::group(client, group).await.ok()?.recommended_kind(kind)?;
-    let classes: Api<DynamicObject> = Api::all_with(client.clone(), &resource);
-    Some(json!(classes.get(name).await.ok()?))
 }
 
 /// Converts the NodePools among the objects; `None` if there are none.
