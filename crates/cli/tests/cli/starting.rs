@@ -79,7 +79,7 @@ fn man_pages_and_version() {
     world.check("man uncap", expect![[r#"
         .ie \n(.g .ds Aq \(aq
         .el .ds Aq '
-        .TH ostler-uncap 1  "Ostler 0.5.0" 
+        .TH ostler-uncap 1  "Ostler 0.6.0" 
         .SH NAME
         ostler\-uncap \- Restore the configured maximum of a pool
         .SH SYNOPSIS
@@ -156,7 +156,7 @@ fn man_pages_and_version() {
     world.check(
         "version",
         expect![[r#"
-        ostler 0.5.0
+        ostler 0.6.0
         --- exit 0
     "#]],
     );
