@@ -155,7 +155,7 @@ fn kept(
     let forgotten: BTreeSet<&InstanceId> = plan.forgotten.iter().collect();
     for id in &forgotten {
         if after.get(*id).is_none_or(|instance| !instance.state().name().is_final()) {
-            return Err(format!("{id} would be forgotten and has not ended"));
+            return Err(format!("{id} would be forgotten before it is terminated"));
         }
     }
     let lost = |step: &&Step| !changed.contains_key(&step.instance) && !forgotten.contains(&step.instance);

@@ -181,6 +181,7 @@ fn workload(args: &SavingsArgs, given: Option<&Prices>) -> Result<WorkloadConfig
         configuration::load(path.map_or(Source::BuiltIn(DEFAULTS), Source::File), &Overrides::default())?;
     args.connection.apply_to_node_pools(&mut file);
     let mut config = runtime()?.block_on(ostler_daemon::with_node_pools(file)).map_err(trouble)?;
+    // Adding the NodePools reads the file again, and the flags are not in it.
     args.connection.apply_to_node_pools(&mut config);
 
     config.workloads.retain(|one| {

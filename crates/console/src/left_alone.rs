@@ -13,7 +13,7 @@ pub fn left_alone(workload: &WorkloadId, report: &Report, options: &str, stop_fi
     let of = |held: &[&HeldMachine]| Machines::of(held.iter().map(|one| (&one.cloud, one.price)));
     let adoptable = of(&adoptable).map(|machines| {
         format!(
-            "{} of workload {workload} may be at work in another cluster{}. Ostler leaves such machines alone. Check the \
+            "{} of workload {workload} may be running in another cluster{}. Ostler leaves such machines alone. Check the \
              workload's address or kubeconfig, the provider's `site`, and that the store is this cluster's. If all are right, {}: \
              those without a node are then terminated or set up anew",
             machines.counted(),

@@ -89,7 +89,7 @@ impl Recorder {
 
         let Err(error) = self.write(at, compare) else {
             if self.failed_at.take().is_some() {
-                tracing::info!(dir = %self.dir.display(), "the recording goes on");
+                tracing::info!(dir = %self.dir.display(), "the recording continues");
             }
             return;
         };

@@ -41,7 +41,9 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
         Some((&machine.id, at.get(&(&machine.address, false)).or(head)?))
     });
     found
-        .map(|(machine, node)| format!("machine {machine} would be ended while node {node} has its address"))
+        .map(|(machine, node)| {
+            format!("machine {machine} would be terminated while node {node} has its address")
+        })
         .collect()
 }
 

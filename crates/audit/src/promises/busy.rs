@@ -36,14 +36,14 @@ fn broken(world: &World<'_>, id: &InstanceId, event: &Event, from: &State) -> Op
             ) || by_moving(*cause)
                 || *cause == EndCause::Reclaimed && is_announced(world, id);
             let busy = world.nodes.get(node).is_some_and(|node| node.status == NodeStatus::Running);
-            (busy && !allowed).then(|| format!("{id} is at work and would be drained as {cause}"))
+            (busy && !allowed).then(|| format!("{id} is busy and would be drained as {cause}"))
         }
         // Who asks for a number of workers has said which of them may go: there is nothing to drain.
         (Event::TerminationRequested { .. }, State::Running { .. }) if is_by_number(world) => None,
         (Event::TerminationRequested { cause: EndCause::Shutdown }, _) if world.shutdown_is_due() => None,
         // Only a node that was seen to go lets its machine go.
         (Event::TerminationRequested { cause }, State::Running { .. } | State::Draining { .. }) => {
-            Some(format!("{id} runs and would be ended as {cause} without a drain"))
+            Some(format!("{id} runs and would be terminated as {cause} without a drain"))
         }
         _ => None,
     }

@@ -46,7 +46,7 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
     let only_watches = world.snapshot.policy.is_shadow() && remembers_the_same;
     let accepts = !world.memory().identity.disputed && !only_watches;
     let message =
-        || format!("the cluster would be taken for that of {}, which may be at work in another", record.id());
+        || format!("the cluster would be taken for that of {}, which may be running in another", record.id());
     (decides || accepts).then(message).into_iter().collect()
 }
 
@@ -65,7 +65,7 @@ fn strangers_ended(world: &World<'_>) -> Vec<String> {
 
     let leaving = world.plan.changed.iter().filter(|record| record.state().end_cause().is_some());
     let message = |record: &Instance| {
-        format!("{} would be ended, and may be a machine of this other cluster", record.id())
+        format!("{} would be terminated, and may be a machine of this other cluster", record.id())
     };
     leaving.filter(is_stranger).map(message).collect()
 }

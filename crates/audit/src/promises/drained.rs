@@ -26,7 +26,7 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
         let busy = |node: &&Node| node.status != NodeStatus::Drained && loaded.contains(&node.id);
         for node in world.nodes.values().copied().filter(under).filter(busy) {
             if !is_given_up(world, cluster, policy, &node.id) {
-                found.push(format!("{} would be ended with pods on node {}", step.instance, node.id));
+                found.push(format!("{} would be terminated with pods on node {}", step.instance, node.id));
             }
         }
     }

@@ -51,11 +51,11 @@ fn guessed(world: &World<'_>, (step, event, from): (&Step, &Event, &State)) -> O
     let pool_is_here =
         || world.machines_by_id.values().any(|one| one.pool == step.pool && world.has_node(one));
     if let Some(node) = machine.joined_as.as_ref().filter(|_| !pool_is_here()) {
-        return Some(format!("{id} has joined some cluster as {node}, and would go by {event}"));
+        return Some(format!("{id} has joined some cluster as {node}, and would be removed by {event}"));
     }
     let has_not_started = never_joined && machine.phase == CloudPhase::Pending;
     (memory.identity.unconfirmed.contains(id) && !has_not_started)
-        .then(|| format!("{id} may belong to another cluster, and would go by {event}"))
+        .then(|| format!("{id} may belong to another cluster, and would be removed by {event}"))
 }
 
 /// Does anything tie a machine that Ostler found to the observed cluster?

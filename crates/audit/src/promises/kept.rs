@@ -31,7 +31,11 @@ pub(crate) fn judge(world: &World<'_>) -> Vec<String> {
             return None;
         }
         let name = name(world, record);
-        target.request.keep.contains(name).then(|| format!("{name} must stay, and would go by {event}"))
+        target
+            .request
+            .keep
+            .contains(name)
+            .then(|| format!("{name} must stay, and would be removed by {event}"))
     })
     .collect()
 }

@@ -29,12 +29,12 @@ pub const PROMISES: &[Promise] = &[
     },
     Promise {
         code: "busy_nodes_stay",
-        says: "A node at work is asked to go for a bound, a new configuration, its age, an announced end, an operator or `ostler down` only, and is always drained first.",
+        says: "A busy node is removed only for a limit, a new configuration, its age, an announced termination, an operator or `ostler down`, and is always drained first.",
         judge: busy::judge,
     },
     Promise {
         code: "pods_are_drained",
-        says: "No machine ends while pods are on its node, unless that was seen not to be ready for `unready`.",
+        says: "No machine is terminated while pods run on its node, unless the node has not been ready for `unready`.",
         judge: drained::judge,
     },
     Promise {
@@ -54,7 +54,7 @@ pub const PROMISES: &[Promise] = &[
     },
     Promise {
         code: "cluster_is_ours",
-        says: "Nothing is decided in a cluster with another identity while machines may be at work in the former one.",
+        says: "Nothing is decided in a cluster with another identity while machines may be running in the former one.",
         judge: cluster::judge,
     },
     Promise {
@@ -64,7 +64,7 @@ pub const PROMISES: &[Promise] = &[
     },
     Promise {
         code: "kept_workers_stay",
-        says: "A worker that the scheduler's last request wants to keep is not ended before its provider ends it.",
+        says: "A worker that the scheduler's last request wants to keep is not terminated, unless its provider takes it away.",
         judge: kept::judge,
     },
     Promise {
@@ -74,7 +74,7 @@ pub const PROMISES: &[Promise] = &[
     },
     Promise {
         code: "launches_owed",
-        says: "Every launch is owed to a demand, a floor or a minimum that was seen.",
+        says: "Every launch serves an observed demand, floor or minimum.",
         judge: owed::judge,
     },
     Promise {

@@ -47,7 +47,7 @@ fn broken(
         return None;
     }
     if empty.contains(node) {
-        return Some(format!("pod {} is on {node}, which would go as an empty node", pod.name));
+        return Some(format!("pod {} is on {node}, which would be removed as an empty node", pod.name));
     }
     let blocker = pod.eviction_blocker(moved.get(node)?, world.snapshot.now)?;
     Some(format!("pod {} on {node} may not be moved ({blocker})", pod.name))

@@ -1,4 +1,4 @@
-//! Decisions about machines that may be at work in another cluster.
+//! Decisions about machines that may be running in another cluster.
 
 use crate::fixture::*;
 use expect_test::expect;
@@ -26,7 +26,7 @@ fn a_decision_in_another_cluster() {
             add(snapshot, plan, "i1", event, Reason::NodeLost { after: ostler_model::Millis(0) });
         },
         expect![[r#"
-            the cluster would be taken for that of i1, which may be at work in another [cluster_is_ours]
+            the cluster would be taken for that of i1, which may be running in another [cluster_is_ours]
         "#]],
     );
 }
@@ -52,7 +52,7 @@ fn an_end_or_a_drain_without_evidence() {
         },
         expect![[r#"
             i1 would be drained, and its provider cannot remove it [ends_need_evidence]
-            i-00000000-4 may belong to another cluster, and would go by install_started [ends_need_evidence]
+            i-00000000-4 may belong to another cluster, and would be removed by install_started [ends_need_evidence]
         "#]],
     );
     check(

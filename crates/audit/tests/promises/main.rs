@@ -89,14 +89,14 @@ fn a_record_that_is_forgotten_before_its_end_is_found() {
         as_it_is,
         |_, plan| plan.forgotten.push("i1".into()),
         expect![[r#"
-        i1 would be forgotten and has not ended [legal_events]
+        i1 would be forgotten before it is terminated [legal_events]
     "#]],
     );
     check(
         as_it_is,
         |_, plan| plan.forgotten.push("i9".into()),
         expect![[r#"
-        i9 would be forgotten and has not ended [legal_events]
+        i9 would be forgotten before it is terminated [legal_events]
     "#]],
     );
 }
@@ -151,7 +151,7 @@ fn a_busy_node_that_is_drained_as_idle_is_found() {
         as_it_is,
         |world, plan| drain(world, plan, "i1", EndCause::Idle),
         expect![[r#"
-        i1 is at work and would be drained as idle [busy_nodes_stay]
+        i1 is busy and would be drained as idle [busy_nodes_stay]
     "#]],
     );
 }
@@ -170,7 +170,7 @@ fn a_node_that_came_up_in_the_same_plan_and_is_at_work_counts_too() {
         coming,
         |world, plan| drain(world, plan, "i3", EndCause::Idle),
         expect![[r#"
-        i3 is at work and would be drained as idle [busy_nodes_stay]
+        i3 is busy and would be drained as idle [busy_nodes_stay]
     "#]],
     );
 }
@@ -185,7 +185,7 @@ fn an_end_without_a_drain_is_found() {
         as_it_is,
         end,
         expect![[r#"
-        i1 runs and would be ended as max_per_pool without a drain [busy_nodes_stay]
+        i1 runs and would be terminated as max_per_pool without a drain [busy_nodes_stay]
     "#]],
     );
     let drained = |world: &Snapshot, plan: &mut Plan| {
@@ -196,7 +196,7 @@ fn an_end_without_a_drain_is_found() {
         as_it_is,
         drained,
         expect![[r#"
-        i1 runs and would be ended as max_per_pool without a drain [busy_nodes_stay]
+        i1 runs and would be terminated as max_per_pool without a drain [busy_nodes_stay]
     "#]],
     );
 }
@@ -338,7 +338,7 @@ fn the_end_of_a_worker_that_must_stay_is_found() {
         kept,
         |world, plan| drain(world, plan, "i1", EndCause::MaxPerPool),
         expect![[r#"
-        i1 must stay, and would go by drain_requested [kept_workers_stay]
+        i1 must stay, and would be removed by drain_requested [kept_workers_stay]
     "#]],
     );
 }
@@ -375,7 +375,7 @@ fn the_end_of_a_machine_with_pods_is_found() {
         with_pod,
         forged,
         expect![[r#"
-        i1 would be ended with pods on node busy [pods_are_drained]
+        i1 would be terminated with pods on node busy [pods_are_drained]
         i1 would be given up before `unready` is over [lost_nodes_get_their_time]
     "#]],
     );
@@ -487,7 +487,7 @@ fn a_machine_with_the_address_of_a_live_node_is_not_terminated() {
             ostler_audit::check(&snapshot, &careless).iter().map(ToString::to_string).collect();
         assert_eq!(
             found,
-            ["machine c-i3 would be ended while node unnamed has its address [addressed_machines_stay]"]
+            ["machine c-i3 would be terminated while node unnamed has its address [addressed_machines_stay]"]
         );
         assert_eq!(ostler_audit::check(&snapshot, &plan(&snapshot)), []);
     }

@@ -68,9 +68,9 @@ settings! {
 
     /// The Deployment of the Cluster Autoscaler from which Ostler takes over.
     struct DeploymentName("workloads.NAME.cluster_autoscaler (kind: kubernetes)") {
-        /// Its namespace.
+        /// The namespace in which Cluster Autoscaler runs.
         namespace: String = "kube-system";
-        /// Its name.
+        /// The name that `kubectl get deployments` shows for Cluster Autoscaler.
         name: String = "cluster-autoscaler";
     }
 

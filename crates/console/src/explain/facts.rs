@@ -258,10 +258,11 @@ fn about_machine(
             facts.add(["overspent", "超過コスト"], &overspent(overspend, status, language));
         }
         let goes_at = instance.and_then(|one| one.goes_at);
-        facts.add(
-            ["goes", "削除の予定"],
-            &goes_at.map_or_else(String::new, |at| in_time(at, status, language)),
-        );
+        facts.all.extend(goes_at.map(|at| Fact {
+            name: language.pick(["goes", "削除の予定"]).to_owned(),
+            label: (language == Language::English).then_some("removal"),
+            value: in_time(at, status, language),
+        }));
         facts.add(["machine", "マシン"], machine.cloud.as_deref().unwrap_or_default());
     }
     let shown = node.and_then(|line| workload.nodes.iter().find(|view| view.node == line.node.id.as_str()));

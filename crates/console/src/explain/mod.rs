@@ -102,7 +102,7 @@ pub struct Fact {
 
 impl Fact {
     fn new(name: &str, value: String) -> Self {
-        Self { name: name.to_owned(), label: (name == "goes").then_some("removal"), value }
+        Self { name: name.to_owned(), label: None, value }
     }
 
     /// The name for people.

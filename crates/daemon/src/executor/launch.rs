@@ -44,7 +44,7 @@ pub(super) async fn until_decided(
             && let Some(current) = provider()
             && let Err(failure) = current.cancel(&launch).await
         {
-            tracing::warn!(%token, %failure, "cannot cancel a launch, so its machine may still come");
+            tracing::warn!(%token, %failure, "cannot cancel a launch, so its machine may still appear");
         }
         return Err(failure);
     }

@@ -112,7 +112,7 @@ pub struct PoolRules {
     pub consolidate: Option<bool>,
     /// Nodes of this age are replaced.
     pub max_age: Option<Millis>,
-    /// If there is no room for the replacement of a node, the node goes first.
+    /// If there is no room for the replacement of a node, the node is removed first.
     pub drain_first: bool,
     /// So many nodes of the maximum are only for renewals.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -50,7 +50,7 @@ reasons! {
     Self::LaunchHeld { why: H::Probing } => "held_probe", "A launch waits for another one, which shows whether the provider has machines again after it refused some.", "";
     Self::LaunchHeld { .. } => "held_provider", "A launch waits because its provider cannot be reached.", "`ostler status` shows the provider's error.";
     Self::LaunchUnanswered { .. } => "launch_unanswered", "The provider showed no machine in time. Ostler tries again.", "";
-    Self::LaunchVanished { .. } => "launch_vanished", "The provider accepted the launch but does not list the machine. It may have ended right away. Ostler tries again.", "Check the provider's log, or whether somebody deletes new machines.";
+    Self::LaunchVanished { .. } => "launch_vanished", "The provider accepted the launch but does not list the machine. It may have been terminated right away. Ostler tries again.", "Check the provider's log, or whether somebody deletes new machines.";
     Self::LaunchGivenUp { .. } => "launch_given_up", "The provider showed no machine after the last attempt. Ostler gave up.", "Check the provider. A machine that still appears later is adopted.";
     Self::LaunchRefused { .. } => "launch_refused", "The provider refused the launch. The pool backs off, and other pools take over its demand.", "The provider's message names the cause: capacity, quota or permissions.";
     Self::PoolRests { .. } => "pool_rests", "Nodes of this pool fail during startup. The pool backs off, twice as long after each failure, and other pools take over its demand.", "Run `ostler explain` on one of the failed nodes, and read its log: wrong command, wrong version, not enough memory?";
@@ -71,7 +71,7 @@ reasons! {
     Self::NodeReplaced => "node_replaced", "Another node runs on the same machine now. It has its own record.", "";
     Self::NodeNeverJoined { .. } => "node_never_joined", "The machine was created, but its node did not join the cluster in time. The machine is terminated.", "Read the machine's log: wrong address, wrong version, or a crash at startup?";
     Self::NodeUnmatched { .. } => "node_unmatched", "No node names this machine, but a live node may run on it: that node has its address or, in Kubernetes, has its name or joined after its launch without a provider id. The machine is not terminated.", "Start Ray nodes with `RAY_CLOUD_INSTANCE_ID`, and kubelets with the machine's id as `--provider-id`. If the machine is unused, terminate it at its provider.";
-    Self::OfOtherCluster => "of_other_cluster", "The machine may be at work in another cluster than the one that Ostler observes. It is not terminated.", "`ostler status` shows why, and the command that settles it.";
+    Self::OfOtherCluster => "of_other_cluster", "The machine may be running in another cluster than the one that Ostler observes. It is not terminated.", "`ostler status` shows why, and the command that settles it.";
     Self::JoinedElsewhere { .. } => "joined_elsewhere", "The provider says that the machine has joined a cluster, but the observed cluster has no node of its pool. The machine is not terminated.", "Check that the pool and the workload name the same cluster. If they do, run the `ostler adopt` command that `ostler status` shows.";
     Self::ClusterUnconfirmed => "cluster_unconfirmed", "The machine has no node in the observed cluster, and nothing else ties it to that cluster. It is neither terminated nor set up.", "Check the workload's address or kubeconfig, and that no other cluster has the same `site`. If both are right, run the `ostler adopt` command that `ostler status` shows.";
     Self::CannotRemove { .. } => "cannot_remove", "The provider would refuse to terminate machines of this pool at the moment, so Ostler drains none of them.", "The message names the cause.";
@@ -130,7 +130,7 @@ reasons! {
     Self::NodesDiffer { .. } => "nodes_differ", "Nodes have taints that their pool does not declare, or lack labels that it does. Ostler plans with what they have.", "Correct the pool's `taints` and `labels`.";
     Self::PoolTried => "pool_tried", "Waiting work fits the pool as declared, but not the nodes that Ostler has seen of it. Ostler launches one machine to see whether those were odd ones. The next such trial comes after 10 minutes, and the wait doubles up to a day.", "If it repeats, declare the `resources`, `labels` and `taints` that the pool's nodes really have.";
     Self::NodeUnready => "node_unready", "The node of a running machine is not ready. After `scale_down.unready`, Ostler terminates the machine, unless a pod on it is protected.", "Check the machine and its kubelet. `ostler drain NODE` removes it earlier.";
-    Self::NodesLeftOver { .. } => "nodes_left_over", "Node objects still exist although their machines have ended. Without a cloud controller, nothing deletes them, and pods of StatefulSets on them are not created again.", "Run `kubectl delete node NAME`, and let your provider do that when it terminates a machine.";
+    Self::NodesLeftOver { .. } => "nodes_left_over", "Node objects still exist although their machines were terminated. Without a cloud controller, nothing deletes them, and pods of StatefulSets on them are not created again.", "Run `kubectl delete node NAME`, and let your provider do that when it terminates a machine.";
     Self::DrainsKeepFailing { .. } => "drains_keep_failing", "Several drains of the node have failed in a row. The wait before the next one doubles each time, up to a day. It ends when the node is empty or broken, or when `drain.timeout` is raised.", "The node's event `ScaleDownFailed` names the cause. If pods need longer to start or to stop, raise `drain.timeout`.";
     Self::TooManyUnready { .. } => "too_many_unready", "Many nodes stopped being ready, or were deleted, at once. None of them is removed or replaced until most are back.", "Check the API server and the network before the nodes. `scale_down.max_unready` sets the limit.";
     Self::NodeDeleted => "node_deleted", "The Node object of a running machine was deleted. The machine is treated like that of a node that is not ready: it is terminated after `scale_down.unready`, unless too many nodes are affected.", "Restart its kubelet to register the node again, or run `ostler drain NODE` to terminate the machine now.";
@@ -145,7 +145,7 @@ reasons! {
         "Raise the limit that the message names.";
     Self::RenewalDue { .. } => "renewal_due", "The node's image or node class has changed, or its NodeClaim will expire. It is renewed within the budgets.", "";
     Self::DrainedFirst { .. } => "drained_first",
-        "The pool has no room for the replacement of a node, so the node goes first (`drain_first`). Its pods wait for the new one.", "";
+        "The pool has no room for the replacement of a node, so the node is removed first (`drain_first`). Its pods wait for the new one.", "";
     Self::IdleWarning { .. } => "idle_warning",
         "Nothing runs or waits in the cluster. It will soon be stopped (`idle_stop`).", "To keep the cluster, run any task.";
     Self::IdleStop { .. } => "idle_stop",

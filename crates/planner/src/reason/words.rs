@@ -84,7 +84,7 @@ impl Reason {
                      or terminate the machine at its provider"
                 )
             }
-            Self::OfOtherCluster => "left alone: it may be at work in another cluster".to_string(),
+            Self::OfOtherCluster => "left alone: it may be running in another cluster".to_string(),
             Self::JoinedElsewhere { node } => {
                 format!(
                     "left alone: it has joined as node {node}, but {} has no node of its pool",
@@ -93,7 +93,7 @@ impl Reason {
             }
             Self::ClusterUnconfirmed => {
                 format!(
-                    "left alone: it has no node in {}, and may be at work in another cluster",
+                    "left alone: it has no node in {}, and may be running in another cluster",
                     words.cluster()
                 )
             }
@@ -113,7 +113,7 @@ impl Reason {
             Self::EndAnnounced { at: Some(at), why } if now < *at => {
                 format!("its provider will take the machine away in {}: {why}", left(*at, now))
             }
-            Self::EndAnnounced { why, .. } => format!("its machine may go away at any time: {why}"),
+            Self::EndAnnounced { why, .. } => format!("its machine may be taken away at any time: {why}"),
             Self::Removed { cause } => words.end_cause(*cause).to_string(),
             Self::DrainRejected { message } => format!("drain rejected: {message}"),
             Self::DrainFailed { failure } => format!("drain failed: {failure}"),
@@ -193,7 +193,7 @@ impl Reason {
             Self::PoolTried => "launching one machine to see whether new nodes are as configured".to_string(),
             Self::NodeUnready => "its machine runs, but the node is not ready".to_string(),
             Self::NodesLeftOver { count, nodes } => format!(
-                "{} left over from machines that have ended; run `kubectl delete node {}`",
+                "{} left over from terminated machines; run `kubectl delete node {}`",
                 Vocabulary::Kubernetes.nodes((*count).into()),
                 nodes.join(" ")
             ),
@@ -234,7 +234,7 @@ impl Reason {
             Self::LimitReached { limit } => format!("another {node} would exceed {limit}"),
             Self::RenewalDue { why } => format!("due for renewal: {why}"),
             Self::DrainedFirst { cause } => {
-                format!("{}; goes first to make room for its replacement", words.end_cause(*cause))
+                format!("{}; is removed first to make room for its replacement", words.end_cause(*cause))
             }
             Self::IdleWarning { at, .. } => {
                 format!("the cluster is idle, and will be stopped in {} unless work arrives", left(*at, now))

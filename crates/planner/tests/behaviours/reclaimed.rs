@@ -68,10 +68,10 @@ fn new_demand_goes_elsewhere() {
         expect![[r#"
             new3: new queued in a [launch_demand]
             new3: queued -> requested [launch_turn]
-            warning: record i1: its machine may go away at any time: spot interruption [end_announced]
-            warning: record i2: its machine may go away at any time: spot interruption [end_announced]
-            i1: running its machine may go away at any time: spot interruption [end_announced]
-            i2: allocated its machine may go away at any time: spot interruption [end_announced]
+            warning: record i1: its machine may be taken away at any time: spot interruption [end_announced]
+            warning: record i2: its machine may be taken away at any time: spot interruption [end_announced]
+            i1: running its machine may be taken away at any time: spot interruption [end_announced]
+            i2: allocated its machine may be taken away at any time: spot interruption [end_announced]
         "#]],
     );
 }
@@ -239,7 +239,7 @@ fn a_polars_worker_goes_at_the_end_whoever_wants_to_keep_it() {
             new2: new queued in a [launch_target]
             new2: queued -> requested [launch_turn]
             i1: running -> terminating for reclaimed [removed_reclaimed]
-            warning: record i1: its machine may go away at any time: spot interruption [end_announced]
+            warning: record i1: its machine may be taken away at any time: spot interruption [end_announced]
         "#]],
     );
 }

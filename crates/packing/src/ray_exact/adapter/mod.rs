@@ -56,7 +56,7 @@ pub(crate) fn input<'a>(problem: &'a Problem, names: &'a GangLabels) -> ray::Inp
             .pending_idle_timeout
             .map(|timeout| ray::PendingIdle { timeout_s: seconds(timeout), now_s: NOW_S }),
         disable_launch_config_check: !problem.replace_outdated,
-        // Or machines would be ended and launched without end.
+        // Or machines would be terminated and launched without end.
         knows_launch_config: true,
         conserve_gpu_nodes: problem.conserve_gpu,
         instances: problem.machines.iter().map(|machine| instance(problem, machine)).collect(),
