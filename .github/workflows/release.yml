@@ -21,7 +21,7 @@ jobs:
           - {architecture: amd64, runner: ubuntu-24.04}
           - {architecture: arm64, runner: ubuntu-24.04-arm}
     container:
-      # Ostler's image takes its C library and shell from the packages of this system, which must be Debian 12.
+      # Ostler's image takes its C library and shell from the packages of this system.
       image: rust:bookworm
       # The test of Ostler's image creates a user namespace.
       options: --privileged

@@ -38,6 +38,9 @@ def debian_files():
             name = member.name.removeprefix("./")
             if member.isdir() or "/share/" in name or not any(part in name for part in wanted):
                 continue
+            # Since Debian 13 and Ubuntu 24.04, these files are below /usr, and programs find them through links that
+            # the image lacks.
+            name = name.removeprefix("usr/")
             is_link = member.issym()
             files[name] = member.linkname if is_link else (0o755, tarfile_contents(unpacked, member.name))
     for package in [*PACKAGES, "ca-certificates"]:
