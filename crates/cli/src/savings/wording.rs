@@ -220,7 +220,7 @@ impl Comparison {
 /// Live days have had more evictions than their simulations, and fewer. A few drains leave little to chance.
 fn predicted_evictions(count: usize) -> String {
     const FEW: usize = 20;
-    if count <= FEW { count.to_string() } else { format!("{}-{}", count - count / 5, count + count / 5) }
+    if count <= FEW { count.to_string() } else { format!("{}-{}", count - count / 3, count + count / 3) }
 }
 
 /// `docs/benchmarks.md` has the measurements.
@@ -258,4 +258,19 @@ pub(super) fn span(span: Millis) -> String {
         _ => ((seconds / 86_400, "days"), (seconds / 3600 % 24, "h")),
     };
     if rest == 0 { format!("{large} {unit}") } else { format!("{large} {unit} {rest} {smaller}") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::predicted_evictions;
+
+    /// These are the days of `docs/benchmarks.md`.
+    #[test]
+    fn the_range_of_evictions_covers_the_live_days() {
+        for (predicted, measured) in [(157, 193), (423, 285), (475, 446), (457, 409)] {
+            let range = predicted_evictions(predicted);
+            let ends: Vec<usize> = range.split('-').map(|end| end.parse().expect("a number")).collect();
+            assert!((ends[0]..=ends[1]).contains(&measured), "{measured} is not in {range}");
+        }
+    }
 }
