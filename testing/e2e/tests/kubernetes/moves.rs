@@ -4,10 +4,11 @@ use super::deploy::manifest;
 use super::make::{Deployment, Pool, budget};
 use super::rights::as_the_account;
 use super::watch::{Seen, node_of, taints};
-use super::world::World;
+use super::world::{PATIENCE, World};
 use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt;
 use kube::api::{Api, Patch, PatchParams};
+use ostler_testkit::kube::wait_until;
 use serde_json::{Value, json};
 
 const GPU: &str = "example.com/gpu";
@@ -74,12 +75,7 @@ async fn a_lone_replica_is_ready_throughout_its_move() {
     };
     for has_begun in [true, false] {
         let is_so = async || if moved_from(&world).await == has_begun { Ok(()) } else { Err(world.report()) };
-        ostler_testkit::kube::wait_until(
-            "the surge to begin, and then to be undone",
-            super::world::PATIENCE,
-            is_so,
-        )
-        .await;
+        wait_until("the surge to begin, and then to be undone", PATIENCE, is_so).await;
         // A new process must find the surge, and must not wait for what the last one has remembered.
         world.kill();
         world.start();
@@ -87,10 +83,13 @@ async fn a_lone_replica_is_ready_throughout_its_move() {
     assert_eq!(placed(&mut world, "web").await, first);
 
     world.delete("v1", "ResourceQuota", "one").await;
-    world.until_ostler_says("status", "large").await;
-    // It may have begun another drain by itself.
-    world.ostler.says(&format!("{drain} {}", first.1));
-    world.until("the large node is gone", |seen| seen.pool("large").is_empty()).await;
+    // The command is refused until the new process has seen the last drain fail, and during one that it begins itself.
+    let is_drained = async || {
+        let answer = world.ostler.says(&format!("{drain} {}", first.1));
+        let is_gone = world.see(|seen| seen.pool("large").is_empty());
+        if is_gone { Ok(()) } else { Err(format!("{answer}\n{}", world.report())) }
+    };
+    wait_until("the large node to be gone", PATIENCE, is_drained).await;
     assert_ne!(placed(&mut world, "web").await, first);
     assert!(moved_from(&world).await);
     kubectl(&world, "delete", "surge.yaml");
