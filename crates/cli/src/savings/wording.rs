@@ -152,12 +152,7 @@ impl Comparison {
             ("Node-hours", Some(amount(outcome.node_hours))),
             ("Core-hours", outcome.cost.is_none().then(|| amount(outcome.core_hours))),
             ("Launches", Some(outcome.launches.to_string())),
-            (
-                "Evictions",
-                outcome
-                    .evictions
-                    .map(|count| if row.is_some() { predicted_evictions(count) } else { count.to_string() }),
-            ),
+            ("Evictions", outcome.evictions.map(|count| count.to_string())),
             ("Wait (mean)", Some(span(outcome.wait_mean))),
             ("Wait (95 %)", Some(span(outcome.wait_p95))),
             ("Wait (max)", Some(span(outcome.wait_max))),
@@ -217,16 +212,12 @@ impl Comparison {
     }
 }
 
-/// Live days have had more evictions than their simulations, and fewer. A few drains leave little to chance.
-fn predicted_evictions(count: usize) -> String {
-    const FEW: usize = 20;
-    if count <= FEW { count.to_string() } else { format!("{}-{}", count - count / 3, count + count / 3) }
-}
-
 /// `docs/benchmarks.md` has the measurements.
 const fn measured_error(kind: Kind) -> &'static str {
     match kind {
-        Kind::Kubernetes => "In live tests, its predicted bill was up to 4% too low.",
+        Kind::Kubernetes => {
+            "In live tests, its bill was off by up to 4%, and its evictions by up to a factor of four."
+        }
         Kind::Ray => "In a live test, the two bills were off by up to 7%.",
         Kind::Polars => "Its error has not been measured for Polars.",
     }
@@ -258,19 +249,4 @@ pub(super) fn span(span: Millis) -> String {
         _ => ((seconds / 86_400, "days"), (seconds / 3600 % 24, "h")),
     };
     if rest == 0 { format!("{large} {unit}") } else { format!("{large} {unit} {rest} {smaller}") }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::predicted_evictions;
-
-    /// These are the days of `docs/benchmarks.md`.
-    #[test]
-    fn the_range_of_evictions_covers_the_live_days() {
-        for (predicted, measured) in [(157, 193), (423, 285), (475, 446), (457, 409)] {
-            let range = predicted_evictions(predicted);
-            let ends: Vec<usize> = range.split('-').map(|end| end.parse().expect("a number")).collect();
-            assert!((ends[0]..=ends[1]).contains(&measured), "{measured} is not in {range}");
-        }
-    }
 }
