@@ -210,6 +210,7 @@ impl TargetStatus<'_> {
             // Only the listing says which machines belong together.
             _ if !self.is_seen(record) => Err("the node's provider cannot be reached"),
             (_, StateName::Running) => Ok(self.slice(record)),
+            (_, StateName::DrainRequested | StateName::Draining) => Err("the node is already being drained"),
             _ => Err("the node is not running"),
         }
     }

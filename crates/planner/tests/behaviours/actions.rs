@@ -113,10 +113,11 @@ fn a_drain_takes_the_whole_slice_and_waits_for_the_head() {
 
 #[test]
 fn impossible_actions_are_refused() {
-    let world = "pool a min=1\ninst i1 a running\ninst i2 a allocated";
+    let world = "pool a min=1\ninst i1 a running\ninst i2 a allocated\ninst i3 a draining";
     let refusal = |actions: &[Action]| after(world, actions).expect_err("refused");
     assert_eq!(refusal(&[Drain("i9".into())]), "Ostler manages no such node");
     assert_eq!(refusal(&[Drain("i2".into())]), "the node is not running");
+    assert_eq!(refusal(&[Drain("i3".into())]), "the node is already being drained");
     assert_eq!(refusal(&[Protect("i1".into()), Drain("i1".into())]), "the node is protected");
     assert_eq!(refusal(&[Cap { pool: "b".into(), max: 1 }]), "there is no such pool");
     assert_eq!(refusal(&[Cap { pool: "a".into(), max: 0 }]), "the cap is below the minimum of the pool");
