@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 /// What to generate.
 #[derive(Debug, Args)]
 pub(crate) struct Prices {
-    /// Problems of each class; there are 8 classes.
+    /// Problems of each class; there are 9 classes.
     #[arg(long, default_value_t = 25)]
     problems: u64,
     /// Another seed gives other problems.
@@ -26,6 +26,8 @@ pub(crate) struct Prices {
 struct Class {
     name: &'static str,
     types: usize,
+    /// How many of the types have GPUs.
+    gpu_types: usize,
     shapes: usize,
     requests: u64,
     /// Percentage of shapes that ask for GPUs.
@@ -36,47 +38,44 @@ struct Class {
     spot: bool,
 }
 
-const CLASSES: [Class; 8] = [
+const USUAL: Class = Class {
+    name: "20 types",
+    types: 20,
+    gpu_types: 5,
+    shapes: 30,
+    requests: 2_000,
+    gpu: 15,
+    memory: true,
+    spot: false,
+};
+
+const ONLY_GPU_TYPES: Class = Class { name: "12 types, all with GPUs", types: 12, gpu_types: 12, ..USUAL };
+
+const CLASSES: [Class; 9] = [
     Class {
         name: "4 types of one family",
         types: 4,
+        gpu_types: 0,
         shapes: 10,
         requests: 300,
         gpu: 0,
-        memory: true,
-        spot: false,
+        ..USUAL
     },
-    Class { name: "5 types", types: 5, shapes: 10, requests: 300, gpu: 15, memory: true, spot: false },
-    Class { name: "20 types", types: 20, shapes: 10, requests: 100, gpu: 15, memory: true, spot: false },
+    Class { name: "5 types", types: 5, gpu_types: 1, shapes: 10, requests: 300, ..USUAL },
+    Class { shapes: 10, requests: 100, ..USUAL },
     Class {
         name: "20 types, tasks name no memory",
-        types: 20,
         shapes: 10,
         requests: 1_000,
         gpu: 20,
         memory: false,
-        spot: false,
+        ..USUAL
     },
-    Class {
-        name: "20 types, no GPUs",
-        types: 20,
-        shapes: 30,
-        requests: 2_000,
-        gpu: 0,
-        memory: true,
-        spot: false,
-    },
-    Class { name: "60 types", types: 60, shapes: 30, requests: 2_000, gpu: 15, memory: true, spot: false },
-    Class { name: "20 types", types: 20, shapes: 30, requests: 10_000, gpu: 15, memory: true, spot: false },
-    Class {
-        name: "20 types, some at spot prices",
-        types: 20,
-        shapes: 30,
-        requests: 10_000,
-        gpu: 15,
-        memory: true,
-        spot: true,
-    },
+    Class { name: "20 types, no GPUs", gpu_types: 0, gpu: 0, ..USUAL },
+    ONLY_GPU_TYPES,
+    Class { requests: 10_000, ..USUAL },
+    Class { name: "20 types, some at spot prices", requests: 10_000, spot: true, ..USUAL },
+    Class { name: "60 types", types: 60, gpu_types: 12, ..USUAL },
 ];
 
 /// CPUs, GiB of memory, GPUs.
@@ -194,13 +193,9 @@ fn machines(class: &Class, dice: &mut Random) -> Vec<Machine> {
     if class.types == 4 {
         plain.truncate(8);
     }
-    let gpus = if class.gpu == 0 { 0 } else { (class.types / 4).max(1) };
     let mut out = Vec::new();
     while out.len() < class.types {
-        let from = if out.len() < gpus { &mut with_gpu } else { &mut plain };
-        if from.is_empty() {
-            break;
-        }
+        let from = if out.len() < class.gpu_types { &mut with_gpu } else { &mut plain };
         let mut machine = from.swap_remove(dice.below(from.len() as u64) as usize);
         if class.spot && dice.below(3) == 0 {
             machine.price *= 0.25 + 0.45 * fraction(dice);
@@ -306,5 +301,13 @@ mod tests {
     #[test]
     fn no_plan_costs_more_than_rays_or_leaves_more_waiting() {
         assert_eq!(run(&Prices { problems: 2, seed: 7 }), Ok(true));
+    }
+
+    #[test]
+    fn cpu_work_that_cannot_avoid_gpus_gets_the_cheapest_machines() {
+        for seed in 0..25 {
+            let over = outcome(&ONLY_GPU_TYPES, seed).expect("a plan").over[0];
+            assert!(over < 1.05, "seed {seed} costs {over} times the bound");
+        }
     }
 }

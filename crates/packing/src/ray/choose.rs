@@ -54,11 +54,25 @@ pub(super) fn best(world: &World<'_>, candidates: Candidates) -> Plan {
     }
     plans.retain(|plan| plan.places_all_of(&ray) && !is_more_than(world, plan, &ray));
     let by_priority = if asks_ray { rays::chosen_by_priority(world, &standing, &ray) } else { Vec::new() };
+    let unavoidable = unavoidable_idle_accelerators(world, &plans);
+    let goals = |plan: &Plan| Goals::of(world, plan, &ray, &by_priority, unavoidable);
     // `min_by_key` takes the first of equals.
-    search::improve(
-        world,
-        plans.into_iter().min_by_key(|plan| Goals::of(world, plan, &ray, &by_priority)).unwrap_or(ray),
-    )
+    search::improve(world, plans.into_iter().min_by_key(goals).unwrap_or(ray))
+}
+
+/// The cost of idle accelerators in the plan that spends least on machines with accelerators. A plan that has less has
+/// spared none: it has only spread the work that needs them over more expensive machines.
+fn unavoidable_idle_accelerators(world: &World<'_>, plans: &[Plan]) -> u128 {
+    let spent = |plan: &Plan| {
+        plan.launches
+            .iter()
+            .filter(|&(&(offering, _), _)| world.amount(offering, world.names.accelerators()) > 0)
+            .map(|(&(offering, _), &count)| u128::from(world.cost(offering)) * u128::from(count))
+            .fold(0, u128::saturating_add)
+    };
+
+    let most_frugal = plans.iter().min_by_key(|plan| (plan.unplaced(), spent(plan), plan.idle_accelerators));
+    most_frugal.map_or(0, |plan| plan.idle_accelerators)
 }
 
 /// Ray's plan is made machine by machine, and its counts may overflow: absurd problems are decided without it. So
@@ -94,7 +108,7 @@ struct Goals {
 }
 
 impl Goals {
-    fn of(world: &World<'_>, plan: &Plan, ray: &Plan, by_priority: &[OfferingIx]) -> Self {
+    fn of(world: &World<'_>, plan: &Plan, ray: &Plan, by_priority: &[OfferingIx], unavoidable: u128) -> Self {
         let ignored_priorities = ignored_priorities(world, plan, ray, by_priority);
         // The user's own wishes come first, so a plan gains nothing by ignoring them to spare accelerators.
         let ignores_the_user = ignored_priorities > 0 || plan.passed_over > ray.passed_over;
@@ -104,7 +118,7 @@ impl Goals {
             waiting_requests: plan.unplaced(),
             unproven_groups: plan.unproven.len(),
             launches: launches_for_demand(plan),
-            cost_of_idle_accelerators: plan.idle_accelerators.max(at_least),
+            cost_of_idle_accelerators: plan.idle_accelerators.max(at_least).max(unavoidable),
             last_resorts: plan.deferred(),
             ignored_label_preferences: plan.passed_over,
             idle_custom_resources: plan.idle_custom,
