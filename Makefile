@@ -38,19 +38,19 @@ build-tools:
 	@$(CHECKED_PYTHON) tools/suite/needs.py
 
 demo: build-tools ## Scale a real Ray cluster (KEEP=1 leaves it running)
-	$(call step,installing Ray and building ostler (about seven minutes the first time))
+	$(call step,installing Ray and building ostler (about five minutes the first time))
 	@trap 'kill %1 2>/dev/null || true' EXIT; cargo build --bin ostler & tools/ray-env/make.sh $(NEWEST_RAY); wait $$!
 	$(call step,the demo)
 	$(RAY)/bin/python tools/demo/ray.py $(DEBUG)/ostler
 
 demo-polars: build-tools ## Scale the workers of a Polars cluster
-	$(call step,building ostler (about seven minutes the first time))
+	$(call step,building ostler (about five minutes the first time))
 	cargo build --bin ostler
 	$(call step,the demo)
 	$(PYTHON) tools/polars/demo.py $(DEBUG)/ostler
 
 demo-kubernetes: build-tools kubernetes-env ## Scale a real Kubernetes cluster (KEEP=1 leaves it running)
-	$(call step,building ostler (about seven minutes the first time))
+	$(call step,building ostler (about five minutes the first time))
 	cargo build --bin ostler --example kubernetes_demo
 	$(call step,the demo)
 	KUBE_LAB=$${KUBE_LAB:-$(CACHE)/kubernetes-env/run} $(DEBUG)/examples/kubernetes_demo $(DEBUG)/ostler
