@@ -66,7 +66,7 @@ fn unavoidable_idle_accelerators(world: &World<'_>, plans: &[Plan]) -> u128 {
     let spent = |plan: &Plan| {
         plan.launches
             .iter()
-            .filter(|&(&(offering, _), _)| world.amount(offering, world.names.accelerators()) > 0)
+            .filter(|&(&(offering, _), _)| world.has_idle_accelerators(offering, 0))
             .map(|(&(offering, _), &count)| u128::from(world.cost(offering)) * u128::from(count))
             .fold(0, u128::saturating_add)
     };
