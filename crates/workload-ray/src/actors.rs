@@ -32,25 +32,46 @@ pub(crate) struct Actors {
 }
 
 impl Actors {
-    /// Marks the busy workers that have actors. If Ray does not say which do, that is all of them.
+    /// Asks Ray only while a worker is busy.
     pub(crate) async fn mark(&mut self, caller: &Caller, nodes: &mut [Node]) {
-        let is_in_doubt = |node: &Node| node.status == NodeStatus::Running && !node.head && !node.is_stateful;
-        if !nodes.iter().any(is_in_doubt) {
+        if !nodes.iter().any(|node| is_in_doubt(node) && node.status == NodeStatus::Running) {
             return;
         }
 
         let began = Instant::now();
         if self.reuse_until.is_none_or(|until| until <= began) {
-            self.hosts = timeout(DEADLINE, list_hosts(caller)).await.ok().flatten();
+            self.hosts = hosts_in_time(caller).await;
             self.reuse_until = Some(began + began.elapsed() * REUSE_FACTOR);
         }
+        mark_hosts(self.hosts.as_ref(), nodes);
+    }
+}
 
-        for node in nodes.iter_mut().filter(|node| is_in_doubt(node)) {
-            let actors = self.hosts.as_ref().and_then(|hosts| hosts.get(&node.id));
-            node.is_stateful = self.hosts.is_none() || actors.is_some();
-            node.activity.extend(actors.map(|names| activity(names)));
+/// Asks Ray in any case, because the GCS calls a node idle for up to a second after an actor has arrived.
+pub(crate) async fn mark_afresh(caller: &Caller, nodes: &mut [Node]) {
+    mark_hosts(hosts_in_time(caller).await.as_ref(), nodes);
+}
+
+/// Marks the workers that have actors. If Ray does not say which do, that is all busy ones.
+fn mark_hosts(hosts: Option<&Hosts>, nodes: &mut [Node]) {
+    for node in nodes.iter_mut().filter(|node| is_in_doubt(node)) {
+        let Some(hosts) = hosts else {
+            node.is_stateful = node.status == NodeStatus::Running;
+            continue;
+        };
+        if let Some(names) = hosts.get(&node.id) {
+            node.is_stateful = true;
+            node.activity.push(activity(names));
         }
     }
+}
+
+fn is_in_doubt(node: &Node) -> bool {
+    matches!(node.status, NodeStatus::Running | NodeStatus::Idle) && !node.head && !node.is_stateful
+}
+
+async fn hosts_in_time(caller: &Caller) -> Option<Hosts> {
+    timeout(DEADLINE, list_hosts(caller)).await.ok().flatten()
 }
 
 async fn list_hosts(caller: &Caller) -> Option<Hosts> {
@@ -90,5 +111,34 @@ fn activity(names: &[String]) -> String {
     match names.split_at(names.len().min(NAMED_MAX)) {
         (named, []) => format!("Actors: {}.", named.join(", ")),
         (named, others) => format!("Actors: {} and {} more.", named.join(", "), others.len()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::map::workload_state;
+    use crate::proto::autoscaler::{self as ray, ClusterResourceState, NodeState};
+
+    /// Which of an idle and a busy worker count as stateful.
+    fn marks(hosts: Option<&Hosts>) -> Vec<bool> {
+        let workers = [(1, ray::NodeStatus::Idle), (2, ray::NodeStatus::Running)]
+            .map(|(id, status)| NodeState { node_id: vec![id], status: status.into(), ..Default::default() });
+        let state = ClusterResourceState { node_states: workers.into(), ..Default::default() };
+        let mut nodes = workload_state(state).nodes.to_vec();
+
+        mark_hosts(hosts, &mut nodes);
+        nodes.iter().map(|node| node.is_stateful).collect()
+    }
+
+    #[test]
+    fn an_actor_counts_on_a_node_that_is_still_reported_idle() {
+        let hosts = Hosts::from([(NodeId::new("01"), vec!["Counter".to_owned()])]);
+        assert_eq!(marks(Some(&hosts)), [true, false]);
+    }
+
+    #[test]
+    fn without_a_listing_only_busy_nodes_count() {
+        assert_eq!(marks(None), [false, true]);
     }
 }

@@ -10,6 +10,7 @@ mod ceiling;
 pub mod config;
 mod error;
 mod events;
+mod gate;
 mod greeting;
 mod head;
 mod link;

@@ -13,7 +13,7 @@ use std::sync::Arc;
 const HEAD: &str = "node:__internal_head__";
 /// A node has resources whose names begin like this while a placement group has a bundle on it.
 const BUNDLE: &str = "bundle_group_";
-/// Placement groups are named by this label in their constraints.
+/// Placement groups are named by this label in their constraints, and on the nodes that have their bundles.
 const GROUP_LABEL: &str = "_PG_";
 /// Names of skipped records are for people: a flood of them helps nobody.
 const SKIPPED_MAX: usize = 100;
@@ -74,10 +74,14 @@ fn node(n: ray::NodeState) -> Result<Node, String> {
     }
     let total = amounts(&n.total_resources).map_err(|why| format!("{}: total {why}", name()))?;
     let available = amounts(&n.available_resources).map_err(|why| format!("{}: available {why}", name()))?;
+
+    // The label is there at once, and the resources up to a second later. Ray has deprecated the label.
+    let has_bundles = n.dynamic_labels.keys().any(|key| key.starts_with(GROUP_LABEL))
+        || total.0.keys().any(|name| name.starts_with(BUNDLE));
     Ok(Node {
         id: NodeId::new(id),
         head: total.0.contains_key(HEAD),
-        is_stateful: total.0.keys().any(|name| name.starts_with(BUNDLE)),
+        is_stateful: has_bundles,
         only_tasks: None,
         status: status(n.status),
         idle: Millis(n.idle_duration_ms.try_into().unwrap_or(0)),

@@ -1,11 +1,12 @@
 //! The contract, kept by a Ray cluster.
 
-use crate::actors::Actors;
+use crate::actors::{self, Actors};
 use crate::auth::Credentials;
 use crate::ceiling::cluster_config;
 use crate::config::{Config, MESSAGE_BYTES_MAX};
 use crate::error::permanent;
 use crate::events;
+use crate::gate::Gate;
 use crate::greeting;
 use crate::head::{ask_former_head, located};
 use crate::link::{Link, Session, odd};
@@ -22,7 +23,7 @@ use crate::survey::Survey;
 use crate::transport::Transport;
 use async_trait::async_trait;
 use ostler_model::whereabouts::Head;
-use ostler_model::{NodeId, Resources, Timestamp, WorkloadState};
+use ostler_model::{Node, NodeId, Resources, Timestamp, WorkloadState};
 use ostler_workload::{
     Capabilities, DrainAnswer, DrainCause, DrainRequest, Published, Workload, WorkloadError,
 };
@@ -49,6 +50,7 @@ pub struct RayWorkload {
     version_warning: Mutex<Option<String>>,
     others: tokio::sync::Mutex<Others>,
     actors: tokio::sync::Mutex<Actors>,
+    gate: Gate,
     /// Set while the plans consolidate nodes.
     survey: Mutex<Option<Survey>>,
 }
@@ -66,6 +68,7 @@ impl RayWorkload {
             version_warning: Mutex::default(),
             others: Default::default(),
             actors: Default::default(),
+            gate: Gate::default(),
             survey: Mutex::default(),
         }
     }
@@ -73,6 +76,42 @@ impl RayWorkload {
     /// The version of Ray that answers, e.g. `2.60.0`.
     pub async fn ray_version(&self) -> Result<String, WorkloadError> {
         self.link.session().await.map(|session| session.greeting.ray_version.clone())
+    }
+
+    async fn cluster_state(&self) -> Result<WorkloadState, WorkloadError> {
+        let look = |session: Arc<Session>| {
+            let request = session.caller.request(GetClusterResourceStateRequest {});
+            async move { client(&session).get_cluster_resource_state(request).await }
+        };
+        let reply = self.link.call("GetClusterResourceState", look).await?;
+        let state = reply.cluster_resource_state.ok_or_else(|| odd(self.link.config(), "a cluster state"))?;
+        Ok(map::workload_state(state))
+    }
+
+    async fn current_nodes(&self) -> Result<Vec<Node>, WorkloadError> {
+        let mut nodes = self.cluster_state().await?.nodes.to_vec();
+        actors::mark_afresh(&self.link.session().await?.caller, &mut nodes).await;
+        Ok(nodes)
+    }
+
+    /// Why the node must not be drained at this moment. Ray itself only checks that an idle node is still idle.
+    async fn objection(
+        &self,
+        node: &NodeId,
+        cause: DrainCause,
+    ) -> Result<Option<&'static str>, WorkloadError> {
+        if cause.must_be_empty() || !cause.motive().is_choice() {
+            return Ok(None);
+        }
+        if self.gate.rejects(node, self.current_nodes()).await? {
+            return Ok(Some("it has actors or bundles of a placement group"));
+        }
+        if cause != DrainCause::Saving {
+            return Ok(None);
+        }
+
+        let session = self.link.session().await?;
+        Ok(raylets::objection(self.link.config(), &session.caller, node).await)
     }
 
     /// A head that registered after the greeting is asked for each time.
@@ -162,13 +201,7 @@ impl Workload for RayWorkload {
     }
 
     async fn observe(&self) -> Result<WorkloadState, WorkloadError> {
-        let look = |session: Arc<Session>| {
-            let request = session.caller.request(GetClusterResourceStateRequest {});
-            async move { client(&session).get_cluster_resource_state(request).await }
-        };
-        let reply = self.link.call("GetClusterResourceState", look).await?;
-        let state = reply.cluster_resource_state.ok_or_else(|| odd(self.link.config(), "a cluster state"))?;
-        let mut state = map::workload_state(state);
+        let mut state = self.cluster_state().await?;
 
         let session = self.link.session().await?;
         self.credentials.lock().clone_from(&session.credentials);
@@ -203,12 +236,8 @@ impl Workload for RayWorkload {
     /// Ray's autoscaler ends busy nodes through another method, which kills what runs on them at once.
     async fn drain(&self, node: &NodeId, request: &DrainRequest) -> Result<DrainAnswer, WorkloadError> {
         let message = drain_request(node, request)?;
-        // Ray would accept such a drain whatever has arrived since the observation.
-        if request.cause == DrainCause::Saving {
-            let session = self.link.session().await?;
-            if let Some(why) = raylets::objection(self.link.config(), &session.caller, node).await {
-                return Ok(DrainAnswer::Rejected(why.to_owned()));
-            }
+        if let Some(why) = self.objection(node, request.cause).await? {
+            return Ok(DrainAnswer::Rejected(why.to_owned()));
         }
 
         let send = |session: Arc<Session>| {

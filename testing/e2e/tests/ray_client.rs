@@ -92,6 +92,22 @@ time.sleep(3600)
     driver
 }
 
+/// A driver whose placement group has an unused bundle on `instance`.
+fn reserve(cluster: &Cluster, instance: &str) -> Driver {
+    let script = format!(
+        r#"
+import ray, time
+ray.init()
+assert ray.util.placement_group([{{"{instance}": 0.1}}]).wait(3600)
+print("reserved")
+time.sleep(3600)
+"#
+    );
+    let mut driver = start_on_head(cluster, &script);
+    driver.wait_until_said("reserved");
+    driver
+}
+
 /// A driver joins any node with its address, and dies with that node. Only the head has this one.
 fn start_on_head(cluster: &Cluster, script: &str) -> Driver {
     cluster.start_driver(&script.replace("ray.init(", "ray.init(_node_ip_address='127.0.0.1', "))
@@ -395,6 +411,40 @@ print("placed")
         gangs.any(|g| g.details.ends_with("RESCHEDULING") && g.size() == 1).then_some(())
     };
     seen(ray, "the group to be rescheduled", rescheduling).await;
+}
+
+/// The GCS asks the raylets for their resources once a second. Here it does so once a day, so that it is always behind.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_with_a_new_actor_or_bundle_is_not_drained_by_choice() {
+    let _alone = ALONE.lock().await;
+    for version in [NEWEST, OLDEST] {
+        let period = ("RAY_gcs_pull_resource_loads_period_milliseconds".into(), "86400000".into());
+        let cluster = Cluster::start(Options { head_environment: vec![period], ..Options::of(version) });
+        let ray = client(&cluster);
+        let mut ids = Vec::new();
+        for instance in ["c-1", "c-2", "c-3"] {
+            start_worker(&cluster, instance);
+            ids.push(node(&ray, instance, NodeStatus::Running).await.id);
+        }
+
+        let _actor = occupy(&cluster, "c-1");
+        let _group = reserve(&cluster, "c-2");
+        let drain = async |id, cause| {
+            let request = DrainRequest { cause, message: "too many".into(), deadline: None };
+            ray.drain(id, &request).await.expect("an answer")
+        };
+        let renewal = DrainCause::Renewal { goes_first: false };
+        for id in &ids[..2] {
+            for cause in [renewal, DrainCause::Saving] {
+                let rejected = DrainAnswer::Rejected("it has actors or bundles of a placement group".into());
+                assert_eq!(drain(id, cause).await, rejected, "{cause:?} on Ray {version}");
+            }
+        }
+        stateful(&ray, "c-2").await;
+
+        assert_eq!(drain(&ids[2], renewal).await, DrainAnswer::Accepted);
+        assert_eq!(drain(&ids[1], DrainCause::Preemption).await, DrainAnswer::Accepted);
+    }
 }
 
 // ---- bad days ----

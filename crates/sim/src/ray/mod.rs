@@ -367,6 +367,7 @@ impl Cluster for VirtualRay {
         if !self.trouble.answers(now) {
             return Err(away("the head does not answer"));
         }
+        let has_bundles = work::hosts_of_gangs(&self.work).contains(id);
         let Some(node) = self.nodes.get_mut(id).filter(|node| node.hidden_until <= now) else {
             return Ok(DrainAnswer::Accepted);
         };
@@ -375,6 +376,9 @@ impl Cluster for VirtualRay {
             Life::Lost { .. } => Err(away("the node does not answer")),
             Life::Up if idle_wanted && (node.running > 0 || self.trouble.takes_rejected_drain()) => {
                 Ok(DrainAnswer::Rejected(format!("node {id} is no longer idle")))
+            }
+            Life::Up if has_bundles && request.cause.motive().is_choice() => {
+                Ok(DrainAnswer::Rejected(format!("node {id} has bundles of a placement group")))
             }
             Life::Up => {
                 node.life = Life::Draining { since: now, deadline: request.deadline };

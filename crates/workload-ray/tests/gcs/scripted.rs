@@ -11,8 +11,9 @@ use ostler_workload::{
 };
 use ostler_workload_ray::proto::autoscaler::NodeStatus;
 use ostler_workload_ray::{Config, RayWorkload, Token, TokenSource};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tokio::task::JoinSet;
 
 /// A limit that no call comes near, even on a loaded machine; tests of limits set their own.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -211,6 +212,47 @@ async fn a_drain_says_why_and_until_when() {
     let request = DrainRequest { cause: idle, message: String::new(), deadline: None };
     let error = workload.drain(&NodeId::from("not-hex"), &request).await.expect_err("not an id of Ray");
     assert_eq!(error.code, "ray.node_id");
+}
+
+#[tokio::test]
+async fn a_renewal_is_rejected_if_a_bundle_has_arrived_since_the_observation() {
+    let gcs = Gcs::start(script());
+    let workload = RayWorkload::new(config(&gcs));
+    workload.observe().await.expect("a look");
+    gcs.lock().state.node_states[0].dynamic_labels.insert("_PG_ab".into(), String::new());
+
+    let (node, request) = (hex(1), renewal());
+    assert!(matches!(workload.drain(&node, &request).await, Ok(DrainAnswer::Rejected(_))));
+    assert_eq!(gcs.lock().drains, []);
+
+    // A drain that has begun can be repeated.
+    gcs.lock().state.node_states[0].status = NodeStatus::Draining.into();
+    assert_eq!(workload.drain(&node, &request).await, Ok(DrainAnswer::Accepted));
+}
+
+#[tokio::test]
+async fn renewals_that_wait_together_share_a_listing() {
+    let mut script = Script::default();
+    script.state.node_states = (1..=50).map(|n| worker(n, "cpu", 2.0, NodeStatus::Idle)).collect();
+    let gcs = Gcs::start(script);
+    let workload = Arc::new(RayWorkload::new(config(&gcs)));
+
+    let drain = |n| {
+        let workload = workload.clone();
+        async move { workload.drain(&hex(n), &renewal()).await }
+    };
+    let answers = (1..=50).map(drain).collect::<JoinSet<_>>().join_all().await;
+
+    assert_eq!(answers, vec![Ok(DrainAnswer::Accepted); 50]);
+    assert_eq!(gcs.lock().calls["GetClusterResourceState"], 2);
+}
+
+fn renewal() -> DrainRequest {
+    DrainRequest {
+        cause: DrainCause::Renewal { goes_first: false },
+        message: "outdated".into(),
+        deadline: None,
+    }
 }
 
 fn published(generation: u64) -> Published {
