@@ -441,3 +441,19 @@ fn a_node_that_is_booting_may_carry_pods_already() {
         "#]],
     );
 }
+
+/// The advice for a taint is to add it to the pool, which would be wrong for one that Kubernetes sets.
+#[test]
+fn a_node_with_the_taint_of_a_condition_is_not_ready() {
+    check(
+        "pool n cpu=4 mem=16
+         node c1 n booting taint=node.kubernetes.io/not-ready
+         node c2 n booting taint=agent
+         pods 1 a cpu=1 mem=1 on=c1
+         pods 1 b cpu=1 mem=1 on=c2",
+        &expect![[r#"
+            keep c1: node_not_ready node c1
+            keep c2: node_tainted node c2,taint agent NoSchedule
+        "#]],
+    );
+}

@@ -87,6 +87,10 @@ pub(crate) fn of_app(app: &str) -> LabelSelector {
     LabelSelector { labels: [("app".into(), app.into())].into(), requirements: Vec::new() }
 }
 
+pub(crate) fn taint(key: &str) -> Taint {
+    Taint { key: key.into(), value: "".into(), effect: TaintEffect::NoSchedule }
+}
+
 /// `zone=`, `label.key=`, `taint=key`, `volumes.driver=`, and amounts.
 pub(crate) fn node(name: &str, words: &Words<'_>) -> KubeNode {
     let mut allocatable = words.amounts();
@@ -95,7 +99,6 @@ pub(crate) fn node(name: &str, words: &Words<'_>) -> KubeNode {
     if let Some(zone) = words.text("zone") {
         labels.insert(ZONE.into(), zone.into());
     }
-    let taint = |key: &str| Taint { key: key.into(), value: "".into(), effect: TaintEffect::NoSchedule };
     let limits = words.pairs("volumes.").into_iter();
     KubeNode {
         id: name.into(),

@@ -10,7 +10,7 @@
 //! Words with `=` are amounts and names, words alone are switches; each is explained where it is read. CPU is
 //! in cores, memory in GiB, times are in seconds before now.
 
-use super::words::{Words, ago, cause, label_key, node, of_app, price, spec};
+use super::words::{Words, ago, cause, label_key, node, of_app, price, spec, taint};
 use ostler_model::kube::{
     Budget, Cluster, Daemon, DrainBudget, DrainReason, Eviction, Expander, HOSTNAME, Headroom, KubePolicy,
     Owner, Pod, PoolHeadroom, ProvisioningRequest, Share, WhilePending,
@@ -128,7 +128,9 @@ impl World {
             node.unschedulable = words.has("cordoned");
             node.draining = stage.is_leaving();
             node.held = words.has("held").then(|| "told to".into());
-            node.ready = !words.has("booting");
+            // Its kubelet is ready sooner if it is only a taint that holds it back.
+            node.ready = !words.has("booting") || words.text("taint").is_some();
+            node.taints.extend(words.text("taint").map(taint));
             if let Some(since) = words.number("notready") {
                 node.ready = false;
                 node.ready_since = ago(since);
