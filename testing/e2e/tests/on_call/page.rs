@@ -32,9 +32,21 @@ fn totals(release: &Release, user: &Path) -> (u64, u64) {
     (sum("cost"), sum("evictions"))
 }
 
+/// The node of `web`, once Ostler counts it as running. Pods run there a few seconds earlier, while Kubernetes has not yet
+/// removed the taint `not-ready`.
+async fn running_node(release: &Release, user: &Path) -> String {
+    let (_, node) = release.world.see(|seen| pod_and_node(seen, "web"));
+    let is_running = async || {
+        let said = release.ostler(user, &format!("explain node/{node} -n ostler"));
+        if said.text.contains("running for") { Ok(()) } else { Err(said.text) }
+    };
+    wait_until("the node is running", PATIENCE, is_running).await;
+    node
+}
+
 async fn run_page(release: &mut Release, user: &Path, (evicted, its_node): &(String, String)) {
     let (pending, _) = release.world.see(|seen| pod_and_node(seen, "huge"));
-    let (_, node) = release.world.see(|seen| pod_and_node(seen, "web"));
+    let node = running_node(release, user).await;
 
     for line in commands("ostler ") {
         let names =
@@ -113,7 +125,7 @@ async fn the_commands_work_before_and_after_a_failover() {
     run_page(&mut release, &user, &evicted).await;
 
     let standby = release.pod(false);
-    let (_, node) = release.world.see(|seen| pod_and_node(seen, "web"));
+    let node = running_node(&release, &user).await;
     ask_standby(&release, &user, &standby, &format!("explain {node}")).has(0, "running for");
     let found = release.replicas[&standby].get(&format!("/api/v1/journal?text={}", evicted.0));
     assert!(found.expect("the console's search").contains("evicted pod"));
