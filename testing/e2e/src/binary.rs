@@ -1,6 +1,7 @@
 //! Which binary is tested.
 
 use ostler_testkit::project;
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
@@ -15,6 +16,8 @@ pub fn ostler_binary() -> &'static Path {
 fn built() -> PathBuf {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)
+        .env_clear()
+        .envs(std::env::vars_os().filter(|(name, _)| !describes_the_package(name)))
         .args(["build", "--profile=test", "--bin=ostler", "--message-format=json-render-diagnostics"])
         .current_dir(project("."))
         .output()
@@ -25,4 +28,11 @@ fn built() -> PathBuf {
     let executable =
         messages.filter_map(|message| message["executable"].as_str().map(PathBuf::from)).next_back();
     executable.expect("cargo names the binary that it built")
+}
+
+/// `cargo test` sets these variables. The build script of `ring` watches them, so a build that inherited them would compile
+/// half of the workspace again, and so would the next `cargo test`.
+fn describes_the_package(variable: &OsStr) -> bool {
+    let name = variable.to_string_lossy();
+    name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_")
 }
