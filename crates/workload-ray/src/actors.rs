@@ -67,7 +67,7 @@ fn mark_hosts(hosts: Option<&Hosts>, nodes: &mut [Node]) {
 }
 
 fn is_in_doubt(node: &Node) -> bool {
-    matches!(node.status, NodeStatus::Running | NodeStatus::Idle) && !node.head && !node.is_stateful
+    node.status.is_up() && !node.head && !node.is_stateful
 }
 
 async fn hosts_in_time(caller: &Caller) -> Option<Hosts> {

@@ -1,7 +1,7 @@
 //! Asks again which nodes have actors or bundles, just before a drain by choice. Ray would accept the drain whatever has
 //! arrived since the plan, and cannot take it back.
 
-use ostler_model::{Node, NodeId, NodeStatus};
+use ostler_model::{Motive, Node, NodeId, NodeStatus};
 use ostler_workload::WorkloadError;
 use std::collections::BTreeSet;
 use tokio::sync::Mutex;
@@ -36,6 +36,8 @@ impl Gate {
 
 /// A drain is repeated after a restart. To reject it then would count a draining node as usable.
 fn stateful(nodes: Vec<Node>) -> BTreeSet<NodeId> {
-    let staying = nodes.into_iter().filter(|node| node.is_stateful && node.status != NodeStatus::Draining);
+    let staying = nodes
+        .into_iter()
+        .filter(|node| !Motive::Renewal.may_drain(node) && node.status != NodeStatus::Draining);
     staying.map(|node| node.id).collect()
 }

@@ -85,6 +85,13 @@ impl KubeNode {
     }
 }
 
+impl Taint {
+    /// Kubernetes sets such taints for a node's conditions, and removes them a few seconds after the condition has ended.
+    pub fn is_of_a_condition(&self) -> bool {
+        self.key.starts_with("node.kubernetes.io/")
+    }
+}
+
 impl fmt::Display for Taint {
     /// `dedicated=special:NoSchedule`, as kubectl.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -5,9 +5,6 @@ use crate::fleet::{MachineIx, Stage};
 use crate::pods::problem::{Keep, Problem};
 use alloc::string::ToString;
 
-/// Kubernetes sets such taints for a node's conditions, and removes them a few seconds after the node has become ready.
-const CONDITION_PREFIX: &str = "node.kubernetes.io/";
-
 pub(super) fn keep(facts: &Facts<'_, '_>, machine: MachineIx) -> Option<Keep> {
     let problem = facts.sim.problem;
     match problem.machines[machine].stage {
@@ -26,7 +23,7 @@ fn not_up(problem: &Problem<'_>, machine: MachineIx) -> Option<Keep> {
     let taint = node.taints.iter().find(|taint| {
         record.offering.is_some_and(|offering| !problem.offerings[offering].template.taints.contains(taint))
     })?;
-    if taint.key.starts_with(CONDITION_PREFIX) {
+    if taint.is_of_a_condition() {
         return Some(Keep::NodeNotReady { node: record.name.clone() });
     }
     Some(Keep::NodeTainted { node: record.name.clone(), taint: taint.to_string().into() })

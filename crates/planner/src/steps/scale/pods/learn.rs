@@ -130,8 +130,8 @@ fn learn_nature(
 
 /// Taints for a temporary condition.
 fn is_temporary(taint: &Taint) -> bool {
-    let prefixes = ["node.kubernetes.io/", "node.cloudprovider.kubernetes.io/", "DeletionCandidateOf"];
-    prefixes.iter().any(|prefix| taint.key.starts_with(prefix))
+    let prefixes = ["node.cloudprovider.kubernetes.io/", "DeletionCandidateOf"];
+    taint.is_of_a_condition() || prefixes.iter().any(|prefix| taint.key.starts_with(prefix))
 }
 
 fn warn(draft: &mut Draft<'_>) {
