@@ -18,7 +18,7 @@ pub struct Shortage {
 }
 
 impl Shortage {
-    /// For so many attempts, a quarter of an hour by default, a placement group keeps the nodes that it has.
+    /// For so many attempts, 10 to 15 minutes by default, a placement group keeps the nodes that it has.
     const HELD: u32 = 5;
 
     /// After another refusal. Those that come together are one attempt.
@@ -106,6 +106,15 @@ impl<'m> OfferingHealth<'m> {
         !self.is_last_resort() && !self.refusals().any(is_recent)
     }
 
+    /// Whether the offering has been refused so often in a row that no placement group keeps idle nodes for it.
+    pub(crate) fn is_refused_again_and_again(self) -> bool {
+        // A provider that gives a few machines in between ends the suspect, but not the shortage. And in a pool of many
+        // offerings, the suspect is refused far more often than each of them.
+        let attempts =
+            self.own().and_then(|own| own.shortage.as_ref()).map_or(0, |shortage| shortage.attempts);
+        self.refusals().any(|suspect| suspect.in_a_row.max(attempts) > Shortage::HELD)
+    }
+
     /// What placement groups may expect of the offering, given how many of its machines stay.
     pub(crate) fn shortage(self, staying: impl FnOnce() -> usize) -> Option<ForGroups> {
         let Shortage { had, at, attempts } = *self.own()?.shortage.as_ref()?;
@@ -116,7 +125,8 @@ impl<'m> OfferingHealth<'m> {
         }
         let retry =
             self.refusals().map(|one| one.retry_at(self.policy)).max().filter(|&retry| self.now < retry);
-        let is_soon = |retry| attempts <= Shortage::HELD && retry <= at + self.policy.launch_backoff_max;
+        let is_soon =
+            |retry| !self.is_refused_again_and_again() && retry <= at + self.policy.launch_backoff_max;
         retry.map_or(Some(ForGroups::Probe), |retry| is_soon(retry).then_some(ForGroups::Hold))
     }
 }

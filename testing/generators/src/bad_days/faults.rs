@@ -16,6 +16,11 @@ const KINDS: &[Kind] = &[
             lasts(random)
         ))
     }),
+    // Only after more than five refusals in a row does a placement group give up its nodes.
+    ("lasting-refusal", 10, |random, facts| {
+        let error = random.pick(&["out_of_capacity", "quota"]);
+        Some(format!("event: refuse, pool: {}, error: {error}, lasts: {TROUBLE_S}s", pool(random, facts)))
+    }),
     ("launch", 40, |random, _| {
         let fault = random.pick(&["lost", "slow", "late", "twice", "failed"]);
         Some(calls(random, "launch", fault))

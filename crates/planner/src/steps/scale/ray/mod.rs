@@ -11,6 +11,7 @@ mod memory;
 mod mirrors;
 mod not_taken;
 mod overdue;
+mod probes;
 mod problem;
 mod removals;
 mod slice_heads;
@@ -110,7 +111,8 @@ fn decide(draft: &Draft<'_>, policy: &RayPolicy, question: &Question) -> Decisio
     topology::spell_out(&mut problem);
     slice_heads::count_once(draft, policy, &question.serials, &mut problem);
 
-    let mut decision = fallback::decide(draft, &problem, mirrors::decide);
+    let mut decision =
+        probes::decide(draft, &problem, |problem| fallback::decide(draft, problem, mirrors::decide));
     decision.unplaced_tasks.retain(|left| left.index < question.problem.tasks.len());
     decision.unplaced_gangs.retain(|left| left.index < question.problem.gangs.len());
     decision.startable_gangs.retain(|&index| index < question.problem.gangs.len());
