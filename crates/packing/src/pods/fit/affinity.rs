@@ -6,8 +6,15 @@ use crate::pods::ledger::NO_VALUE;
 pub(super) fn respected(question: &Question<'_, '_>) -> Verdict {
     with_others(question)?;
     apart(question, &question.kind.anti, true)?;
-    apart(question, &question.kind.avoids, true)?;
+    if question.with_avoids {
+        avoided(question)?;
+    }
     apart(question, &question.kind.in_antis, false)
+}
+
+/// The terms that apply only while the pod is placed.
+pub(super) fn avoided(question: &Question<'_, '_>) -> Verdict {
+    apart(question, &question.kind.avoids, true)
 }
 
 /// One pod or several must be in the node's place of each term, and be meant by all the terms. The first of a group

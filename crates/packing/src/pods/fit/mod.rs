@@ -32,6 +32,8 @@ struct Question<'q, 'a> {
     at: NodeIx,
     /// Take the pods as placed that are nominated to the node and not of a lower priority.
     with_nominated: bool,
+    /// Check the terms of [`PodSpec::avoids`] too.
+    with_avoids: bool,
 }
 
 /// Why not, in numbers: places in lists of the spec or the ledger.
@@ -68,6 +70,18 @@ impl<'a> Ledger<'a> {
     /// [`Self::fit`] without the reason; allocates nothing.
     pub fn fits(&self, spec: u32, node: NodeIx) -> bool {
         self.judge(spec, node).is_ok()
+    }
+
+    /// Whether no pod that such a pod [avoids](PodSpec::avoids) is near the node.
+    pub(super) fn is_clear_of_avoided(&self, spec: u32, node: NodeIx) -> bool {
+        !self.on(Filter::InterPodAffinity)
+            || self.question(spec, node).is_ok_and(|question| affinity::avoided(&question).is_ok())
+    }
+
+    /// Whether such a pod would fit if it had come before the pods that it [avoids](PodSpec::avoids).
+    pub(super) fn fits_beside_avoided(&self, spec: u32, node: NodeIx) -> bool {
+        self.question(spec, node)
+            .is_ok_and(|question| Question { with_avoids: false, ..question }.judge().is_ok())
     }
 
     /// Would such a pod fit, if neither spreads nor affinities counted?
@@ -123,21 +137,24 @@ impl<'a> Ledger<'a> {
             return Err(No::UnknownSpec);
         };
         let node = self.at(at).ok_or(No::UnknownNode)?;
-        Ok(Question { ledger: self, spec, number, kind, node, at, with_nominated: false })
+        Ok(Question { ledger: self, spec, number, kind, node, at, with_nominated: false, with_avoids: true })
     }
 
-    /// With pods that are nominated to the node it must fit, and without them too: they may never come, and it may
-    /// need one of them.
     fn judge(&self, spec: u32, node: NodeIx) -> Verdict {
-        let question = self.question(spec, node)?;
-        if question.node.awaited > 0 {
-            Question { with_nominated: true, ..question }.filters()?;
-        }
-        question.filters()
+        self.question(spec, node)?.judge()
     }
 }
 
 impl<'q> Question<'q, '_> {
+    /// With pods that are nominated to the node it must fit, and without them too: they may never come, and it may
+    /// need one of them.
+    fn judge(self) -> Verdict {
+        if self.node.awaited > 0 {
+            Question { with_nominated: true, ..self }.filters()?;
+        }
+        self.filters()
+    }
+
     fn filters(&self) -> Verdict {
         self.judged()?;
         volumes::all_there(self)?;

@@ -9,7 +9,7 @@ use crate::pods::problem::{Place, Seats};
 use crate::pods::simulation::{Simulation, What};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use core::borrow::BorrowMut;
+use core::borrow::{Borrow, BorrowMut};
 use ostler_model::fingerprint;
 
 /// The seats that are not taken yet, by the hash of their pods.
@@ -49,6 +49,16 @@ impl FreeSeats {
         sim: &mut Simulation<'_>,
         pending: &mut [impl BorrowMut<PendingGroup>],
     ) -> bool {
+        // A pod may have been placed before the pods that it avoids, and seats do not record that order. So such terms
+        // are checked only once, before any of these seats is taken.
+        for group in pending.iter().map(Borrow::<PendingGroup>::borrow) {
+            if sim.ledger.spec(group.spec).is_some_and(|spec| !spec.avoids.is_empty())
+                && let Some(seats) = self.0.get_mut(&key(sim, group.spec))
+            {
+                seats.retain(|&(node, _)| sim.ledger.is_clear_of_avoided(group.spec, node));
+            }
+        }
+
         let mut took_any = false;
         let mut goes_on = !self.0.is_empty();
         while core::mem::take(&mut goes_on) {
@@ -57,7 +67,7 @@ impl FreeSeats {
                 for (node, count) in seats.iter_mut() {
                     if group.left() > 0
                         && sim.is_of(sim.offering_of(*node), group.only)
-                        && sim.ledger.fits(group.spec, *node)
+                        && sim.ledger.fits_beside_avoided(group.spec, *node)
                     {
                         group.seat(sim, *node, 1);
                         (*count, goes_on) = (count.saturating_sub(1), true);

@@ -1,0 +1,11 @@
+# A pod was planned before the pods that it prefers to avoid. The next plan placed it after them, and launched another node.
+seed: 9701767
+end: 300s
+speed: {poll: 5s, call: 23ms, call_max: 2326ms, restart: 2965ms}
+providers:
+  alpha: {appears: 3s, boots: 3s, stops: 10s, renames: false, may_omit_machines: true, groups: false, knows_nodes: false, sets_up: true}
+workloads:
+  kubernetes: {kind: kubernetes, buy_for_preferences: true, scale_down: {unneeded: 46s, unready: 69s, delay_after_add: 20s, delay_after_failure: 30s, move_cost: 4s, consolidate: true}, replace_outdated: false, launch_backoff: 5s, launch_backoff_max: 30s, launch_timeout: 30s, node_timeout: 90s, terminate_timeout: 30s, node_settle: 60s, limits: {resources: {cpu: 10}}, pools: {k1: {provider: alpha, resources: {cpu: 1, memory: 16Gi}, price: 0.11, min: 0, max: 2, template: {boot: 1s}}, any-kubernetes: {provider: alpha, min: 0, max: 5, template: {boot: 5s}, requirements: [{key: node.kubernetes.io/instance-type, operator: In, values: [c6a.large, c5a.large, m6a.large, c6a.xlarge]}, {key: karpenter.sh/capacity-type, operator: In, values: [spot]}, {key: example.com/team, operator: Exists}]}}}
+timeline:
+  - {at: 23s, event: apply, manifests: [{apiVersion: apps/v1, kind: Deployment, metadata: {name: app-2, namespace: default}, spec: {replicas: 3, selector: {matchLabels: {app: app-2}}, template: {metadata: {labels: {app: app-2}}, spec: {containers: [{image: none, name: main, resources: {requests: {cpu: 500m, memory: 256Mi}}}], topologySpreadConstraints: [{labelSelector: {matchLabels: {app: app-2}}, maxSkew: 1, minDomains: null, topologyKey: zone, whenUnsatisfiable: ScheduleAnyway}]}}}}]}
+  - {at: 23s, event: apply, manifests: [{apiVersion: apps/v1, kind: Deployment, metadata: {name: app-3, namespace: default}, spec: {replicas: 2, selector: {matchLabels: {app: app-3}}, template: {metadata: {labels: {app: app-3}}, spec: {affinity: {podAntiAffinity: {preferredDuringSchedulingIgnoredDuringExecution: [{podAffinityTerm: {labelSelector: {matchLabels: {app: app-0}}, topologyKey: kubernetes.io/hostname}, weight: 1}, {podAffinityTerm: {labelSelector: {matchLabels: {app: app-2}}, topologyKey: kubernetes.io/hostname}, weight: 1}]}}, containers: [{image: none, name: main, resources: {requests: {cpu: 100m, memory: 256Mi}}}]}}}}]}
