@@ -1,6 +1,7 @@
 //! Terminates machines whose node is gone or never came up.
 
 use super::nodes::successor;
+use super::scale::pods::Promises;
 use crate::draft::Draft;
 use crate::plan::Subject;
 use crate::reason::Reason;
@@ -28,6 +29,7 @@ pub(crate) fn take_back(draft: &mut Draft<'_>) {
     };
     for old in draft.serials(has_failed) {
         let (instance, members) = (&draft.instances[&old], draft.members());
+        let promises = draft.snapshot.seen().map(|(state, _)| Promises::of(state)).unwrap_or_default();
         let runs = members.machine(instance).is_some_and(|machine| machine.phase == CloudPhase::Running);
         let was_silent =
             matches!(instance.state().end_cause(), Some(EndCause::NeverJoined | EndCause::NodeLost));
@@ -36,7 +38,8 @@ pub(crate) fn take_back(draft: &mut Draft<'_>) {
                 status.is_up() && (was_silent || draft.is_wanted_again(old))
             }
             NodeStatus::Running => true,
-            NodeStatus::Drained => draft.notices.cannot_end(instance),
+            // A node that has never worked would count toward the minimum, and take the place of one that does.
+            NodeStatus::Drained => draft.notices.cannot_end(instance) && promises.is_usable(draft, old, node),
             _ => false,
         };
         let Some(node) = members.node_on(instance).filter(|_| runs).filter(is_of_use) else { continue };

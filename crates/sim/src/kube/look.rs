@@ -61,7 +61,7 @@ impl VirtualKube {
     fn node(&self, now: Timestamp, member: &Member) -> KubeNode {
         let (pool, habits) = (&member.made_of, &member.habits);
         let template: NodeTemplate = pool.node.as_deref().cloned().unwrap_or_default();
-        let created_at = member.ready_at.map_or(now, |at| at.min(now));
+        let created_at = member.ready_at.map_or(member.registered_at, |at| at.min(now));
         let lost = self.lost.get(&member.node).copied();
         let mut taints = habits.taints.clone().unwrap_or(template.taints);
         if member.ready_at.is_some_and(|at| now < at + habits.startup) {

@@ -20,6 +20,8 @@ pub(super) struct Member {
     pub(super) habits: Habits,
     pub(super) labels: Labels,
     pub(super) allocatable: Resources,
+    /// When its Node object was created.
+    pub(super) registered_at: Timestamp,
     /// `None`: never.
     pub(super) ready_at: Option<Timestamp>,
     /// The DaemonSets that have their pod here.
@@ -107,6 +109,7 @@ impl VirtualKube {
                 allocatable,
                 made_of: pool.clone(),
                 habits: habits.clone(),
+                registered_at: now,
                 ready_at: (!never).then(|| now + habits.boot),
                 daemons: Vec::new(),
                 may_go_at: None,

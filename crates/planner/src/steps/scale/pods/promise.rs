@@ -8,6 +8,7 @@ use ostler_model::kube::{KubeNode, NEURON_CORE, POD_ENI, PODS, WINDOWS_ADDRESS};
 use ostler_model::{Node, NodeId, Offering, WorkloadState};
 
 /// The nodes of a Kubernetes cluster; empty for other workloads.
+#[derive(Default)]
 pub(crate) struct Promises<'a>(BTreeMap<&'a NodeId, &'a KubeNode>);
 
 impl<'a> Promises<'a> {
@@ -19,6 +20,11 @@ impl<'a> Promises<'a> {
     /// Was the node up before, and is no longer ready? It may have work.
     pub(crate) fn is_lost(&self, node: &Node) -> bool {
         self.0.get(&node.id).is_some_and(|node| node.is_lost())
+    }
+
+    /// Whether the node could run pods if it were not being drained.
+    pub(crate) fn is_usable(&self, draft: &Draft<'_>, serial: Serial, node: &Node) -> bool {
+        self.0.get(&node.id).is_none_or(|node| node.ready) && self.are_kept(draft, serial, node)
     }
 
     /// Does the node of this record have everything that its offering declares?
