@@ -310,6 +310,10 @@ impl Simulation {
             Event::Mistake(mistake) => self.make_mistake(n, happening.workload.as_ref(), mistake),
             Event::Clock(Clock { forward, back, .. }) => {
                 self.skew = self.skew.saturating_add_unsigned(forward.0).saturating_sub_unsigned(back.0);
+                let now = self.world.now;
+                for cluster in self.world.kube_clusters() {
+                    cluster.note_clock_step(now, *forward);
+                }
                 self.world.troubled_until = self.world.troubled_until.max(self.world.now);
             }
             event => {
@@ -317,7 +321,10 @@ impl Simulation {
                     // Checks compare it with the times of records.
                     let (now, clock) = (self.world.now, self.clock());
                     let changed = self.world.sites.values_mut().filter(|site| site.reconfigured_at == now);
-                    changed.for_each(|site| site.reconfigured_at = clock);
+                    for site in changed {
+                        site.reconfigured_at = clock;
+                        site.launches_before_reconfiguration = site.open_launches();
+                    }
                     self.reconfigured();
                 }
             }

@@ -8,7 +8,7 @@ use crate::prices::Market;
 use crate::store::Stores;
 use ostler_config::scenario::{Habits, Scenario};
 use ostler_engine::Setup;
-use ostler_lifecycle::Instance;
+use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndCause, FailureClass, InstanceId, Millis, Offering, OfferingId,
     Pool, PoolName, PoolRef, Price, ProviderId, RayPolicy, Timestamp, WorkloadId, WorkloadPolicy,
@@ -87,6 +87,8 @@ pub struct Site {
     pub asked: BTreeMap<OfferingId, u32>,
     /// When its configuration last changed.
     pub reconfigured_at: Timestamp,
+    /// The records and attempts that had been requested by then. Their times do not show that if the clock was set back.
+    pub(crate) launches_before_reconfiguration: BTreeSet<(InstanceId, u32)>,
     /// What its machines cost for an hour.
     pub price: Price,
     /// How much of them is in use, in thousandths of a machine.
@@ -113,6 +115,12 @@ pub struct Tally {
 }
 
 impl Site {
+    /// The records whose launch has been requested and not answered, each with its attempt.
+    pub(crate) fn open_launches(&self) -> BTreeSet<(InstanceId, u32)> {
+        let requested = self.records.values().filter(|record| record.state().name() == StateName::Requested);
+        requested.map(|record| (record.id().clone(), record.attempt())).collect()
+    }
+
     /// A pool of the present configuration.
     pub fn pool(&self, id: &OfferingId) -> Option<&Offering> {
         let expected = self.places.get(id).and_then(|&place| self.setup.offerings.get(place));
@@ -311,6 +319,7 @@ fn site(scenario: &Scenario, config: &ostler_config::WorkloadConfig) -> Site {
         machines: Vec::new(),
         asked: BTreeMap::new(),
         reconfigured_at: START,
+        launches_before_reconfiguration: BTreeSet::new(),
         price: Price::ZERO,
         in_use: 0,
         owners: BTreeMap::new(),

@@ -64,7 +64,10 @@ fn within(world: &World, site: &Site) -> Result<(), String> {
 }
 
 fn is_older_wish(site: &Site, machine: &CloudInstance) -> bool {
-    asked_for(site, machine).is_some_and(|record| record.since() <= site.reconfigured_at)
+    asked_for(site, machine).is_some_and(|record| {
+        record.since() <= site.reconfigured_at
+            || site.launches_before_reconfiguration.contains(&(record.id().clone(), record.attempt()))
+    })
 }
 
 /// Machines that Ostler knew at that time.

@@ -9,6 +9,8 @@ use std::collections::BTreeSet;
 const PODS_COLLECTED_AFTER: Millis = Millis::secs(60);
 /// Ostler must know of a partition that it has observed for this long. A shorter one may fall into an outage of its store.
 const NOTICED_AFTER: Millis = Millis::secs(45);
+/// Ostler cannot tell a smaller step of its clock from time that has passed. A larger one it leaves out of its timers.
+const UNNOTICED_STEP: Millis = Millis::secs(60);
 
 /// The last time in which too many nodes were out of touch.
 #[derive(Debug, Clone, Default)]
@@ -17,11 +19,29 @@ pub(super) struct Partition {
     observed_since: Option<Timestamp>,
     /// When Ostler last observed one that it must know of.
     known_at: Timestamp,
+    /// When Ostler's clock was set forward by too little to notice, and by how much.
+    clock_steps: Vec<(Timestamp, Millis)>,
     /// The nodes that Ostler has reported. It cannot miss one that was deleted before it had seen it ready.
     pub(super) recorded: BTreeSet<NodeId>,
 }
 
+impl Partition {
+    /// For how long Ostler may believe that it has waited.
+    fn waited(&self, since: Timestamp, now: Timestamp) -> Millis {
+        let stepped: u64 =
+            self.clock_steps.iter().filter(|(at, _)| *at >= since).map(|(_, step)| step.0).sum();
+        Millis(now.since(since).0 + stepped)
+    }
+}
+
 impl VirtualKube {
+    /// Ostler's clock is set forward.
+    pub(crate) fn note_clock_step(&mut self, now: Timestamp, step: Millis) {
+        if step < UNNOTICED_STEP {
+            self.partition.clock_steps.push((now, step));
+        }
+    }
+
     /// Cuts this percentage of the nodes off, and returns them.
     pub(super) fn cut_off(&mut self, now: Timestamp, percent: u32, lasts: Millis) -> Vec<NodeId> {
         let ready = self.members.values().filter(|member| member.is_ready(now));
@@ -60,7 +80,7 @@ impl VirtualKube {
 
         let healed_at = self.partition.known_at;
         let unready = self.policy.unready;
-        let is_over = |since: &Timestamp| now.since(healed_at.max(*since)) >= unready;
+        let is_over = |since: &Timestamp| self.partition.waited(healed_at.max(*since), now) >= unready;
         if !self.lost.values().any(is_over) || self.is_partitioned(now) {
             return;
         }
