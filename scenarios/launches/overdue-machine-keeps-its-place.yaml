@@ -1,4 +1,4 @@
-# An overdue machine counts toward the maximum, and stays until its timeout.
+# An overdue machine counts toward the maximum. No later launch can show that it is stuck, so it stays until its timeout.
 end: 18min
 speed: {poll: 10s, call: 250ms}
 providers:

@@ -14,14 +14,18 @@ use ostler_model::{EndCause, NodeStatus, OfferingId, Timestamp};
 
 /// Counts the machines that have ended too early and those that work, and forgets what is long past.
 pub(crate) fn review(draft: &mut Draft<'_>) {
-    let snapshot = draft.snapshot;
     count_crashes(draft);
     count_losses(draft);
     count_reclaims(draft);
-    draft.memory.attempts.suspects.retain(|suspect| snapshot.now < suspect.forgotten_at(&snapshot.policy));
-
+    review_timeouts(draft);
     count_successes(draft, LaunchFault::Crashed, has_stayed_up);
     count_successes(draft, LaunchFault::SetupFailed, has_stayed_up);
+}
+
+/// The part of [`review`] on which the timeouts of starting machines depend.
+pub(crate) fn review_timeouts(draft: &mut Draft<'_>) {
+    let snapshot = draft.snapshot;
+    draft.memory.attempts.suspects.retain(|suspect| snapshot.now < suspect.forgotten_at(&snapshot.policy));
     count_successes(draft, LaunchFault::Late, |_, record| came_up(record).is_some());
 }
 
@@ -177,6 +181,11 @@ fn ended(draft: &Draft<'_>, record: &Instance) -> Option<Timestamp> {
 fn has_stayed_up(draft: &Draft<'_>, record: &Instance) -> bool {
     let end = ended(draft, record).unwrap_or(draft.snapshot.now);
     came_up(record).is_some_and(|up| end.since(up) >= draft.snapshot.policy.launch_backoff)
+}
+
+/// When the record was created. Machines that one plan has launched together have the same time.
+pub(crate) fn planned_at(record: &Instance) -> Timestamp {
+    record.history().first().map_or(record.since(), |first| first.at)
 }
 
 pub(crate) fn came_up(record: &Instance) -> Option<Timestamp> {

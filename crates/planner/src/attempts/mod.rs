@@ -61,11 +61,10 @@ impl<'a> FailedLaunch<'a> {
     pub(crate) fn of_record(draft: &Draft<'a>, serial: Serial, fault: LaunchFault) -> Option<Self> {
         let record = &draft.instances[&serial];
         let offering = draft.offering(record.offering())?;
-        let planned_at = record.history().first()?.at;
+        let planned_at = machines::planned_at(record);
 
         let earlier = draft.instances.range(..serial).rev();
-        let siblings = earlier
-            .take_while(|(_, other)| other.history().first().is_some_and(|first| first.at == planned_at));
+        let siblings = earlier.take_while(|(_, other)| machines::planned_at(other) == planned_at);
         Some(Self {
             batch: siblings.last().map_or(serial, |(&first, _)| first),
             planned_at,

@@ -10,7 +10,7 @@ use ostler_model::{EndCause, InstanceId, LaunchCause, OfferingId, Timestamp};
 /// The cheapest offering of the shortage, if the machine of this record is a far more expensive fallback for it.
 pub(super) fn cheaper_offering(draft: &Draft<'_>, record: &Instance) -> Option<OfferingId> {
     let offering = draft.offering(record.offering())?;
-    let planned_at = record.history().first()?.at;
+    let planned_at = super::machines::planned_at(record);
     if record.launched_for() != Some(LaunchCause::Demand) {
         return None;
     }

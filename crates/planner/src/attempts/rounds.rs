@@ -130,9 +130,7 @@ impl Suspect {
     /// Whether a refusal has just sent work on, which has no machine yet.
     fn is_searching(&self, policy: &Policy, now: Timestamp) -> bool {
         let last = self.last_failure_at();
-        self.fault == LaunchFault::Refused
-            && now < last + policy.launch_backoff
-            && self.working.iter().all(|success| success.at <= self.at)
+        self.fault == LaunchFault::Refused && now < last + policy.launch_backoff && !self.has_alternative()
     }
 
     /// The cheapest offering is open again as a last resort after a more expensive one was refused. Far more expensive

@@ -76,6 +76,11 @@ impl Suspect {
         self.failed.len() > 1 && self.may_widen()
     }
 
+    /// Whether another offering of the pool has worked since the present wait began.
+    pub(crate) fn has_alternative(&self) -> bool {
+        self.working.iter().any(|success| success.at > self.at)
+    }
+
     pub(crate) fn may_widen(&self) -> bool {
         !matches!(self.fault, LaunchFault::Lost | LaunchFault::Reclaimed)
             && !self.refusal.as_ref().is_some_and(names_its_extent)

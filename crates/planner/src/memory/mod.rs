@@ -94,7 +94,7 @@ impl LastLaunch {
 pub struct OfferingMemory {
     /// The provider refused to launch more machines than there were. Until there are more.
     pub shortage: Option<Shortage>,
-    /// How often in a row its machines took too long to start. Each time the limit is doubled.
+    /// How often the timeout of its next machines is doubled, because earlier ones needed longer to start.
     pub late: u32,
     /// Its nodes have less than it declares.
     pub smaller: Option<Smaller>,

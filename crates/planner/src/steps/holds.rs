@@ -1,6 +1,6 @@
 //! Holds and reports the machines that may belong to another cluster, until they are confirmed.
 
-use super::overdue::start_limit;
+use super::start_timeout;
 use crate::draft::{Draft, Serial};
 use crate::evidence::cluster::{Dispute, View};
 use crate::evidence::{Hold, members};
@@ -100,7 +100,7 @@ fn hold_overdue(draft: &mut Draft<'_>) {
         // The limit grows with each late machine, which must not make a held one count as starting again.
         let was_held = draft.memory.identity.held.contains(instance.id());
         let is_overdue = was_held
-            || age > start_limit(draft, serial)
+            || start_timeout::has_run_out(draft, serial, age)
             || draft.snapshot.policy.sets_up(instance.offering());
         let Some(hold) = members::doubt(draft, instance).filter(|_| is_overdue) else { continue };
         // In a doubtful offering, a machine that took its place would only be held as well.

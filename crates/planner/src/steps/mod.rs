@@ -5,7 +5,7 @@
 //! 3. `holds`: which machines are known to belong to this cluster.
 //! 4. `nodes`: what the workload lists, against our records.
 //! 5. `outcomes`: how effects ended.
-//! 6. `overdue`: records that do not move on, and with `stragglers` the machines that start unusually slowly.
+//! 6. `overdue`: records that do not move on. `start_timeout` and `stragglers` judge the machines that start slowly.
 //! 7. `scale`: which machines should exist for what the workload asks for.
 //! 8. `terminate`: machines whose node is gone.
 //! 9. `launch`: which queued launches may go.
@@ -40,6 +40,7 @@ mod session;
 mod shadow;
 mod shutdown;
 mod spend;
+mod start_timeout;
 mod stragglers;
 mod terminate;
 

@@ -196,14 +196,8 @@ impl Machines {
 
 /// The node counts as up.
 pub(super) fn joined(draft: &mut Draft<'_>, serial: Serial, node: &Node) {
-    let instance = &draft.instances[&serial];
-    draft.memory.attempts.machines.remove(instance.id());
-    if let Some(memory) = draft.memory.offerings.get_mut(instance.offering()) {
-        memory.timed_out_at = None;
-        if draft.snapshot.now.since(instance.since()) <= draft.snapshot.policy.timeouts.allocate {
-            memory.late = 0;
-        }
-    }
+    super::start_timeout::note_join(draft, serial);
+    draft.memory.attempts.machines.remove(draft.instances[&serial].id());
     draft.apply(serial, Event::NodeUp { node: node.id.clone() }, Reason::NodeJoined);
 }
 

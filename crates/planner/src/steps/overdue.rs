@@ -1,6 +1,7 @@
 //! Handles records that have been in a state for too long. The rules and defaults are those of Ray 2.60.0.
 
 use super::scale::carry_out::drain_of_starting_node;
+use super::start_timeout;
 use super::stragglers::{self, Stragglers};
 use crate::attempts::{FailedLaunch, LaunchFault, machines};
 use crate::draft::{Draft, Serial};
@@ -8,10 +9,11 @@ use crate::evidence::{Hold, Intent};
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
 use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 use ostler_lifecycle::{Event, StateName, due_effect};
 use ostler_model::{
-    Backoff, CloudId, CloudInstance, CloudPhase, EndCause, Failure, FailureClass, Millis, OfferingId,
-    Timeouts, Timestamp,
+    CloudId, CloudInstance, CloudPhase, EndCause, Failure, FailureClass, Millis, OfferingId, Timeouts,
+    Timestamp,
 };
 
 /// Moves each overdue record on.
@@ -22,7 +24,7 @@ pub(crate) fn overdue(draft: &mut Draft<'_>) {
         return;
     }
     let started = started(draft);
-    let mut stragglers = Stragglers::default();
+    let mut ages = Vec::new();
     for serial in waiting {
         let instance = &draft.instances[&serial];
         // Whatever the listing would have shown, a provider that cannot be listed did not get to show it.
@@ -56,9 +58,48 @@ pub(crate) fn overdue(draft: &mut Draft<'_>) {
             }
         }
         help(draft, serial, after, &timeouts);
+        ages.push((serial, after));
+    }
+    judge_starting_machines(draft, &ages);
+}
+
+/// Counts the machines that are late, and terminates those that will not come. `ages` is how long each record has waited.
+fn judge_starting_machines(draft: &mut Draft<'_>, ages: &[(Serial, Millis)]) {
+    let mut stragglers = Stragglers::default();
+
+    // Failures are counted first, because a machine gets more time if it joins a suspect whose timeout has already grown.
+    for &(serial, after) in ages {
         stragglers.check(draft, serial, after);
+        if has_timed_out(draft, serial, after) && may_give_up(draft, serial) {
+            note_late(draft, serial);
+        }
+    }
+    machines::review_timeouts(draft);
+
+    for &(serial, after) in ages {
+        if has_timed_out(draft, serial, after) {
+            never_joined(draft, serial, after);
+        } else if stragglers.is_stuck(draft, serial, after) && may_give_up(draft, serial) {
+            give_up(draft, serial, after);
+        }
     }
     stragglers::write_off(draft);
+}
+
+fn has_timed_out(draft: &Draft<'_>, serial: Serial, after: Millis) -> bool {
+    draft.instances[&serial].state().name() == StateName::Allocated
+        && start_timeout::has_run_out(draft, serial, after)
+}
+
+fn may_give_up(draft: &mut Draft<'_>, serial: Serial) -> bool {
+    draft.evidence(serial, Intent::End(EndCause::NeverJoined)).is_ok()
+}
+
+/// Ray's own policy draws no conclusions from a timeout, apart from its scores.
+fn note_late(draft: &mut Draft<'_>, serial: Serial) {
+    if !draft.snapshot.policy.is_ray_exact() {
+        machines::note_failure(draft, serial, LaunchFault::Late, draft.snapshot.now);
+    }
 }
 
 /// When the machines started that may have waited in a queue of their provider; `None` for those that still wait.
@@ -72,21 +113,9 @@ fn started<'a>(draft: &Draft<'a>) -> BTreeMap<(&'a CloudId, &'a OfferingId), Opt
     machines.filter_map(start).collect()
 }
 
-/// The most doublings: from four minutes to half an hour.
-const DOUBLINGS: u32 = 3;
-
-/// How long the node of this record may take to start. If slow machines were always given up after the same time, they
-/// would be replaced for ever.
-pub(super) fn start_limit(draft: &Draft<'_>, serial: Serial) -> Millis {
-    let (policy, offering) = (&draft.snapshot.policy, draft.instances[&serial].offering());
-    let late = draft.memory.offerings.get(offering).map_or(0, |memory| memory.late);
-    Backoff { first: policy.start_timeout(offering), most: Millis(u64::MAX) }.after(1 + late.min(DOUBLINGS))
-}
-
 fn help(draft: &mut Draft<'_>, serial: Serial, after: Millis, timeouts: &Timeouts) {
     match draft.instances[&serial].state().name() {
         StateName::Requested if after > timeouts.request => ask_again(draft, serial, after, timeouts),
-        StateName::Allocated if after > start_limit(draft, serial) => never_joined(draft, serial, after),
         StateName::Installing if after > timeouts.install => {
             let failure = overdue_failure("preparing the machine", after);
             draft.apply(serial, Event::InstallFailed { failure }, Reason::InstallOverdue { after });
@@ -110,20 +139,9 @@ fn never_joined(draft: &mut Draft<'_>, serial: Serial, after: Millis) {
     let instance = draft.instances[&serial].clone();
     match draft.evidence(serial, Intent::End(EndCause::NeverJoined)) {
         Ok(_) => {
-            let memory = draft.memory.offerings.entry(instance.offering().clone()).or_default();
-            // Machines that started together are late once.
-            memory.late += u32::from(memory.timed_out_at.is_none_or(|at| at <= instance.since()));
-            memory.timed_out_at = Some(draft.snapshot.now);
-            if !draft.snapshot.policy.is_ray_exact() {
-                machines::note_failure(draft, serial, LaunchFault::Late, draft.snapshot.now);
-            }
-
-            let drain = drain_of_starting_node(draft, serial, EndCause::NeverJoined);
-            draft.apply(
-                serial,
-                drain.unwrap_or(Event::AllocationTimedOut),
-                Reason::NodeNeverJoined { after },
-            );
+            start_timeout::note_timeout(draft, serial);
+            note_late(draft, serial);
+            give_up(draft, serial, after);
         }
         Err(Hold::Kept) => {
             draft.note(
@@ -135,6 +153,17 @@ fn never_joined(draft: &mut Draft<'_>, serial: Serial, after: Millis) {
         Err(Hold::HasPods) => stay_as_it_is(draft, serial, after),
         Err(_) => {}
     }
+}
+
+/// Terminates a machine whose node has not come up.
+fn give_up(draft: &mut Draft<'_>, serial: Serial, after: Millis) {
+    let cause = EndCause::NeverJoined;
+    let termination = match draft.instances[&serial].state().name() {
+        StateName::Allocated => Event::AllocationTimedOut,
+        _ => Event::TerminationRequested { cause },
+    };
+    let event = drain_of_starting_node(draft, serial, cause).unwrap_or(termination);
+    draft.apply(serial, event, Reason::NodeNeverJoined { after });
 }
 
 /// The node lacks something that its offering declares, but is not terminated under its pods. It is used as it is, and

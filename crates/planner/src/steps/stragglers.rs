@@ -1,8 +1,8 @@
 //! A machine that takes far longer to start than those before it stops counting as capacity, so its work gets another.
-//! It still counts toward the maximums, and has until its timeout to come up.
+//! It still counts toward the maximums, and has until its timeout to come up, unless a later launch shows that it is stuck.
 
 use crate::attempts::LaunchFault;
-use crate::attempts::machines::{came_up, entered, note_failure};
+use crate::attempts::machines::{came_up, entered, note_failure, planned_at};
 use crate::attributes::Attributes;
 use crate::draft::{Draft, Serial};
 use crate::plan::{Severity, Subject};
@@ -32,19 +32,39 @@ impl<'a> Stragglers<'a> {
             return;
         }
 
-        let limit = *self.0.entry(&offering.id).or_insert_with(|| limit(draft, offering));
-        if limit.is_some_and(|limit| after > limit) && !has_work(draft, record) {
+        if self.limit(draft, offering).is_some_and(|limit| after > limit) && !has_work(draft, record) {
             note_failure(draft, serial, LaunchFault::Late, draft.snapshot.now);
         }
+    }
+
+    /// Whether the machine is overdue although a later launch of its offering has joined. Then the offering is not slow,
+    /// so there is no reason to pay for this machine until its timeout.
+    pub(super) fn is_stuck(&mut self, draft: &Draft<'a>, serial: Serial, after: Millis) -> bool {
+        let record = &draft.instances[&serial];
+        let Some(offering) = draft.offering(record.offering()) else { return false };
+        if !is_overdue(draft, record) {
+            return false;
+        }
+
+        let is_later_node = |other: &Instance| {
+            other.offering() == record.offering()
+                && other.launched_for().is_some()
+                && planned_at(other) > planned_at(record)
+                && came_up(other).is_some()
+        };
+        // The later node may have been slow too, so the machine must also be overdue by the newest boot times.
+        self.limit(draft, offering).is_some_and(|limit| after > limit)
+            && draft.instances.range(serial..).any(|(_, other)| is_later_node(other))
+    }
+
+    fn limit(&mut self, draft: &Draft<'a>, offering: &'a Offering) -> Option<Millis> {
+        *self.0.entry(&offering.id).or_insert_with(|| limit(draft, offering))
     }
 }
 
 /// Hides the overdue machines from the policies.
 pub(super) fn write_off(draft: &mut Draft<'_>) {
-    let is_overdue = |record: &Instance| {
-        is_starting(record) && draft.memory.attempts.is_overdue(record.id()) && !has_work(draft, record)
-    };
-    let overdue = draft.serials(is_overdue);
+    let overdue = draft.serials(|record| is_overdue(draft, record));
     draft.written_off.extend(overdue);
 }
 
@@ -59,6 +79,11 @@ pub(super) fn explain(draft: &mut Draft<'_>) {
     }
 }
 
+/// Whether the machine is still starting, and no work waits for it any longer.
+pub(super) fn is_overdue(draft: &Draft<'_>, record: &Instance) -> bool {
+    is_starting(record) && draft.memory.attempts.is_overdue(record.id()) && !has_work(draft, record)
+}
+
 fn is_starting(record: &Instance) -> bool {
     matches!(record.state().name(), StateName::Allocated | StateName::Installing)
 }
@@ -68,13 +93,20 @@ fn has_work(draft: &Draft<'_>, record: &Instance) -> bool {
     draft.members().node_on(record).is_some_and(|node| node.status == NodeStatus::Running)
 }
 
-fn limit(draft: &Draft<'_>, offering: &Offering) -> Option<Millis> {
-    let boot = |record: &Instance| {
+/// The newest machines that boot like the offering and have come up, each with the time that it took.
+pub(super) fn recent_boots<'d>(
+    draft: &'d Draft<'_>,
+    offering: &'d Offering,
+) -> impl Iterator<Item = (&'d Instance, Millis)> {
+    let boot = move |record: &'d Instance| {
         let took = came_up(record)?.since(entered(record, StateName::Requested)?);
-        boots_alike(draft.offering(record.offering())?, offering).then_some(took)
+        boots_alike(draft.offering(record.offering())?, offering).then_some((record, took))
     };
-    let measured =
-        draft.instances.values().rev().filter_map(boot).take(BOOTS).max().filter(|boot| boot.0 > 0)?;
+    draft.instances.values().rev().filter_map(boot).take(BOOTS)
+}
+
+fn limit(draft: &Draft<'_>, offering: &Offering) -> Option<Millis> {
+    let measured = recent_boots(draft, offering).map(|(_, took)| took).max().filter(|boot| boot.0 > 0)?;
     let declared = offering.node.as_ref().map(|node| node.terms.boot_time).unwrap_or_default();
     let Millis(boot) = measured.max(declared);
 
