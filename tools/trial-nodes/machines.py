@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from cluster import HOST, Failure, Object, kubectl, run, start
+from cluster import HOST, Failure, Object, kubectl, run, start, wait_until
 
 # Machine N has the address 10.77.0.N, and its pods have 10.244.N.0/24. No number is used twice.
 NUMBERS = range(2, 16)
@@ -78,6 +78,12 @@ class Machine:
         self._send("monitor", "stop")
 
     def reset(self) -> None:
+        # A reset loses what is not on disk yet. On a young node, that can be the kubelet's certificate.
+        done = "the disk is synced"
+        self.start_command(f"sync && echo {done}")
+        console = Path(self.name, "console.log")
+        wait_until(f"{self.name} has synced its disk", lambda: done in console.read_text(errors="replace"))
+
         self._send("monitor", "system_reset")
 
     def start_command(self, command: str) -> None:
