@@ -147,7 +147,7 @@ pub(crate) fn uncap(args: &PoolArgs, out: &mut Out) -> Result<Exit, Trouble> {
 impl Shared {
     fn connect(&self) -> Result<Api, Trouble> {
         match &self.file {
-            Some(path) => Api::new(&nearby::api_of(path, &self.target.api, true)?),
+            Some(path) => nearby::api_to_act(path, &self.target.api),
             None => Api::to_act(&self.target),
         }
     }

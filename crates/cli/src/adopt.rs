@@ -6,6 +6,7 @@ use crate::configuration::{ConfigurationArgs, Files};
 use crate::exit::{Exit, Trouble};
 use crate::leadership::{take_store, with_leases};
 use crate::out::Out;
+use crate::owner::Claimant;
 use crate::run::{runtime, start_log, trouble};
 use clap::{ArgGroup, Args};
 use ostler_config::{Configuration, Overrides};
@@ -42,14 +43,16 @@ pub(crate) fn adopt(args: &AdoptArgs, out: &mut Out) -> Result<Exit, Trouble> {
     let overrides = Overrides { listen: args.listen, ..Overrides::default() };
     let configuration =
         Files::new(args.configuration.clone(), overrides).read().map_err(Trouble::Configuration)?;
+    let claimant = Claimant::new(&args.configuration, &configuration);
+    claimant.check(&configuration.store)?;
     let stopped = runtime()?.block_on(with_leases(&configuration, async |held, _| {
-        let (mut store, term) = take_store(&configuration, held).await?;
+        let (mut store, term) = take_store(&configuration, &claimant, held).await?;
         let exit = in_store(args, &configuration, &mut *store, term, out).await;
         store.release(term).map_err(trouble)?;
         exit
     }));
     match stopped {
-        Err(Trouble::StillRunning { .. }) => through_api(args, &configuration, out),
+        Err(Trouble::StillRunning { .. }) => through_api(args, &configuration, &claimant, out),
         exit => exit,
     }
 }
@@ -70,15 +73,26 @@ async fn in_store(
     })
 }
 
-fn through_api(args: &AdoptArgs, configuration: &Configuration, out: &mut Out) -> Result<Exit, Trouble> {
+fn through_api(
+    args: &AdoptArgs,
+    configuration: &Configuration,
+    claimant: &Claimant,
+    out: &mut Out,
+) -> Result<Exit, Trouble> {
     let token_file = configuration.api.admin_token_file.clone().ok_or(Trouble::NoAdminToken)?;
     let mut address = configuration.api.listen;
     if address.ip().is_unspecified() {
         address.set_ip(Ipv4Addr::LOCALHOST.into());
     }
     let api = Api::new(&ApiArgs { api: format!("http://{address}"), token_file: Some(token_file) })?;
+    let (status, leader) = api.status_and_leader()?;
+    // A standby answers with the status of its leader, which may have another copy of the file.
+    if !claimant.is_exempt() && args.configuration.ray().is_none() && leader.is_none() {
+        claimant.file.check_answer(&status)?;
+    }
+
     let mut waiting = Vec::new();
-    for status in api.status()?.workloads {
+    for status in status.workloads {
         let Some(report) = status.report else { continue };
         let unowned = report.unowned.into_iter().map(|one| (one.cloud, one.pool));
         let held = report.held.into_iter().filter(HeldMachine::is_adoptable).map(|one| (one.cloud, one.pool));

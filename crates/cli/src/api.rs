@@ -63,7 +63,7 @@ impl Api {
     /// For a command that only reads. Without options, it tries `./ostler.yaml`, the usual address, and the kubeconfig.
     pub(crate) fn to_read(args: &TargetArgs, configuration: Option<&Path>) -> Result<Self, Trouble> {
         if let Some(path) = configuration {
-            return Self::new(&nearby::api_of(path, &args.api, false)?);
+            return Self::new(&nearby::api_to_read(path, &args.api)?);
         }
         if args.cluster.is_given() {
             return Self::in_cluster(args, cluster::Purpose::Read);

@@ -6,6 +6,7 @@ use crate::args::{FileArg, Format, FormatArgs};
 use crate::exit::{Exit, Trouble};
 use crate::files;
 use crate::out::Out;
+use crate::owner::ConfigurationFile;
 use crate::run::{runtime, trouble};
 use clap::Args;
 use ostler_config::{Configuration, Diagnostic, Diagnostics, Overrides, Severity, load, load_ray};
@@ -85,7 +86,8 @@ pub(crate) fn check(args: &CheckArgs, out: &mut Out) -> Result<Exit, Trouble> {
     };
     let (problems, warnings) = match &configuration {
         Some(configuration) if args.live => {
-            let LiveReport { problems, warnings } = live(configuration, args.launch)?;
+            let LiveReport { problems, mut warnings } = live(configuration, args.launch)?;
+            warnings.extend(other_owner(args, configuration));
             (Some(problems), warnings)
         }
         _ => (None, Vec::new()),
@@ -153,6 +155,25 @@ fn live(configuration: &Configuration, launch: bool) -> Result<LiveReport, Troub
             report.problems.extend(ostler_daemon::try_launches(configuration, &scratch.0).await);
         }
         Ok(report)
+    })
+}
+
+/// This is only a warning, because `ostler run` may be given another store with `--store`.
+fn other_owner(args: &CheckArgs, configuration: &Configuration) -> Option<LiveProblem> {
+    if configuration.store.kubernetes.is_some() {
+        return None;
+    }
+    let store = configuration.store_to_run().path;
+    let given = ConfigurationFile::loaded(&args.file, args.ray, configuration);
+    let owner = given.other_owner_of(&store)?;
+    Some(LiveProblem {
+        kind: "store",
+        name: store.display().to_string(),
+        pool: None,
+        message: format!(
+            "it belongs to {owner}, so `ostler run` refuses {given}. Give that file a store of its own with \
+             `store.path` or --store [OSTLER-U042]"
+        ),
     })
 }
 

@@ -27,7 +27,7 @@ pub(crate) struct ConfigurationArgs {
 }
 
 impl ConfigurationArgs {
-    fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         let given = self.file.as_deref().or(self.ray.as_deref());
         given.expect("the arguments require one of the two")
     }
@@ -39,6 +39,10 @@ impl ConfigurationArgs {
 
     pub(crate) const fn has_address(&self) -> bool {
         self.address.is_some()
+    }
+
+    pub(crate) const fn has_store(&self) -> bool {
+        self.store.is_some()
     }
 
     /// The same arguments for another command, ready to be pasted into a shell.

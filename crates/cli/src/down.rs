@@ -10,7 +10,7 @@ use crate::configuration::{ConfigurationArgs, Files};
 use crate::exit::{Exit, Trouble, say};
 use crate::leadership::{take_store, with_leases};
 use crate::out::Out;
-use crate::processes::running_ostler;
+use crate::owner::{self, Claimant};
 use crate::run::{runtime, signalled, start_log, trouble};
 use clap::Args;
 use ostler_config::{Configuration, Overrides};
@@ -65,12 +65,21 @@ impl DownArgs {
 
 /// Asks, ends the machines, and says what is left.
 pub(crate) fn down(args: &DownArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    if !args.yes && !io::stdin().is_terminal() {
-        return Err(Trouble::Unconfirmed);
-    }
     start_log(Format::Text, "error");
     let files = Files::new(args.configuration.clone(), Overrides::default());
-    let mut configuration = files.read().map_err(Trouble::Configuration)?;
+    let can_confirm = args.yes || io::stdin().is_terminal();
+    let mut configuration = match files.read() {
+        Ok(configuration) => configuration,
+        Err(_) if !can_confirm => return Err(Trouble::Unconfirmed),
+        Err(mistakes) => return Err(Trouble::Configuration(mistakes)),
+    };
+    // Another file is refused first, so that nobody is told to repeat that command with `--yes`.
+    let claimant = Claimant::new(&args.configuration, &configuration);
+    claimant.check(&configuration.store)?;
+    if !can_confirm {
+        return Err(Trouble::Unconfirmed);
+    }
+
     match runtime()?.block_on(ostler_daemon::with_node_pools(configuration.clone())) {
         Ok(followed) => configuration = followed,
         Err(_) if args.cluster_gone => {}
@@ -94,7 +103,7 @@ pub(crate) fn down(args: &DownArgs, out: &mut Out) -> Result<Exit, Trouble> {
     }
 
     // It would launch the machines again.
-    if let Some(ostler) = running_ostler(&configuration.store)? {
+    if let Some(ostler) = claimant.running_ostler(&configuration.store)? {
         if !args.yes {
             let store = SqliteStore::open_to_read(&configuration.store.path)?;
             say(&format!("This stops the Ostler that is running (process {}).", ostler.0));
@@ -103,20 +112,21 @@ pub(crate) fn down(args: &DownArgs, out: &mut Out) -> Result<Exit, Trouble> {
             }
             args.yes = true;
         }
-        ostler.stop("Ostler")?;
+        owner::stop_ostler(ostler, &configuration.store)?;
         say(&format!("stopped Ostler (process {})", ostler.0));
     }
 
     let runtime = runtime()?;
     args.heed(runtime.block_on(targets.against_leases()).map_err(trouble)?)?;
     let work = async |held: &[Held], heartbeat| {
-        end(configuration.clone(), &targets, held, heartbeat, &args, out).await
+        end(configuration.clone(), &claimant, &targets, held, heartbeat, &args, out).await
     };
     runtime.block_on(with_leases(&configuration, work))
 }
 
 async fn end(
     configuration: Configuration,
+    claimant: &Claimant,
     targets: &Targets,
     held: &[Held],
     heartbeat: Heartbeat,
@@ -125,7 +135,7 @@ async fn end(
 ) -> Result<Exit, Trouble> {
     let stopped = signalled()?;
     let path = configuration.store.path.clone();
-    let (mut store, term) = take_store(&configuration, held).await?;
+    let (mut store, term) = take_store(&configuration, claimant, held).await?;
     let lease = ostler_daemon::lease(&configuration.store, held);
     let elsewhere = elsewhere(&*store, &configuration)?;
     let workloads = configuration.workloads.iter().map(|workload| workload.id.clone()).collect();

@@ -3,6 +3,7 @@
 use crate::out::Out;
 use crate::{progress, terminal};
 use clap::error::ErrorKind;
+use ostler_console::shell_word;
 use ostler_store::StoreError;
 use ostler_wire::WireError;
 use std::io::{self, Write as _};
@@ -54,6 +55,20 @@ pub(crate) enum Trouble {
     NotStarted { what: &'static str, reason: String },
     #[error("cannot stop {what}: {reason} [OSTLER-U041]")]
     NotStopped { what: String, reason: String },
+    #[error(
+        "nothing was changed: the store {} belongs to {owner}, not to {given}. If you meant the first file, repeat the \
+         command with it. If the second is for another cluster, give it a store of its own with `store.path` or \
+         --store. If it replaces the first, remove the first, or add `--store {}` [OSTLER-U042]",
+        store.display(),
+        shell_word(&store.to_string_lossy())
+    )]
+    OtherOwner { store: PathBuf, owner: String, given: String },
+    #[error(
+        "nothing was changed: the Ostler that answers runs with {theirs}, not with {given}. If you meant the first \
+         file, repeat the command with it. Otherwise give the second an `api.listen` of its own, and check that \
+         OSTLER_API is not set to another address [OSTLER-U043]"
+    )]
+    OtherOstler { theirs: String, given: String },
     #[error(
         "cannot reach Ostler at {url}: {reason}. Is `ostler run` running? `--api` sets another address, \
          and `--context` or `-n` finds an Ostler in a Kubernetes cluster [OSTLER-U002]"

@@ -6,6 +6,7 @@ use crate::api::Api;
 use crate::args::{Format, FormatArgs, StoreArgs, TargetArgs};
 use crate::exit::{Exit, Trouble, say};
 use crate::journal::Source;
+use crate::nearby;
 use crate::out::Out;
 use crate::store;
 use crate::table::columns;
@@ -60,6 +61,7 @@ pub(crate) fn explain(args: &ExplainArgs, out: &mut Out) -> Result<Exit, Trouble
     let wanted = Wanted::new(&what, args.workload.as_deref());
     let api = Api::to_read(&args.target, args.file.as_deref())?;
     let status = api.status()?;
+    nearby::warn_of_other_ostler(&api, &status, args.file.as_deref());
     let store = store_to_read(args, &api)?;
     let journal = store.as_deref().map_or(Source::Api(&api), Source::Store);
 

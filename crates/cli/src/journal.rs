@@ -8,7 +8,7 @@ use crate::api::Api;
 use crate::args::{Format, FormatArgs, StoreArgs, TargetArgs};
 use crate::exit::{Exit, Trouble};
 use crate::out::Out;
-use crate::store;
+use crate::{nearby, store};
 use clap::Args;
 use ostler_console::explain::kind_and_name;
 use ostler_console::{JournalLine, journal_line, utc};
@@ -48,19 +48,29 @@ pub(crate) struct JournalArgs {
 
 /// Shows the newest entries, oldest first, one on a line.
 pub(crate) fn journal(args: &JournalArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let ask_ostler = |out: &mut Out| list(&Source::Api(&Api::to_read(&args.target, None)?), args, out);
     // A variable that is set for other commands does not replace a store, which can be read while Ostler is stopped.
     if args.target.api.has_address_flag() || args.target.cluster.is_given() {
-        return ask_ostler(out);
+        return list(&Source::Api(&Api::to_read(&args.target, None)?), args, out);
     }
 
     match store::open(&args.store) {
-        Err(no_store @ Trouble::NoStore { .. }) => match ask_ostler(out) {
+        Err(no_store @ Trouble::NoStore { .. }) => match ask_nearby_ostler(args, out) {
             Err(Trouble::NoAnswer { .. }) => Err(no_store),
             listed => listed,
         },
         store => list(&Source::Store(&*store?), args, out),
     }
+}
+
+/// Lists the journal of an Ostler that the user has not named, so it may be that of another configuration.
+fn ask_nearby_ostler(args: &JournalArgs, out: &mut Out) -> Result<Exit, Trouble> {
+    let api = Api::to_read(&args.target, None)?;
+    if api.cluster().is_none()
+        && let Ok(status) = api.status()
+    {
+        nearby::warn_of_other_ostler(&api, &status, None);
+    }
+    list(&Source::Api(&api), args, out)
 }
 
 fn list(source: &Source<'_>, args: &JournalArgs, out: &mut Out) -> Result<Exit, Trouble> {

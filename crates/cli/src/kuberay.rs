@@ -144,6 +144,7 @@ async fn prepare(args: KubeRayArgs) -> Result<Daemon, Trouble> {
     let reloads = source.watch(configuration.clone());
     Ok(Daemon {
         configuration,
+        claimant: None,
         reloads,
         record: None,
         down: None,

@@ -1,8 +1,9 @@
 //! Takes the place of a stopped Ostler, for commands that change its store.
 
 use crate::exit::Trouble;
+use crate::owner::Claimant;
 use crate::run::trouble;
-use ostler_config::{Configuration, WorkloadKind};
+use ostler_config::{Configuration, StoreConfig, WorkloadKind};
 use ostler_daemon::{Heartbeat, Held, Standby};
 use ostler_store::{LeaderError, Store, Term};
 use std::sync::Arc;
@@ -43,6 +44,7 @@ fn why_not_leading(standby: &Standby) -> Trouble {
 /// Opens the store and becomes its only writer.
 pub(crate) async fn take_store(
     configuration: &Configuration,
+    claimant: &Claimant,
     held: &[Held],
 ) -> Result<(Box<dyn Store>, Term), Trouble> {
     let mut store = ostler_daemon::open_store(&configuration.store).await?;
@@ -51,18 +53,27 @@ pub(crate) async fn take_store(
         LeaderError::HeldBy { holder, .. } => Trouble::StillRunning { holder },
         error => trouble(error),
     })?;
-    with_same_sites(store, term, configuration)
+    keep_if_usable(store, term, &configuration.store, configuration, Some(claimant))
 }
 
-/// Gives the store up again if the configuration would lose its machines.
-pub(crate) fn with_same_sites(
+/// Gives the store up again if the configuration would lose its machines, or if another configuration has become its
+/// owner while this process waited.
+pub(crate) fn keep_if_usable(
     mut store: Box<dyn Store>,
     term: Term,
+    store_config: &StoreConfig,
     configuration: &Configuration,
+    claimant: Option<&Claimant>,
 ) -> Result<(Box<dyn Store>, Term), Trouble> {
-    if let Err(error) = ostler_daemon::check_sites(&*store, configuration) {
+    let check = || {
+        if let Some(claimant) = claimant {
+            claimant.check_as_holder(store_config)?;
+        }
+        ostler_daemon::check_sites(&*store, configuration).map_err(trouble)
+    };
+    if let Err(refusal) = check() {
         store.release(term).map_err(trouble)?;
-        return Err(trouble(error));
+        return Err(refusal);
     }
     Ok((store, term))
 }

@@ -27,6 +27,7 @@ mod nearby;
 mod offerings;
 mod out;
 mod overview;
+mod owner;
 mod plan;
 mod processes;
 mod progress;

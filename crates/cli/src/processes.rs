@@ -1,11 +1,12 @@
 //! Processes of this host: the Ostler that uses a store, and what `ostler start` replaces.
 
 use crate::exit::Trouble;
-use ostler_config::StoreConfig;
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
 use std::fs;
-use std::path::PathBuf;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -33,6 +34,13 @@ impl Process {
 
     pub(crate) fn command(self) -> Vec<String> {
         self.words("cmdline").unwrap_or_default()
+    }
+
+    /// The words of its command line, also those that are not UTF-8.
+    pub(crate) fn arguments(self) -> Vec<OsString> {
+        let bytes = fs::read(self.path("cmdline")).unwrap_or_default();
+        let words = bytes.strip_suffix(b"\0").unwrap_or(&bytes).split(|byte| *byte == 0);
+        words.map(|word| OsStr::from_bytes(word).to_owned()).collect()
     }
 
     /// `None` for a process of another user.
@@ -66,6 +74,15 @@ impl Process {
         self.has_ended()
     }
 
+    /// Refuses an Ostler that belongs to systemd or is a container's first process. It would be started again at once.
+    pub(crate) fn check_not_a_service(self) -> Result<(), Trouble> {
+        let of_systemd = self.environment().and_then(|mut all| all.remove("SYSTEMD_EXEC_PID"));
+        if self.0 == 1 || of_systemd == Some(self.0.to_string()) {
+            return Err(Trouble::StillRunning { holder: format!("process {}, as a service", self.0) });
+        }
+        Ok(())
+    }
+
     /// Sends SIGTERM and waits. `what` names it in the error.
     pub(crate) fn stop(self, what: &str) -> Result<(), Trouble> {
         let failed =
@@ -79,31 +96,20 @@ impl Process {
     }
 }
 
-/// The `ostler run` that has the lock of this store.
-///
-/// # Errors
-/// It belongs to systemd or is a container's first process, so it would be started again at once.
-pub(crate) fn running_ostler(store: &StoreConfig) -> Result<Option<Process>, Trouble> {
-    let mut lock = store.path.clone().into_os_string();
+/// The `ostler run` that has the lock of the store in this file.
+pub(crate) fn lock_holder(store: &Path) -> Option<Process> {
+    let mut lock = store.as_os_str().to_owned();
     lock.push("-lock");
-    let Some(lock) = fs::canonicalize(lock).ok().filter(|_| store.kubernetes.is_none()) else {
-        return Ok(None);
-    };
+    let lock = fs::canonicalize(lock).ok()?;
     let has_lock = |process: &Process| {
         let mut files = fs::read_dir(process.path("fd")).into_iter().flatten().flatten();
         files.any(|file| fs::read_link(file.path()).is_ok_and(|path| path == lock))
     };
-    let mut runs = Process::all().filter(|process| process.command().iter().any(|word| word == "run"));
-    let Some(found) = runs.find(has_lock) else { return Ok(None) };
-    let of_systemd = found.environment().and_then(|mut all| all.remove("SYSTEMD_EXEC_PID"));
-    if found.0 == 1 || of_systemd == Some(found.0.to_string()) {
-        return Err(Trouble::StillRunning { holder: format!("process {}, as a service", found.0) });
-    }
-    Ok(Some(found))
+    Process::all().filter(|process| process.command().iter().any(|word| word == "run")).find(has_lock)
 }
 
 /// A program in a session of its own, which the end of this terminal does not affect.
-pub(crate) fn detached(program: impl AsRef<std::ffi::OsStr>) -> Command {
+pub(crate) fn detached(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new("setsid");
     command.arg(program).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     command

@@ -55,6 +55,11 @@ const ERRORS: &[(&str, &str)] = &[
     ("OSTLER-U031", "Cluster Autoscaler or its groups cannot be found or read. The message names the cause."),
     ("OSTLER-U040", "Ostler or Ray's autoscaler did not start. The message names its log."),
     ("OSTLER-U041", "Ostler or Ray's autoscaler could not be stopped."),
+    ("OSTLER-U042", "The store [belongs to another configuration](stores.md). The command changed nothing."),
+    (
+        "OSTLER-U043",
+        "The Ostler that answers [runs with another configuration](stores.md). The command changed nothing.",
+    ),
 ];
 
 #[test]

@@ -3,6 +3,8 @@
 use crate::args::{Format, RunArgs};
 use crate::configuration::Files;
 use crate::exit::{Exit, Trouble};
+use crate::leadership::keep_if_usable;
+use crate::owner::Claimant;
 use ostler_config::{Configuration, Overrides};
 use ostler_console::ReadModel;
 use ostler_console::Tokens;
@@ -38,8 +40,10 @@ pub(crate) fn run(args: RunArgs) -> Result<Exit, Trouble> {
     let down = format!("ostler down {}", args.configuration.to_shell());
     let listen = args.listen.map(|address| format!(" --listen {address}")).unwrap_or_default();
     let adopt_options = format!("{}{listen}", args.configuration.to_shell());
-    let files = Arc::new(Files::new(args.configuration, overrides));
+    let files = Arc::new(Files::new(args.configuration.clone(), overrides));
     let configuration = files.read().map_err(Trouble::Configuration)?;
+    let claimant = Claimant::new(&args.configuration, &configuration);
+    claimant.check(&configuration.store_to_run())?;
     runtime()?.block_on(async {
         if let Some(secret) = args.admin_token_secret {
             let needs_file =
@@ -50,6 +54,7 @@ pub(crate) fn run(args: RunArgs) -> Result<Exit, Trouble> {
         let reloads = ostler_daemon::watch(files);
         daemon(Daemon {
             configuration,
+            claimant: Some(claimant),
             reloads,
             record: args.record,
             down: Some(down),
@@ -63,6 +68,8 @@ pub(crate) fn run(args: RunArgs) -> Result<Exit, Trouble> {
 /// What the daemon needs to know, wherever its configuration comes from.
 pub(crate) struct Daemon {
     pub(crate) configuration: Configuration,
+    /// `None` if the configuration does not come from a file.
+    pub(crate) claimant: Option<Claimant>,
     pub(crate) reloads: Reloads,
     /// Directory for a record of every plan.
     pub(crate) record: Option<PathBuf>,
@@ -92,7 +99,7 @@ fn is_missing_in_shadow(configuration: &Configuration, admin_token_file: &Path) 
 }
 
 pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
-    let Daemon { configuration, reloads, record, down, adopt_options, take_over } = this;
+    let Daemon { configuration, claimant, reloads, record, down, adopt_options, take_over } = this;
     let shutdown = signalled()?;
     let mut shutdown = std::pin::pin!(shutdown);
     let heartbeat = Heartbeat::default();
@@ -114,7 +121,8 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
     let is_shadow = configuration.is_shadow();
     let store_config = configuration.store_to_run();
     let store_file = store_config.kubernetes.is_none().then(|| store_config.path.clone());
-    let standby = Arc::new(Standby::new(address, store_file));
+    let configuration_file = claimant.as_ref().map(|claimant| claimant.file.to_string());
+    let standby = Arc::new(Standby::new(address, store_file, configuration_file));
     if let Some(scraped) = crate::kuberay::metrics_listener(&configuration).await {
         tokio::spawn(ostler_console::serve_metrics(scraped, standby.clone(), until_true(stopped.clone())));
     }
@@ -127,8 +135,15 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
     let lease = ostler_daemon::lease(&store_config, &held);
     let take_store = async {
         let mut store = ostler_daemon::open_store(&store_config).await.map_err(trouble)?;
-        let term = ostler_daemon::acquire(&mut *store, lease).await.map_err(trouble)?;
-        let (store, term) = crate::leadership::with_same_sites(store, term, &configuration)?;
+        let acquired = ostler_daemon::acquire(&mut *store, lease).await;
+        // If an Ostler with another file has started at the same moment and won, the error should name that file.
+        if acquired.is_err()
+            && let Some(claimant) = &claimant
+        {
+            claimant.check(&store_config)?;
+        }
+        let term = acquired.map_err(trouble)?;
+        let (store, term) = keep_if_usable(store, term, &store_config, &configuration, claimant.as_ref())?;
         // Only now, because a standby may have waited for weeks.
         let followed = ostler_daemon::follow_node_pools(configuration, reloads).await.map_err(trouble)?;
         Ok::<_, Trouble>((store, term, followed))
@@ -141,6 +156,10 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
         Arc::new(Connections::new(Arc::new(RealOutside::default()), configuration).map_err(trouble)?);
     let takeover =
         ostler_daemon::Takeover::begin(connections.clone(), &*store, take_over).await.map_err(trouble)?;
+    // Only a start that has passed every check makes its file the owner.
+    if let Some(claimant) = &claimant {
+        claimant.record(&store_config);
+    }
     let options = Options {
         connections,
         store,

@@ -7,11 +7,12 @@ use crate::args::RunArgs;
 use crate::configuration::{ConfigurationArgs, Files};
 use crate::exit::{Exit, Trouble, say};
 use crate::out::Out;
-use crate::processes::{POLL, detached, running_ostler};
+use crate::owner::{self, Claimant};
+use crate::processes::{POLL, Process, detached, lock_holder};
 use clap::Args;
 use monitor::Monitor;
 use ostler_config::{Configuration, Overrides, ProviderConfig, WorkloadConfig, WorkloadKind};
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{Read, Seek, SeekFrom};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::os::unix::net::UnixDatagram;
@@ -21,10 +22,12 @@ use std::time::{Duration, Instant};
 
 /// How long Ostler may take until it runs. Taking over lists the provider, which may take two minutes.
 const PATIENCE: Duration = Duration::from_secs(180);
+/// How long to wait for another `ostler start`, which may stop three processes before it starts Ostler.
+const TURN_PATIENCE: Duration = Duration::from_secs(360);
 /// Of the log of an Ostler that did not start.
 const LOG_SHOWN: u64 = 8192;
-/// Ostler keeps these of its own, because the other commands must find the same store and cluster.
-const OWN_VARIABLES: [&str; 3] = ["HOME", "XDG_STATE_HOME", "RAY_ADDRESS"];
+/// Ostler keeps these of its own, because the other commands must find the same file, store and cluster.
+const OWN_VARIABLES: [&str; 4] = ["HOME", "PWD", "XDG_STATE_HOME", "RAY_ADDRESS"];
 
 /// Arguments of `ostler stop`.
 #[derive(Debug, Args)]
@@ -40,14 +43,23 @@ pub(crate) struct StopArgs {
 pub(crate) fn start(args: &RunArgs, out: &mut Out) -> Result<Exit, Trouble> {
     let overrides = Overrides { listen: args.listen, shadow: args.shadow, ..Overrides::default() };
     let configuration = read(&args.configuration, overrides)?;
+    let claimant = Claimant::new(&args.configuration, &configuration);
+    let store = configuration.store_to_run();
+    claimant.check(&store)?;
+    if let Some(dir) = store.path.parent() {
+        DirBuilder::new().recursive(true).mode(0o750).create(dir)?;
+    }
+
+    // Starts with one store take turns, so that the second one sees who has become the owner.
+    let log = store.path.with_extension("log");
+    let turn = wait_for_turn(&log)?;
+    let earlier_ostler = claimant.running_ostler(&store)?;
+
     let saved = monitor_file(&configuration);
     let running = running_monitor(&args.configuration, &configuration);
     let scales_ray = ray_workload(&configuration).is_some_and(|workload| workload.access().may_write());
     let replaced = running.as_ref().filter(|_| scales_ray);
     replaced.into_iter().try_for_each(Monitor::check_stoppable)?;
-    if let Some(dir) = configuration.store.path.parent() {
-        DirBuilder::new().recursive(true).mode(0o750).create(dir)?;
-    }
 
     let earlier = running.is_none().then(|| Monitor::saved(&saved)).flatten();
     let mut command = command(&configuration, running.as_ref().or(earlier.as_ref()))?;
@@ -56,9 +68,13 @@ pub(crate) fn start(args: &RunArgs, out: &mut Out) -> Result<Exit, Trouble> {
         command.arg("--take-over");
     }
 
-    stop_shadow(&configuration, out)?;
-    if !configuration.is_shadow() {
-        stop_ostler(&configuration, out)?;
+    if let Some(shadow) = own_shadow(&configuration, &claimant, out)? {
+        stop_shadow(shadow, &configuration, out)?;
+    }
+    if !configuration.is_shadow()
+        && let Some(ostler) = earlier_ostler
+    {
+        stop_ostler(ostler, &configuration, out)?;
     }
     if let Some(monitor) = replaced {
         monitor.save(&saved)?;
@@ -66,7 +82,6 @@ pub(crate) fn start(args: &RunArgs, out: &mut Out) -> Result<Exit, Trouble> {
         out.line("stopped Ray's autoscaler")?;
     }
 
-    let log = configuration.store_to_run().path.with_extension("log");
     let started = launch(command, &log);
     if started.is_err()
         && let Some(monitor) = replaced
@@ -75,6 +90,8 @@ pub(crate) fn start(args: &RunArgs, out: &mut Out) -> Result<Exit, Trouble> {
             .start()
             .map_or_else(|error| error.to_string(), |_| "Ray's autoscaler runs again".to_owned()));
     }
+
+    drop(turn);
 
     out.line(&format!("Ostler is running (process {}), with its log in {}", started?, log.display()))?;
     if configuration.is_shadow() {
@@ -90,17 +107,35 @@ pub(crate) fn start(args: &RunArgs, out: &mut Out) -> Result<Exit, Trouble> {
 /// Stops Ostler, and starts Ray's autoscaler again if `ostler start` stopped it.
 pub(crate) fn stop(args: &StopArgs, out: &mut Out) -> Result<Exit, Trouble> {
     let configuration = read(&args.configuration, Overrides::default())?;
-    let had_shadow = stop_shadow(&configuration, out)?;
-    if args.shadow && !had_shadow {
-        out.line("no shadow is running on this host")?;
+    let claimant = Claimant::new(&args.configuration, &configuration);
+    if args.shadow {
+        claimant.check(&configuration.store.of_shadow())?;
     }
+    let shadow = own_shadow(&configuration, &claimant, out)?;
+
     // Without a shadow of its own, a file with `shadow: true` belongs to a live Ostler that has reloaded it.
-    if args.shadow || had_shadow && configuration.is_shadow() {
+    let is_only_for_shadow = args.shadow || shadow.is_some() && configuration.is_shadow();
+    if !is_only_for_shadow {
+        claimant.check(&configuration.store)?;
+    }
+    match shadow {
+        Some(shadow) => stop_shadow(shadow, &configuration, out)?,
+        None if args.shadow => out.line("no shadow is running on this host")?,
+        None => {}
+    }
+    if is_only_for_shadow {
         return Ok(Exit::Done);
     }
 
-    if !stop_ostler(&configuration, out)? && !had_shadow {
-        out.line("Ostler is not running on this host")?;
+    match claimant.running_ostler(&configuration.store)? {
+        Some(ostler) => stop_ostler(ostler, &configuration, out)?,
+        None if shadow.is_none() => out.line("Ostler is not running on this host")?,
+        None => {}
+    }
+
+    // A file with a store in Kubernetes gets this far even if the saved monitor is that of another configuration.
+    if configuration.store.kubernetes.is_some() && claimant.other_owner_of(&configuration.store).is_some() {
+        return Ok(Exit::Done);
     }
     let saved = monitor_file(&configuration);
     let is_stopped = |monitor: &Monitor| Monitor::running().all(|other| other.gcs() != monitor.gcs());
@@ -130,20 +165,28 @@ fn monitor_file(configuration: &Configuration) -> PathBuf {
     configuration.store.path.with_extension("monitor")
 }
 
-/// Returns whether one was running.
-fn stop_ostler(configuration: &Configuration, out: &mut Out) -> Result<bool, Trouble> {
-    let Some(ostler) = running_ostler(&configuration.store)? else { return Ok(false) };
-    ostler.stop("Ostler")?;
-    out.line(&format!("stopped Ostler (process {}); its machines keep running", ostler.0))?;
-    Ok(true)
+fn stop_ostler(ostler: Process, configuration: &Configuration, out: &mut Out) -> Result<(), Trouble> {
+    owner::stop_ostler(ostler, &configuration.store)?;
+    Ok(out.line(&format!("stopped Ostler (process {}); its machines keep running", ostler.0))?)
 }
 
-/// Returns whether one was running.
-fn stop_shadow(configuration: &Configuration, out: &mut Out) -> Result<bool, Trouble> {
-    let Some(shadow) = running_ostler(&configuration.store.of_shadow())? else { return Ok(false) };
-    shadow.stop("Ostler")?;
-    out.line(&format!("stopped Ostler in shadow mode (process {})", shadow.0))?;
-    Ok(true)
+/// The running shadow of this configuration. That of another file must not keep a live Ostler from starting or stopping.
+fn own_shadow(
+    configuration: &Configuration,
+    claimant: &Claimant,
+    out: &mut Out,
+) -> Result<Option<Process>, Trouble> {
+    let store = configuration.store.of_shadow();
+    let Some(owner) = claimant.other_owner_of(&store) else { return claimant.running_ostler(&store) };
+    if lock_holder(&store.path).is_some() {
+        out.line(&format!("the shadow of {owner} keeps running"))?;
+    }
+    Ok(None)
+}
+
+fn stop_shadow(shadow: Process, configuration: &Configuration, out: &mut Out) -> Result<(), Trouble> {
+    owner::stop_ostler(shadow, &configuration.store.of_shadow())?;
+    Ok(out.line(&format!("stopped Ostler in shadow mode (process {})", shadow.0))?)
 }
 
 fn ray_workload(configuration: &Configuration) -> Option<&WorkloadConfig> {
@@ -199,11 +242,33 @@ fn command(configuration: &Configuration, monitor: Option<&Monitor>) -> Result<C
     Ok(command)
 }
 
+fn open_log(log: &Path) -> Result<File, Trouble> {
+    let file = File::options().append(true).create(true).mode(0o640).open(log);
+    file.map_err(|error| Trouble::NotStarted {
+        what: "Ostler",
+        reason: format!("{}: {error}", log.display()),
+    })
+}
+
+/// Waits until no other `ostler start` has a lock on the log, and takes it. Closing the returned file releases it.
+fn wait_for_turn(log: &Path) -> Result<File, Trouble> {
+    let file = open_log(log)?;
+    let begun = Instant::now();
+    // Any other error means that the log cannot be locked. The store's own lock still admits only one Ostler.
+    while matches!(file.try_lock(), Err(TryLockError::WouldBlock)) {
+        if begun.elapsed() > TURN_PATIENCE {
+            let reason = format!("another `ostler start` still holds a lock on {}", log.display());
+            return Err(Trouble::NotStarted { what: "Ostler", reason });
+        }
+        std::thread::sleep(POLL);
+    }
+    Ok(file)
+}
+
 /// Starts Ostler, waits until it reports that it runs, and returns the id of its process.
 fn launch(mut command: Command, log: &Path) -> Result<u32, Trouble> {
     let failed = |reason: String| Trouble::NotStarted { what: "Ostler", reason };
-    let output = File::options().append(true).create(true).mode(0o640).open(log);
-    let output = output.map_err(|error| failed(format!("{}: {error}", log.display())))?;
+    let output = open_log(log)?;
     let earlier = output.metadata()?.len();
     let notifications = Notifications::new()?;
     command.env("NOTIFY_SOCKET", &notifications.path).stderr(output);

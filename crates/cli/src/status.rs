@@ -77,6 +77,7 @@ pub(crate) fn status(args: &StatusArgs, out: &mut Out) -> Result<Exit, Trouble> 
 fn show(api: &Api, args: &StatusArgs, out: &mut Out) -> Result<(), Trouble> {
     let (status, leader) =
         if api.cluster().is_some() { (api.status()?, None) } else { api.status_and_leader()? };
+    crate::nearby::warn_of_other_ostler(api, &status, args.file.as_deref());
     if let Some(leader) = leader.filter(|_| args.format.format == Format::Text) {
         out.line(&format!("Standing by: {leader} leads, and this is its answer"))?;
     }
@@ -84,16 +85,17 @@ fn show(api: &Api, args: &StatusArgs, out: &mut Out) -> Result<(), Trouble> {
         Format::Json if args.watch => out.json_line(&status)?,
         Format::Json => out.json(&status)?,
         Format::Text => {
-            text(&view(&status), args.verbose, out)?;
+            text(&view(&status), status.configuration.as_deref(), args.verbose, out)?;
             days::text(&status, args.verbose, out)?;
         }
     }
     Ok(())
 }
 
-fn text(view: &View, verbose: bool, out: &mut Out) -> io::Result<()> {
+fn text(view: &View, configuration: Option<&str>, verbose: bool, out: &mut Out) -> io::Result<()> {
     let limit = if verbose { usize::MAX } else { ROWS_MAX };
     out.line(&format!("Ostler {}, running for {}", view.ostler, view.up))?;
+    out.lines(configuration.map(|path| format!("Configuration: {path}")))?;
     let problems = problems(view);
     if !problems.is_empty() {
         out.line("")?;

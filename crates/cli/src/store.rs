@@ -20,7 +20,13 @@ pub(crate) fn open(args: &StoreArgs) -> Result<Box<dyn Store>, Trouble> {
             let connection = Connection::default();
             Box::new(KubernetesStore::open(&connection, namespace, name, DEFAULT_JOURNAL_ENTRIES)?)
         }
-        None => Box::new(SqliteStore::open_to_read(&or_its_shadow(path))?),
+        None => {
+            let path = or_its_shadow(path);
+            if args.store.is_none() {
+                crate::nearby::warn_of_other_owner(&path);
+            }
+            Box::new(SqliteStore::open_to_read(&path)?)
+        }
     })
 }
 

@@ -27,6 +27,8 @@ pub struct Standby {
     failure: Mutex<Option<String>>,
     status: OnceLock<Arc<StatusStore>>,
     store: Option<PathBuf>,
+    /// The path of the configuration file, as the status shows it.
+    configuration: Option<String>,
 }
 
 impl Default for Standby {
@@ -38,16 +40,17 @@ impl Default for Standby {
             failure: Mutex::default(),
             status: OnceLock::new(),
             store: None,
+            configuration: None,
         }
     }
 }
 
 impl Standby {
     /// For a replica that listens on this address, with its store in this file if it is in one.
-    pub fn new(listen: SocketAddr, store: Option<PathBuf>) -> Self {
+    pub fn new(listen: SocketAddr, store: Option<PathBuf>, configuration: Option<String>) -> Self {
         let pod_address = || Some(SocketAddr::new(std::env::var(POD_IP).ok()?.parse().ok()?, listen.port()));
         let api = if listen.ip().is_unspecified() { pod_address() } else { Some(listen) };
-        Self { api, store, ..Self::default() }
+        Self { api, store, configuration, ..Self::default() }
     }
 
     /// Records why this Ostler does not lead yet.
@@ -92,7 +95,7 @@ impl Standby {
 
 impl ReadModel for Standby {
     fn status(&self) -> Status {
-        self.status.get().map_or_else(
+        let status = self.status.get().map_or_else(
             || Status {
                 format: Status::FORMAT,
                 ostler: env!("CARGO_PKG_VERSION").to_owned(),
@@ -102,7 +105,8 @@ impl ReadModel for Standby {
                 ..Status::default()
             },
             |status| status.status(),
-        )
+        );
+        Status { configuration: self.configuration.clone(), ..status }
     }
 
     fn counters(&self) -> Counters {

@@ -458,6 +458,7 @@ impl ReadModel for StatusStore {
         Status {
             format: Status::FORMAT,
             ostler: env!("CARGO_PKG_VERSION").to_owned(),
+            configuration: None,
             started_at: self.started_at,
             at: now(),
             notices,

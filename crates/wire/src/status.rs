@@ -15,6 +15,10 @@ pub struct Status {
     pub format: u32,
     /// The version of Ostler.
     pub ostler: String,
+    /// The absolute path of the configuration file, if Ostler runs with one. A backslash, or a byte that is not
+    /// UTF-8, is written as `\xNN`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub configuration: Option<String>,
     /// When it was started.
     pub started_at: Timestamp,
     /// Now.

@@ -4,7 +4,7 @@ use crate::site::{Cloud, Site};
 use ostler_testkit::ports::free_address;
 
 /// Stops what a failed test has left in the background.
-struct Started(Site);
+pub(crate) struct Started(pub(crate) Site);
 
 impl Drop for Started {
     fn drop(&mut self) {

@@ -28,6 +28,7 @@ mod replays;
 mod sim;
 mod site;
 mod starting;
+mod store_owner;
 mod terminal;
 mod world;
 

@@ -1,0 +1,216 @@
+//! A store belongs to one configuration file, its owner.
+//!
+//! The default store is named after the file, so `prod/ostler.yaml` and `staging/ostler.yaml` lead to the same one.
+//! They may also have the same API address. These checks keep a command with one file away from the other's Ostler.
+
+mod path;
+mod record;
+
+use crate::args::{Cli, Command};
+use crate::configuration::ConfigurationArgs;
+use crate::exit::{Trouble, say};
+use crate::processes::{Process, lock_holder};
+use clap::Parser;
+use ostler_config::{Configuration, ProviderConfig, StoreConfig};
+use ostler_wire::Status;
+use record::Record;
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::sync::Once;
+
+/// What identifies a configuration.
+#[derive(Debug, Clone)]
+pub(crate) struct ConfigurationFile {
+    /// Absolute, but possibly through symbolic links.
+    path: PathBuf,
+    /// The cluster's name, for a Ray cluster file. `ray up` copies that file, so its path does not identify it.
+    ray_cluster: Option<String>,
+}
+
+impl ConfigurationFile {
+    /// An `ostler.yaml` that the user has named.
+    pub(crate) fn at(file: &Path) -> Self {
+        Self { path: path::absolute(file, &path::current_dir()), ray_cluster: None }
+    }
+
+    /// A file that the user has named, and what was read from it.
+    pub(crate) fn loaded(file: &Path, is_ray: bool, configuration: &Configuration) -> Self {
+        let mut this = Self::at(file);
+        if is_ray {
+            this.ray_cluster = ray_cluster_name(configuration);
+        }
+        this
+    }
+
+    /// The file on the command line of an `ostler run` process that holds `store`.
+    fn of_process(process: Process, store: &Path) -> Option<Self> {
+        let Command::Run(run) = Cli::try_parse_from(process.arguments()).ok()?.command else { return None };
+        let current_dir = std::fs::read_link(process.path("cwd")).ok()?;
+
+        // The store of a Ray cluster file is `CLUSTER.db` or `CLUSTER.shadow.db`.
+        let mut ray_cluster = None;
+        if run.configuration.ray().is_some() {
+            let stem = store.file_stem()?.to_string_lossy();
+            ray_cluster = Some(stem.strip_suffix(".shadow").unwrap_or(&stem).to_owned());
+        }
+        Some(Self { path: path::absolute(run.configuration.path(), &current_dir), ray_cluster })
+    }
+
+    /// Whether `other` is a different configuration that still exists.
+    fn conflicts_with(&self, other: &Self) -> bool {
+        let is_same_ray_cluster = self.ray_cluster.is_some() && self.ray_cluster == other.ray_cluster;
+        !is_same_ray_cluster && path::exists(&other.path) && !path::is_same_file(&self.path, &other.path)
+    }
+
+    /// The owner of the store in the file `store`, if it conflicts with this configuration.
+    pub(crate) fn other_owner_of(&self, store: &Path) -> Option<Self> {
+        owner(store, lock_holder(store)).filter(|owner| self.conflicts_with(owner))
+    }
+
+    /// The file of the Ostler that sent this status, if it conflicts with this configuration.
+    pub(crate) fn other_file_in(&self, status: &Status) -> Option<Self> {
+        let theirs = Self { path: path::from_text(status.configuration.as_ref()?), ray_cluster: None };
+        self.conflicts_with(&theirs).then_some(theirs)
+    }
+
+    /// Refuses to act on the Ostler that sent this status, if it runs with another configuration.
+    pub(crate) fn check_answer(&self, status: &Status) -> Result<(), Trouble> {
+        match self.other_file_in(status) {
+            Some(theirs) => Err(Trouble::OtherOstler { theirs: theirs.to_string(), given: self.to_string() }),
+            None => Ok(()),
+        }
+    }
+}
+
+/// `cluster_name` as a Ray cluster file has it. The workload's name is not enough: it is `a-b` for `a b` and for `a/b`.
+fn ray_cluster_name(configuration: &Configuration) -> Option<String> {
+    match configuration.providers.values().next() {
+        Some(ProviderConfig::Ray(nodes)) => Some(nodes.cluster_name.clone()),
+        Some(ProviderConfig::Ssh(hosts)) => Some(hosts.site.clone()),
+        _ => Some(configuration.workloads.first()?.id.to_string()),
+    }
+}
+
+impl fmt::Display for ConfigurationFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&path::to_text(&self.path))
+    }
+}
+
+/// The configuration of a command that writes to a store or stops its Ostler.
+#[derive(Debug, Clone)]
+pub(crate) struct Claimant {
+    pub(crate) file: ConfigurationFile,
+    /// With `--store`, the user has chosen the store, whoever owns it.
+    has_store_flag: bool,
+    /// Replicas and administrators share a store in Kubernetes, each with their own copy of the file.
+    has_store_in_kubernetes: bool,
+}
+
+impl Claimant {
+    pub(crate) fn new(args: &ConfigurationArgs, configuration: &Configuration) -> Self {
+        Self {
+            file: ConfigurationFile::loaded(args.path(), args.ray().is_some(), configuration),
+            has_store_flag: args.has_store(),
+            has_store_in_kubernetes: configuration.store.kubernetes.is_some(),
+        }
+    }
+
+    /// Whether this command is never refused because of another file.
+    pub(crate) const fn is_exempt(&self) -> bool {
+        self.has_store_flag || self.has_store_in_kubernetes
+    }
+
+    /// Refuses a store that belongs to another configuration. It writes nothing.
+    pub(crate) fn check(&self, store: &StoreConfig) -> Result<(), Trouble> {
+        self.check_held_by(store, lock_holder(&store.path))
+    }
+
+    /// The same as [`Self::check`], once this process holds the store and the owner can no longer change.
+    pub(crate) fn check_as_holder(&self, store: &StoreConfig) -> Result<(), Trouble> {
+        self.check_held_by(store, None)
+    }
+
+    fn check_held_by(&self, store: &StoreConfig, holder: Option<Process>) -> Result<(), Trouble> {
+        if self.is_exempt() {
+            return Ok(());
+        }
+        match owner(&store.path, holder) {
+            Some(owner) if self.file.conflicts_with(&owner) => Err(Trouble::OtherOwner {
+                store: store.path.clone(),
+                owner: owner.to_string(),
+                given: self.file.to_string(),
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    /// The owner of `store` if that is another configuration, also for a file whose live store is in Kubernetes.
+    pub(crate) fn other_owner_of(&self, store: &StoreConfig) -> Option<ConfigurationFile> {
+        if self.has_store_flag {
+            return None;
+        }
+        self.file.other_owner_of(&store.path)
+    }
+
+    /// The `ostler run` process that holds the store.
+    ///
+    /// # Errors
+    /// The store belongs to another configuration, or the process is a service.
+    pub(crate) fn running_ostler(&self, store: &StoreConfig) -> Result<Option<Process>, Trouble> {
+        if store.kubernetes.is_some() {
+            return Ok(None);
+        }
+        let holder = lock_holder(&store.path);
+        self.check_held_by(store, holder)?;
+        if let Some(process) = holder {
+            process.check_not_a_service()?;
+        }
+        Ok(holder)
+    }
+
+    /// Makes this configuration the owner of a store that this process holds.
+    pub(crate) fn record(&self, store: &StoreConfig) {
+        if store.kubernetes.is_some() {
+            return;
+        }
+        let this_process = Process(std::process::id().cast_signed());
+        if let Err(error) = Record::write(&store.path, &self.file, this_process) {
+            let location = record::location(&store.path);
+            tracing::warn!(
+                "cannot write {}, so another configuration could take this store: {error}",
+                location.display()
+            );
+        }
+    }
+}
+
+/// Stops the Ostler that holds the store. One of release 0.6.0 has not recorded its file, so that is done here.
+pub(crate) fn stop_ostler(process: Process, store: &StoreConfig) -> Result<(), Trouble> {
+    let record = Record::read(&store.path).ok().flatten();
+    if let Some(file) = unrecorded_file(process, &store.path, record.as_ref()) {
+        let _ = Record::write(&store.path, &file, process); // A full disk must not prevent the stop.
+    }
+    process.stop("Ostler")
+}
+
+/// The configuration that the store belongs to. `holder` is the process that has the store's lock.
+fn owner(store: &Path, holder: Option<Process>) -> Option<ConfigurationFile> {
+    // A damaged record must not keep the owner itself from starting. The next start replaces it.
+    let record = Record::read(store).unwrap_or_else(|error| {
+        static WARNED: Once = Once::new();
+        WARNED
+            .call_once(|| say(&format!("warning: ignoring {}: {error}", record::location(store).display())));
+        None
+    });
+    let unrecorded = holder.and_then(|process| unrecorded_file(process, store, record.as_ref()));
+    unrecorded.or_else(|| record.map(|record| record.file()))
+}
+
+/// The file of a holder that did not write the record, because it is of release 0.6.0 or is just starting.
+fn unrecorded_file(holder: Process, store: &Path, record: Option<&Record>) -> Option<ConfigurationFile> {
+    if record.is_some_and(|record| record.process() == holder) {
+        return None;
+    }
+    ConfigurationFile::of_process(holder, store)
+}
