@@ -239,8 +239,9 @@ fn replace_nodes(args: &HandoverArgs, out: &mut Out) -> Result<Exit, Trouble> {
     if let Some(why) = &outcome.stopped {
         out.line(&format!("Stopped: {why}"))?;
     }
-    let is_done =
-        outcome.stopped.is_none() && (keep_nodes || outcome.left.is_empty() && outcome.problems.is_empty());
+    let is_done = outcome.stopped.is_none()
+        && !outcome.has_lost_budgets
+        && (keep_nodes || outcome.left.is_empty() && outcome.problems.is_empty());
     if !is_done {
         out.line("Repeat the command to continue.")?;
     }

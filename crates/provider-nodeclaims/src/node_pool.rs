@@ -1,6 +1,11 @@
 //! NodePools, and how they are stopped and restored. A stopped NodePool keeps its own limits and budgets in annotations.
 
+mod budgets;
+
+pub(crate) use budgets::{budgets, budgets_may_be_overwritten, is_for_all_reasons, is_zero};
+
 use crate::claim::DO_NOT_DISRUPT;
+use budgets::{BUDGETS, BUDGETS_AT_HANDOVER};
 use kube::api::{Api, ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
 use ostler_kube_client::KubeError;
@@ -10,7 +15,6 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
 const LIMITS: &str = "ostler.dev/limits";
-const BUDGETS: &str = "ostler.dev/budgets";
 /// Most limits stand in the spec as well as in [`LIMITS`]. This copy of the spec shows which of the two was edited.
 const LIMITS_AT_HANDOVER: &str = "ostler.dev/limits-at-handover";
 pub(crate) const DO_NOT_REPAIR: &str = "karpenter.sh/do-not-repair";
@@ -46,10 +50,7 @@ pub(crate) fn is_static(pool: &Value) -> bool {
 
 /// Whether Karpenter neither launches nor disrupts its nodes. The NodePool may also have been stopped by hand.
 pub(crate) fn is_stopped(pool: &Value) -> bool {
-    let is_total =
-        |budget: &Value| is_zero(budget) && budget["reasons"][0].is_null() && budget["schedule"].is_null();
-    let budgets = pool["spec"]["disruption"]["budgets"].as_array();
-    launches_nothing(pool) && budgets.is_some_and(|budgets| budgets.iter().any(is_total))
+    launches_nothing(pool) && budgets::block_all(&budgets::in_spec(pool))
 }
 
 /// Whether Karpenter's limit allows no node.
@@ -60,11 +61,11 @@ pub(crate) fn launches_nothing(pool: &Value) -> bool {
 
 /// Whether it is Ostler's to scale. It stays so if GitOps resets its spec, until the way back removes the annotations.
 pub(crate) fn is_handed_over(pool: &Value) -> bool {
-    has_saved_limits(pool) || is_stopped(pool)
+    has_annotation(pool, LIMITS) || is_stopped(pool)
 }
 
-fn has_saved_limits(pool: &Value) -> bool {
-    !pool["metadata"]["annotations"][LIMITS].is_null()
+fn has_annotation(pool: &Value, annotation: &str) -> bool {
+    !pool["metadata"]["annotations"][annotation].is_null()
 }
 
 /// Why a claim with this node class must not have the NodePool's name. A static NodePool deletes claims beyond its
@@ -75,7 +76,9 @@ pub(crate) fn objection(pool: Option<&Value>, class: &Value) -> Option<&'static 
         Some(pool) if !pool["metadata"]["deletionTimestamp"].is_null() => Some("is being deleted"),
         Some(pool) if is_static(pool) => Some("is static"),
         Some(pool) => {
-            (pool["spec"]["template"]["spec"]["nodeClassRef"] != *class).then_some("has another node class")
+            let own = &pool["spec"]["template"]["spec"]["nodeClassRef"];
+            let differs = ["group", "kind", "name"].into_iter().any(|key| own[key] != class[key]);
+            differs.then_some("has another node class")
         }
     }
 }
@@ -83,10 +86,6 @@ pub(crate) fn objection(pool: Option<&Value>, class: &Value) -> Option<&'static 
 pub(crate) fn owner_references(pool: &Value) -> Value {
     let (name, uid) = (&pool["metadata"]["name"], &pool["metadata"]["uid"]);
     json!([{"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "name": name, "uid": uid, "blockOwnerDeletion": true}])
-}
-
-fn stopping_budgets() -> Value {
-    json!([{"nodes": "0"}])
 }
 
 /// Its own limits, never the zero that stops it. What someone has changed since it was stopped counts as its own.
@@ -131,25 +130,6 @@ fn limits_in_spec(pool: &Value) -> Map<String, Value> {
     pool["spec"]["limits"].as_object().cloned().unwrap_or_default()
 }
 
-/// Its own budgets, never the one that stops it.
-///
-/// # Errors
-/// They are not known. The text says why, and what to do.
-pub(crate) fn budgets(pool: &Value) -> Result<Value, String> {
-    let in_spec = |pool: &Value| match &pool["spec"]["disruption"]["budgets"] {
-        Value::Null => json!([{"nodes": "10%"}]),
-        budgets => budgets.clone(),
-    };
-    if !is_handed_over(pool) || in_spec(pool) != stopping_budgets() {
-        return Ok(in_spec(pool));
-    }
-
-    match saved::<Vec<Map<String, Value>>>(pool, BUDGETS)? {
-        Some(budgets) => Ok(json!(budgets)),
-        None => last_applied(pool).as_ref().map(in_spec).ok_or_else(|| unsaved("budgets", BUDGETS)),
-    }
-}
-
 fn unsaved(what: &str, annotation: &str) -> String {
     format!("it was stopped without saving its {what}. Write them as JSON into its annotation {annotation}")
 }
@@ -159,18 +139,14 @@ pub(crate) fn unknown_settings(pool: &Value) -> Option<String> {
     limits(pool).err().or_else(|| budgets(pool).err())
 }
 
-/// Whether it has a budget of no nodes for this reason at all times.
-pub(crate) fn forbids(pool: &Value, reason: &str) -> bool {
-    let forbids = |budget: &Value| {
-        let covers =
-            budget["reasons"].as_array().is_none_or(|all| all.is_empty() || all.contains(&reason.into()));
-        covers && is_zero(budget) && budget["schedule"].is_null()
-    };
-    budgets(pool).ok().is_none_or(|budgets| budgets.as_array().into_iter().flatten().any(forbids))
+/// Whether a handover has saved its settings, and its budgets can no longer be read from them.
+pub(crate) fn has_lost_budgets(pool: &Value) -> bool {
+    (has_annotation(pool, LIMITS) || has_annotation(pool, BUDGETS)) && budgets(pool).is_err()
 }
 
-pub(crate) fn is_zero(budget: &Value) -> bool {
-    text(&budget["nodes"]).trim_end_matches('%').parse() == Ok(0)
+/// Whether it has a budget of no nodes for this reason at all times. Budgets that are not known forbid everything.
+pub(crate) fn forbids(pool: &Value, reason: &str) -> bool {
+    budgets(pool).ok().is_none_or(|own| budgets::block(&own, reason))
 }
 
 /// Whether Karpenter never removes its nodes, even empty ones.
@@ -192,13 +168,16 @@ pub(crate) fn marks_nodes(pool: &Value, annotation: &str) -> bool {
 /// What the NodePool's manifest needs so that a GitOps controller leaves it stopped. It is a merge patch, and applying it
 /// twice saves the same. Settings that are not known are not saved, so a damaged annotation stays for its author to correct.
 pub(crate) fn patch_for_git(pool: &Value) -> Value {
-    let mut patch = json!({"spec": spec(json!({(stopping_limit(pool)): "0"}), stopping_budgets())});
+    let mut patch = json!({"spec": spec(json!({(stopping_limit(pool)): "0"}), budgets::stopping())});
     for (annotation, own) in [(LIMITS, limits(pool).map(Value::from)), (BUDGETS, budgets(pool))] {
         if let Ok(own) = own {
             patch["metadata"]["annotations"][annotation] = own.to_string().into();
         }
     }
 
+    if let Some(own) = budgets(pool).ok().filter(budgets::look_like_defaulted_zero) {
+        patch["metadata"]["annotations"][BUDGETS_AT_HANDOVER] = own.to_string().into();
+    }
     if let Some(others) = other_limits(pool).filter(|others| !others.is_empty()) {
         patch["metadata"]["annotations"][LIMITS_AT_HANDOVER] = Value::from(others).to_string().into();
     }
@@ -212,12 +191,15 @@ fn other_limits(pool: &Value) -> Option<Map<String, Value>> {
     limits(pool).is_ok().then_some(others)
 }
 
-/// The merge patch that undoes [`patch_for_git`]; `None` if the NodePool is Karpenter's.
+/// The merge patch that undoes [`patch_for_git`]; `None` if there is nothing to undo.
+///
+/// If the NodePool's own budgets are not known, it restores only the limits. Karpenter then launches nodes and removes
+/// none, and the annotation of the budgets stays until a later way back can restore them.
 ///
 /// # Errors
-/// Its own limits or budgets are not known.
+/// Its own limits are not known. Its budgets must then stay at zero too, or Karpenter would remove nodes and launch none.
 pub(crate) fn reverse_patch(pool: &Value) -> Result<Option<Value>, String> {
-    if !is_handed_over(pool) {
+    if !is_handed_over(pool) && !has_annotation(pool, BUDGETS) {
         return Ok(None);
     }
 
@@ -225,8 +207,19 @@ pub(crate) fn reverse_patch(pool: &Value) -> Result<Option<Value>, String> {
     for key in limits_in_spec(pool).keys() {
         own_limits.entry(key).or_insert(Value::Null);
     }
-    let metadata = json!({"annotations": {(LIMITS): null, (BUDGETS): null, (LIMITS_AT_HANDOVER): null}});
-    Ok(Some(json!({"metadata": metadata, "spec": spec(own_limits.into(), budgets(pool)?)})))
+    let mut annotations = json!({(LIMITS): null, (LIMITS_AT_HANDOVER): null});
+    let Ok(own_budgets) = budgets(pool) else {
+        if !has_annotation(pool, BUDGETS) {
+            annotations[BUDGETS] = budgets::LOST.into();
+        }
+        return Ok(Some(json!({"metadata": {"annotations": annotations}, "spec": {"limits": own_limits}})));
+    };
+
+    annotations[BUDGETS] = Value::Null;
+    if has_annotation(pool, BUDGETS_AT_HANDOVER) {
+        annotations[BUDGETS_AT_HANDOVER] = Value::Null;
+    }
+    Ok(Some(json!({"metadata": {"annotations": annotations}, "spec": spec(own_limits.into(), own_budgets)})))
 }
 
 fn spec(limits: Value, budgets: Value) -> Value {
@@ -257,7 +250,7 @@ mod tests {
     use super::*;
 
     fn stopped(annotations: Value) -> Value {
-        let spec = spec(json!({"cpu": "0", "memory": "8Gi"}), stopping_budgets());
+        let spec = spec(json!({"cpu": "0", "memory": "8Gi"}), budgets::stopping());
         json!({"metadata": {"annotations": annotations}, "spec": spec})
     }
 
@@ -278,7 +271,13 @@ mod tests {
         ] {
             let pool = stopped(annotations);
             assert!(is_handed_over(&pool) && unknown_settings(&pool).is_some(), "{pool}");
-            assert!(reverse_patch(&pool).is_err() && !known_limits(&pool).contains_key("cpu"), "{pool}");
+            assert!(!known_limits(&pool).contains_key("cpu"), "{pool}");
+            match reverse_patch(&pool) {
+                Ok(patch) => {
+                    assert_eq!(patch.unwrap()["spec"], json!({"limits": {"cpu": null, "memory": "8Gi"}}))
+                }
+                Err(why) => assert_eq!(limits(&pool), Err(why)),
+            }
         }
         assert_eq!(patch_for_git(&stopped(json!({})))["metadata"], Value::Null);
     }

@@ -216,6 +216,30 @@ fn a_stopped_node_pool_gives_the_same_file() {
 }
 
 #[test]
+fn the_default_reasons_of_a_budget_change_nothing() {
+    let freeze = json!({"nodes": "0", "schedule": "0 0 * * sat", "duration": "48h"});
+    for budgets in [json!([{"nodes": "20%"}, freeze]), json!([{"nodes": "0"}])] {
+        let plain = node_pool(json!({"disruption": {"budgets": budgets}}));
+        for reasons in [["Empty", "Drifted", "Underutilized"], ["Underutilized", "Empty", "Drifted"]] {
+            let mut defaulted = plain.clone();
+            for budget in defaulted["spec"]["disruption"]["budgets"].as_array_mut().expect("a list") {
+                budget["reasons"] = json!(reasons);
+            }
+            assert_eq!(convert(&[defaulted], TABLE).0, convert(std::slice::from_ref(&plain), TABLE).0);
+        }
+    }
+}
+
+#[test]
+fn a_new_field_that_the_api_server_adds_to_a_budget_is_only_noted() {
+    let mut pool = node_pool(json!({"disruption": {"budgets": [{"nodes": "2", "scope": "NodePool"}]}}));
+    pool["metadata"]["uid"] = "1234".into();
+    let (converted, workload) = convert(&[pool], TABLE);
+    assert!(converted.text.contains("`scope` of a budget is left out"), "{}", converted.text);
+    assert_eq!(workload.policy.kubernetes().expect("Kubernetes").budgets[0].nodes, Share::Count(2));
+}
+
+#[test]
 fn no_protection_is_weakened_or_given_to_another_pool() {
     let zero = |reasons: &[&str]| json!({"disruption": {"budgets": [{"nodes": "0", "reasons": reasons}]}});
     // Whether its nodes are never removed, and whether only empty ones are.

@@ -36,6 +36,8 @@ struct Attempt {
     /// What it was made from.
     input: Value,
     problem: Option<String>,
+    /// Why it was converted without its budgets.
+    unknown_budgets: Option<String>,
 }
 
 impl Follower {
@@ -85,6 +87,7 @@ impl Follower {
             let same = earlier.remove(name(node_pool)).filter(|attempt| attempt.input == input);
             let attempt = same.unwrap_or_else(|| Attempt {
                 problem: self.convert(node_pool, look, now, &mut notes).err(),
+                unknown_budgets: node_pool::budgets(node_pool).err(),
                 input,
             });
             listed.insert(name(node_pool).to_owned(), attempt);
@@ -119,8 +122,11 @@ impl Follower {
         if last.is_none() && self.memory.0.len() >= POOLS_MAX {
             return Err(format!("Ostler follows at most {POOLS_MAX} NodePools"));
         }
-        if let Some(why) = node_pool::unknown_settings(node_pool) {
-            return Err(why);
+        node_pool::limits(node_pool)?;
+        // A saved zero may also be the user's own, so the last good budgets could remove nodes against their will. Such a
+        // NodePool is converted without budgets, which keeps all of its nodes.
+        if !node_pool::budgets_may_be_overwritten(node_pool) {
+            node_pool::budgets(node_pool)?;
         }
 
         let about_class =
@@ -249,8 +255,10 @@ impl Follower {
         let Some(listed) = &self.listed else { return all };
 
         for (name, attempt) in listed {
-            let Some(why) = &attempt.problem else { continue };
-            let meanwhile = if self.memory.0.contains_key(name) {
+            let Some(why) = attempt.problem.as_ref().or(attempt.unknown_budgets.as_ref()) else { continue };
+            let meanwhile = if attempt.problem.is_none() {
+                "keeps all of its nodes"
+            } else if self.memory.0.contains_key(name) {
                 "keeps its last good settings"
             } else {
                 "gets no node from Ostler"

@@ -256,3 +256,48 @@ fn the_stored_settings_of_format_1_open() {
         Memory::read(&stored.replace(r#""format":1"#, r#""format":2"#)).unwrap_err().contains("format 2")
     );
 }
+
+/// A stopped NodePool with these saved budgets, as the CRD of Karpenter 1.16 returns it.
+fn stopped_with_default_reasons(instance_type: &str, saved_budgets: &Value) -> Value {
+    let mut pool = node_pool("general", instance_type);
+    pool["metadata"]["annotations"] =
+        json!({"ostler.dev/limits": r#"{"cpu":"100"}"#, "ostler.dev/budgets": saved_budgets.to_string()});
+    pool["spec"]["limits"]["cpu"] = "0".into();
+    pool["spec"]["disruption"]["budgets"] =
+        json!([{"nodes": "0", "reasons": ["Empty", "Drifted", "Underutilized"]}]);
+    pool
+}
+
+#[test]
+fn an_upgrade_of_the_crd_changes_no_setting() {
+    for saved in [json!([{"nodes": "2"}]), json!([{"nodes": "0"}])] {
+        let upgraded = stopped_with_default_reasons("m7i.large", &saved);
+        let mut earlier = upgraded.clone();
+        earlier["spec"]["disruption"]["budgets"] = json!([{"nodes": "0"}]);
+
+        let mut follower = Follower::new(file(""), Memory::default());
+        follower.take(&Look::of(&cluster(&[earlier])), minute(0));
+        let before = follower.settings();
+        follower.take(&Look::of(&cluster(&[upgraded])), minute(1));
+        assert_eq!(follower.settings(), before);
+        assert!(before.warnings.is_empty(), "{:?}", before.warnings);
+    }
+}
+
+#[test]
+fn a_node_pool_with_overwritten_budgets_gets_nodes_keeps_them_and_is_reported() {
+    let zero = json!([{"nodes": "0", "reasons": ["Empty", "Drifted", "Underutilized"]}]);
+    let mut follower = Follower::new(file(""), Memory::default());
+    for instance_type in ["m7i.large", "r7i.large"] {
+        follower.take(&Look::of(&cluster(&[stopped_with_default_reasons(instance_type, &zero)])), minute(0));
+        let workload = follower.configuration().unwrap().workloads.remove(0);
+        assert_eq!(pool(&workload, "general").instance_type, instance_type);
+        assert!(workload.policy.kubernetes().unwrap().pools.values().all(|rules| rules.keep));
+
+        let warnings = follower.settings().warnings.concat();
+        assert!(
+            warnings.contains("keeps all of its nodes") && warnings.contains("budgets are lost"),
+            "{warnings}"
+        );
+    }
+}

@@ -67,6 +67,8 @@ pub struct Outcome {
     pub has_stopped_pools: bool,
     /// The NodePools that do not have exactly one autoscaler, each with the reason.
     pub problems: BTreeMap<String, String>,
+    /// The way back could not restore the budgets of a NodePool, which is among the problems.
+    pub has_lost_budgets: bool,
     /// Further lines for people.
     pub advice: Vec<String>,
     /// It was a way back after which Ostler keeps other NodePools.
@@ -229,7 +231,12 @@ impl Run<'_> {
 
     async fn restore(&mut self) -> Result<(), KubeError> {
         let restored = switch::restore(&self.client, &self.chosen).await?;
-        restored.patches.keys().for_each(|name| (self.say)(&format!("NodePool {name} is restored")));
+        for name in restored.patches.keys() {
+            let remark =
+                if restored.without_budgets.contains(name) { ", except for its budgets" } else { "" };
+            (self.say)(&format!("NodePool {name} is restored{remark}"));
+        }
+        self.outcome.has_lost_budgets = !restored.without_budgets.is_empty();
         if let Some(failure) = restored.failure {
             return Err(failure);
         }

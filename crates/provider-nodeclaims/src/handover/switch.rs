@@ -24,6 +24,8 @@ pub(super) type Problems = BTreeMap<String, String>;
 pub(super) struct Restored {
     /// The merge patch of each NodePool that was changed.
     pub(super) patches: BTreeMap<String, Value>,
+    /// The NodePools whose saved budgets are lost.
+    pub(super) without_budgets: Names,
     /// The first write that has failed. The other NodePools were restored nevertheless.
     pub(super) failure: Option<KubeError>,
 }
@@ -61,10 +63,13 @@ pub(super) async fn stop(client: &Client, chosen: &Names) -> Result<Vec<String>,
     Ok(patch_section("If GitOps manages the NodePools, add this to their manifests", &patches))
 }
 
-/// One whose own settings are not known stays stopped, and [`karpenters_problems`] says so.
+/// Restores as much of each NodePool as is known. [`karpenters_problems`] reports the rest.
 pub(super) async fn restore(client: &Client, chosen: &Names) -> Result<Restored, KubeError> {
     let mut restored = Restored::default();
     for pool in read(client).await?.among(chosen) {
+        if node_pool::has_lost_budgets(pool) {
+            restored.without_budgets.insert(name(pool).to_owned());
+        }
         let Ok(Some(patch)) = node_pool::reverse_patch(pool) else { continue };
         match node_pool::restore(client, pool, patch.clone()).await {
             Ok(()) => drop(restored.patches.insert(name(pool).to_owned(), patch)),
@@ -116,7 +121,7 @@ pub(super) async fn ostlers_problems(ostler: &Ostler, chosen: &Names) -> Result<
 
 pub(super) const NO_POOL: &str = "it is stopped, and Ostler has no pool for it";
 
-/// Why Karpenter launches nothing for these NodePools.
+/// Why Karpenter does not fully scale these NodePools.
 pub(super) async fn karpenters_problems(
     client: &Client,
     chosen: &Names,
@@ -127,6 +132,11 @@ pub(super) async fn karpenters_problems(
     let why_not = |pool: &Value| {
         if let Err(why) = node_pool::reverse_patch(pool) {
             return Some(format!("it is not restored, because {why}, or set them in its spec"));
+        }
+        if let Err(why) = node_pool::budgets(pool) {
+            return Some(format!(
+                "only its limits are restored, and Karpenter removes none of its nodes, because {why}, or set them in its spec"
+            ));
         }
         if node_pool::launches_nothing(pool) {
             return Some("its limit is 0, so Karpenter launches no nodes. Raise it, also in Git".to_owned());

@@ -36,8 +36,11 @@ pub(super) fn of_pool(source: &mut Source<'_>) -> Result<Vec<Value>, Invalid> {
             return Err(source
                 .invalid(&at("nodes"), "must be a number of nodes or a percentage, such as `5` or `10%`"));
         }
-        if let Some(key) = super::unknown(budget, &["nodes", "reasons", "schedule", "duration"]).next() {
-            return Err(source.invalid(&at(key), "is not a field of a budget"));
+        for key in super::unknown(budget, &["nodes", "reasons", "schedule", "duration"]) {
+            if !is_field_of_crd(source.object, key) {
+                return Err(source.invalid(&at(key), "is not a field of a budget"));
+            }
+            source.note(&format!("`{key}` of a budget is left out, because Ostler does not know it"));
         }
         let mut ours = json!({ "nodes": nodes });
         let reason =
@@ -49,7 +52,7 @@ pub(super) fn of_pool(source: &mut Source<'_>) -> Result<Vec<Value>, Invalid> {
         let reasons = reasons.ok_or_else(|| {
             source.invalid(&at("reasons"), "must be a list of Empty, Underutilized, Drifted and Unhealthy")
         })?;
-        if !reasons.is_empty() {
+        if !node_pool::is_for_all_reasons(budget) {
             ours["reasons"] = json!(reasons);
         }
         if budget["schedule"].is_null() {
@@ -83,6 +86,13 @@ pub(super) fn of_pool(source: &mut Source<'_>) -> Result<Vec<Value>, Invalid> {
         converted.push(json!({ "nodes": "0", "reasons": ["unready"] }));
     }
     Ok(converted)
+}
+
+/// Whether an API server has returned a budget with this field. It drops the fields that its CRD lacks, so this one is no
+/// typo, and may be a default of a newer Karpenter.
+fn is_field_of_crd(node_pool: &Value, field: &str) -> bool {
+    let mut budgets = node_pool["spec"]["disruption"]["budgets"].as_array().into_iter().flatten();
+    !node_pool["metadata"]["uid"].is_null() && budgets.any(|budget| !budget[field].is_null())
 }
 
 /// The budgets of a workload. Each applies only to the nodes of its own pool.

@@ -61,7 +61,11 @@ impl GiveBack {
     pub fn preview(&self) -> Vec<String> {
         let restored =
             self.pools.among(&self.chosen).filter_map(|pool| match node_pool::reverse_patch(pool) {
-                Ok(patch) => patch.map(|_| name(pool).to_owned()),
+                Ok(None) => None,
+                Ok(Some(_)) => Some(match node_pool::budgets(pool) {
+                    Ok(_) => name(pool).to_owned(),
+                    Err(why) => format!("{}: only its limits, because {why}", name(pool)),
+                }),
                 Err(why) => Some(format!("{}: not possible, because {why}", name(pool))),
             });
         let kept = &self.pools.names(node_pool::is_handed_over) - &self.chosen;
