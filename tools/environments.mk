@@ -27,6 +27,10 @@ controllers: kube-lab
 	$(call step,the controllers for the tests)
 	tools/controllers/build.sh
 
+# The CRDs of the oldest and the newest supported Karpenter.
+karpenter-crds:
+	tools/controllers/karpenter-crds.sh
+
 helm:
 	$(CONDA) $(CACHE)/helm-env kubernetes-helm==3.19.0
 
@@ -57,4 +61,4 @@ newest-ray-env:
 	tools/ray-env/make.sh $(NEWEST_RAY)
 
 .PHONY: lint-env image-packages slurm polars-env kube-lab controllers helm kubernetes-env oldest-kubernetes-env \
-	browser-env ssh-env moto-env ray-env newest-ray-env
+	karpenter-crds browser-env ssh-env moto-env ray-env newest-ray-env

@@ -45,11 +45,13 @@ async def ray(suite: Suite) -> None:
 
 
 async def kubernetes(suite: Suite) -> None:
-    system = await suite.program("system", "controllers", "helm", "moto-env", "ray-env")
+    system = await suite.program("system", "controllers", "karpenter-crds", "helm", "moto-env", "ray-env")
     cores = dict.fromkeys(["worlds", "machines", "kube_client", "kwok", "kube_lab"], CONTROL_PLANE)
     # The series against a mock run twenty Ostlers at once.
     series = {test: ALONE if "mock" in test else BUSY for test in system.module("following") if "::series_" in test}
-    others = [test for test in system.module("following") if test not in series]
+    # Each of these starts a control plane of its own.
+    with_crds = [test for test in system.module("following") if "::crds::" in test]
+    others = [test for test in system.module("following") if test not in series and test not in with_crds]
     # Moto and Karpenter keep a core busy for each of these tests, and that of the EKS page measures times.
     on_aws = {test: ALONE if "::eks::" in test else BUSY for test in system.module("karpenter_aws")}
     long_ones = [named_tests("kubernetes", system, share, [test], test) for test, share in series.items()]
@@ -61,6 +63,7 @@ async def kubernetes(suite: Suite) -> None:
     await suite.run(
         *sorted(long_ones, key=lambda job: -job.cores),
         named_tests("kubernetes", system, CONTROL_PLANE, others, "following"),
+        *(named_tests("kubernetes", system, CONTROL_PLANE, [test], test) for test in with_crds),
         *on_control_planes("kubernetes", system, system.module("kubernetes"), 3),
         *(module("kubernetes", system, name, share) for name, share in cores.items()),
         replace(module("kubernetes", system, "on_call", CONTROL_PLANE), user="namespace-root"),

@@ -41,6 +41,7 @@ impl Scene {
 
     async fn new() -> Self {
         let mut scene = Self::empty().await;
+        scene.mock.upgrade_crd();
         scene.start().await;
         scene
     }
@@ -114,6 +115,19 @@ async fn an_edit_takes_effect_in_time_and_renews_the_nodes_within_the_budget() {
         "{:?}",
         seen.faults
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_upgrade_of_the_crd_replaces_no_node_and_does_not_stop_scale_down() {
+    let mut scene = Scene::empty().await;
+    scene.start().await;
+    scene.mock.upgrade_crd();
+
+    // A restart makes sure that Ostler has read the NodePools again.
+    scene.nodes_stay().await;
+    scene.world.restart().await;
+    scene.nodes_stay().await;
+    assert!(!scene.world.status().await.contains("OSTLER-P627"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -11,6 +11,8 @@ pub(super) const CLASSES: [&str; 2] = ["default", "other"];
 pub(super) const VERSION: &str = "example.com/version";
 pub(super) const LIMITS: &str = "ostler.dev/limits";
 pub(super) const BUDGETS: &str = "ostler.dev/budgets";
+/// The CRD of Karpenter 1.16 gives these to every budget that has no reasons.
+pub(super) const DEFAULT_REASONS: [&str; 3] = ["Empty", "Drifted", "Underutilized"];
 
 pub(super) fn cores(instance_type: &str) -> u64 {
     if instance_type == LARGE { 8 } else { 4 }

@@ -1,6 +1,7 @@
 //! Ostler follows NodePools while people and programs change them, against a mock and against a real Karpenter.
 
 mod bad_input;
+mod crds;
 mod manifest;
 mod mock;
 mod series;
@@ -32,7 +33,7 @@ async fn series_against_a_mock() {
         async move {
             let _turn = turns.acquire().await;
             let mock = mock::Mock::start().await;
-            series::play(World::new(&mock.kubeconfig(), &mock.kubeconfig()).await, seed).await;
+            series::play(World::new(&mock.kubeconfig(), &mock.kubeconfig()).await, Some(&mock), seed).await;
         }
     };
 
@@ -52,6 +53,6 @@ async fn series_with_karpenter() {
     for seed in seeds(3) {
         let cluster = Cluster::new().await;
         let account = cluster.lab.kubeconfig_of("ostler", "ostler").await;
-        series::play(World::new(cluster.lab.kubeconfig(), &account).await, seed).await;
+        series::play(World::new(cluster.lab.kubeconfig(), &account).await, None, seed).await;
     }
 }

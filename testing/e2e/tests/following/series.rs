@@ -1,6 +1,7 @@
 //! Random steps, after which every pod has a node or an explanation, and no node is left over.
 
 use super::manifest::{BUDGETS, CLASSES, LARGE, LIMITS, Limit, Manifest, SMALL, cores};
+use super::mock::Mock;
 use super::watcher::Watcher;
 use super::world::{FOLLOW, World};
 use crate::machines::nodeclaims::KUBELETS;
@@ -71,15 +72,27 @@ struct Series {
     pruned: Vec<String>,
 }
 
+/// A mock gets the CRD of Karpenter 1.16 before the series, during it or never, each for a third of the seeds.
 #[allow(clippy::print_stdout, reason = "the counts show that the series has tested something")]
-pub(super) async fn play(mut world: World, seed: u64) {
+pub(super) async fn play(mut world: World, mock: Option<&Mock>, seed: u64) {
     world.story.push(format!("OSTLER_E2E_SEED={seed}"));
     let watcher = Watcher::start(&world.client);
     let mut series =
         Series { world, watcher, dice: Dice::of(seed), git: BTreeMap::new(), pruned: Vec::new() };
 
+    if let Some(mock) = mock
+        && seed.is_multiple_of(3)
+    {
+        series.upgrade_crd(mock);
+    }
     series.begin().await;
-    for _ in 0..STEPS {
+    for number in 0..STEPS as u64 {
+        if let Some(mock) = mock
+            && seed % 3 == 1
+            && number == seed % STEPS as u64
+        {
+            series.upgrade_crd(mock);
+        }
         let step = series.dice.one_of(&MIX);
         series.take(step).await;
         tokio::time::sleep(Duration::from_millis(series.dice.below(1500))).await;
@@ -99,7 +112,7 @@ pub(super) async fn play(mut world: World, seed: u64) {
 }
 
 /// Karpenter itself runs somewhere, so its cluster is never without a node. `handover` needs one for its questions.
-fn system_node() -> Value {
+pub(super) fn system_node() -> Value {
     let size = json!({"cpu": "2", "memory": "8Gi", "pods": "29"});
     json!({
         "apiVersion": "v1", "kind": "Node", "metadata": {"labels": {SITE: KUBELETS}},
@@ -122,6 +135,11 @@ impl Series {
         self.watcher.seen.lock().offered.insert(names[0].clone());
         self.world.hand_over(&names[0]).await;
         self.commit(&names[0], |manifest| manifest.is_stopped = true).await;
+    }
+
+    fn upgrade_crd(&mut self, mock: &Mock) {
+        self.world.story.push("the CRD is upgraded".to_owned());
+        mock.upgrade_crd();
     }
 
     async fn create(&mut self) -> String {

@@ -122,6 +122,13 @@ impl Controller {
     }
 }
 
+/// The directory with the CRDs of the supported releases of Karpenter, in the folders `oldest` and `newest`.
+pub fn karpenter_crds() -> PathBuf {
+    let place = super::built_by("tools/controllers/karpenter-crds.sh");
+    assert!(place.is_dir(), "there are no CRDs in {}: run `make karpenter-crds`", place.display());
+    place
+}
+
 /// What `make controllers` has built.
 fn place() -> PathBuf {
     let place = super::built_by("tools/controllers/build.sh");

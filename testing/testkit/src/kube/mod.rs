@@ -15,7 +15,7 @@ mod podlet;
 mod server;
 
 pub use audit::Request;
-pub use controller::Controller;
+pub use controller::{Controller, karpenter_crds};
 pub use lab::{Lab, Options, client_of, wait_until};
 pub use large::{Large, POOL as LARGE_POOL};
 pub use podlet::{Machine, Podlet};

@@ -55,6 +55,15 @@ impl Mock {
         self.home.path().join("kubeconfig")
     }
 
+    /// Installs the CRD of Karpenter 1.16. An API server adds defaults when it reads, so existing NodePools get them too.
+    pub(super) fn upgrade_crd(&self) {
+        let mut store = self.store.lock();
+        store.fills_in_reasons = true;
+        for node_pool in store.all("nodepools") {
+            store.put("nodepools", node_pool);
+        }
+    }
+
     /// From now on, each list of the NodePools has this status, and no items.
     pub(super) fn answer_node_pools_with(&self, status: Option<u16>) {
         self.store.lock().node_pools_answer = status;

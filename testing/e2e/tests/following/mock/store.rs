@@ -1,5 +1,6 @@
 //! The objects of the mock, and the history of their changes. Names are unique across namespaces.
 
+use crate::following::manifest::DEFAULT_REASONS;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use tokio::sync::watch;
@@ -23,6 +24,8 @@ pub(super) struct Store {
     pub(super) events: Vec<(String, Value)>,
     pub(super) changed: watch::Sender<()>,
     pub(super) node_pools_answer: Option<u16>,
+    /// Whether NodePools have the CRD of Karpenter 1.16.
+    pub(super) fills_in_reasons: bool,
 }
 
 pub(super) fn name(object: &Value) -> &str {
@@ -48,6 +51,15 @@ pub(crate) fn merge(object: &mut Value, patch: &Value) {
     }
 }
 
+fn fill_in_reasons(node_pool: &mut Value) {
+    let budgets = node_pool.pointer_mut("/spec/disruption/budgets").and_then(Value::as_array_mut);
+    for budget in budgets.into_iter().flatten() {
+        if budget["reasons"].is_null() {
+            budget["reasons"] = json!(DEFAULT_REASONS);
+        }
+    }
+}
+
 impl Store {
     pub(super) fn all(&self, resource: &str) -> Vec<Value> {
         self.objects.get(resource).into_iter().flat_map(BTreeMap::values).cloned().collect()
@@ -63,6 +75,9 @@ impl Store {
         if name(&object).is_empty() {
             let prefix = object["metadata"]["generateName"].as_str().unwrap_or_default();
             object["metadata"]["name"] = format!("{prefix}{version}").into();
+        }
+        if resource == "nodepools" && self.fills_in_reasons {
+            fill_in_reasons(&mut object);
         }
         let old = self.get(resource, name(&object));
         if old.as_ref() == Some(&object) {
