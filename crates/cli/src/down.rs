@@ -121,7 +121,7 @@ pub(crate) fn down(args: &DownArgs, out: &mut Out) -> Result<Exit, Trouble> {
     let work = async |held: &[Held], heartbeat| {
         end(configuration.clone(), &claimant, &targets, held, heartbeat, &args, out).await
     };
-    runtime.block_on(with_leases(&configuration, work))
+    crate::run::block_on_daemon(runtime, with_leases(&configuration, work))
 }
 
 async fn end(

@@ -72,7 +72,7 @@ pub(crate) fn run(args: KubeRayArgs) -> Result<Exit, Trouble> {
     }
     // If the parent is killed, nobody would start this process again.
     set_parent_process_death_signal(Some(Signal::KILL)).map_err(trouble)?;
-    runtime()?.block_on(async {
+    crate::run::block_on_daemon(runtime()?, async {
         let stopped = signalled()?;
         let _hangups = ignore_hangups()?;
         let prepared = tokio::select! {

@@ -28,6 +28,9 @@ use tokio::sync::watch;
 /// A child that a killed Ostler was starting keeps its sockets until its `exec`.
 const ADDRESS_PATIENCE: Duration = Duration::from_secs(2);
 
+/// How long a process that has stopped waits for its other threads, such as one that writes a recording.
+const THREADS_PATIENCE: Duration = Duration::from_secs(5);
+
 /// Runs until it is stopped.
 pub(crate) fn run(args: RunArgs) -> Result<Exit, Trouble> {
     start_log(args.log_format, "info");
@@ -44,7 +47,7 @@ pub(crate) fn run(args: RunArgs) -> Result<Exit, Trouble> {
     let configuration = files.read().map_err(Trouble::Configuration)?;
     let claimant = Claimant::new(&args.configuration, &configuration);
     claimant.check(&configuration.store_to_run())?;
-    runtime()?.block_on(async {
+    block_on_daemon(runtime()?, async {
         if let Some(secret) = args.admin_token_secret {
             let needs_file =
                 || Trouble::Usage("--admin-token-secret needs `api.admin_token_file`".to_owned());
@@ -84,6 +87,13 @@ pub(crate) struct Daemon {
 pub(crate) fn runtime() -> Result<Runtime, Trouble> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     runtime.map_err(|error| trouble(format!("the runtime cannot start: {error} [OSTLER-D010]")))
+}
+
+/// Runs a future that plans. Dropping the runtime instead would wait forever for a plan that hangs.
+pub(crate) fn block_on_daemon<T>(runtime: Runtime, daemon: impl Future<Output = T>) -> T {
+    let result = runtime.block_on(daemon);
+    runtime.shutdown_timeout(THREADS_PATIENCE);
+    result
 }
 
 /// A shadow may be given the file of a live Ostler, as when an upgrade of the chart ends shadow mode.
