@@ -99,8 +99,8 @@ fn text(view: &View, configuration: Option<&str>, verbose: bool, out: &mut Out) 
     let problems = problems(view);
     if !problems.is_empty() {
         out.line("")?;
-        // A replica that stands by has no workloads, and its notice is no problem.
-        if !view.workloads.is_empty() {
+        // A replica that stands by has no workloads, and its notice is no problem unless it has an error code.
+        if !view.workloads.is_empty() || problems.iter().any(|problem| problem.contains("[OSTLER-D")) {
             out.styled(BAD, "Problems")?;
         }
         // A refused configuration has several lines for each of its errors.

@@ -26,7 +26,7 @@ pub trait ReadModel: Send + Sync + Debug {
     /// `Ok` once every workload and provider has been observed, otherwise what is missing.
     fn ready(&self) -> Result<(), String>;
 
-    /// `Ok` as long as the planning loop works, otherwise since when it has been stuck.
+    /// The result of the liveness probe: `Ok` unless the process is stuck and should be restarted.
     fn alive(&self) -> Result<(), String> {
         Ok(())
     }
@@ -152,6 +152,8 @@ pub struct Counters {
     pub pods: BTreeMap<String, PodCounts>,
     /// How long ago each kind of object was last known to be current, by workload.
     pub ages: BTreeMap<String, Vec<(&'static str, Duration)>>,
+    /// How long each workload has been waiting for a plan to take effect.
+    pub plan_delays: BTreeMap<String, Duration>,
     /// By workload in shadow mode, and pool.
     pub shadow: BTreeMap<(String, String), ShadowCount>,
     /// The latest estimate for each workload in shadow mode.

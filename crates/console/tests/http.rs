@@ -292,6 +292,13 @@ async fn metrics_for_a_scraper() {
         # HELP ostler_plan_seconds Seconds spent planning.
         # TYPE ostler_plan_seconds counter
         ostler_plan_seconds_total 0.25
+        # HELP ostler_last_plan_timestamp_seconds Start time of the last plan that took effect, even if it changed nothing. Absent on a standby, and before the first plan.
+        # TYPE ostler_last_plan_timestamp_seconds gauge
+        ostler_last_plan_timestamp_seconds{workload="batch"} 1790007498.1
+        ostler_last_plan_timestamp_seconds{workload="demo"} 1790007499.7
+        # HELP ostler_plan_delay_seconds Seconds for which the workload has been waiting for a plan to take effect. Up to about 30 is normal in an idle cluster. Absent on a standby.
+        # TYPE ostler_plan_delay_seconds gauge
+        ostler_plan_delay_seconds{workload="demo"} 3.0
         # HELP ostler_commits Plans with changes that were committed to the store.
         # TYPE ostler_commits counter
         ostler_commits_total 41.0

@@ -132,6 +132,7 @@ pub async fn lead(
         tracing::info!(workload = %workload.id, term = got.term(), "this Ostler holds the Lease");
         held.push(got);
     }
+    standby.elected(std::time::Instant::now());
     Ok(held)
 }
 

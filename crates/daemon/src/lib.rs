@@ -54,6 +54,7 @@ mod status_store;
 mod store_writer;
 mod takeover;
 mod teardown;
+mod watchdog;
 mod words;
 mod wrong_cluster;
 

@@ -6,7 +6,7 @@ use crate::clock::micros;
 use crate::recordings::record;
 use ostler_engine::Input;
 use ostler_model::WorkloadId;
-use ostler_planner::Snapshot;
+use ostler_planner::{Plan, Snapshot};
 use ostler_wire::changes::Kind;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -15,9 +15,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
+/// Makes the plan for a snapshot. Tests pass a function that hangs or panics.
+pub(crate) type Planner = fn(&Snapshot) -> Plan;
+
 /// Plans, and records what was planned if told to.
 #[derive(Debug, Clone)]
 pub(crate) struct Planning {
+    planner: Planner,
     inputs: mpsc::Sender<Input>,
     /// Where every pass that changes something is recorded, and every change of a workload.
     record: Option<PathBuf>,
@@ -27,8 +31,13 @@ pub(crate) struct Planning {
 }
 
 impl Planning {
-    pub(crate) fn new(inputs: mpsc::Sender<Input>, record: Option<PathBuf>, rescue: PathBuf) -> Self {
-        Self { inputs, record, recorders: Arc::default(), rescue }
+    pub(crate) fn new(
+        planner: Planner,
+        inputs: mpsc::Sender<Input>,
+        record: Option<PathBuf>,
+        rescue: PathBuf,
+    ) -> Self {
+        Self { planner, inputs, record, recorders: Arc::default(), rescue }
     }
 
     /// Plans on a thread that may be busy for long. `took` hears how long it took.
@@ -40,7 +49,7 @@ impl Planning {
         let this = self.clone();
         tokio::task::spawn_blocking(move || {
             let begun = std::time::Instant::now();
-            let planned = catch_unwind(AssertUnwindSafe(|| ostler_planner::plan(&snapshot)));
+            let planned = catch_unwind(AssertUnwindSafe(|| (this.planner)(&snapshot)));
             took(begun.elapsed());
             let workload = snapshot.workload.clone();
             tracing::debug!(%workload, micros = micros(begun), "planned");

@@ -11,7 +11,7 @@ use crate::heartbeat::{BEAT_EVERY, Heartbeat};
 use crate::idle_stop::IdleHooks;
 use crate::kubernetes::Claims;
 use crate::offers;
-use crate::planning::Planning;
+use crate::planning::{Planner, Planning};
 use crate::publisher::{Publisher, published};
 use crate::reload::{self, Reloads};
 use crate::request_broker::RequestBroker;
@@ -30,6 +30,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Instant;
 use tokio::sync::mpsc;
 
 /// Inputs that wait. A source that is faster than the loop waits for it.
@@ -65,6 +66,15 @@ pub struct Options {
 /// # Errors
 /// [`DaemonError`] when it cannot begin or go on; nothing was launched by the attempt.
 pub async fn run(
+    options: Options,
+    on_status: impl FnOnce(Arc<StatusStore>),
+    shutdown: impl Future<Output = ()>,
+) -> Result<(), DaemonError> {
+    run_with_planner(ostler_planner::plan, options, on_status, shutdown).await
+}
+
+async fn run_with_planner(
+    planner: Planner,
     mut options: Options,
     on_status: impl FnOnce(Arc<StatusStore>),
     shutdown: impl Future<Output = ()>,
@@ -96,7 +106,7 @@ pub async fn run(
     let mut shell = Shell {
         engine: Engine::new(),
         executor: Executor::new(options.connections.clone(), options.claims, sender.clone()),
-        planning: Planning::new(sender.clone(), options.record, options.rescue),
+        planning: Planning::new(planner, sender.clone(), options.record, options.rescue),
         publisher: Publisher::new(options.connections.clone()),
         sources: Sources::new(options.connections.clone(), sender),
         connections: options.connections,
@@ -143,7 +153,7 @@ pub async fn run(
                 shell.wake_at = None;
                 shell.handle(Input::Tick);
             }
-            _ = beat.tick() => shell.status.keep_archive(),
+            _ = beat.tick() => shell.each_second(),
             error = &mut lost => break Err(error.unwrap_or(DaemonError::Part("the thread that writes the store"))),
             () = &mut shutdown => break Ok(()),
         }
@@ -184,6 +194,14 @@ impl Shell {
     /// Everything that began ends by itself or with its task.
     fn stop(self) -> StoreWriter {
         self.store_writer
+    }
+
+    fn each_second(&self) {
+        self.status.keep_archive();
+        let new_problems = self.status.watchdog.lock().tick(Instant::now());
+        for problem in new_problems {
+            tracing::warn!("{problem}");
+        }
     }
 
     fn configured(&mut self) {
@@ -243,7 +261,8 @@ impl Shell {
         self.keep_offerings(&input);
         self.follow_selectors(&input);
         self.status.seen(&input);
-        let begun = std::time::Instant::now();
+        self.status.watchdog.lock().note_input(Instant::now(), &input);
+        let begun = Instant::now();
         let outputs = self.engine.handle(now(), input);
         if outputs.iter().any(|output| matches!(output, Output::Plan { .. })) {
             tracing::debug!(micros = crate::clock::micros(begun), "took a snapshot");
@@ -300,6 +319,7 @@ impl Shell {
     }
 
     fn act(&mut self, output: Output) {
+        self.status.watchdog.lock().note_output(Instant::now(), &output);
         match output {
             Output::Load { workload } => self.store_writer.load(workload),
             Output::Plan { snapshot } => {
@@ -409,3 +429,6 @@ impl Shell {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

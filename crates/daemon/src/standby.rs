@@ -3,6 +3,7 @@
 use crate::clock::now;
 use crate::status_store::StatusStore;
 use crate::store_writer::{host_name, process_name};
+use crate::watchdog::LONG_WAIT;
 use ostler_console::{Admin, Counters, Journal, JournalLine, ReadModel, Role, journal_in_file};
 use ostler_model::Timestamp;
 use ostler_wire::Status;
@@ -12,6 +13,7 @@ use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
 /// The variable with the address of a replica that listens on all of its addresses.
 const POD_IP: &str = "OSTLER_POD_IP";
@@ -25,6 +27,8 @@ pub struct Standby {
     /// The leader's name, and the address of its API.
     leader: Mutex<Option<(String, Option<SocketAddr>)>>,
     failure: Mutex<Option<String>>,
+    /// When this replica had all of its Leases, and began to start as the leader.
+    elected_at: OnceLock<Instant>,
     status: OnceLock<Arc<StatusStore>>,
     store: Option<PathBuf>,
     /// The path of the configuration file, as the status shows it.
@@ -38,6 +42,7 @@ impl Default for Standby {
             api: None,
             leader: Mutex::default(),
             failure: Mutex::default(),
+            elected_at: OnceLock::new(),
             status: OnceLock::new(),
             store: None,
             configuration: None,
@@ -71,6 +76,13 @@ impl Standby {
         }
     }
 
+    /// Records that this replica holds all of its Leases, and no longer waits for another one.
+    pub(crate) fn elected(&self, now: Instant) {
+        let _ = self.elected_at.set(now); // it is elected only once
+        *self.leader.lock() = None;
+        *self.failure.lock() = None;
+    }
+
     /// Returns why the last request for the Lease failed, if it did.
     pub fn failure(&self) -> Option<String> {
         self.failure.lock().clone()
@@ -81,7 +93,14 @@ impl Standby {
         let _ = self.status.set(status); // it leads only once
     }
 
-    fn notice(&self) -> String {
+    fn notice(&self, now: Instant) -> String {
+        let starting_for = self.elected_at.get().map(|&at| now.saturating_duration_since(at));
+        if let Some(time) = starting_for.filter(|time| *time >= LONG_WAIT) {
+            return format!(
+                "Starting for {} s, and nothing is scaled meanwhile. Check the log, the store and the API server [OSTLER-D041]",
+                time.as_secs()
+            );
+        }
         if let Some(failure) = self.failure() {
             return format!("Waiting for the API server: {failure}");
         }
@@ -101,7 +120,7 @@ impl ReadModel for Standby {
                 ostler: env!("CARGO_PKG_VERSION").to_owned(),
                 started_at: self.started_at,
                 at: now(),
-                notices: vec![self.notice()],
+                notices: vec![self.notice(Instant::now())],
                 ..Status::default()
             },
             |status| status.status(),
@@ -149,7 +168,7 @@ impl ReadModel for Standby {
             return Role::Leader { name: process_name() };
         }
         let leader = self.leader.lock().clone().and_then(|(name, api)| Some((name, api?)));
-        Role::Standby { notice: self.notice(), leader }
+        Role::Standby { notice: self.notice(Instant::now()), leader }
     }
 
     fn handover_answer(&self) -> serde_json::Value {
@@ -162,5 +181,26 @@ impl ReadModel for Standby {
 
     fn recent(&self) -> Vec<JournalLine> {
         self.status.get().map(|status| status.recent()).unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    #[test]
+    fn a_start_that_does_not_end_is_reported_but_passes_the_liveness_probe() {
+        let begun = Instant::now();
+        let after = |seconds| begun + Duration::from_secs(seconds);
+        let standby = Standby::default();
+        standby.note(Wait::Holder { name: "other".to_owned(), api: None });
+        assert_eq!(standby.notice(after(3600)), "Standing by: other leads");
+
+        standby.elected(after(3600));
+        assert_eq!(standby.notice(after(3659)), "Starting");
+        let notice = standby.notice(after(3660));
+        assert!(notice.starts_with("Starting for 60 s") && notice.ends_with("[OSTLER-D041]"), "{notice}");
+        assert_eq!(standby.alive(), Ok(()));
     }
 }

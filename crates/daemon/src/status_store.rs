@@ -8,6 +8,7 @@ use crate::heartbeat::Heartbeat;
 use crate::savings::{self, History};
 use crate::shadow::Counted;
 use crate::store_writer::JournalReader;
+use crate::watchdog::Watchdog;
 use ostler_config::WorkloadConfig;
 use ostler_console::{Counters, Journal, JournalLine, ReadModel, Wording, left_alone};
 use ostler_engine::Input;
@@ -24,7 +25,7 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
 /// What is known.
@@ -36,6 +37,7 @@ pub struct StatusStore {
     pub(crate) journal: OnceLock<Arc<JournalReader>>,
     /// A shadow's latest answer to `ostler handover`.
     pub(crate) handover_answer: Mutex<serde_json::Value>,
+    pub(crate) watchdog: Mutex<Watchdog>,
     heartbeat: Heartbeat,
     started_at: Timestamp,
     state: Mutex<State>,
@@ -87,6 +89,7 @@ impl StatusStore {
             archivist: Archivist::default(),
             journal: OnceLock::new(),
             handover_answer: Mutex::default(),
+            watchdog: Mutex::new(Watchdog::new(Instant::now())),
             heartbeat,
             started_at: now(),
             state: Mutex::default(),
@@ -190,12 +193,7 @@ impl StatusStore {
 
     pub(crate) fn estimated(&self, workload: &WorkloadId, estimate: &Savings) {
         let State { savings, counters, .. } = &mut *self.learn();
-        savings.entry(workload.clone()).or_default().add(
-            counters,
-            workload,
-            estimate,
-            std::time::Instant::now(),
-        );
+        savings.entry(workload.clone()).or_default().add(counters, workload, estimate, Instant::now());
     }
 
     /// Records the evictions since the last call, and counts the cost until now.
@@ -418,10 +416,11 @@ impl ReadModel for StatusStore {
     }
 
     fn status(&self) -> Status {
+        let mut notices = self.watchdog.lock().problems();
         let state = self.state.lock();
         let workloads: Vec<Known> = state.workloads.values().cloned().collect();
         let providers = state.providers.values().cloned().collect();
-        let mut notices = state.notices();
+        notices.extend(state.notices());
         let takes_actions =
             self.connections.config().is_some_and(|config| config.api.admin_token_file.is_some());
         for (workload, plan) in
@@ -469,6 +468,7 @@ impl ReadModel for StatusStore {
     }
 
     fn counters(&self) -> Counters {
+        let plan_delays = self.watchdog.lock().delays(Instant::now());
         let state = self.state.lock();
         let pods = state
             .workloads
@@ -481,16 +481,21 @@ impl ReadModel for StatusStore {
         Counters {
             pods: pods.collect(),
             ages: ages.collect(),
+            plan_delays,
             costs: self.archivist.costs(),
             ..state.counters.clone()
         }
     }
 
     fn alive(&self) -> Result<(), String> {
-        match self.heartbeat.hangs_for() {
-            Some(time) => Err(format!("the main loop has been stuck for {} s", time.as_secs())),
-            None => Ok(()),
+        if let Some(time) = self.heartbeat.hangs_for() {
+            return Err(format!("the main loop has been stuck for {} s", time.as_secs()));
         }
+        // This answer needs no token, so it does not name the workloads.
+        if self.watchdog.lock().is_stuck() {
+            return Err("planning has hung or failed for at least 10 minutes".to_owned());
+        }
+        Ok(())
     }
 
     fn version(&self) -> u64 {

@@ -12,6 +12,7 @@ mod converted_savings;
 mod days;
 mod encodings;
 mod hostile;
+mod hung_plan;
 mod japanese;
 mod journal;
 mod kuberay;

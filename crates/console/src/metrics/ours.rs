@@ -23,6 +23,18 @@ metrics! {
     "ostler_passes" Counter [] "Planning passes." => |f, s| s.add(&[], f.counters.passes as f64);
     "ostler_passes_failed" Counter [] "Planning passes that failed or whose plan was rejected. Each is a bug in Ostler." => |f, s| s.add(&[], f.counters.passes_failed as f64);
     "ostler_plan_seconds" Counter [] "Seconds spent planning." => |f, s| s.add(&[], f.counters.plan_seconds);
+    "ostler_last_plan_timestamp_seconds" Gauge ["workload"] "Start time of the last plan that took effect, even if it changed nothing. Absent on a standby, and before the first plan." => |f, s| {
+        for workload in &f.status.workloads {
+            if let Some(report) = &workload.report {
+                s.add(&[workload.workload.as_str()], seconds(report.at.0));
+            }
+        }
+    };
+    "ostler_plan_delay_seconds" Gauge ["workload"] "Seconds for which the workload has been waiting for a plan to take effect. Up to about 30 is normal in an idle cluster. Absent on a standby." => |f, s| {
+        for (workload, delay) in &f.counters.plan_delays {
+            s.add(&[workload], delay.as_secs_f64());
+        }
+    };
     "ostler_commits" Counter [] "Plans with changes that were committed to the store." => |f, s| s.add(&[], f.counters.commits as f64);
     "ostler_commits_refused" Counter [] "Commits that the store rejected." => |f, s| s.add(&[], f.counters.commits_refused as f64);
     "ostler_looks_failed" Counter [] "Failed observations of workloads and providers." => |f, s| s.add(&[], f.counters.looks_failed as f64);

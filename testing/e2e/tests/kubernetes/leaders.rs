@@ -65,6 +65,37 @@ async fn the_second_takes_over_from_one_that_was_killed() {
     world.finish(&[]).await;
 }
 
+/// A kubelet sends SIGTERM when the liveness probe fails. The second must not have to wait for the Lease to expire.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_second_takes_over_from_one_that_is_stopped_while_its_plan_hangs() {
+    let pools = [Pool::of("general", 5)];
+    let mut world = World::without_ostler(&pools).await;
+    let mut config = world.config(&pools, json!({"lease": {"name": "lead", "duration": "10m"}}));
+    config["store"]["kubernetes"] =
+        json!({"kubeconfig": world.lab.kubeconfig(), "namespace": world.namespace});
+    let mut first = Ostler::new();
+    first.configure(config.clone());
+    world.ostler.configure(config);
+
+    // The planning thread writes each recording to this path first, and nobody reads from the pipe.
+    let plans = first.path("plans");
+    std::fs::create_dir(&plans).expect("a directory");
+    let made = std::process::Command::new("mkfifo").arg(plans.join(".prod.part")).status();
+    assert!(made.expect("mkfifo runs").success());
+    first.start(&["--record", &plans.display().to_string()]);
+    first.until_said(LEADS).await;
+    world.start();
+    world.ostler.until_said("standing by").await;
+    world.deploy(Deployment::of("web", 1, "3")).await;
+
+    // The standby forwards the request to the leader.
+    world.until_ostler_says("status", "Workload prod is not being scaled: its plan has been running").await;
+    assert!(world.ostler.get("/healthz").is_ok());
+    first.stop();
+    world.until("the second launches a node", |seen| seen.running("web") == 1).await;
+    world.finish(&[]).await;
+}
+
 /// The first sleeps from the moment at which it has seen a pod that needs a node, over the end of its term. The two
 /// have stores of their own, as on two hosts: nothing but the Lease stands between them.
 #[tokio::test(flavor = "multi_thread")]
