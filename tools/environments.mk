@@ -34,6 +34,10 @@ karpenter-crds:
 helm:
 	$(CONDA) $(CACHE)/helm-env kubernetes-helm==3.19.0
 
+# promtool, which tests the alert rules. Older releases of Debian have it in the package of the server.
+prometheus-env:
+	tools/debian/unpack.sh $(CACHE)/$@ $$(apt-cache show promtool >/dev/null 2>&1 && echo promtool || echo prometheus)
+
 kubernetes-env:
 	$(CONDA) $(CACHE)/$@ kubernetes-{server,client}==1.34.3 etcd==3.4.16
 
@@ -61,4 +65,4 @@ newest-ray-env:
 	tools/ray-env/make.sh $(NEWEST_RAY)
 
 .PHONY: lint-env image-packages slurm polars-env kube-lab controllers helm kubernetes-env oldest-kubernetes-env \
-	karpenter-crds browser-env ssh-env moto-env ray-env newest-ray-env
+	karpenter-crds prometheus-env browser-env ssh-env moto-env ray-env newest-ray-env

@@ -45,7 +45,8 @@ async def ray(suite: Suite) -> None:
 
 
 async def kubernetes(suite: Suite) -> None:
-    system = await suite.program("system", "controllers", "karpenter-crds", "helm", "moto-env", "ray-env")
+    needs = ["controllers", "karpenter-crds", "helm", "moto-env", "ray-env", "prometheus-env"]
+    system = await suite.program("system", *needs)
     cores = dict.fromkeys(["worlds", "machines", "kube_client", "kwok", "kube_lab"], CONTROL_PLANE)
     # The series against a mock run twenty Ostlers at once.
     series = {test: ALONE if "mock" in test else BUSY for test in system.module("following") if "::series_" in test}
@@ -60,6 +61,7 @@ async def kubernetes(suite: Suite) -> None:
         replace(named_tests("kubernetes", system, share, [test], test), user="namespace-root")
         for test, share in on_aws.items()
     ]
+    promtool = CACHE / "prometheus-env/bin/promtool"
     await suite.run(
         *sorted(long_ones, key=lambda job: -job.cores),
         named_tests("kubernetes", system, CONTROL_PLANE, others, "following"),
@@ -68,6 +70,7 @@ async def kubernetes(suite: Suite) -> None:
         *(module("kubernetes", system, name, share) for name, share in cores.items()),
         replace(module("kubernetes", system, "on_call", CONTROL_PLANE), user="namespace-root"),
         Job("kubernetes", "oracle-karpenter", ["make", "oracle-karpenter", "SMALLEST=1"]),
+        Job("kubernetes", "the alert rules", [promtool, "test", "rules", "xtask/tests/alerts.yaml"], LIGHT),
     )
 
 

@@ -7,6 +7,22 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations: {summary: No Ostler is running. The cluster neither grows nor shrinks.}
+      - alert: OstlerNotPlanning
+        expr: ostler_plan_delay_seconds > 180
+        for: 2m
+        labels: {severity: critical}
+        annotations: {summary: "No plan has taken effect for workload {{ $labels.workload }} for 5 minutes, so it is not scaled."}
+      # The replicas of one Ostler share a namespace and a job. The range bridges the gaps of replicas that crash.
+      - alert: OstlerNoWorkingLeader
+        expr: count by (namespace, job) (max_over_time(ostler_build_info[4m])) unless on (namespace, job) ostler_last_plan_timestamp_seconds
+        for: 5m
+        labels: {severity: critical}
+        annotations: {summary: "Ostler is running, but no replica leads and has made a plan. The cluster neither grows nor shrinks."}
+      # The start time also changes when a replica becomes the leader, so one failover counts two or three times.
+      - alert: OstlerKeepsRestarting
+        expr: sum by (namespace, job) (changes(ostler_start_time_seconds[30m])) > 4
+        labels: {severity: critical}
+        annotations: {summary: "Ostler has restarted several times in 30 minutes, and does not scale while it starts."}
       - alert: OstlerCannotSeeWorkload
         expr: ostler_workload_up == 0
         for: 5m
