@@ -62,6 +62,11 @@ pub trait ReadModel: Send + Sync + Debug {
         Role::Leader { name: String::new() }
     }
 
+    /// The problem to report, if this replica holds the Lease and has been starting for unusually long.
+    fn slow_start(&self) -> Option<String> {
+        None
+    }
+
     /// Who takes actions, if this Ostler leads.
     fn admin(&self) -> Option<&dyn Admin> {
         None

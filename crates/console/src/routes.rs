@@ -222,7 +222,12 @@ async fn in_words(State(shared): Model) -> Response {
 async fn healthz(State(shared): Model) -> Result<Response, Problem> {
     shared.model.alive().map_err(problem::not_alive)?;
     let leads = matches!(shared.model.role(), Role::Leader { .. });
-    Ok(Json(json!({"alive": true, "leads": leads})).into_response())
+    let mut health = json!({"alive": true, "leads": leads});
+    // Commands look for the leader through this route, so they learn here why there is none.
+    if let Some(problem) = shared.model.slow_start() {
+        health["problem"] = problem.into();
+    }
+    Ok(Json(health).into_response())
 }
 
 async fn readyz(State(shared): Model) -> Result<Response, Problem> {

@@ -93,13 +93,20 @@ impl Standby {
         let _ = self.status.set(status); // it leads only once
     }
 
+    fn slow_start_at(&self, now: Instant) -> Option<String> {
+        let starting_for = now.saturating_duration_since(*self.elected_at.get()?);
+        if self.status.get().is_some() || starting_for < LONG_WAIT {
+            return None;
+        }
+        Some(format!(
+            "Starting for {} s, and nothing is scaled meanwhile. Check the log, the store and the API server [OSTLER-D041]",
+            starting_for.as_secs()
+        ))
+    }
+
     fn notice(&self, now: Instant) -> String {
-        let starting_for = self.elected_at.get().map(|&at| now.saturating_duration_since(at));
-        if let Some(time) = starting_for.filter(|time| *time >= LONG_WAIT) {
-            return format!(
-                "Starting for {} s, and nothing is scaled meanwhile. Check the log, the store and the API server [OSTLER-D041]",
-                time.as_secs()
-            );
+        if let Some(problem) = self.slow_start_at(now) {
+            return problem;
         }
         if let Some(failure) = self.failure() {
             return format!("Waiting for the API server: {failure}");
@@ -171,6 +178,10 @@ impl ReadModel for Standby {
         Role::Standby { notice: self.notice(Instant::now()), leader }
     }
 
+    fn slow_start(&self) -> Option<String> {
+        self.slow_start_at(Instant::now())
+    }
+
     fn handover_answer(&self) -> serde_json::Value {
         self.status.get().map(|status| status.handover_answer()).unwrap_or_default()
     }
@@ -199,7 +210,9 @@ mod tests {
 
         standby.elected(after(3600));
         assert_eq!(standby.notice(after(3659)), "Starting");
+        assert_eq!(standby.slow_start_at(after(3659)), None);
         let notice = standby.notice(after(3660));
+        assert_eq!(standby.slow_start_at(after(3660)).as_ref(), Some(&notice));
         assert!(notice.starts_with("Starting for 60 s") && notice.ends_with("[OSTLER-D041]"), "{notice}");
         assert_eq!(standby.alive(), Ok(()));
     }

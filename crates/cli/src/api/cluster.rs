@@ -209,6 +209,13 @@ impl InCluster {
             let (mut findings, mut has_standby) = (Vec::new(), false);
             while let Some(Ok((replica, answer))) = self.cluster.runtime.block_on(probes.join_next()) {
                 let Replica { pod, port, .. } = &replica;
+                if let Ok(answer) = &answer
+                    && let Some(problem) = json(answer)["problem"].as_str()
+                {
+                    return Err(Trouble::NoLeader(format!(
+                        "pod {pod} holds the Lease of Ostler {self}: {problem}"
+                    )));
+                }
                 match answer.map(|answer| (answer.status().is_success(), json(&answer)["leads"].as_bool())) {
                     Ok((_, Some(true))) => return Ok(replica),
                     Ok((_, Some(false))) => {
