@@ -18,13 +18,40 @@ use ostler_model::{
 
 /// Moves each overdue record on.
 pub(crate) fn overdue(draft: &mut Draft<'_>) {
-    let timeouts = draft.snapshot.policy.timeouts.clone();
-    let waiting = draft.serials(|i| !i.state().name().is_final() && i.state().name() != StateName::Running);
-    if waiting.is_empty() {
+    let waits = waits(draft);
+    if waits.is_empty() {
         return;
     }
+
+    // Failures are counted first, because a machine gets more time if it joins a suspect whose timeout has already grown.
+    let mut stragglers = Stragglers::default();
+    for &(serial, after) in &waits {
+        stragglers.check(draft, serial, after);
+        if has_timed_out(draft, serial, after) && may_give_up(draft, serial) {
+            note_late(draft, serial);
+        }
+    }
+    machines::review_timeouts(draft);
+
+    let timeouts = draft.snapshot.policy.timeouts.clone();
+    for (serial, after) in waits {
+        help(draft, serial, after, &timeouts);
+        if stragglers.is_stuck(draft, serial, after) && may_give_up(draft, serial) {
+            give_up(draft, serial, after);
+        }
+    }
+    stragglers::write_off(draft);
+}
+
+/// The records that wait for something, each with the time for which Ostler has seen it wait.
+fn waits(draft: &Draft<'_>) -> Vec<(Serial, Millis)> {
+    let mut waits = Vec::new();
+    let waiting = draft.serials(|i| !i.state().name().is_final() && i.state().name() != StateName::Running);
+    if waiting.is_empty() {
+        return waits;
+    }
+
     let started = started(draft);
-    let mut ages = Vec::new();
     for serial in waiting {
         let instance = &draft.instances[&serial];
         // Whatever the listing would have shown, a provider that cannot be listed did not get to show it.
@@ -57,33 +84,9 @@ pub(crate) fn overdue(draft: &mut Draft<'_>) {
                 None => {}
             }
         }
-        help(draft, serial, after, &timeouts);
-        ages.push((serial, after));
+        waits.push((serial, after));
     }
-    judge_starting_machines(draft, &ages);
-}
-
-/// Counts the machines that are late, and terminates those that will not come. `ages` is how long each record has waited.
-fn judge_starting_machines(draft: &mut Draft<'_>, ages: &[(Serial, Millis)]) {
-    let mut stragglers = Stragglers::default();
-
-    // Failures are counted first, because a machine gets more time if it joins a suspect whose timeout has already grown.
-    for &(serial, after) in ages {
-        stragglers.check(draft, serial, after);
-        if has_timed_out(draft, serial, after) && may_give_up(draft, serial) {
-            note_late(draft, serial);
-        }
-    }
-    machines::review_timeouts(draft);
-
-    for &(serial, after) in ages {
-        if has_timed_out(draft, serial, after) {
-            never_joined(draft, serial, after);
-        } else if stragglers.is_stuck(draft, serial, after) && may_give_up(draft, serial) {
-            give_up(draft, serial, after);
-        }
-    }
-    stragglers::write_off(draft);
+    waits
 }
 
 fn has_timed_out(draft: &Draft<'_>, serial: Serial, after: Millis) -> bool {
@@ -116,6 +119,7 @@ fn started<'a>(draft: &Draft<'a>) -> BTreeMap<(&'a CloudId, &'a OfferingId), Opt
 fn help(draft: &mut Draft<'_>, serial: Serial, after: Millis, timeouts: &Timeouts) {
     match draft.instances[&serial].state().name() {
         StateName::Requested if after > timeouts.request => ask_again(draft, serial, after, timeouts),
+        StateName::Allocated if has_timed_out(draft, serial, after) => never_joined(draft, serial, after),
         StateName::Installing if after > timeouts.install => {
             let failure = overdue_failure("preparing the machine", after);
             draft.apply(serial, Event::InstallFailed { failure }, Reason::InstallOverdue { after });
