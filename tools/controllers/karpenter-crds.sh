@@ -14,6 +14,7 @@ printf '%s\n' "$place"
 if [ "${1-}" = --where ] || [ -d "$place" ]; then exit 0; fi
 
 command -v go >/dev/null || { echo "karpenter-crds: go not found: install Go 1.26 or newer" >&2; exit 1; }
+# shellcheck source=/dev/null
 . ../go-toolchain.sh
 mkdir -p "$cache"
 # One at a time, also when two makes run at once.
