@@ -42,7 +42,8 @@ impl<'a> Stragglers<'a> {
     pub(super) fn is_stuck(&mut self, draft: &Draft<'a>, serial: Serial, after: Millis) -> bool {
         let record = &draft.instances[&serial];
         let Some(offering) = draft.offering(record.offering()) else { return false };
-        if !is_overdue(draft, record) {
+        // An operator may have paused scaling to find out why the machine does not join.
+        if !is_overdue(draft, record) || draft.memory.overrides.paused {
             return false;
         }
 
