@@ -58,7 +58,8 @@ pub(crate) enum Trouble {
     #[error(
         "nothing was changed: the store {} belongs to {owner}, not to {given}. If you meant the first file, repeat the \
          command with it. If the second is for another cluster, give it a store of its own with `store.path` or \
-         --store. If it replaces the first, remove the first, or add `--store {}` [OSTLER-U042]",
+         --store. If it replaces the first, remove the first, or add `--store {}`, with which the command \
+         acts on the first file's Ostler and its machines [OSTLER-U042]",
         store.display(),
         shell_word(&store.to_string_lossy())
     )]

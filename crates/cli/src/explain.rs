@@ -61,7 +61,7 @@ pub(crate) fn explain(args: &ExplainArgs, out: &mut Out) -> Result<Exit, Trouble
     let wanted = Wanted::new(&what, args.workload.as_deref());
     let api = Api::to_read(&args.target, args.file.as_deref())?;
     let status = api.status()?;
-    nearby::warn_of_other_ostler(&api, &status, args.file.as_deref());
+    nearby::warn_of_other_ostler(&api, &status, &args.target.api, args.file.as_deref());
     let store = store_to_read(args, &api)?;
     let journal = store.as_deref().map_or(Source::Api(&api), Source::Store);
 

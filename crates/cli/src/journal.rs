@@ -68,7 +68,7 @@ fn ask_nearby_ostler(args: &JournalArgs, out: &mut Out) -> Result<Exit, Trouble>
     if api.cluster().is_none()
         && let Ok(status) = api.status()
     {
-        nearby::warn_of_other_ostler(&api, &status, None);
+        nearby::warn_of_other_ostler(&api, &status, &args.target.api, None);
     }
     list(&Source::Api(&api), args, out)
 }

@@ -45,7 +45,11 @@ fn api_of(configuration: &Configuration, given: &ApiArgs) -> ApiArgs {
 }
 
 /// Warns if the answer is from an Ostler with another configuration than `file`, or than `./ostler.yaml`.
-pub(crate) fn warn_of_other_ostler(api: &Api, status: &Status, file: Option<&Path>) {
+pub(crate) fn warn_of_other_ostler(api: &Api, status: &Status, args: &ApiArgs, file: Option<&Path>) {
+    // With only `--api`, the user has chosen the Ostler, whatever file is in the current directory.
+    if file.is_none() && args.has_address_flag() {
+        return;
+    }
     let file = file.unwrap_or(Path::new(FILE));
     // The paths in a cluster's answers are not those of this host.
     if api.cluster().is_some() || !file.exists() {

@@ -58,8 +58,18 @@ impl ConfigurationFile {
 
     /// Whether `other` is a different configuration that still exists.
     fn conflicts_with(&self, other: &Self) -> bool {
-        let is_same_ray_cluster = self.ray_cluster.is_some() && self.ray_cluster == other.ray_cluster;
-        !is_same_ray_cluster && path::exists(&other.path) && !path::is_same_file(&self.path, &other.path)
+        !self.is_same_ray_cluster(other)
+            && path::exists(&other.path)
+            && !path::is_same_file(&self.path, &other.path)
+    }
+
+    /// Whether `other` was at another path, and has been moved or deleted.
+    fn succeeds(&self, other: &Self) -> bool {
+        !self.is_same_ray_cluster(other) && self.path != other.path && !path::exists(&other.path)
+    }
+
+    fn is_same_ray_cluster(&self, other: &Self) -> bool {
+        self.ray_cluster.is_some() && self.ray_cluster == other.ray_cluster
     }
 
     /// The owner of the store in the file `store`, if it conflicts with this configuration.
@@ -141,12 +151,23 @@ impl Claimant {
                 owner: owner.to_string(),
                 given: self.file.to_string(),
             }),
+            Some(owner) if self.file.succeeds(&owner) => {
+                static WARNED: Once = Once::new();
+                WARNED.call_once(|| {
+                    say(&format!(
+                        "warning: the store {} was last used with {owner}, which no longer exists. {} now controls its machines",
+                        store.path.display(),
+                        self.file
+                    ));
+                });
+                Ok(())
+            }
             _ => Ok(()),
         }
     }
 
-    /// The owner of `store` if that is another configuration, also for a file whose live store is in Kubernetes.
-    pub(crate) fn other_owner_of(&self, store: &StoreConfig) -> Option<ConfigurationFile> {
+    /// The other configuration that owns the store's file, unless the user has chosen that file with `--store`.
+    pub(crate) fn conflicting_owner(&self, store: &StoreConfig) -> Option<ConfigurationFile> {
         if self.has_store_flag {
             return None;
         }

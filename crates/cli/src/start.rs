@@ -134,7 +134,8 @@ pub(crate) fn stop(args: &StopArgs, out: &mut Out) -> Result<Exit, Trouble> {
     }
 
     // A file with a store in Kubernetes gets this far even if the saved monitor is that of another configuration.
-    if configuration.store.kubernetes.is_some() && claimant.other_owner_of(&configuration.store).is_some() {
+    if configuration.store.kubernetes.is_some() && claimant.conflicting_owner(&configuration.store).is_some()
+    {
         return Ok(Exit::Done);
     }
     let saved = monitor_file(&configuration);
@@ -177,7 +178,7 @@ fn own_shadow(
     out: &mut Out,
 ) -> Result<Option<Process>, Trouble> {
     let store = configuration.store.of_shadow();
-    let Some(owner) = claimant.other_owner_of(&store) else { return claimant.running_ostler(&store) };
+    let Some(owner) = claimant.conflicting_owner(&store) else { return claimant.running_ostler(&store) };
     if lock_holder(&store.path).is_some() {
         out.line(&format!("the shadow of {owner} keeps running"))?;
     }

@@ -77,7 +77,7 @@ pub(crate) fn status(args: &StatusArgs, out: &mut Out) -> Result<Exit, Trouble> 
 fn show(api: &Api, args: &StatusArgs, out: &mut Out) -> Result<(), Trouble> {
     let (status, leader) =
         if api.cluster().is_some() { (api.status()?, None) } else { api.status_and_leader()? };
-    crate::nearby::warn_of_other_ostler(api, &status, args.file.as_deref());
+    crate::nearby::warn_of_other_ostler(api, &status, &args.target.api, args.file.as_deref());
     if let Some(leader) = leader.filter(|_| args.format.format == Format::Text) {
         out.line(&format!("Standing by: {leader} leads, and this is its answer"))?;
     }

@@ -196,7 +196,9 @@ fn a_moved_file_keeps_its_store() {
     site.scale_to(1);
     fs::rename(site.path("old"), site.path("new")).unwrap();
 
-    assert!(assert_done(site.call("start -f new/ostler.yaml")).starts_with("stopped Ostler"));
+    let said = assert_done(site.call("start -f new/ostler.yaml"));
+    assert!(said.contains("stopped Ostler"), "{said}");
+    assert!(said.contains("old/ostler.yaml, which no longer exists"), "{said}");
     assert_refused(
         site,
         site.call("stop -f ostler.yaml"),
