@@ -1,7 +1,7 @@
 //! What the disruption budgets of a NodePool mean, and where its own budgets are while it is stopped.
 //!
-//! The API server adds defaults to a budget, and those change with Karpenter's CRD. So a budget that was read is never
-//! compared with the text that Ostler wrote.
+//! The API server adds defaults to a budget, and those change with Karpenter's CRD. So a stopped NodePool is recognized
+//! by what its budgets allow, and not by the text that Ostler wrote.
 
 use super::{has_annotation, is_handed_over, last_applied, saved, unsaved};
 use ostler_kube_client::convert::text;
