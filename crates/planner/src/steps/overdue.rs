@@ -27,7 +27,8 @@ pub(crate) fn overdue(draft: &mut Draft<'_>) {
     let mut stragglers = Stragglers::default();
     for &(serial, after) in &waits {
         stragglers.check(draft, serial, after);
-        if has_timed_out(draft, serial, after) && may_give_up(draft, serial) {
+        let is_allocated = draft.instances[&serial].state().name() == StateName::Allocated;
+        if is_allocated && start_timeout::is_late(draft, serial, after) && may_give_up(draft, serial) {
             note_late(draft, serial);
         }
     }
@@ -89,16 +90,11 @@ fn waits(draft: &Draft<'_>) -> Vec<(Serial, Millis)> {
     waits
 }
 
-fn has_timed_out(draft: &Draft<'_>, serial: Serial, after: Millis) -> bool {
-    draft.instances[&serial].state().name() == StateName::Allocated
-        && start_timeout::has_run_out(draft, serial, after)
-}
-
 fn may_give_up(draft: &mut Draft<'_>, serial: Serial) -> bool {
     draft.evidence(serial, Intent::End(EndCause::NeverJoined)).is_ok()
 }
 
-/// Ray's own policy draws no conclusions from a timeout, apart from its scores.
+/// Counts the machine as a failed launch, so that its work gets another one. Ray's own policy keeps no such record.
 fn note_late(draft: &mut Draft<'_>, serial: Serial) {
     if !draft.snapshot.policy.is_ray_exact() {
         machines::note_failure(draft, serial, LaunchFault::Late, draft.snapshot.now);
@@ -119,7 +115,9 @@ fn started<'a>(draft: &Draft<'a>) -> BTreeMap<(&'a CloudId, &'a OfferingId), Opt
 fn help(draft: &mut Draft<'_>, serial: Serial, after: Millis, timeouts: &Timeouts) {
     match draft.instances[&serial].state().name() {
         StateName::Requested if after > timeouts.request => ask_again(draft, serial, after, timeouts),
-        StateName::Allocated if has_timed_out(draft, serial, after) => never_joined(draft, serial, after),
+        StateName::Allocated if start_timeout::has_run_out(draft, serial, after) => {
+            never_joined(draft, serial, after)
+        }
         StateName::Installing if after > timeouts.install => {
             let failure = overdue_failure("preparing the machine", after);
             draft.apply(serial, Event::InstallFailed { failure }, Reason::InstallOverdue { after });

@@ -5,8 +5,8 @@
 //! 15 minutes. The second gets 30, even if it is of another offering, because its failure joins the same suspect.
 
 use super::stragglers::{is_overdue, recent_boots};
-use crate::attempts::LaunchFault;
 use crate::attempts::machines::planned_at;
+use crate::attempts::{LaunchFault, Suspect};
 use crate::draft::{Draft, Serial};
 use ostler_lifecycle::Instance;
 use ostler_model::{EndCause, Millis, OfferingId};
@@ -16,10 +16,31 @@ const DOUBLINGS_MAX: u32 = 3;
 
 /// Whether a machine that has been starting for `age` has used up its time.
 pub(super) fn has_run_out(draft: &Draft<'_>, serial: Serial, age: Millis) -> bool {
+    exceeds(draft, serial, age, doublings)
+}
+
+/// Whether the machine's work should stop waiting for it. Once several offerings have failed, they are more likely
+/// broken than slow. The work then tries others at the usual pace, while this machine may use the longer timeout.
+pub(super) fn is_late(draft: &Draft<'_>, serial: Serial, age: Millis) -> bool {
+    exceeds(draft, serial, age, |draft, record| {
+        if suspects(draft, record).any(Suspect::is_wide) {
+            doublings_of_recent_nodes(draft, record)
+        } else {
+            doublings(draft, record)
+        }
+    })
+}
+
+fn exceeds(
+    draft: &Draft<'_>,
+    serial: Serial,
+    age: Millis,
+    doublings: fn(&Draft<'_>, &Instance) -> u32,
+) -> bool {
     let record = &draft.instances[&serial];
     let Millis(timeout) = draft.snapshot.policy.start_timeout(record.offering());
     // The first comparison spares most machines the search through all records.
-    age.0 > timeout && age.0 > timeout.saturating_mul(1 << doublings(draft, record))
+    age.0 > timeout && age.0 > timeout.saturating_mul(1 << doublings(draft, record).min(DOUBLINGS_MAX))
 }
 
 /// Gives later machines twice the time that this one had.
@@ -69,15 +90,17 @@ fn doublings_of_recent_nodes(draft: &Draft<'_>, record: &Instance) -> u32 {
         .unwrap_or(0)
 }
 
+/// The suspects of late machines that cover the record's offering.
+fn suspects<'d>(draft: &'d Draft<'_>, record: &Instance) -> impl Iterator<Item = &'d Suspect> {
+    let offering = draft.offering(record.offering());
+    let late = draft.memory.attempts.with_fault(LaunchFault::Late);
+    late.filter(move |suspect| offering.is_some_and(|offering| suspect.implicates(offering)))
+}
+
 /// The offerings that were late in the same suspect as that of the record. There are none once another offering has
 /// worked instead, because no work waits for the slow ones any longer.
 fn suspected_with<'d>(draft: &'d Draft<'_>, record: &Instance) -> impl Iterator<Item = &'d OfferingId> {
-    let offering = draft.offering(record.offering());
-    draft
-        .memory
-        .attempts
-        .with_fault(LaunchFault::Late)
-        .filter(move |suspect| offering.is_some_and(|offering| suspect.implicates(offering)))
+    suspects(draft, record)
         .filter(|suspect| !suspect.has_alternative())
         .flat_map(|suspect| suspect.failed.iter().map(|attempt| &attempt.offering))
 }
