@@ -110,9 +110,13 @@ fn remember_shortage(draft: &mut Draft<'_>, serial: Serial) {
     }
     let offering = draft.instances[&serial].offering().clone();
     let others = |i: &&Instance| *i.offering() == offering && i.serial() != serial && exists(i);
-    let had = draft.instances.values().filter(others).count() as u32;
+    let machines = draft.instances.values().filter(others);
+    let had = machines.clone().count() as u32;
+    let newest = machines.map(attempts::machines::planned_at).max();
+
     let shortage = &mut draft.memory.offerings.entry(offering).or_default().shortage;
-    *shortage = Some(Shortage::after(shortage.as_ref(), had, policy, now));
+    let has_new_machines = shortage.as_ref().is_some_and(|before| newest > Some(before.at));
+    *shortage = Some(Shortage::after(shortage.as_ref(), had, has_new_machines, policy, now));
 }
 
 /// What still waits in the queue of an offering that refuses would only hide the demand from other offerings.

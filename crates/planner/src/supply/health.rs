@@ -15,20 +15,39 @@ pub struct Shortage {
     pub at: Timestamp,
     /// How many attempts in a row ended so.
     pub attempts: u32,
+    /// How often machines were launched anew during the shortage, only to be refused the rest again.
+    pub relaunches: u32,
 }
 
 impl Shortage {
     /// For so many attempts, 10 to 15 minutes by default, a placement group keeps the nodes that it has.
     const HELD: u32 = 5;
 
-    /// After another refusal. Those that come together are one attempt.
-    pub(crate) fn after(before: Option<&Self>, had: u32, policy: &Policy, now: Timestamp) -> Self {
+    /// After another refusal. Those that come together are one attempt. `has_new_machines` says whether some of the
+    /// offering's machines were launched after the previous refusal.
+    pub(crate) fn after(
+        before: Option<&Self>,
+        had: u32,
+        has_new_machines: bool,
+        policy: &Policy,
+        now: Timestamp,
+    ) -> Self {
         let attempts = match before {
             Some(before) if now.since(before.at) < policy.launch_backoff => before.attempts,
             Some(before) if had <= before.had => before.attempts + 1,
             _ => 1,
         };
-        Self { had, at: now, attempts }
+        let relaunches = before.map_or(0, |before| before.relaunches.saturating_add(has_new_machines.into()));
+        Self { had, at: now, attempts, relaunches }
+    }
+
+    /// When a placement group that has lost its nodes may launch them again.
+    ///
+    /// The provider may have recovered, so the first wait is short. If it again gives only a part of the machines, those
+    /// were paid for in vain. By default, the waits are 4 minutes, 32 minutes, and then 2 hours.
+    fn relaunch_at(&self, policy: &Policy) -> Timestamp {
+        let doublings = self.relaunches.saturating_add(1).saturating_mul(3);
+        self.at + Backoff { first: policy.launch_backoff, most: LONG_WAIT }.after(doublings.saturating_add(1))
     }
 }
 
@@ -117,11 +136,10 @@ impl<'m> OfferingHealth<'m> {
 
     /// What placement groups may expect of the offering, given how many of its machines stay.
     pub(crate) fn shortage(self, staying: impl FnOnce() -> usize) -> Option<ForGroups> {
-        let Shortage { had, at, attempts } = *self.own()?.shortage.as_ref()?;
+        let shortage = self.own()?.shortage.as_ref()?;
+        let Shortage { had, at, .. } = *shortage;
         if staying() < had as usize {
-            let until =
-                at + Backoff { first: self.policy.launch_backoff, most: LONG_WAIT }.after(attempts + 1);
-            return (self.now < until).then_some(ForGroups::Only(had.into()));
+            return (self.now < shortage.relaunch_at(self.policy)).then_some(ForGroups::Only(had.into()));
         }
         let retry =
             self.refusals().map(|one| one.retry_at(self.policy)).max().filter(|&retry| self.now < retry);

@@ -1,6 +1,6 @@
 //! Machines that would be launched in vain, again and again.
 
-use super::{check, launched, then, warnings};
+use super::{changed, check, launched, then, warnings};
 use expect_test::expect;
 use ostler_planner::Plan;
 
@@ -102,6 +102,38 @@ fn a_placement_group_that_cannot_be_had_is_not_begun_again_and_again() {
     assert_eq!(launched(&group(230, "")), 0);
     assert_eq!(launched(&group(250, "")), 4);
     assert_eq!(launched(&group(230, "task 2 CPU=1")), 2, "others do not wait");
+}
+
+/// Probes cost nothing, so they do not prolong that wait. Machines that were launched in vain do.
+#[test]
+fn a_placement_group_waits_longer_after_each_launch_in_vain() {
+    let group = |age: u32, relaunches: u32| {
+        format!(
+            "pool a CPU=1\npolicy speed=1000\ngang g STRICT_SPREAD 4 CPU=1\nmemory shortage=a:3:-{age}:20:{relaunches}"
+        )
+    };
+    for (relaunches, wait) in [(0, 240), (1, 1920), (2, 7200), (9, 7200)] {
+        assert_eq!(launched(&group(wait - 10, relaunches)), 0);
+        assert_eq!(launched(&group(wait + 10, relaunches)), 4);
+    }
+}
+
+#[test]
+fn a_refusal_counts_as_a_launch_in_vain_only_beside_new_machines() {
+    let relaunches = |age: u32| {
+        let text = format!(
+            "pool a CPU=1
+            inst i1 a allocated age={age}
+            inst i2 a requested age=1
+            report i2 failed=quota
+            gang g STRICT_SPREAD 2 CPU=1
+            memory shortage=a:1:-300:7"
+        );
+        let memory = changed(&text, |_| {}).memory.expect("the refusal is remembered");
+        memory.offerings.values().find_map(|offering| Some(offering.shortage.as_ref()?.relaunches))
+    };
+    assert_eq!(relaunches(5), Some(1));
+    assert_eq!(relaunches(400), Some(0));
 }
 
 /// Ray lists a node that hangs as alive and free.

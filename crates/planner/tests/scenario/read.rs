@@ -24,7 +24,8 @@
 //! report i1 failed=quota | report i1 rejected | report i1 done | report i1 failed=quota epoch=0
 //! report i1 launched=-5             listed by then, or gone
 //! memory refusal=a:-5:2 timed_out=a:-5 missing=i1:-5 announced=i1:-5 unneeded=a:-5 session=s
-//! memory shortage=a:3:-60:1 passed_over=n-i1:-300:1    (tasks like the last one)
+//! memory shortage=a:3:-60:1:2        3 machines, 60 s ago, 1 attempt, and optionally 2 relaunches
+//! memory passed_over=n-i1:-300:1    (tasks like the last one)
 //! session s2
 //! other monitor launches            another autoscaler
 //! skipped words
@@ -432,8 +433,9 @@ impl Builder {
                 }
                 "shortage" => {
                     let [had, attempts] = [parts[1], parts[3]].map(|n| n.parse().expect("how many"));
+                    let relaunches = parts.get(4).map_or(0, |n| n.parse().expect("how many"));
                     memory.offerings.entry(of_pool()).or_default().shortage =
-                        Some(Shortage { had, at: time(parts[2]), attempts });
+                        Some(Shortage { had, at: time(parts[2]), attempts, relaunches });
                 }
                 "passed_over" => {
                     let shape = self.state.demand.tasks.last().expect("a task").shape.clone();

@@ -190,6 +190,8 @@ stored_as! {
         had: u32 = had,
         at: Timestamp = at,
         attempts: u32 = attempts,
+        #[serde(default, skip_serializing_if = "is_default")]
+        relaunches: u32 = relaunches,
     }
 
     Partition {

@@ -1,4 +1,4 @@
-//! A probe finds out whether a refused offering can be had again, and changes nothing else.
+//! A probe finds out whether a refused offering can be had again. It neither keeps nor launches other machines.
 //!
 //! While an offering is probed, a placement group that waits for it looks possible. The group would then need its idle
 //! nodes again, and launch its other ones. If probes came more often than the idle timeout, those nodes would never be
