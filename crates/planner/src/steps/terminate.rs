@@ -27,9 +27,14 @@ pub(crate) fn take_back(draft: &mut Draft<'_>) {
         (i.state().name() == StateName::TerminationFailed || awaits_a_retry(draft, i))
             && i.state().end_cause() != Some(EndCause::Reclaimed)
     };
-    for old in draft.serials(has_failed) {
+    let failed = draft.serials(has_failed);
+    if failed.is_empty() {
+        return;
+    }
+
+    let promises = draft.snapshot.seen().map(|(state, _)| Promises::of(state)).unwrap_or_default();
+    for old in failed {
         let (instance, members) = (&draft.instances[&old], draft.members());
-        let promises = draft.snapshot.seen().map(|(state, _)| Promises::of(state)).unwrap_or_default();
         let runs = members.machine(instance).is_some_and(|machine| machine.phase == CloudPhase::Running);
         let was_silent =
             matches!(instance.state().end_cause(), Some(EndCause::NeverJoined | EndCause::NodeLost));
