@@ -1,6 +1,7 @@
 //! Machines that would be launched in vain, again and again.
 
-use super::{changed, check, launched, then, warnings};
+use super::{check, launched, then, warnings};
+use crate::scenario::changed;
 use expect_test::expect;
 use ostler_planner::Plan;
 
