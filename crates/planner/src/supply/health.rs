@@ -44,9 +44,9 @@ impl Shortage {
     /// When a placement group that has lost its nodes may launch them again.
     ///
     /// The provider may have recovered, so the first wait is short. If it again gives only a part of the machines, those
-    /// were paid for in vain. By default, the waits are 4 minutes, 32 minutes, and then 2 hours.
+    /// were paid for in vain. By default, the waits are 4 minutes, 64 minutes, and then 2 hours.
     fn relaunch_at(&self, policy: &Policy) -> Timestamp {
-        let doublings = self.relaunches.saturating_add(1).saturating_mul(3);
+        let doublings = self.relaunches.saturating_mul(4).saturating_add(3);
         self.at + Backoff { first: policy.launch_backoff, most: LONG_WAIT }.after(doublings.saturating_add(1))
     }
 }

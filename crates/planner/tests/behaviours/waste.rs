@@ -113,7 +113,7 @@ fn a_placement_group_waits_longer_after_each_launch_in_vain() {
             "pool a CPU=1\npolicy speed=1000\ngang g STRICT_SPREAD 4 CPU=1\nmemory shortage=a:3:-{age}:20:{relaunches}"
         )
     };
-    for (relaunches, wait) in [(0, 240), (1, 1920), (2, 7200), (9, 7200)] {
+    for (relaunches, wait) in [(0, 240), (1, 3840), (2, 7200), (9, 7200)] {
         assert_eq!(launched(&group(wait - 10, relaunches)), 0);
         assert_eq!(launched(&group(wait + 10, relaunches)), 4);
     }

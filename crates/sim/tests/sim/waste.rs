@@ -36,7 +36,7 @@ fn a_placement_group_of_four_where_there_are_three() {
     assert!((3..=12).contains(&score.machines), "{score}");
 }
 
-/// The three are kept while the fourth is requested again. Then they go, and come back after 32 and 64 minutes.
+/// The three are kept while the fourth is requested again. Then they go, and come back after 4 and 64 minutes.
 #[test]
 fn a_short_idle_timeout_does_not_restart_a_placement_group_more_often() {
     let pools = "a: {provider: cloud, resources: {CPU: 1}, max: 8, idle_timeout: 6s},
