@@ -27,9 +27,16 @@ impl Process {
         format!("/proc/{}/{name}", self.0).into()
     }
 
-    fn words(self, name: &str) -> Option<Vec<String>> {
+    /// The contents of a file such as `cmdline`, in which a zero byte ends each word.
+    fn raw_words(self, name: &str) -> Option<Vec<OsString>> {
         let bytes = fs::read(self.path(name)).ok()?;
-        Some(String::from_utf8_lossy(&bytes).split_terminator('\0').map(str::to_owned).collect())
+        let words =
+            bytes.split_inclusive(|byte| *byte == 0).map(|word| word.strip_suffix(b"\0").unwrap_or(word));
+        Some(words.map(|word| OsStr::from_bytes(word).to_owned()).collect())
+    }
+
+    fn words(self, name: &str) -> Option<Vec<String>> {
+        Some(self.raw_words(name)?.iter().map(|word| word.to_string_lossy().into_owned()).collect())
     }
 
     pub(crate) fn command(self) -> Vec<String> {
@@ -38,9 +45,7 @@ impl Process {
 
     /// The words of its command line, also those that are not UTF-8.
     pub(crate) fn arguments(self) -> Vec<OsString> {
-        let bytes = fs::read(self.path("cmdline")).unwrap_or_default();
-        let words = bytes.strip_suffix(b"\0").unwrap_or(&bytes).split(|byte| *byte == 0);
-        words.map(|word| OsStr::from_bytes(word).to_owned()).collect()
+        self.raw_words("cmdline").unwrap_or_default()
     }
 
     /// `None` for a process of another user.
