@@ -1,5 +1,6 @@
 //! Kubernetes nodes that do not say which machine they run on, as after a join without `--provider-id`.
 
+use crate::attempts::machines::planned_at;
 use crate::draft::Draft;
 use alloc::collections::BTreeSet;
 use ostler_lifecycle::Instance;
@@ -22,7 +23,7 @@ pub(super) fn possible_node<'a>(draft: &Draft<'a>, record: &Instance) -> Option<
     }
 
     // A provider may answer a launch only after the node has joined, so the record's first moment counts.
-    let recorded_at = record.history().first().map_or(record.since(), |entered| entered.at);
+    let recorded_at = planned_at(record);
     let launched_at = machine.created_at.map_or(recorded_at, |at| at.min(recorded_at));
     let newer: BTreeSet<&NodeId> =
         ready().filter(|node| node.created_at >= launched_at).map(|node| &node.id).collect();
