@@ -176,7 +176,7 @@ impl<'a> Draft<'a> {
 
     /// Reports something once, and again only after it has not applied for a while.
     pub(crate) fn note(&mut self, subject: Subject, severity: Severity, reason: Reason) {
-        let mut key = alloc::format!("{subject:?} {}", reason.code());
+        let mut key = alloc::format!("{} {}", subject.stored_key(), reason.code());
         // Other text is something new.
         if let Reason::Would { what } = &reason {
             key.push_str(what);

@@ -97,6 +97,22 @@ pub enum Subject {
     Record(String),
 }
 
+impl Subject {
+    /// The subject as [`Memory::reported`] stores it. With another text, an upgrade would repeat every note.
+    pub(crate) fn stored_key(&self) -> String {
+        let (kind, name) = match self {
+            Self::Workload => return "Workload".into(),
+            Self::Provider(provider) => ("Provider", provider.as_str()),
+            Self::Pool(pool) => ("Pool", pool.as_str()),
+            Self::Instance(instance) => ("Instance", instance.as_str()),
+            Self::Node(node) => ("Node", node.as_str()),
+            Self::Demand(demand) => ("Demand", demand.as_str()),
+            Self::Record(record) => ("Record", record.as_str()),
+        };
+        alloc::format!("{kind}({name:?})")
+    }
+}
+
 /// How bad a note is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -220,4 +236,24 @@ fn shut_down(mut draft: Draft<'_>, view: &View) -> Plan {
     steps::forget(&mut draft);
     former_offerings::remember(&mut draft);
     draft.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Subject;
+
+    #[test]
+    fn subjects_keep_their_stored_keys() {
+        for (subject, key) in [
+            (Subject::Workload, "Workload"),
+            (Subject::Provider("aws".into()), r#"Provider("aws")"#),
+            (Subject::Pool("gpu/spot".into()), r#"Pool("gpu/spot")"#),
+            (Subject::Instance("i-1".into()), r#"Instance("i-1")"#),
+            (Subject::Node("node-1".into()), r#"Node("node-1")"#),
+            (Subject::Demand(r#"{"CPU": 1}"#.into()), r#"Demand("{\"CPU\": 1}")"#),
+            (Subject::Record("pod web".into()), r#"Record("pod web")"#),
+        ] {
+            assert_eq!(subject.stored_key(), key);
+        }
+    }
 }

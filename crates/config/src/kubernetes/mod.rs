@@ -403,12 +403,7 @@ impl Text for Taint {
     }
     fn parse(text: &str) -> Option<Self> {
         let (name, effect) = text.rsplit_once(':')?;
-        let effect = match effect {
-            "NoSchedule" => TaintEffect::NoSchedule,
-            "PreferNoSchedule" => TaintEffect::PreferNoSchedule,
-            "NoExecute" => TaintEffect::NoExecute,
-            _ => return None,
-        };
+        let effect = TaintEffect::parse(effect)?;
         let (key, value) = name.split_once('=').unwrap_or((name, ""));
         (!key.is_empty()).then(|| Self { key: key.into(), value: value.into(), effect })
     }

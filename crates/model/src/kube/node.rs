@@ -63,6 +63,24 @@ pub enum TaintEffect {
     NoExecute,
 }
 
+impl TaintEffect {
+    /// The effect's name in the Kubernetes API.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::NoSchedule => "NoSchedule",
+            Self::PreferNoSchedule => "PreferNoSchedule",
+            Self::NoExecute => "NoExecute",
+        }
+    }
+
+    /// The effect with this name in the Kubernetes API.
+    pub fn parse(name: &str) -> Option<Self> {
+        [Self::NoSchedule, Self::PreferNoSchedule, Self::NoExecute]
+            .into_iter()
+            .find(|effect| effect.as_str() == name)
+    }
+}
+
 /// What the nodes of an offering have in addition to resources and labels.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodeTemplate {
@@ -93,12 +111,12 @@ impl Taint {
 }
 
 impl fmt::Display for Taint {
-    /// `dedicated=special:NoSchedule`, as kubectl.
+    /// `dedicated=special:NoSchedule`, as kubectl writes it. Launch hashes contain this text, so it must not change.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.key)?;
         if !self.value.is_empty() {
             write!(f, "={}", self.value)?;
         }
-        write!(f, ":{:?}", self.effect)
+        write!(f, ":{}", self.effect.as_str())
     }
 }

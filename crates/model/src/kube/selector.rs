@@ -58,6 +58,21 @@ pub enum NodeOperator {
     Unknown,
 }
 
+impl NodeOperator {
+    /// The operator's name in the Kubernetes API.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::In => "In",
+            Self::NotIn => "NotIn",
+            Self::Exists => "Exists",
+            Self::DoesNotExist => "DoesNotExist",
+            Self::Gt => "Gt",
+            Self::Lt => "Lt",
+            Self::Unknown => "Unknown",
+        }
+    }
+}
+
 /// Selects pods or namespaces by their labels. All conditions must hold; an empty selector selects everything.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct LabelSelector {

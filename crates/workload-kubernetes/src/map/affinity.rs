@@ -19,16 +19,6 @@ fn known<T>(read: Result<T, String>, odd: &mut Option<String>) -> Option<T> {
 
 // ---- taints and tolerations ----
 
-/// The effect of a taint or toleration; `None` if we do not know it.
-pub(super) fn effect(text: &str) -> Option<TaintEffect> {
-    match text {
-        "NoSchedule" => Some(TaintEffect::NoSchedule),
-        "PreferNoSchedule" => Some(TaintEffect::PreferNoSchedule),
-        "NoExecute" => Some(TaintEffect::NoExecute),
-        _ => None,
-    }
-}
-
 /// Tolerations, each once, in order: any of them will do.
 pub(super) fn tolerations(list: Option<Vec<core::Toleration>>, odd: &mut Option<String>) -> Vec<Toleration> {
     let list = list.into_iter().flatten();
@@ -43,9 +33,9 @@ fn toleration(t: core::Toleration) -> Result<Toleration, String> {
     let (key, effect_name) = (text(t.key), text(t.effect));
     let effect = match effect_name {
         None => None,
-        Some(name) => {
-            Some(effect(&name).ok_or_else(|| format!("the toleration effect {name} is not known"))?)
-        }
+        Some(name) => Some(
+            TaintEffect::parse(&name).ok_or_else(|| format!("the toleration effect {name} is not known"))?,
+        ),
     };
     let value = || Some(Arc::from(t.value.as_deref().unwrap_or_default()));
     let (value, compare) = match text(t.operator).as_deref() {

@@ -1,6 +1,5 @@
 //! Nodes.
 
-use super::affinity::effect;
 use super::names::{
     DO_NOT_DISRUPT, DRAIN_BEGAN, DRAIN_PODS, DRAIN_REASON, DRAIN_RENEWAL, DRAIN_SAVING, DRAIN_TAINT,
     EVICT_UNTIL, EXCLUDED_AT, GOES_FIRST, NO_LOAD_BALANCERS, REMOVED_BY_OTHERS, SCALE_DOWN_DISABLED,
@@ -156,7 +155,7 @@ fn open_question(meta: &ObjectMeta) -> Option<HandoverQuestion> {
 }
 
 fn taint(taint: core::Taint) -> Result<Taint, String> {
-    let effect = effect(&taint.effect)
+    let effect = TaintEffect::parse(&taint.effect)
         .ok_or_else(|| format!("the effect {:?} of its taint {} is not known", taint.effect, taint.key))?;
     Ok(Taint { key: taint.key.into(), value: taint.value.unwrap_or_default().into(), effect })
 }

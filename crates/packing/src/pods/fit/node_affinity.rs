@@ -65,7 +65,7 @@ fn wanted(requirement: &NodeRequirement) -> (&str, String) {
     };
     let values: Vec<&str> = requirement.values.iter().take(VALUES_NAMED).map(|value| &**value).collect();
     let more = if requirement.values.len() > VALUES_NAMED { ", …" } else { "" };
-    let wanted = format!("{:?} {}{more}", requirement.operator, values.join(", "));
+    let wanted = format!("{} {}{more}", requirement.operator.as_str(), values.join(", "));
     (key, wanted.trim_end().into())
 }
 
