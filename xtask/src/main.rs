@@ -4,11 +4,13 @@
 mod ablate;
 mod bad_days;
 mod bench;
+mod files;
 mod karpenter;
 mod kube_case;
 mod kube_scores;
 mod kube_weigh;
 mod oracle;
+mod output_hashes;
 mod pairs;
 mod plan_hashes;
 mod policy;
@@ -41,6 +43,8 @@ enum Chore {
     Pairs(pairs::Pairs),
     /// Print a hash of all plans and stored memories for each scenario and random day. A refactoring keeps them.
     PlanHashes(plan_hashes::PlanHashes),
+    /// Print a hash of what `init`, `check` and `offerings` write for each YAML file, and its launch hashes.
+    OutputHashes(output_hashes::OutputHashes),
     /// Play a scenario, print how it went, and check what it expects.
     Play(bad_days::Play),
     /// Compare decisions with those of another scheduler, recorded in a file.
@@ -64,6 +68,7 @@ fn main() -> ExitCode {
         Chore::BadDays(bad_days) => bad_days::run(&bad_days),
         Chore::Pairs(pairs) => Ok(pairs::run(&pairs)),
         Chore::PlanHashes(hashes) => plan_hashes::run(&hashes),
+        Chore::OutputHashes(hashes) => output_hashes::run(&hashes),
         Chore::Play(play) => bad_days::play_file(&play),
         Chore::Oracle(oracle) => oracle::run(oracle),
         Chore::BenchRay(bench) => bench::run(&bench),

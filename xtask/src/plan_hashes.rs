@@ -1,5 +1,6 @@
 //! Hashes everything that the planner decides, publishes and stores, so that two builds can be compared.
 
+use crate::files::{files, read};
 use crate::seeds;
 use clap::Args;
 use ostler_generators::bad_days::{self, steady};
@@ -126,23 +127,4 @@ fn paired_days(seed: u64) -> BTreeSet<String> {
         all.extend(ray_pairs::Law::of(workload).iter().map(|&law| ray_pairs::play(workload, law, seed)));
     }
     all.into_iter().flatten().flat_map(|pair| pair.days).collect()
-}
-
-/// The files with this extension anywhere below a directory.
-fn files(directory: &Path, extension: &str) -> Result<BTreeSet<PathBuf>, String> {
-    let unreadable = |error| format!("{}: {error}; run this in the root of the clone", directory.display());
-    let mut found = BTreeSet::new();
-    for entry in directory.read_dir().map_err(unreadable)? {
-        let path = entry.map_err(unreadable)?.path();
-        if path.is_dir() {
-            found.extend(files(&path, extension)?);
-        } else if path.extension().is_some_and(|own| own == extension) {
-            found.insert(path);
-        }
-    }
-    Ok(found)
-}
-
-fn read(path: &Path) -> Result<String, String> {
-    std::fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))
 }
