@@ -17,7 +17,7 @@ from playwright.sync_api import Page, expect
 
 from page import chromium
 
-SAMPLE = Path(__file__).resolve().parents[2] / "crates/wire/tests/format_2/cluster.changes"
+SAMPLE = Path(__file__).resolve().parents[2] / "crates/support/wire/tests/format_2/cluster.changes"
 # The name of the workload and of its pool.
 MARKUP = "<img src=x onerror=alert(1)>&amp;"
 PRICES = "".join(

@@ -3,7 +3,7 @@
 EC2 does not describe how many branch interfaces a type has. Those numbers are read from Karpenter's provider for AWS.
 
 make moto-env controllers
-~/.cache/ostler/moto/bin/python tools/catalogue/derive.py > crates/catalogue/data/ec2-types.txt
+~/.cache/ostler/moto/bin/python tools/catalogue/derive.py > crates/support/catalogue/data/ec2-types.txt
 """
 
 import gzip

@@ -26,7 +26,7 @@ FEE = 0.03
 INHERITED_TYPE, INHERITED_LOAD = "m5.4xlarge", Shape(13_700, 50_000, 0)
 # A spot price is about this part of the on-demand price. Its logarithm varies so much by family, by size and by zone.
 SPOT_PART, SPOT_DEVIATIONS = 0.37, (0.13, 0.20, 0.08)
-PRICES = Path(__file__).parents[2] / "crates/catalogue/data/ec2-prices.txt"
+PRICES = Path(__file__).parents[2] / "crates/support/catalogue/data/ec2-prices.txt"
 
 
 def converted_workloads(day: Day, ostler: Path, settings: Settings) -> str:

@@ -26,7 +26,7 @@ PORT = int(sys.argv[1])
 DIRECTORY = Path(sys.argv[2])
 ZONES = ["us-east-1a", "us-east-1b"]
 SPOT_SHARE = 0.4
-TABLE = Path(__file__).parents[2] / "crates/catalogue/data/ec2-prices.txt"
+TABLE = Path(__file__).parents[2] / "crates/support/catalogue/data/ec2-prices.txt"
 ROWS = [line.split() for line in TABLE.read_text().splitlines() if not line.startswith("#")]
 PRICES = {name: float(price) for name, price in ROWS}
 

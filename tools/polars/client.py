@@ -20,7 +20,7 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha.proto_reflection_descriptor_database import ProtoReflectionDescriptorDatabase
 from grpc_tools import protoc
 
-PROTOCOL = pathlib.Path(__file__).parents[2] / "crates/workload-polars/proto"
+PROTOCOL = pathlib.Path(__file__).parents[2] / "crates/workloads/polars/proto"
 PATIENCE_S = 30
 
 

@@ -29,7 +29,8 @@ class Program:
 
     @property
     def title(self) -> str:
-        return f"{self.crate.name} ({self.name})"
+        folder = os.path.relpath(self.crate, ROOT).removeprefix("crates/")
+        return f"{folder} ({self.name})"
 
     def tests(self, *selection: str) -> list[str]:
         listing = subprocess.check_output([self.path, "--list", "--format=terse", *selection], text=True)

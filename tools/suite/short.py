@@ -66,7 +66,7 @@ async def rust(suite: Suite) -> None:
     programs = [program for program in await suite.prepare("helm") if program.name != "system"]
     jobs = [harmless(tests_of("rust", one, 0 if one.crate.name in WITHOUT_DEADLINES else RAY)) for one in programs]
 
-    local = next(program for program in programs if program.title == "provider-process (local)")
+    local = next(program for program in programs if program.title == "providers/process (local)")
     as_another = tests_of("rust", local, LIGHT, "--ignored", name="machines_run_as_another_user")
     if may_change_user():
         # The sandbox has only one user.

@@ -45,7 +45,7 @@ enum Input {
 pub(crate) fn run(args: &PlanHashes) -> Result<bool, String> {
     let mut inputs: Vec<Input> =
         files("scenarios".as_ref(), "yaml")?.into_iter().map(Input::Scenario).collect();
-    for path in files("crates/wire/tests/format_1".as_ref(), "json")? {
+    for path in files("crates/support/wire/tests/format_1".as_ref(), "json")? {
         if Recording::begins(read(&path)?.as_bytes()) {
             inputs.push(Input::Recording(path));
         }

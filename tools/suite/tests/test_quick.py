@@ -41,10 +41,10 @@ class QuickTest(unittest.TestCase):
             files = [ROOT / name for name in names]
             return [job.name for job in quick.simulations(files, quick.owners(files, cargo.packages()))]
 
-        played = simulated("crates/packing/src/lib.rs")
+        played = simulated("crates/core/packing/src/lib.rs")
         self.assertEqual(len(played), 1 + len(quick.SCENARIOS))
         self.assertIn("20 bad days", played)
-        self.assertEqual(simulated("crates/provider-aws/src/lib.rs", "README.md", "scenarios/deleted.yaml"), [])
+        self.assertEqual(simulated("crates/providers/aws/src/lib.rs", "README.md", "scenarios/deleted.yaml"), [])
         self.assertEqual(simulated("scenarios/thousand-machines.yaml"), ["thousand-machines.yaml"])
 
     def test_the_named_scenarios_exist(self):

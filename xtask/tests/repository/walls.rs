@@ -1,92 +1,18 @@
-//! The walls between the rooms, and the rules that the tree keeps by itself. See `ARCHITECTURE.md`.
+//! The rules for dependencies between crates, and other rules of the repository. See `ARCHITECTURE.md`.
 
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Rings from the inside out. A crate depends on crates of lower rings, and on those of its own ring only where
-/// `may_also` says so.
-const RINGS: &[&[&str]] = &[
-    &["ostler-model", "ostler-polars-scheduler"],
-    &["ostler-packing", "ostler-lifecycle", "ostler-drain"],
-    &["ostler-planner", "ostler-audit", "ostler-kube-sim", "ostler-ray-cases"],
-    &["ostler-engine", "ostler-catalogue"],
-    &[
-        "ostler-config",
-        "ostler-http",
-        "ostler-install",
-        "ostler-kube-client",
-        "ostler-provider",
-        "ostler-replicas",
-        "ostler-savings",
-        "ostler-store",
-        "ostler-wire",
-        "ostler-workload",
-    ],
-    &[
-        "ostler-provider-aws",
-        "ostler-provider-exec",
-        "ostler-provider-externalgrpc",
-        "ostler-provider-kuberay",
-        "ostler-provider-kwok",
-        "ostler-provider-process",
-        "ostler-provider-cluster-api",
-        "ostler-provider-nodeclaims",
-        "ostler-provider-slurm",
-        "ostler-provider-pods",
-        "ostler-provider-ray",
-        "ostler-provider-ssh",
-        "ostler-store-kubernetes",
-        "ostler-workload-kubernetes",
-        "ostler-workload-polars",
-        "ostler-workload-ray",
-    ],
-    &[
-        "ostler-cluster-autoscaler",
-        "ostler-console",
-        "ostler-daemon",
-        "ostler-sim",
-        "ostler-demo",
-        "ostler-generators",
-        "ostler-cli",
-        "ostler-testkit",
-        "ostler-e2e",
-        "xtask",
-    ],
-];
+/// The folders of `crates`. A crate may depend only on crates of its own folder, and of those before it.
+const FOLDERS: [&str; 7] = ["core", "support", "providers", "workloads", "simulation", "app", "cli"];
 
-/// Steps within a ring that are meant.
-const MAY_ALSO: &[(&str, &str)] = &[
-    ("ostler-install", "ostler-provider"), // its errors are a provider's
-    ("ostler-replicas", "ostler-provider"),
-    ("ostler-audit", "ostler-planner"),  // it judges plans
-    ("ostler-daemon", "ostler-console"), // it fills the read model
-    ("ostler-demo", "ostler-console"),   // a simulated cluster on the same page
-    ("ostler-demo", "ostler-sim"),
-    ("ostler-cli", "ostler-cluster-autoscaler"),
-    ("ostler-cli", "ostler-daemon"),
-    ("ostler-cli", "ostler-demo"),
-    ("ostler-cli", "ostler-console"),
-    ("ostler-cli", "ostler-sim"),
-    ("ostler-e2e", "ostler-testkit"),
-    ("ostler-generators", "ostler-sim"),
-    ("xtask", "ostler-generators"),
-    ("xtask", "ostler-sim"),
-];
+/// The only crates of `providers` and `workloads` that other crates of the same folder may depend on.
+const SHARED: [&str; 4] = ["ostler-provider", "ostler-replicas", "ostler-install", "ostler-workload"];
 
-/// The pure rings: no clock, no IO, no randomness, no hash order.
-const PURE: &[&str] = &[
-    "ostler-model",
-    "ostler-packing",
-    "ostler-lifecycle",
-    "ostler-drain",
-    "ostler-planner",
-    "ostler-audit",
-    "ostler-engine",
-];
-/// What the pure rings may use of others. They do no IO, since jiff is used only with its built-in time zones.
-const PURE_MAY_USE: &[&str] = &["jiff", "serde"];
+/// The libraries that `core` may use. They do no IO, since jiff is used only with its built-in time zones.
+const CORE_MAY_USE: [&str; 2] = ["jiff", "serde"];
 
 /// No source names these dependencies: the code that is generated for gRPC does.
 const GENERATED_CODE_USES: &[&str] = &["prost", "tonic-prost"];
@@ -101,6 +27,13 @@ struct Package {
     uses: BTreeSet<String>,
     /// Dependencies of its tests, examples and build script.
     also_uses: BTreeSet<String>,
+}
+
+impl Package {
+    /// Its folder in `crates`, or `None` if it only tests the product.
+    fn folder(&self) -> Option<&str> {
+        self.root.strip_prefix(workspace().join("crates")).ok()?.iter().next()?.to_str()
+    }
 }
 
 fn workspace() -> PathBuf {
@@ -136,29 +69,37 @@ fn text(value: &Value) -> String {
     value.as_str().expect("a text").to_owned()
 }
 
-fn ring_of(name: &str) -> Option<usize> {
-    RINGS.iter().position(|ring| ring.contains(&name))
+/// Each crate of the product, with each crate of the workspace that it depends on.
+fn product_dependencies(packages: &[Package]) -> Vec<(&Package, &Package)> {
+    let mut pairs = Vec::new();
+    for user in packages.iter().filter(|package| package.folder().is_some()) {
+        for used in packages.iter().filter(|package| user.uses.contains(&package.name)) {
+            pairs.push((user, used));
+        }
+    }
+    pairs
 }
 
 #[test]
-fn every_crate_has_a_ring_and_depends_inwards() {
-    let packages = packages();
-    let ours: BTreeMap<&str, usize> =
-        packages.iter().filter_map(|p| Some((p.name.as_str(), ring_of(&p.name)?))).collect();
-    let mut found = Vec::new();
-    for package in &packages {
-        let Some(ring) = ring_of(&package.name) else {
-            found.push(format!("{} has no ring: add it to RINGS and to ARCHITECTURE.md", package.name));
-            continue;
-        };
-        for used in package.uses.iter().filter(|used| ours.contains_key(used.as_str())) {
-            let inward = ours[used.as_str()] < ring;
-            if !inward && !MAY_ALSO.contains(&(package.name.as_str(), used)) {
-                found.push(format!("{} may not depend on {used}", package.name));
-            }
+fn a_crate_depends_only_on_its_own_folder_and_those_before_it() {
+    let rank = |package: &Package| {
+        let rank = FOLDERS.iter().position(|&folder| Some(folder) == package.folder());
+        rank.unwrap_or_else(|| panic!("{} is in none of the folders {FOLDERS:?}", package.name))
+    };
+    for (user, used) in product_dependencies(&packages()) {
+        assert!(rank(used) <= rank(user), "{} may not depend on {}", user.name, used.name);
+    }
+}
+
+#[test]
+fn providers_and_workloads_know_only_the_shared_crates_of_their_own_folder() {
+    let is_adapter = |package: &Package| matches!(package.folder(), Some("providers" | "workloads"));
+    for (user, used) in product_dependencies(&packages()) {
+        if is_adapter(user) && is_adapter(used) {
+            let is_allowed = user.folder() == used.folder() && SHARED.contains(&used.name.as_str());
+            assert!(is_allowed, "{} may not depend on {}", user.name, used.name);
         }
     }
-    assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
 #[test]
@@ -166,9 +107,9 @@ fn the_folder_crates_holds_exactly_what_the_command_is_built_from() {
     let packages = packages();
     let product = needed_by("ostler-cli", &packages);
 
-    for Package { name, root, .. } in &packages {
-        let is_in_crates = root.starts_with(workspace().join("crates"));
-        assert_eq!(is_in_crates, product.contains(name.as_str()), "{name} is in the wrong folder");
+    for package in &packages {
+        let name = package.name.as_str();
+        assert_eq!(package.folder().is_some(), product.contains(name), "{name} is in the wrong folder");
     }
 }
 
@@ -194,15 +135,12 @@ fn needed_by<'a>(name: &'a str, packages: &'a [Package]) -> BTreeSet<&'a str> {
 }
 
 #[test]
-fn the_pure_rings_use_nothing_that_does_io() {
+fn the_core_uses_nothing_that_does_io() {
     let mut found = Vec::new();
-    for package in packages().iter().filter(|package| PURE.contains(&package.name.as_str())) {
+    for package in packages().iter().filter(|package| package.folder() == Some("core")) {
         for used in &package.uses {
-            if ring_of(used).is_none() && !PURE_MAY_USE.contains(&used.as_str()) {
-                found.push(format!(
-                    "{} uses {used}, which is not on the list of the pure rings",
-                    package.name
-                ));
+            if !used.starts_with("ostler-") && !CORE_MAY_USE.contains(&used.as_str()) {
+                found.push(format!("{} uses {used}, which is not in CORE_MAY_USE", package.name));
             }
         }
         let lib =
@@ -222,19 +160,6 @@ fn the_pure_rings_use_nothing_that_does_io() {
         }
     }
     assert!(found.is_empty(), "{}", found.join("\n"));
-}
-
-#[test]
-fn providers_and_workloads_never_meet() {
-    for package in packages() {
-        let of = |prefix: &str| package.uses.iter().any(|used| used.starts_with(prefix));
-        if package.name.starts_with("ostler-provider") {
-            assert!(!of("ostler-workload"), "{} knows a workload", package.name);
-        }
-        if package.name.starts_with("ostler-workload") {
-            assert!(!of("ostler-provider"), "{} knows a provider", package.name);
-        }
-    }
 }
 
 #[test]

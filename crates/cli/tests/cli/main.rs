@@ -33,5 +33,5 @@ mod store_owner;
 mod terminal;
 mod world;
 
-#[path = "../../../console/tests/fixture/mod.rs"]
+#[path = "../../../app/console/tests/fixture/mod.rs"]
 mod fixture;

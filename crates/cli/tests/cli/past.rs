@@ -411,7 +411,7 @@ fn prices_the_report_and_the_recording_pass_through_pipes() {
 #[test]
 fn a_ray_node_with_an_actor_is_not_saved() {
     let world = world();
-    let samples = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../wire/tests");
+    let samples = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../support/wire/tests");
     for (sample, copy) in [("format_2/ray.changes", "old.changes"), ("format_3/ray.changes", "new.changes")] {
         std::fs::copy(samples.join(sample), world.path().join(copy)).expect("copied");
     }

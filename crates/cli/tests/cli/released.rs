@@ -144,12 +144,12 @@ fn commands(names: &mut Names) {
 fn outputs(names: &mut Names) {
     let world = World::serving(None);
     let write = |name: &str, text: &str| fs::write(world.path().join(name), text).expect("a file");
-    fs::copy(project("crates/wire/tests/format_1/store.sqlite"), world.path().join("store.db"))
+    fs::copy(project("crates/support/wire/tests/format_1/store.sqlite"), world.path().join("store.db"))
         .expect("a copy");
     // With the plan of another cluster, the recording differs from what any planner makes of it.
     write("recording.json", &recording_with(&sample("polars")["plan"]));
     write("scenario.yaml", crate::sim::SPOT);
-    fs::copy(project("crates/wire/tests/format_2/ray.changes"), world.path().join("ray.changes"))
+    fs::copy(project("crates/support/wire/tests/format_2/ray.changes"), world.path().join("ray.changes"))
         .expect("a copy");
     write("invalid.yaml", "workloads: 7");
     write(
@@ -231,8 +231,11 @@ fn metrics(names: &mut Names) {
 
 /// Routes, annotations, labels and taints have no list of their own, so they are found in the sources.
 fn literals(names: &mut Names) {
-    let crates = fs::read_dir(project("crates")).expect("a folder").flatten();
-    for file in crates.flat_map(|one| files(&one.path().join("src"))) {
+    let crates = PathBuf::from(project("crates"));
+    let is_source = |file: &PathBuf| {
+        file.strip_prefix(&crates).is_ok_and(|path| path.iter().take(3).any(|part| part == "src"))
+    };
+    for file in files(&crates).into_iter().filter(is_source) {
         let text = read(&file);
         let source = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
         for (start, kind) in [(".route(\"", "route "), ("\"ostler.dev/", "key ostler.dev/")] {
@@ -244,7 +247,8 @@ fn literals(names: &mut Names) {
 
 /// A recording of the first release.
 fn sample(workload: &str) -> Value {
-    json(read(project(&format!("crates/wire/tests/format_1/{workload}.json")).as_ref()).as_bytes()).remove(0)
+    json(read(project(&format!("crates/support/wire/tests/format_1/{workload}.json")).as_ref()).as_bytes())
+        .remove(0)
 }
 
 fn recording_with(plan: &Value) -> String {

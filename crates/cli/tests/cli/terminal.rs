@@ -27,7 +27,7 @@ impl ReadModel for Fixed {
 
 fn with_files() -> World {
     let world = World::serving(None);
-    let recording = concat!(env!("CARGO_MANIFEST_DIR"), "/../wire/tests/format_1/ray.json");
+    let recording = concat!(env!("CARGO_MANIFEST_DIR"), "/../support/wire/tests/format_1/ray.json");
     std::fs::create_dir(world.path().join("recordings")).unwrap();
     std::fs::copy(recording, world.path().join("recordings/1.json")).unwrap();
     std::fs::write(world.path().join("day.yaml"), crate::sim::SPOT).unwrap();

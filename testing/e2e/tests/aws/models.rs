@@ -10,7 +10,7 @@ use serde_json::json;
 #[test]
 fn every_field_that_is_read_is_in_an_answer() {
     let mut check = python();
-    check.current_dir(project("testing/e2e")).args(["tests/aws/models.py", "../../crates/provider-aws/src"]);
+    check.current_dir(project("testing/e2e")).args(["tests/aws/models.py", "../../crates/providers/aws/src"]);
     assert!(check.status().expect("it starts").success());
 }
 

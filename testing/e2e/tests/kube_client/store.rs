@@ -50,7 +50,7 @@ async fn config_maps_of_format_1_open_whole() {
         ("3c758af8", "third", [("kubernetes", 13, 5), ("polars", 5, 2), ("ray", 5, 1)], 34),
         ("12921a78", "fifth", [("kubernetes", 10, 5), ("polars", 6, 2), ("ray", 7, 1)], 35),
     ] {
-        let samples = project("crates/wire/tests/format_1");
+        let samples = project("crates/support/wire/tests/format_1");
         world.lab.create(format!("{samples}/{release}/configmaps.json").as_ref());
         let store = KubernetesStore::open(&connection(&world), "default", name, 5000).expect("it opens");
         for (workload, version, records) in workloads {

@@ -21,7 +21,7 @@ fn read(store: &Connection, query: &str) -> Vec<Value> {
 
 /// The store that 0.1.0 wrote for the tests of `wire`, with the names of the machines that run now in its records.
 fn write_as_0_1_0(live: &Path, to: &Path) {
-    std::fs::copy(project("crates/wire/tests/format_1/store.sqlite"), to).expect("a copy");
+    std::fs::copy(project("crates/support/wire/tests/format_1/store.sqlite"), to).expect("a copy");
     let [live, old] = [live, to].map(|path| Connection::open(path).expect("a store"));
     let mut record =
         read(&old, "SELECT record FROM instance WHERE workload = 'kubernetes' ORDER BY id").remove(0);

@@ -1,0 +1,151 @@
+//! A provider with a directory for its machines.
+
+use async_trait::async_trait;
+use ostler_model::{CloudId, LaunchToken, Millis, NodeKind};
+use ostler_provider::conformance::Disturbance;
+use ostler_provider::{LaunchSpec, Provider, ProviderError, conformance};
+use ostler_provider_exec::{Backend, CommandConfig, ExecConfig, ExecProvider, TokenSource, WebhookConfig};
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
+
+pub(crate) struct Place {
+    pub(crate) dir: tempfile::TempDir,
+    backend: Backend,
+    /// The file that tells the script of [`Self::disturbable`] how to misbehave.
+    pub(crate) disturbance: Option<PathBuf>,
+}
+
+impl Place {
+    /// A program that keeps its machines in the directory `$MACHINES`.
+    pub(crate) fn command(program: impl Into<String>) -> Self {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let machines = dir.path().join("machines");
+        std::fs::create_dir_all(&machines).expect("a directory");
+        let backend = Backend::Command(CommandConfig {
+            argv: vec![program.into()],
+            working_dir: dir.path().into(),
+            environment: BTreeMap::from([("MACHINES".into(), machines.display().to_string())]),
+        });
+        Self { dir, backend, disturbance: None }
+    }
+
+    /// A script of our own.
+    pub(crate) fn script(text: &str) -> Self {
+        let mut place = Self::command("");
+        let script = place.dir.path().join("script.sh");
+        std::fs::write(&script, format!("#!/bin/sh\n{text}\n")).expect("it is written");
+        std::fs::set_permissions(&script, PermissionsExt::from_mode(0o755)).expect("it is executable");
+        let Backend::Command(command) = &mut place.backend else { unreachable!("it is a command") };
+        command.argv = vec![script.display().to_string()];
+        place
+    }
+
+    /// A program behind a script that misbehaves on request.
+    pub(crate) fn disturbable(program: &str) -> Self {
+        let mut place = Self::script(&format!(
+            r#"case "$1 $(cat "$MACHINES/../disturbance" 2>/dev/null)" in
+            "list EmptyListing") exit 0 ;;
+            "terminate DeniedTermination") echo '{{"error": "no permission", "class": "denied"}}'; exit 1 ;;
+            *Noise) echo "Welcome to the cloud" ;;
+            esac
+            exec '{program}' "$@""#
+        ));
+        place.disturbance = Some(place.dir.path().join("disturbance"));
+        place
+    }
+
+    /// A webhook that expects the token `a-secret`.
+    pub(crate) fn webhook(url: String) -> Self {
+        let mut place = Self::command("");
+        std::fs::write(place.token_file(), "a-secret\n").expect("it is written");
+        let token = TokenSource::File(place.token_file());
+        place.backend = Backend::Webhook(WebhookConfig { url, token, ca_file: None });
+        place
+    }
+
+    pub(crate) fn token_file(&self) -> PathBuf {
+        self.dir.path().join("token")
+    }
+
+    pub(crate) fn open(&self, site: &str) -> ExecProvider {
+        self.open_with(site, Millis::secs(20))
+    }
+
+    pub(crate) fn open_with(&self, site: &str, timeout: Millis) -> ExecProvider {
+        ExecProvider::open(ExecConfig {
+            site: site.into(),
+            backend: self.backend.clone(),
+            state_dir: self.dir.path().join(site),
+            timeout,
+            appears_within: Millis(0),
+            gone_within: Millis::secs(5),
+        })
+        .expect("a good configuration")
+    }
+
+    pub(crate) fn calls(&self) -> String {
+        std::fs::read_to_string(self.dir.path().join("machines/calls")).unwrap_or_default()
+    }
+}
+
+/// A template in `examples/custom-provider`.
+pub(crate) fn template(name: &str) -> String {
+    format!("{}/../../../examples/custom-provider/{name}", env!("CARGO_MANIFEST_DIR"))
+}
+
+fn spec(instance: &str) -> LaunchSpec {
+    LaunchSpec {
+        workload: "w".into(),
+        pool: "p".into(),
+        instance: instance.into(),
+        attempt: 1,
+        kind: NodeKind::Worker,
+        instance_type: "small".into(),
+        resources: Default::default(),
+        labels: Default::default(),
+        taints: Default::default(),
+        tags: BTreeMap::from([("team".into(), "blue \"and\" green".into())]),
+        template: json!({"command": "exec sleep 600"}),
+        environment: BTreeMap::from([("JOIN_SECRET".into(), "a-secret".into())]),
+    }
+}
+
+pub(crate) async fn launch(provider: &ExecProvider, instance: &str) -> Result<CloudId, ProviderError> {
+    let spec = spec(instance);
+    provider.launch(&spec, &LaunchToken::of(&spec.instance, spec.attempt)).await
+}
+
+#[async_trait]
+impl conformance::Subject for Place {
+    async fn connect(&self) -> std::sync::Arc<dyn Provider> {
+        std::sync::Arc::new(self.open("ours"))
+    }
+    fn spec(&self) -> LaunchSpec {
+        spec("i")
+    }
+    fn refused(&self) -> Option<LaunchSpec> {
+        Some(LaunchSpec { template: json!(null), ..spec("i") })
+    }
+    async fn foreign(&self) -> Vec<CloudId> {
+        vec![launch(&self.open("theirs"), "theirs").await.expect("a good launch")]
+    }
+    async fn second_site(&self) -> Option<std::sync::Arc<dyn Provider>> {
+        Some(std::sync::Arc::new(self.open("theirs")))
+    }
+    async fn disturb(&self, disturbance: Option<Disturbance>) -> bool {
+        let Some(file) = &self.disturbance else { return false };
+        let name = disturbance.map(|disturbance| format!("{disturbance:?}")).unwrap_or_default();
+        std::fs::write(file, name).expect("it is written");
+        true
+    }
+    async fn foreign_lives(&self) -> bool {
+        let theirs = self.open("theirs");
+        let machines = theirs.list().await.expect("a listing").instances;
+        for machine in &machines {
+            theirs.terminate(&machine.id).await.expect("it is ours to end now");
+        }
+        machines.len() == 1
+    }
+}
