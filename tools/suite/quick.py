@@ -13,7 +13,7 @@ from suite import LIGHT, Suite, build, harmless, make, setup, tests_of
 XTASK = TARGET / "debug/xtask"
 
 # An edit in one of these crates can change what Ostler decides, so it is also tried in the simulator.
-DECIDING = {"model", "packing", "lifecycle", "planner", "audit", "kube-sim", "engine", "catalogue", "sim"}
+DECIDING = {"model", "scaling", "lifecycle", "planner", "audit", "kube-sim", "engine", "catalogue", "sim"}
 # The generators decide nothing, but the simulated days are their test.
 DECIDING |= {"generators"}
 BAD_DAYS = 20

@@ -8,7 +8,7 @@ from jobs import CACHE, Job
 from suite import LIGHT, RAY, Suite, harmless, named_tests, on_control_planes, tests_of, unittests
 
 # The tests of these crates only compute, in virtual time.
-WITHOUT_DEADLINES = {"packing", "planner", "sim", "xtask"}
+WITHOUT_DEADLINES = {"scaling", "planner", "sim", "xtask"}
 
 RAY_TESTS = [
     "ray::growth::a_newest_ray_grows_and_shrinks",

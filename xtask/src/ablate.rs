@@ -3,7 +3,7 @@
 use crate::seeds;
 use clap::Args;
 use ostler_model::{Millis, WorkloadPolicy};
-use ostler_packing::pods::tuning::RULES;
+use ostler_scaling::kubernetes::tuning::RULES;
 use ostler_sim::{START, Scenario, Score, Simulation, load_scenario};
 use std::path::{Path, PathBuf};
 

@@ -3,8 +3,8 @@
 
 use ostler_model::Timestamp;
 use ostler_model::kube::{Cluster, Filter, KubePolicy};
-use ostler_packing::decision::Unfit;
-use ostler_packing::pods::ledger::Ledger;
+use ostler_scaling::decision::Unfit;
+use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
 use ostler_workload_kubernetes::map::{self, Facts, Named, Release};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};

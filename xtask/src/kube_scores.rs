@@ -3,8 +3,8 @@
 use crate::kube_case::{cluster, list, name};
 use ostler_kube_sim::{ClosedNodes, Profile, Scheduler};
 use ostler_model::kube::{CLOSED_TAINTS, KubePolicy};
-use ostler_packing::pods::ledger::{Ledger, NodeIx};
-use ostler_packing::pods::predict::{Feasible, likely_node};
+use ostler_scaling::kubernetes::scheduler::ledger::{Ledger, NodeIx};
+use ostler_scaling::kubernetes::scheduler::predict::{Feasible, likely_node};
 use serde_json::Value;
 use std::fmt;
 

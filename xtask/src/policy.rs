@@ -1,9 +1,9 @@
 //! Scoring policies that can be held against recorded decisions.
 
 use clap::ValueEnum;
-use ostler_packing::{ray, ray_exact};
 use ostler_ray_cases::problem::{breaches, problem};
 use ostler_ray_cases::{Case, RayExact, Verdict, check, to_input};
+use ostler_scaling::{ray, ray_exact};
 
 /// A policy. A new one is a variant here, with how it is judged, and how its planning call is made.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -7,8 +7,8 @@ use crate::race::{self, cpu_time};
 use clap::Args;
 use ostler_kube_sim::random::Random;
 use ostler_model::{Offering, Pool, Price, Quantity, Resources, Shape, Task};
-use ostler_packing::ray::problem::{Decision, OfferingOption, Problem};
-use ostler_packing::{ray, ray_exact};
+use ostler_scaling::ray::problem::{Decision, OfferingOption, Problem};
+use ostler_scaling::{ray, ray_exact};
 use serde_json::{Value, json};
 
 /// What to generate.

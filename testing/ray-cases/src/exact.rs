@@ -1,6 +1,6 @@
 //! The policy `ray-exact` on a case.
 
-use ostler_packing::ray_exact as ray;
+use ostler_scaling::ray_exact as ray;
 
 use super::check::{Answer, Blamed, Decider, Part};
 use super::format::{

@@ -5,8 +5,8 @@ use ostler_model::{
     Bundle, Floor, Gang, Labels, Millis, NodeId, NodeKind, Offering, Operator, Pool, Quantity, Resources,
     Selector, Shape, Strategy, Task, Term,
 };
-use ostler_packing::fleet::Stage;
-use ostler_packing::ray::problem::{Decision, Machine, OfferingOption, Problem, Up};
+use ostler_scaling::fleet::Stage;
+use ostler_scaling::ray::problem::{Decision, Machine, OfferingOption, Problem, Up};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

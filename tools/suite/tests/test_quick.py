@@ -41,7 +41,7 @@ class QuickTest(unittest.TestCase):
             files = [ROOT / name for name in names]
             return [job.name for job in quick.simulations(files, quick.owners(files, cargo.packages()))]
 
-        played = simulated("crates/core/packing/src/lib.rs")
+        played = simulated("crates/core/scaling/src/lib.rs")
         self.assertEqual(len(played), 1 + len(quick.SCENARIOS))
         self.assertIn("20 bad days", played)
         self.assertEqual(simulated("crates/providers/aws/src/lib.rs", "README.md", "scenarios/deleted.yaml"), [])

@@ -8,7 +8,7 @@ use ostler_model::kube::{
     Toleration,
 };
 use ostler_model::{Labels, Price, Quantity, Resources, Timestamp};
-use ostler_packing::pods::problem::OfferingOption;
+use ostler_scaling::kubernetes::problem::OfferingOption;
 use serde::Deserialize;
 
 #[derive(Debug, Deserialize)]

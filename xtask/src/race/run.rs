@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use ostler_model::kube::{Cluster, KubePolicy, Pod};
 use ostler_model::{Millis, OfferingIx, Timestamp};
-use ostler_packing::fleet::Stage;
-use ostler_packing::pods::decide;
-use ostler_packing::pods::problem::{Machine, Problem, Turn};
+use ostler_scaling::fleet::Stage;
+use ostler_scaling::kubernetes::decide;
+use ostler_scaling::kubernetes::problem::{Machine, Problem, Turn};
 
 use super::load::Scenario;
 use super::{Plan, cpu_time};

@@ -116,7 +116,7 @@ fn the_folder_crates_holds_exactly_what_the_command_is_built_from() {
 /// Tests of many crates use `testkit`. If it needed a crate that decides, each edit there would rebuild them all.
 #[test]
 fn the_testkit_needs_nothing_that_decides() {
-    assert!(!needed_by("ostler-testkit", &packages()).contains("ostler-packing"));
+    assert!(!needed_by("ostler-testkit", &packages()).contains("ostler-scaling"));
 }
 
 /// A crate and all that it depends on, directly or through other crates of the workspace.

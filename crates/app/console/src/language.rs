@@ -5,8 +5,8 @@ use crate::japanese;
 use crate::words::{Why, ago, span};
 use ostler_lifecycle::StateName;
 use ostler_model::{Failure, LaunchCause, Millis, OfferingId, Timestamp};
-use ostler_packing::decision::Unfit;
 use ostler_planner::{Reason, Vocabulary};
+use ostler_scaling::decision::Unfit;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]

@@ -2,8 +2,8 @@
 
 use ostler_model::Price;
 use ostler_model::kube::EvictionBlocker;
-use ostler_packing::pods::problem::Keep;
 use ostler_planner::{Reason, Report, Vocabulary};
+use ostler_scaling::kubernetes::problem::Keep;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 

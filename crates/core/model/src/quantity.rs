@@ -1,4 +1,4 @@
-//! Amounts of a resource, as integers. No float decides anything outside `packing::ray_exact`.
+//! Amounts of a resource, as integers. No float decides anything outside `scaling::ray_exact`.
 
 use crate::shared_map::SharedMap;
 use alloc::string::{String, ToString};

@@ -21,10 +21,10 @@ use ostler_lifecycle::{Event, Instance};
 use ostler_model::{
     CloudId, Failure, InstanceId, Node, NodeId, Observed, Offering, OfferingId, Pools, ProviderId, Timestamp,
 };
-use ostler_packing::fleet::Stage;
-use ostler_packing::pods::overspend::Overspend;
-use ostler_packing::pods::problem::{Closed, Waste};
-use ostler_packing::ray::problem::Keep;
+use ostler_scaling::fleet::Stage;
+use ostler_scaling::kubernetes::overspend::Overspend;
+use ostler_scaling::kubernetes::problem::{Closed, Waste};
+use ostler_scaling::ray::problem::Keep;
 
 /// The serial number of a record. Loops over records run in this order, oldest first, whatever the order of the
 /// snapshot.

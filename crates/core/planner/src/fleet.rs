@@ -2,7 +2,7 @@
 
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::Offering;
-use ostler_packing::fleet::Stage;
+use ostler_scaling::fleet::Stage;
 
 /// Does its machine count toward the limits? It does from the request until the machine is gone.
 pub(crate) fn exists(instance: &Instance) -> bool {

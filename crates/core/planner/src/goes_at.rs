@@ -9,8 +9,8 @@ use alloc::collections::BTreeMap;
 use core::cell::OnceCell;
 use ostler_lifecycle::Instance;
 use ostler_model::{Millis, NodeId, NodeStatus, Timestamp};
-use ostler_packing::pods::problem::Keep as NodeStays;
-use ostler_packing::ray::problem::Keep;
+use ostler_scaling::kubernetes::problem::Keep as NodeStays;
+use ostler_scaling::ray::problem::Keep;
 
 pub(crate) struct GoesAt<'a> {
     snapshot: &'a Snapshot,

@@ -5,7 +5,7 @@ use crate::target_status::Listings;
 use alloc::collections::{BTreeMap, BTreeSet};
 use ostler_lifecycle::Instance;
 use ostler_model::{CloudId, EndNotice, Motive, Node, OfferingId, Policy};
-use ostler_packing::fleet::Stage;
+use ostler_scaling::fleet::Stage;
 
 /// By machine and offering, since ids are unique within a provider only.
 #[derive(Clone)]

@@ -20,11 +20,11 @@ use ostler_model::{
     CloudId, Failure, InstanceId, LaunchCause, NodeId, Offering, OfferingId, Price, Resources, Scale, Target,
     Timestamp,
 };
-use ostler_packing::decision::Unfit;
-use ostler_packing::pods::overspend::Overspend;
-use ostler_packing::pods::problem::Waste;
-use ostler_packing::polars::Answer;
-use ostler_packing::ray::problem::{Fault, Keep};
+use ostler_scaling::decision::Unfit;
+use ostler_scaling::kubernetes::overspend::Overspend;
+use ostler_scaling::kubernetes::problem::Waste;
+use ostler_scaling::polars::Answer;
+use ostler_scaling::ray::problem::{Fault, Keep};
 use serde::{Deserialize, Serialize};
 
 /// What is, and why.
@@ -248,7 +248,7 @@ pub struct DemandReport {
     pub why: Vec<(OfferingId, Unfit)>,
     /// What would get such a pod a node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub remedy: Option<ostler_packing::pods::problem::Remedy>,
+    pub remedy: Option<ostler_scaling::kubernetes::problem::Remedy>,
 }
 
 impl Report {

@@ -12,7 +12,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
 use ostler_model::{InstanceId, Millis, OfferingId, ScaleRequest, Target, Timestamp};
-use ostler_packing::polars::{Bounds, Question};
+use ostler_scaling::polars::{Bounds, Question};
 use serde::{Deserialize, Serialize};
 
 /// The most names in one list. Before the providers have been listed, all of them have to be remembered.

@@ -1,4 +1,4 @@
-//! The state of a Polars cluster, as a question for `packing::polars`. The planner, new requests and the scale that the
+//! The state of a Polars cluster, as a question for `scaling::polars`. The planner, new requests and the scale that the
 //! scheduler sees all use the same question.
 
 use crate::fleet::exists;
@@ -15,9 +15,9 @@ use ostler_model::{
     CloudInstance, FailureClass, InstanceId, NodeId, Observed, Offering, OfferingIx, Policy, ProviderId,
     Scale, Timestamp, WorkloadId, WorkloadState,
 };
-use ostler_packing::fleet::Stage;
-use ostler_packing::polars::{self, Bounds, Question, Worker};
-use ostler_packing::supply::Allowance;
+use ostler_scaling::fleet::Stage;
+use ostler_scaling::polars::{self, Bounds, Question, Worker};
+use ostler_scaling::supply::Allowance;
 
 /// What each provider lists.
 pub type Listings = BTreeMap<ProviderId, Observed<Vec<CloudInstance>>>;

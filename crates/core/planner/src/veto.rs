@@ -6,7 +6,7 @@ use crate::action::Overrides;
 use ostler_lifecycle::{Instance, State};
 use ostler_model::kube::{DrainBudget, KubeNode, KubePolicy};
 use ostler_model::{EndCause, NodeId, Timestamp};
-use ostler_packing::pods::problem::Keep;
+use ostler_scaling::kubernetes::problem::Keep;
 
 /// A node that a record says is being drained.
 #[derive(Debug, Clone, Copy)]

@@ -1,10 +1,10 @@
-//! Carries out a decision of `packing` at once, without a scheduler. That shows what the decision itself is worth.
+//! Carries out a decision of `scaling` at once, without a scheduler. That shows what the decision itself is worth.
 
 use crate::nodes;
 use ostler_model::kube::Cluster;
 use ostler_model::{ChangeIx, NodeId, OfferingIx};
-use ostler_packing::fleet::{MachineIx, Stage};
-use ostler_packing::pods::problem::{Decision, Machine, Place, Problem};
+use ostler_scaling::fleet::{MachineIx, Stage};
+use ostler_scaling::kubernetes::problem::{Decision, Machine, Place, Problem};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

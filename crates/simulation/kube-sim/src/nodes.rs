@@ -5,7 +5,7 @@ use ostler_model::kube::{
     Cluster, Daemon, Eviction, HOSTNAME, KubeNode, KubePolicy, Owner, Pod, node_labels,
 };
 use ostler_model::{NodeId, Offering, Timestamp};
-use ostler_packing::pods::ledger::NodeIx;
+use ostler_scaling::kubernetes::scheduler::ledger::NodeIx;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;

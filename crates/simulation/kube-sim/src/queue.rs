@@ -2,7 +2,7 @@
 
 use crate::scheduler::{ClosedNodes, Profile, Scheduler};
 use ostler_model::kube::{Cluster, KubePolicy};
-use ostler_packing::pods::ledger::NodeIx;
+use ostler_scaling::kubernetes::scheduler::ledger::NodeIx;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 

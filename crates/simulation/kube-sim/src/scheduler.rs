@@ -5,7 +5,7 @@ use crate::scoring;
 use crate::spreading::Spreading;
 use ostler_model::NodeId;
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, Pod, TaintEffect};
-use ostler_packing::pods::ledger::{Ledger, NodeIx};
+use ostler_scaling::kubernetes::scheduler::ledger::{Ledger, NodeIx};
 use std::collections::BTreeMap;
 
 /// The keys of the taints of the nodes that Ostler has closed. A [`Cluster`] does not show them.

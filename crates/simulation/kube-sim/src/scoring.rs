@@ -1,8 +1,8 @@
 //! The score plug-ins of kube-scheduler's default profile that judge a node by itself. Each gives from 0 to 100 points.
 
 use ostler_model::kube::{KubeNode, PodSpec, TaintEffect, Toleration};
-use ostler_packing::pods::fit::node_affinity::term_holds;
-use ostler_packing::pods::ledger::{Ledger, NodeIx};
+use ostler_scaling::kubernetes::scheduler::fit::node_affinity::term_holds;
+use ostler_scaling::kubernetes::scheduler::ledger::{Ledger, NodeIx};
 
 /// The sum of `NodeResourcesFit` and `NodeResourcesBalancedAllocation`, over CPU and memory.
 pub(crate) fn resources(ledger: &Ledger<'_>, spec: u32, node: NodeIx, most_allocated: bool) -> i64 {

@@ -1,7 +1,7 @@
 //! The score plug-in `PodTopologySpread`: the fewer replicas in a node's domains, the better.
 
 use ostler_model::kube::{Cluster, HOSTNAME, Pod, Spread, ZONE};
-use ostler_packing::pods::ledger::{Ledger, NodeIx};
+use ostler_scaling::kubernetes::scheduler::ledger::{Ledger, NodeIx};
 use std::collections::BTreeMap;
 
 /// The topologies and skews by which the pods of ReplicaSets and StatefulSets are spread if they have no constraints.

@@ -6,8 +6,8 @@ use crate::simulation::{Broken, Next, Simulation};
 use crate::world::Site;
 use ostler_lifecycle::StateName;
 use ostler_model::{Millis, NodeId};
-use ostler_packing::pods::problem::Keep;
 use ostler_planner::Reason;
+use ostler_scaling::kubernetes::problem::Keep;
 
 impl Simulation {
     /// All faults end: runs until every request that can be served is served and no plan changes anything for `quiet`.

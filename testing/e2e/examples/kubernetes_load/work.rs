@@ -2,8 +2,8 @@
 
 use ostler_model::kube::{HOSTNAME, KubeNode, KubePolicy};
 use ostler_model::{Price, Timestamp};
-use ostler_packing::pods::decide;
-use ostler_packing::pods::problem::{OfferingOption, Problem};
+use ostler_scaling::kubernetes::decide;
+use ostler_scaling::kubernetes::problem::{OfferingOption, Problem};
 use ostler_workload_kubernetes::map::{self, Facts};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

@@ -20,7 +20,7 @@ mod random;
 use cluster::{Cluster, Look, Name, name_of, node_of, verdict};
 use judge::{Answer, judge};
 use kube::ResourceExt;
-use ostler_packing::decision::Unfit;
+use ostler_scaling::decision::Unfit;
 use random::World;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;

@@ -3,9 +3,9 @@
 use super::{Because, remedy};
 use crate::language::Language;
 use ostler_model::LaunchCause;
-use ostler_packing::decision::Unfit;
-use ostler_packing::ray::problem::Keep;
 use ostler_planner::{DemandReport, InstanceReport, NodeStays, Reason, Vocabulary};
+use ostler_scaling::decision::Unfit;
+use ostler_scaling::ray::problem::Keep;
 
 /// In English and in Japanese.
 type Advice = [&'static str; 2];

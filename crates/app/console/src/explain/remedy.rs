@@ -2,8 +2,8 @@
 
 use crate::language::{Language, tr};
 use ostler_model::Quantity;
-use ostler_packing::decision::Unfit;
-use ostler_packing::pods::problem::Remedy;
+use ostler_scaling::decision::Unfit;
+use ostler_scaling::kubernetes::problem::Remedy;
 
 const MEBIBYTE: i128 = (1 << 20) * 10_000;
 

@@ -6,8 +6,8 @@
 mod tests;
 
 use ostler_model::{Failure, Millis, OfferingId, Quantity, Timestamp};
-use ostler_packing::decision::Unfit;
 use ostler_planner::{Reason, Vocabulary};
+use ostler_scaling::decision::Unfit;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::HashMap;

@@ -1,8 +1,8 @@
 //! The samples come from the types themselves, through serde's errors, so a new variant is tested without being listed.
 
 use super::*;
-use ostler_packing::pods::problem::Elsewhere;
 use ostler_planner::{Action, HoldReason, NodeStays, REASONS};
+use ostler_scaling::kubernetes::problem::Elsewhere;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, json};
 use std::collections::BTreeSet;
@@ -70,7 +70,7 @@ fn samples<T: DeserializeOwned>(tag: Option<&str>, nested: &[Value]) -> Vec<Valu
 fn reasons() -> Vec<Reason> {
     let limits = samples::<ostler_model::Total>(None, &[]);
     let unfits = samples::<Unfit>(None, &limits).into_iter().map(|unfit| json!([["7", unfit]]));
-    let faults = samples::<ostler_packing::ray::problem::FaultKind>(None, &[]);
+    let faults = samples::<ostler_scaling::ray::problem::FaultKind>(None, &[]);
     let nested = [
         unfits.chain([json!([])]).collect(),
         faults.into_iter().map(|kind| json!({"record": "7", "kind": kind})).collect(),
@@ -80,7 +80,7 @@ fn reasons() -> Vec<Reason> {
             .into_iter()
             .map(|why| json!({"no_place": {"pod": "7", "why": why}}))
             .collect(),
-        samples::<ostler_packing::pods::problem::Closed>(None, &[]),
+        samples::<ostler_scaling::kubernetes::problem::Closed>(None, &[]),
         samples::<Action>(None, &[]),
         limits,
     ];

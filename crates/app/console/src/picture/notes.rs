@@ -4,8 +4,8 @@ use super::Problem;
 use crate::language::{Coded, Text};
 use crate::view::{target_text, warning};
 use ostler_model::{Price, Timestamp};
-use ostler_packing::quote::{Caveat, Quote};
 use ostler_planner::{HeadroomReport, HoldReason, Reason, Report, Vocabulary};
+use ostler_scaling::quote::{Caveat, Quote};
 use ostler_wire::{Status, WorkloadStatus};
 
 /// What somebody should look at, the most serious first.

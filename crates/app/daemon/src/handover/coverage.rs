@@ -5,8 +5,8 @@ use ostler_config::Configuration;
 use ostler_kube_client::handover::{Coverage, Stranded};
 use ostler_model::kube::{CONVERTED_FROM, NODE_POOL, Pod, Takeover};
 use ostler_model::{NodeId, Offering, WorkloadPolicy};
-use ostler_packing::decision::Unfit;
 use ostler_planner::{Reason, Report, Snapshot};
+use ostler_scaling::decision::Unfit;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The answer shares the annotations of one node with the preview.

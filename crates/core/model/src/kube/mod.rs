@@ -1,4 +1,4 @@
-//! A Kubernetes cluster, as far as it matters for placement and drains. `packing::pods` decides what fits where.
+//! A Kubernetes cluster, as far as it matters for placement and drains. `scaling::kubernetes` decides what fits where.
 //!
 //! Pods that are equal to the scheduler share one [`PodSpec`], so only distinct ones cost time. Amounts are as the
 //! scheduler counts them: CPU in cores, memory in bytes, everything else in whole units; the effective request of a pod

@@ -16,7 +16,7 @@ use ostler_model::whereabouts::{Port, Vantage, host_of, is_loopback};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, NodeKind, OfferingId, ProviderId, WorkloadPolicy, WorkloadState,
 };
-use ostler_packing::fleet::Stage;
+use ostler_scaling::fleet::Stage;
 
 /// The observed cluster, as against the one that the store knows.
 pub(crate) enum View {

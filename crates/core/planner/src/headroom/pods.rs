@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::kube::{Cluster, KubePolicy, PODS, Pod, PodSpec};
 use ostler_model::{Millis, Resources, Timestamp};
-use ostler_packing::pods::problem::Decision;
+use ostler_scaling::kubernetes::problem::Decision;
 
 /// An observation takes a moment, in which further pods may be created.
 const OBSERVING: Millis = Millis::secs(1);

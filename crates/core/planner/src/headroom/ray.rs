@@ -12,7 +12,7 @@ use ostler_model::{
     NodeStatus, Offering, OfferingIx, PoolHeadroom, Quantity, RayPolicy, Resources, Scoring, Shape, Task,
     Timestamp, Want, WorkloadState,
 };
-use ostler_packing::ray::problem::{Decision, Headroom};
+use ostler_scaling::ray::problem::{Decision, Headroom};
 
 impl Request for Shape {
     fn resources(&self) -> &Resources {

@@ -10,9 +10,9 @@ use alloc::vec::Vec;
 use ostler_lifecycle::StateName;
 use ostler_model::kube::PODS;
 use ostler_model::{LaunchCause, OfferingId, PoolHeadroom, PoolRef, Price, counted};
-use ostler_packing::decision::Unfit;
-use ostler_packing::pods::problem::Keep as NodeStays;
-use ostler_packing::ray::problem::Keep;
+use ostler_scaling::decision::Unfit;
+use ostler_scaling::kubernetes::problem::Keep as NodeStays;
+use ostler_scaling::ray::problem::Keep;
 use serde::{Deserialize, Serialize};
 
 /// A text names so many kinds of places.

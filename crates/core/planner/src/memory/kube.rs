@@ -9,7 +9,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{Disruption, PodSpec, Taint};
 use ostler_model::{InstanceId, Labels, NodeId, Offering, OfferingId, Resources, Timestamp};
-use ostler_packing::pods::problem::{Seats, Turn};
+use ostler_scaling::kubernetes::problem::{Seats, Turn};
 use serde::Serialize;
 
 /// What the planner remembers about the nodes of a Kubernetes cluster.

@@ -30,7 +30,7 @@ use alloc::string::String;
 use ostler_model::{
     CloudId, ClusterMark, InstanceId, Offering, OfferingId, PoolRef, Resources, Spending, Timestamp,
 };
-use ostler_packing::quote::Quote;
+use ostler_scaling::quote::Quote;
 use serde::{Deserialize, Serialize};
 
 /// The planner's memory of one workload. Of `ray`, `polars` and `kube`, a workload uses only its own.

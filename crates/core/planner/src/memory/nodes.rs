@@ -3,7 +3,7 @@
 use super::UnneededTimer;
 use alloc::collections::BTreeMap;
 use ostler_model::{Millis, NodeId, Resources, Timestamp};
-use ostler_packing::pods::overspend::Overspend;
+use ostler_scaling::kubernetes::overspend::Overspend;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeMemory {

@@ -15,9 +15,9 @@ use ostler_lifecycle::StateName;
 use ostler_model::{
     EndCause, Failure, InstanceId, LaunchCause, Millis, NodeId, OfferingId, Timestamp, Total,
 };
-use ostler_packing::decision::Unfit;
-use ostler_packing::pods::problem::{Closed, Keep as NodeStays};
-use ostler_packing::ray::problem::{Fault, Keep};
+use ostler_scaling::decision::Unfit;
+use ostler_scaling::kubernetes::problem::{Closed, Keep as NodeStays};
+use ostler_scaling::ray::problem::{Fault, Keep};
 use serde::{Deserialize, Serialize};
 
 /// Why something was done, refused, or left waiting.
@@ -522,7 +522,7 @@ impl Reason {
 impl Reason {
     /// Does the node only wait for its turn to be removed or replaced?
     pub const fn foretells_removal(&self) -> bool {
-        use ostler_packing::pods::problem::Keep::{
+        use ostler_scaling::kubernetes::problem::Keep::{
             AwaitsTurn, DrainBudget, Due, NotLongEnough, ReplacementComing,
         };
         matches!(

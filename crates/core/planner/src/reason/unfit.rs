@@ -8,7 +8,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::{OfferingId, Quantity};
-use ostler_packing::decision::Unfit;
+use ostler_scaling::decision::Unfit;
 
 /// More offerings of one pool than this are summarized, in at most as many reasons.
 const OFFERINGS_NAMED: usize = 3;

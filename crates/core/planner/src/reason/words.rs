@@ -6,8 +6,8 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_model::{EndCause, LaunchCause, Millis, NodeId, Timestamp, counted};
-use ostler_packing::pods::problem::{Closed, Elsewhere, Keep as NodeStays};
-use ostler_packing::ray::problem::{FaultKind, Keep};
+use ostler_scaling::kubernetes::problem::{Closed, Elsewhere, Keep as NodeStays};
+use ostler_scaling::ray::problem::{FaultKind, Keep};
 
 impl Reason {
     /// In the terms of the workload's users. `now` turns points in time into "for 30 s".

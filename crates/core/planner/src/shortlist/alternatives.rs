@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{InstanceId, Offering, OfferingId, OfferingIx, Price};
-use ostler_packing::markets::{self, Markets};
+use ostler_scaling::markets::{self, Markets};
 
 /// Karpenter passes at most 60 types on to EC2, and one of them is the planned one.
 const ALTERNATIVES_MAX: u64 = 59;

@@ -9,8 +9,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::{LaunchCause, Offering, OfferingId, OfferingIx, Policy, Timestamp};
-use ostler_packing::decision::{Launch, Unfit};
-use ostler_packing::supply::Supply;
+use ostler_scaling::decision::{Launch, Unfit};
+use ostler_scaling::supply::Supply;
 
 /// Queued → Requested. Machines count toward the limits until they are gone. Launches in progress count toward speed
 /// and concurrency, so planning again launches no more.

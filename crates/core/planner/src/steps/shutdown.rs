@@ -9,7 +9,7 @@ use crate::snapshot::Snapshot;
 use alloc::collections::BTreeSet;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::{CloudId, CloudInstance, EndCause, Node, NodeStatus, OfferingId};
-use ostler_packing::ray::problem::Keep;
+use ostler_scaling::ray::problem::Keep;
 
 const CAUSE: EndCause = EndCause::Shutdown;
 

@@ -10,7 +10,7 @@ use crate::reason::Reason;
 use alloc::collections::BTreeMap;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{Millis, NodeStatus, Offering, OfferingId};
-use ostler_packing::ray::problem::Keep;
+use ostler_scaling::ray::problem::Keep;
 
 /// The slowest of so many machines gives the boot time.
 const BOOTS: usize = 5;

@@ -4,7 +4,7 @@ use crate::draft::Draft;
 use alloc::vec::Vec;
 use ostler_model::kube::{ARCH, ZONE};
 use ostler_model::{Offering, OfferingIx, Price};
-use ostler_packing::decision::Launch;
+use ostler_scaling::decision::Launch;
 
 /// A newer generation may cost so many percent more.
 const PREMIUM_PERCENT: u64 = 1;

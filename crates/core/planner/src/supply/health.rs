@@ -4,7 +4,7 @@ use crate::attempts::{LONG_WAIT, LaunchFault, Suspect};
 use crate::draft::Draft;
 use crate::memory::{Memory, OfferingMemory};
 use ostler_model::{Backoff, Failure, Millis, Offering, Policy, Timestamp};
-use ostler_packing::ray::problem::Shortage as ForGroups;
+use ostler_scaling::ray::problem::Shortage as ForGroups;
 
 /// The most machines that a pool could be had of. Placement groups that need more are not begun anew for a while.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,11 +1,11 @@
-//! Spreads launches of a given size over [spot markets](ostler_packing::markets). Nodes for pods are spread while they are
+//! Spreads launches of a given size over [spot markets](ostler_scaling::markets). Nodes for pods are spread while they are
 //! packed instead, so that their size can change too.
 
 use crate::draft::Draft;
 use alloc::vec::Vec;
 use ostler_model::{Offering, OfferingIx, Price, Resources};
-use ostler_packing::decision::Launch;
-use ostler_packing::markets::Markets;
+use ostler_scaling::decision::Launch;
+use ostler_scaling::markets::Markets;
 
 /// Markets that cost at most so many percent more than the planned one take turns, even within their shares.
 const NEAR_PERCENT: u128 = 5;

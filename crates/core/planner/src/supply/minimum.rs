@@ -6,7 +6,7 @@ use crate::draft::{Draft, Serial};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{LaunchCause, NodeStatus, Offering, OfferingIx};
-use ostler_packing::decision::Launch;
+use ostler_scaling::decision::Launch;
 
 /// An idle machine is exchanged for one that costs at most this percentage of it.
 const EXCHANGE_PERCENT: u128 = 75;

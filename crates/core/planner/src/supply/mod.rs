@@ -16,8 +16,8 @@ use ostler_model::totals::MACHINES;
 use ostler_model::{
     Offering, OfferingId, OfferingIx, Policy, Pool, PoolName, Pools, Quantity, Timestamp, Total,
 };
-use ostler_packing::fleet::Stage;
-use ostler_packing::supply::{Allowance, Supply};
+use ostler_scaling::fleet::Stage;
+use ostler_scaling::supply::{Allowance, Supply};
 
 /// What these records leave of each of the `limits`. A new kind of limit is added here and in [`share`].
 pub(crate) fn allowances<'i>(

@@ -6,9 +6,9 @@ use ostler_model::kube::{
     Field, NODE_POOL, NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm, NodeTemplate, PodGroup,
     VolumeNeed,
 };
-use ostler_packing::pods::problem::Keep;
 use ostler_planner::{LastMove, Reason};
 use ostler_planner::{Plan, Snapshot};
+use ostler_scaling::kubernetes::problem::Keep;
 
 const ZONES: &str = "
     policy kubernetes speed=1000

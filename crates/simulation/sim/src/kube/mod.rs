@@ -33,8 +33,9 @@ use ostler_model::{
     CloudId, CloudInstance, EndCause, Failure, FailureClass, Labels, Millis, NodeId, Offering, OfferingId,
     Price, Resources, Timestamp, WorkloadState,
 };
-use ostler_packing::pods::{self, ledger::Ledger};
 use ostler_planner::Report;
+use ostler_scaling::kubernetes;
+use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
 use ostler_workload::{DrainAnswer, DrainRequest, WorkloadError};
 use ostler_workload_kubernetes::map::{Key, manifests::Manifests};
 use partition::Partition;
@@ -431,7 +432,7 @@ impl VirtualKube {
             in_use += used_share(used, &member.made_of.resources, PODS);
             total.add(used);
         }
-        self.floor = pods::floor(self.cheapest.iter(), &total);
+        self.floor = kubernetes::floor(self.cheapest.iter(), &total);
         self.spending = self.divide_prices(now, &requested);
         self.in_use = in_use;
     }

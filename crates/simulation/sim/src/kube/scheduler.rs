@@ -6,7 +6,7 @@ use ostler_config::scenario::Scoring;
 use ostler_kube_sim::{Profile, Scheduler};
 use ostler_model::kube::{Cluster, KubeNode, Pod};
 use ostler_model::{NodeId, Timestamp};
-use ostler_packing::pods::ledger::NodeIx;
+use ostler_scaling::kubernetes::scheduler::ledger::NodeIx;
 use std::cmp::Reverse;
 use std::sync::Arc;
 

@@ -8,10 +8,10 @@ use crate::kube::VirtualKube;
 use crate::world::Site;
 use ostler_model::kube::EvictionBlocker;
 use ostler_model::{CloudId, Millis, OfferingId, Timestamp};
-use ostler_packing::pods::problem::Keep;
-use ostler_packing::ray::problem::Keep as RayKeep;
 use ostler_planner::{DemandKey, InstanceReport, Reason, Report, Vocabulary};
 use ostler_savings::Usage;
+use ostler_scaling::kubernetes::problem::Keep;
+use ostler_scaling::ray::problem::Keep as RayKeep;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 

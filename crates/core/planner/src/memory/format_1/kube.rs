@@ -13,8 +13,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{Disruption, PodSpec};
 use ostler_model::{InstanceId, Millis, NodeId, OfferingId, Resources, Timestamp};
-use ostler_packing::pods::overspend::Overspend;
-use ostler_packing::pods::problem::Seats;
+use ostler_scaling::kubernetes::overspend::Overspend;
+use ostler_scaling::kubernetes::problem::Seats;
 use serde::{Deserialize, Serialize};
 
 #[derive(Default, PartialEq, Serialize, Deserialize)]

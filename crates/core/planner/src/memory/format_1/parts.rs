@@ -22,8 +22,8 @@ use ostler_model::{
     CloudId, Failure, InstanceId, Labels, Millis, NodeId, Offering, OfferingId, PoolName, PoolRef, Price,
     ProviderId, Quantity, Resources, Scope, Shape, Timestamp,
 };
-use ostler_packing::pods::problem::Turn;
-use ostler_packing::quote::Quote;
+use ostler_scaling::kubernetes::problem::Turn;
+use ostler_scaling::quote::Quote;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// Serializes each of the planner's types through a struct of its own. A line reads

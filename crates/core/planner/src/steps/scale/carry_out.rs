@@ -7,8 +7,8 @@ use crate::steps::reclaim::time_to_stop;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::{EndCause, NodeStatus, Timestamp};
-use ostler_packing::decision::Launch;
-use ostler_packing::quote::Quote;
+use ostler_scaling::decision::Launch;
+use ostler_scaling::quote::Quote;
 
 /// Queues launches, and returns their records. In every question the offerings of the configuration come first.
 pub(crate) fn launch(draft: &mut Draft<'_>, launch: &Launch) -> Vec<Serial> {

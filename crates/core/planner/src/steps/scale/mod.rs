@@ -1,4 +1,4 @@
-//! Which machines should exist for what the workload asks for: asks the policy of `ostler-packing` for this kind of
+//! Which machines should exist for what the workload asks for: asks the policy of `ostler-scaling` for this kind of
 //! workload, and carries out its decision.
 //!
 //! [`ray`], [`polars`] and [`pods`] hold what is specific to one kind: how its demand becomes a question, and what is
@@ -18,7 +18,7 @@ use crate::reason::Reason;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::{EndCause, Offering, OfferingId, Scoring, Timestamp, WorkloadPolicy, WorkloadState};
-use ostler_packing::decision::Unfit;
+use ostler_scaling::decision::Unfit;
 
 /// Launches and removes machines as the workload's policy decides. The policy knows every limit, and is asked once.
 pub(crate) fn scale(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp) {

@@ -12,8 +12,8 @@ use crate::supply::{generations, markets};
 use crate::target_status::TargetStatus;
 use alloc::vec::Vec;
 use ostler_model::Timestamp;
-use ostler_packing::polars::{self, Answer, Worker};
-use ostler_packing::ray::problem::Keep;
+use ostler_scaling::polars::{self, Answer, Worker};
+use ostler_scaling::ray::problem::Keep;
 
 /// New records for what is lacking, ends for what is too much.
 pub(crate) fn scale(draft: &mut Draft<'_>, seen_at: Timestamp) {

@@ -14,7 +14,7 @@ use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
 use ostler_lifecycle::Instance;
 use ostler_model::{LaunchCause, Offering, OfferingIx, Resources, Timestamp};
-use ostler_packing::decision::Launch;
+use ostler_scaling::decision::Launch;
 
 /// Counts the trial whose node has come up.
 pub(super) fn review(draft: &mut Draft<'_>) {

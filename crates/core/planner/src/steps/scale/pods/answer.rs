@@ -10,9 +10,9 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, StateName};
 use ostler_model::{EndCause, LaunchCause, NodeId, OfferingIx, Timestamp};
-use ostler_packing::decision::Launch;
-use ostler_packing::fleet::MachineIx;
-use ostler_packing::pods::problem::{Decision, Place};
+use ostler_scaling::decision::Launch;
+use ostler_scaling::fleet::MachineIx;
+use ostler_scaling::kubernetes::problem::{Decision, Place};
 
 /// This bounds what the store holds for a very large plan, to about a megabyte.
 const SEATS_MAX: usize = 50_000;

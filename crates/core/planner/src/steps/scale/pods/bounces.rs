@@ -11,9 +11,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, Pod};
 use ostler_model::{LaunchCause, Millis, NodeId, Price, Timestamp};
-use ostler_packing::fleet::{MachineIx, Stage};
-use ostler_packing::pods::problem::{Change, Decision, Place, Problem};
-use ostler_packing::pods::tuning::{BOUNCE_BACKOFF, SAME_LOAD_PERCENT};
+use ostler_scaling::fleet::{MachineIx, Stage};
+use ostler_scaling::kubernetes::problem::{Change, Decision, Place, Problem};
+use ostler_scaling::kubernetes::tuning::{BOUNCE_BACKOFF, SAME_LOAD_PERCENT};
 
 /// These bound what the store holds. With more bounced pods, all pods of the controller stay.
 const BOUNCED_PODS_MAX: usize = 20;

@@ -8,8 +8,8 @@ use alloc::sync::Arc;
 use ostler_model::ChangeIx;
 use ostler_model::kube::{Cluster, KubePolicy, Pod};
 use ostler_model::{InstanceId, Millis, NodeId, Timestamp};
-use ostler_packing::fleet::Stage;
-use ostler_packing::pods::problem::Decision;
+use ostler_scaling::fleet::Stage;
+use ostler_scaling::kubernetes::problem::Decision;
 
 /// This bounds what the store holds for a very large plan, to about a megabyte.
 const MOVES_MAX: usize = 10_000;

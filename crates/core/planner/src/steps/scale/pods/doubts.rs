@@ -11,9 +11,9 @@ use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, PodSpec, ZoneLabels};
 use ostler_model::{LaunchCause, NodeId, Offering, OfferingId, Resources};
-use ostler_packing::decision::Unfit;
-use ostler_packing::pods::ledger::Ledger;
-use ostler_packing::pods::problem::{Decision, Problem};
+use ostler_scaling::decision::Unfit;
+use ostler_scaling::kubernetes::problem::{Decision, Problem};
+use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
 
 /// Counts a failed launch for each new node that cannot take any of the pods that it was expected to. A node keeps its
 /// seats until it has settled, and this runs before anything is learned from it.

@@ -1,4 +1,4 @@
-//! The nodes of a Kubernetes cluster: asks `packing::pods` which there should be, and turns its answer into events.
+//! The nodes of a Kubernetes cluster: asks `scaling::kubernetes` which there should be, and turns its answer into events.
 //!
 //! [`scale`] lists the steps, and `ARCHITECTURE.md` explains them.
 
@@ -37,12 +37,10 @@ use alloc::vec::Vec;
 use ostler_lifecycle::Event;
 use ostler_model::kube::{Cluster, KubePolicy};
 use ostler_model::{EndCause, NodeId, Timestamp};
-use ostler_packing::fleet::Stage;
-use ostler_packing::pods::{
-    self,
-    problem::{Decision, Keep},
-};
-use ostler_packing::supply::Supply;
+use ostler_scaling::fleet::Stage;
+use ostler_scaling::kubernetes;
+use ostler_scaling::kubernetes::problem::{Decision, Keep};
+use ostler_scaling::supply::Supply;
 
 /// How often one plan may start its decision again. The next plan makes any further revisions.
 ///
@@ -76,7 +74,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
         if may_revise && revise_before_deciding(draft, &question, &mut stalled) {
             continue;
         }
-        let decision = pods::decide(&question.problem);
+        let decision = kubernetes::decide(&question.problem);
         if may_revise && revise_after_deciding(draft, cluster, &question, &decision) {
             continue;
         }

@@ -18,8 +18,8 @@ use ostler_model::kube::{
     PodSpec,
 };
 use ostler_model::{NodeId, Offering, OfferingId, Timestamp};
-use ostler_packing::fleet::Stage;
-use ostler_packing::pods::problem::{Decision, Place};
+use ostler_scaling::fleet::Stage;
+use ostler_scaling::kubernetes::problem::{Decision, Place};
 
 /// A pool is ruled out for the pods once this many of its offerings have failed to take them.
 const OFFERINGS_TRIED: usize = 3;

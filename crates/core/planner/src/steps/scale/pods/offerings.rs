@@ -7,8 +7,8 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, PodSpec, ZoneLabels};
 use ostler_model::{NodeId, Offering, OfferingId, Pool, Price};
-use ostler_packing::pods::ledger::Ledger;
-use ostler_packing::pods::problem::OfferingOption;
+use ostler_scaling::kubernetes::problem::OfferingOption;
+use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
 
 /// Offerings of the configuration, in its order, then those that have left it and still have machines.
 pub(super) fn options(draft: &Draft<'_>, cluster: &Cluster) -> Vec<OfferingOption> {

@@ -1,4 +1,4 @@
-//! Describes records, nodes and offerings as a question for `packing::pods`.
+//! Describes records, nodes and offerings as a question for `scaling::kubernetes`.
 
 use super::{bounces, failed_drains, learn, offerings, rules};
 use crate::draft::{Draft, Serial};
@@ -16,10 +16,10 @@ use ostler_model::kube::{Cluster, KubeNode, KubePolicy};
 use ostler_model::{
     ChangeIx, EndCause, LaunchCause, NodeId, Offering, OfferingId, OfferingIx, Price, Timestamp,
 };
-use ostler_packing::fleet::{MachineIx, Stage};
-use ostler_packing::markets::Markets;
-use ostler_packing::pods::problem::{Decision, Keep, Machine, OfferingOption, Problem, Turn};
-use ostler_packing::pods::tuning::Tuning;
+use ostler_scaling::fleet::{MachineIx, Stage};
+use ostler_scaling::kubernetes::problem::{Decision, Keep, Machine, OfferingOption, Problem, Turn};
+use ostler_scaling::kubernetes::tuning::Tuning;
+use ostler_scaling::markets::Markets;
 
 /// The store holds the accounts of only so many nodes, which are those that overspend the most.
 const ACCOUNTS_MAX: usize = 1_000;

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy};
 use ostler_model::{EndCause, NodeId, Offering, PoolName, Resources};
-use ostler_packing::pods::problem::{Closed, Problem};
+use ostler_scaling::kubernetes::problem::{Closed, Problem};
 
 /// The broken nodes, without those that have broken together with too many others.
 pub(super) struct Broken(BTreeSet<NodeId>);

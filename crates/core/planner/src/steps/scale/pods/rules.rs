@@ -9,10 +9,10 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::Disruption;
 use ostler_model::{EndCause, Pool, PoolName};
-use ostler_packing::decision::Removal;
-use ostler_packing::fleet::MachineIx;
-use ostler_packing::fleet::Stage;
-use ostler_packing::pods::problem::{Decision, Keep, Problem};
+use ostler_scaling::decision::Removal;
+use ostler_scaling::fleet::MachineIx;
+use ostler_scaling::fleet::Stage;
+use ostler_scaling::kubernetes::problem::{Decision, Keep, Problem};
 
 /// Drains that are remembered: each node of the largest clusters once.
 const DISRUPTIONS_MAX: usize = 10_000;

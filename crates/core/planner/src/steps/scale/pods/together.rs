@@ -5,7 +5,7 @@ use crate::draft::{Draft, Serial};
 use alloc::collections::{BTreeMap, BTreeSet};
 use ostler_lifecycle::StateName;
 use ostler_model::kube::Cluster;
-use ostler_packing::pods::problem::{Decision, Place};
+use ostler_scaling::kubernetes::problem::{Decision, Place};
 
 /// What ties a pod to others.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -14,10 +14,10 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, Pod};
 use ostler_model::{LaunchCause, NodeId, Offering};
-use ostler_packing::decision::Unfit;
-use ostler_packing::fleet::MachineIx;
-use ostler_packing::fleet::Stage;
-use ostler_packing::pods::problem::{Decision, Keep, Overdue, Place, Problem, Unplaced};
+use ostler_scaling::decision::Unfit;
+use ostler_scaling::fleet::MachineIx;
+use ostler_scaling::fleet::Stage;
+use ostler_scaling::kubernetes::problem::{Decision, Keep, Overdue, Place, Problem, Unplaced};
 
 /// The most pods that a report names. The others are only counted.
 const PODS_NAMED: usize = 500;

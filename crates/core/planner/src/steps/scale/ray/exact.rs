@@ -3,11 +3,11 @@
 use crate::former_offerings::idle_timeout_of;
 use crate::supply::max_within;
 use ostler_model::{EndCause, LaunchCause, NodeKind, OfferingIx, RayPolicy};
-use ostler_packing::decision::{Removal, Unfit};
-use ostler_packing::fleet::MachineIx;
-use ostler_packing::ray::problem::{Decision, Machine, Problem, Unplaced};
-use ostler_packing::ray_exact::adapter;
-use ostler_packing::supply::Supply;
+use ostler_scaling::decision::{Removal, Unfit};
+use ostler_scaling::fleet::MachineIx;
+use ostler_scaling::ray::problem::{Decision, Machine, Problem, Unplaced};
+use ostler_scaling::ray_exact::adapter;
+use ostler_scaling::supply::Supply;
 
 pub(super) fn decide(problem: &Problem, policy: &RayPolicy) -> Decision {
     let mut decision =

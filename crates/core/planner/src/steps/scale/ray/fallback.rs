@@ -7,9 +7,9 @@ use crate::headroom::{USUAL_BOOT, boot_time};
 use alloc::collections::BTreeSet;
 use ostler_lifecycle::StateName;
 use ostler_model::{NodeKind, Offering, OfferingId, OfferingIx, Quantity};
-use ostler_packing::decision::Unfit;
-use ostler_packing::fleet::Stage;
-use ostler_packing::ray::problem::{Decision, Problem};
+use ostler_scaling::decision::Unfit;
+use ostler_scaling::fleet::Stage;
+use ostler_scaling::ray::problem::{Decision, Problem};
 
 /// Launches no more accelerators than `decide` would if the refused types were available.
 pub(super) fn decide(draft: &Draft<'_>, problem: &Problem, decide: fn(&Problem) -> Decision) -> Decision {

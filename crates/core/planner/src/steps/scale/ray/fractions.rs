@@ -11,7 +11,7 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use ostler_model::demand::{ACCELERATORS, SHARES};
 use ostler_model::{Bundle, Millis, Node, NodeId, NodeStatus, Quantity, Resources, Want, WorkloadState};
-use ostler_packing::ray::problem::{Problem, Up};
+use ostler_scaling::ray::problem::{Problem, Up};
 
 const ONE: i128 = Quantity::ONE.as_ten_thousandths();
 /// Each kind of share makes the question larger. Those of the largest fractions are counted, since they waste the most.

@@ -7,7 +7,7 @@ use crate::draft::Draft;
 use alloc::collections::BTreeSet;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{EndCause, Millis, RayPolicy, Timestamp};
-use ostler_packing::ray::problem::{Decision, Keep};
+use ostler_scaling::ray::problem::{Decision, Keep};
 
 /// Demand often pauses for some seconds between the stages of a job.
 const SHORTEST: Millis = Millis::secs(30);

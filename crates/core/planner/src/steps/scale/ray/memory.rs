@@ -17,8 +17,8 @@ use ostler_model::{
     LaunchCause, Millis, Node, NodeId, Offering, OfferingId, RayPolicy, Resources, Timestamp, Want,
     WorkloadState,
 };
-use ostler_packing::fleet::MachineIx;
-use ostler_packing::ray::problem::{Decision, Keep};
+use ostler_scaling::fleet::MachineIx;
+use ostler_scaling::ray::problem::{Decision, Keep};
 
 /// After a day, an offering whose nodes were too small is trusted again: it may have been repaired.
 const TRY_AGAIN: Millis = Millis::secs(24 * 3600);

@@ -3,9 +3,9 @@
 
 use alloc::vec::Vec;
 use ostler_model::{Bundle, Floor};
-use ostler_packing::decision::Unfit;
-use ostler_packing::ray;
-use ostler_packing::ray::problem::{Decision, Problem};
+use ostler_scaling::decision::Unfit;
+use ostler_scaling::ray;
+use ostler_scaling::ray::problem::{Decision, Problem};
 
 /// Decides without the bundles that only mirror a group which a limit or a provider keeps out.
 pub(super) fn decide(problem: &Problem) -> Decision {

@@ -1,4 +1,4 @@
-//! Scales Ray clusters: asks `packing::ray` or `packing::ray_exact`, and turns the answer into events.
+//! Scales Ray clusters: asks `scaling::ray` or `scaling::ray_exact`, and turns the answer into events.
 
 mod consolidation;
 mod displaced;
@@ -34,9 +34,9 @@ use ostler_model::OfferingIx;
 use ostler_model::{
     LaunchCause, OfferingId, OtherAutoscaler, RayPolicy, Scoring, Timestamp, Want, WorkloadState,
 };
-use ostler_packing::decision::Unfit;
-use ostler_packing::ray;
-use ostler_packing::ray::problem::{Decision, Fault, FaultKind, Keep, Problem};
+use ostler_scaling::decision::Unfit;
+use ostler_scaling::ray;
+use ostler_scaling::ray::problem::{Decision, Fault, FaultKind, Keep, Problem};
 use problem::{Question, problem};
 use removals::removals;
 
@@ -105,7 +105,7 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
     }
 }
 
-/// Restates what `packing::ray` does not know in terms that it does, and asks it.
+/// Restates what `scaling::ray` does not know in terms that it does, and asks it.
 fn decide(draft: &Draft<'_>, policy: &RayPolicy, question: &Question) -> Decision {
     let mut problem = fractions::counted(&question.problem);
     topology::spell_out(&mut problem);

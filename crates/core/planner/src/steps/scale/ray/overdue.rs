@@ -6,7 +6,7 @@ use crate::plan::Subject;
 use crate::reason::Reason;
 use alloc::collections::BTreeMap;
 use ostler_model::{EndCause, OfferingId};
-use ostler_packing::fleet::Stage;
+use ostler_scaling::fleet::Stage;
 
 /// Runs after the removals, so that only what is still too much counts.
 pub(super) fn warn(draft: &mut Draft<'_>, question: &Question) {

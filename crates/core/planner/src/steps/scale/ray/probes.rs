@@ -7,8 +7,8 @@
 use crate::draft::Draft;
 use alloc::collections::BTreeSet;
 use ostler_model::{OfferingId, OfferingIx};
-use ostler_packing::fleet::Stage;
-use ostler_packing::ray::problem::{Decision, Keep, Machine, Problem};
+use ostler_scaling::fleet::Stage;
+use ostler_scaling::ray::problem::{Decision, Keep, Machine, Problem};
 
 /// Calls `decide`. If a placement group depends on a probe, it calls it again without the probed offerings.
 pub(super) fn decide(

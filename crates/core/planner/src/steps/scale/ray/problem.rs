@@ -1,4 +1,4 @@
-//! Describes a Ray cluster as a question for `packing::ray`.
+//! Describes a Ray cluster as a question for `scaling::ray`.
 
 use super::not_taken::NotTaken;
 use super::{consolidation, displaced::displaced, fractions, give_up, memory, slices::Slices};
@@ -17,8 +17,8 @@ use ostler_model::{
     CloudId, Demand, InstanceId, LaunchCause, Millis, Node, NodeKind, NodeStatus, Offering, OfferingId,
     OfferingIx, Pool, Quantity, RayPolicy, Resources, Scoring, Task, WorkloadState,
 };
-use ostler_packing::fleet::Stage;
-use ostler_packing::ray::problem::{Headroom, Machine, OfferingOption, Problem, Up};
+use ostler_scaling::fleet::Stage;
+use ostler_scaling::ray::problem::{Headroom, Machine, OfferingOption, Problem, Up};
 
 /// The question, and what its numbers mean to us.
 pub(crate) struct Question {

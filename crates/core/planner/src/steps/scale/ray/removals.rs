@@ -12,9 +12,9 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{EndCause, InstanceId, Offering, OfferingId, Pool, PoolName, Timestamp};
-use ostler_packing::decision::{Removal, Unfit};
-use ostler_packing::fleet::Stage;
-use ostler_packing::ray::problem::{Decision, Keep, Machine};
+use ostler_scaling::decision::{Removal, Unfit};
+use ostler_scaling::fleet::Stage;
+use ostler_scaling::ray::problem::{Decision, Keep, Machine};
 
 /// Removes machines above a limit first, then idle ones down to the minimum. Returns those that stay for the minimum of a pool
 /// with `requirements`.

@@ -8,7 +8,7 @@ use alloc::borrow::Cow;
 use alloc::collections::BTreeMap;
 use alloc::{sync::Arc, vec::Vec};
 use ostler_model::{Bundle, Gang, LaunchCause, Quantity, RayPolicy, Shape, Strategy};
-use ostler_packing::ray::{
+use ostler_scaling::ray::{
     self,
     problem::{Decision, Problem},
 };

@@ -5,7 +5,7 @@ use alloc::borrow::Cow;
 use alloc::collections::BTreeSet;
 use alloc::{sync::Arc, vec::Vec};
 use ostler_model::{Bundle, Operator, Selector, Term, Topology};
-use ostler_packing::ray::problem::Problem;
+use ostler_scaling::ray::problem::Problem;
 
 /// Each value is tried on its own, so a label that differs on every node must not make a plan slow.
 const VALUES_MAX: usize = 256;

@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, ZONE, ZoneLabels, is_zone_label};
 use ostler_model::{NodeId, Offering, OfferingId, OfferingIx};
-use ostler_packing::pods::ledger::Ledger;
+use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
 
 const REGION: &str = "topology.kubernetes.io/region";
 /// A node group seldom spans more zones.

@@ -18,8 +18,8 @@ use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{
     EndCause, LaunchCause, Millis, Node, NodeStatus, Offering, OfferingIx, RayPolicy, Resources, Timestamp,
 };
-use ostler_packing::decision::Launch;
-use ostler_packing::ray::problem::{Decision, Keep, Machine};
+use ostler_scaling::decision::Launch;
+use ostler_scaling::ray::problem::{Decision, Keep, Machine};
 use room::{Load, Room};
 
 /// A drain cannot be taken back, and the node is paid for until its last task ends. So the load must have been low for so

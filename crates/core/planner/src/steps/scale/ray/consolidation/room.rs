@@ -8,9 +8,9 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::demand::is_special;
 use ostler_model::{Labels, Node, NodeId, NodeStatus, Offering, OfferingIx, Resources, Selector};
-use ostler_packing::fleet::Stage;
-use ostler_packing::ray::problem::{Decision, Keep, Problem, Up};
-use ostler_packing::supply::Supply;
+use ostler_scaling::fleet::Stage;
+use ostler_scaling::ray::problem::{Decision, Keep, Problem, Up};
+use ostler_scaling::supply::Supply;
 
 /// A replacement costs a boot and leaves less room for the next peak, so it may cost at most this percentage of the old node.
 const REPLACEMENT_PERCENT: i128 = 60;

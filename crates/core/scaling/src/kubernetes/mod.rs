@@ -1,0 +1,25 @@
+//! Decides which nodes a Kubernetes cluster should have: as few as possible on which every pod passes the filters of
+//! kube-scheduler.
+//!
+//! [`decide()`] runs `scale_up` for the pending pods, and then `scale_down` for the nodes that nothing needs. Both try
+//! their placements in the model of the [`scheduler`].
+
+mod bound;
+mod decide;
+mod headroom;
+mod max_share;
+mod mix;
+pub mod overspend;
+mod preferences;
+pub mod problem;
+mod purchase;
+mod reasons;
+mod scale_down;
+mod scale_up;
+pub mod scheduler;
+mod simulation;
+pub mod tuning;
+mod worth;
+
+pub use crate::binpack::floor;
+pub use decide::{decide, decide_and_count};
