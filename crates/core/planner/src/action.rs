@@ -2,8 +2,8 @@
 
 use crate::memory::Memory;
 use crate::plan::{Note, Plan, Severity, Subject};
+use crate::polars::target_status::TargetStatus;
 use crate::reason::Reason;
-use crate::target_status::TargetStatus;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::{String, ToString};

@@ -3,14 +3,14 @@
 use crate::evidence::departed;
 use crate::evidence::members::Members;
 use crate::evidence::{Evidence, Hold, Intent, evidence};
-use crate::goes_at::GoesAt;
-use crate::looks::Looks;
 use crate::memory::Memory;
-use crate::notices::Notices;
 use crate::plan::{Note, Plan, Severity, Step, Subject};
 use crate::reason::{HoldReason, Reason};
 use crate::report::Report;
+use crate::report::goes_at::GoesAt;
 use crate::snapshot::Snapshot;
+use crate::snapshot::looks::Looks;
+use crate::snapshot::notices::Notices;
 use crate::supply::health::Unavailable;
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};

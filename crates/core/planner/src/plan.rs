@@ -1,18 +1,18 @@
 //! The plan, and the list of steps that make it.
 
-use crate::addresses;
 use crate::attempts::recheck;
 use crate::draft::Draft;
 use crate::evidence::cluster::{self, View};
-use crate::former_offerings;
+use crate::evidence::ownership;
+use crate::memory::former_offerings;
 use crate::memory::{KubeMemory, Memory};
-use crate::ownership;
-use crate::pool_rows;
+use crate::ray::sizes::Sizes;
 use crate::reason::Reason;
 use crate::report::Report;
+use crate::report::pool_rows;
 use crate::shortlist;
-use crate::sizes::Sizes;
 use crate::snapshot::Snapshot;
+use crate::snapshot::addresses;
 use crate::steps;
 use alloc::borrow::Cow;
 use alloc::string::String;

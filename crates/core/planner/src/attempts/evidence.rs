@@ -3,7 +3,7 @@
 //! If `c6g.large` and `m6g.large` fail in zone a, the Arm types of that zone are suspected. If `c6g.large` then works in
 //! zone b, the architecture is cleared, and all of zone a is suspected.
 
-use crate::attributes::{Attribute, Attributes};
+use crate::attempts::attributes::{Attribute, Attributes};
 use crate::draft::Serial;
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;

@@ -3,6 +3,7 @@
 //! Failures that belong together form a [`Suspect`]. [`evidence`] says which other offerings it covers, and [`rounds`]
 //! when they are tried again. Refusals come from the step `outcomes`, and [`machines`] judges what was launched.
 
+pub(crate) mod attributes;
 mod evidence;
 mod fault;
 pub(crate) mod machines;

@@ -1,7 +1,7 @@
 //! Tells operators what is suspected, on what evidence, and when it is tried again.
 
 use super::{LaunchFault, Suspect};
-use crate::attributes::{Attribute, Attributes};
+use crate::attempts::attributes::{Attribute, Attributes};
 use crate::draft::Draft;
 use crate::plan::Subject;
 use crate::reason::Reason;

@@ -7,7 +7,7 @@
 use super::evidence::{Attempt, Evidence};
 use super::fault::SHORTAGE_PROBE;
 use super::{FailedLaunch, LaunchFault, Suspect};
-use crate::attributes::{Attribute, Attributes};
+use crate::attempts::attributes::{Attribute, Attributes};
 use ostler_model::{Millis, Offering, Policy, Timestamp};
 
 /// The usual number of attempts in a round.

@@ -2,7 +2,7 @@
 
 use super::evidence::{Attempt, Evidence};
 use super::{FailedLaunch, LaunchFault};
-use crate::attributes::{Attribute, Attributes};
+use crate::attempts::attributes::{Attribute, Attributes};
 use alloc::vec::Vec;
 use ostler_model::kube::INSTANCE_TYPE;
 use ostler_model::{Failure, FailureClass, Millis, Offering, Policy, PoolName, ProviderId, Timestamp};

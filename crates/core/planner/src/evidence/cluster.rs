@@ -5,10 +5,10 @@
 
 use super::members::{self, Members};
 use crate::fleet;
-use crate::looks::Looks;
 use crate::memory::Identity;
 use crate::reason::HoldReason;
 use crate::snapshot::Snapshot;
+use crate::snapshot::looks::Looks;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};

@@ -4,11 +4,11 @@
 //! machine of the same origin has: of the same group, or launched by the same earlier store.
 
 use super::Hold;
-use crate::addresses;
 use crate::draft::Draft;
+use crate::evidence::ownership::IdParts;
 use crate::memory::Memory;
-use crate::ownership::IdParts;
 use crate::snapshot::Snapshot;
+use crate::snapshot::addresses;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::ToString;
 use ostler_lifecycle::Instance;

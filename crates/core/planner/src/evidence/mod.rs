@@ -10,6 +10,7 @@
 pub(crate) mod cluster;
 pub(crate) mod departed;
 pub(crate) mod members;
+pub(crate) mod ownership;
 pub(crate) mod partition;
 mod unmatched;
 

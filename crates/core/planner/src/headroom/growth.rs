@@ -56,12 +56,12 @@ pub(super) struct Period {
 }
 
 /// A rise of demand, for the workload to say which requests it consists of.
-pub(super) struct Rise<'a, R> {
-    pub(super) amounts: Resources,
+pub(crate) struct Rise<'a, R> {
+    pub(crate) amounts: Resources,
     /// It was first observed then.
-    pub(super) at: Timestamp,
+    pub(crate) at: Timestamp,
     /// Shapes that have arrived before.
-    pub(super) known: &'a [R],
+    pub(crate) known: &'a [R],
 }
 
 impl<R> Growth<R> {
@@ -84,7 +84,7 @@ impl<R> Growth<R> {
     }
 
     /// Takes note of the demand at one time. `explain` lists the requests of a rise, the likeliest first.
-    pub(super) fn observe(
+    pub(crate) fn observe(
         &mut self,
         at: Timestamp,
         demand: Resources,

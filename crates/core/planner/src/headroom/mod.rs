@@ -1,13 +1,11 @@
 //! Which room is kept free, and what it costs (`docs/internals/adr/0019-headroom.md`).
 //!
 //! [`growth`] records how demand has grown within one boot, and [`places`] turns that record into places to keep
-//! free. [`ray`] and [`pods`] say what demand is for their workloads.
+//! free. [`crate::ray::headroom`] and [`crate::kubernetes::headroom`] say what demand is for their workloads.
 
-mod growth;
+pub(crate) mod growth;
 mod places;
-pub(crate) mod pods;
-pub(crate) mod ray;
-mod report;
+pub(crate) mod report;
 #[cfg(test)]
 mod tests;
 
@@ -43,22 +41,22 @@ pub(crate) fn boot_time(draft: &Draft<'_>) -> Option<Millis> {
 }
 
 /// By how much `more` exceeds `less`, in the resources in which it does.
-fn above(more: &Resources, less: &Resources) -> Resources {
+pub(crate) fn above(more: &Resources, less: &Resources) -> Resources {
     let differences = more.iter().map(|(name, amount)| (name.clone(), amount - less.get(name)));
     differences.filter(|(_, amount)| *amount > Quantity::ZERO).collect()
 }
 
-fn times(shape: &Resources, count: u64) -> Resources {
+pub(crate) fn times(shape: &Resources, count: u64) -> Resources {
     shape.iter().map(|(name, amount)| (name.clone(), amount.times(count))).collect()
 }
 
 /// How many of the shape fit into the room. None of an empty shape do.
-fn fitting(shape: &Resources, room: &Resources) -> u64 {
+pub(crate) fn fitting(shape: &Resources, room: &Resources) -> u64 {
     ratios(shape, room).map(|(each, all)| all / each).min().map_or(0, count)
 }
 
 /// How many of the shape it takes to make up the amounts, in the resources that it has.
-fn covering(shape: &Resources, amounts: &Resources) -> u64 {
+pub(crate) fn covering(shape: &Resources, amounts: &Resources) -> u64 {
     ratios(shape, amounts).map(|(each, all)| all.div_ceil(each)).max().map_or(0, count)
 }
 

@@ -21,7 +21,7 @@ const SIMILAR_PRICE: u64 = 45;
 
 impl<R> Growth<R> {
     /// Forgets what is too old to count, and returns the places with their numbers, the largest first.
-    pub(super) fn places(
+    pub(crate) fn places(
         &mut self,
         auto: AutoHeadroom,
         offerings: &[Offering],

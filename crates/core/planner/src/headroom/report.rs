@@ -89,7 +89,7 @@ fn is_spare(record: &InstanceReport) -> bool {
 }
 
 /// Reports the headroom of the pools and the places that `headroom: auto` has `found`, if any is configured.
-pub(super) fn begin(draft: &mut Draft<'_>, found: impl Iterator<Item = (String, u64)>) {
+pub(crate) fn begin(draft: &mut Draft<'_>, found: impl Iterator<Item = (String, u64)>) {
     let policy = &draft.snapshot.policy;
     let of_offering = |headroom: &PoolHeadroom| {
         let mut shape = headroom.shape.clone();
@@ -106,7 +106,7 @@ pub(super) fn begin(draft: &mut Draft<'_>, found: impl Iterator<Item = (String, 
 }
 
 /// `why` is of one pool, or of each of its offerings.
-pub(super) fn warn(draft: &mut Draft<'_>, missing: u64, why: &[(OfferingId, Unfit)]) {
+pub(crate) fn warn(draft: &mut Draft<'_>, missing: u64, why: &[(OfferingId, Unfit)]) {
     if let Some((offering, _)) = why.first() {
         draft.warn(
             Subject::Pool(offering.as_str().into()),

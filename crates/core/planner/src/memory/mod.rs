@@ -1,6 +1,7 @@
 //! What the planner remembers between plans. It is committed with each plan, so a restart changes nothing.
 
 mod format_1;
+pub(crate) mod former_offerings;
 mod identity;
 mod kube;
 mod nodes;
@@ -21,10 +22,10 @@ pub use unneeded::UnneededTimer;
 
 use crate::action::Overrides;
 use crate::attempts::FailedAttempts;
-use crate::ownership::IdParts;
+use crate::evidence::ownership::IdParts;
+use crate::polars::worker_stays::FRESH;
 use crate::reason::Vocabulary;
 use crate::supply::health::Shortage;
-use crate::worker_stays::FRESH;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use ostler_model::{

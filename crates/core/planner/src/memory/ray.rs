@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RayMemory {
     /// The sizes of Ray node types that declare no resources.
-    pub measured: BTreeMap<OfferingId, crate::sizes::Measured>,
+    pub measured: BTreeMap<OfferingId, crate::ray::sizes::Measured>,
     /// Nodes that pending demand needed at the last observation.
     pub needed: BTreeSet<NodeId>,
     /// When idle nodes were last needed.

@@ -1,6 +1,6 @@
 //! An offering that resembles a faulty one may share its fault, so it must not push a different one off the shortlist.
 
-use crate::attributes::{Attribute, Attributes};
+use crate::attempts::attributes::{Attribute, Attributes};
 use crate::snapshot::Snapshot;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;

@@ -1,9 +1,9 @@
 //! Compares records with the nodes that the workload lists: new, draining, dead and missing ones.
 
-use super::scale::pods::Promises;
 use crate::draft::{Draft, Serial};
 use crate::evidence::{Hold, Intent, partition};
 use crate::fleet;
+use crate::kubernetes::Promises;
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -28,9 +28,9 @@ pub(crate) fn nodes(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Times
     let not_up = draft
         .serials(|i| i.state().node().is_some() && draft.node_of(i).is_none_or(|node| !node.status.is_up()));
     // A veto also keeps a node that has just become empty.
-    super::scale::pods::stop_vetoed_drains(draft);
+    crate::kubernetes::stop_vetoed_drains(draft);
     follow_known(draft, &not_up);
-    super::scale::pods::follow_drains(draft, state, seen_at);
+    crate::kubernetes::follow_drains(draft, state, seen_at);
     join_new(draft, state);
     partition::watch(draft);
     lose_missing(draft, &not_up, seen_at);
@@ -111,7 +111,7 @@ fn join_new(draft: &mut Draft<'_>, state: &WorkloadState) {
     }
 
     if has_found_a_drain {
-        super::scale::pods::stop_vetoed_drains(draft);
+        crate::kubernetes::stop_vetoed_drains(draft);
     }
 }
 
@@ -260,7 +260,7 @@ fn lose_missing(draft: &mut Draft<'_>, not_up: &[Serial], seen_at: Timestamp) {
 }
 
 /// Will the machine be set up again unless its node comes back by itself?
-pub(super) fn awaits_setup(draft: &Draft<'_>, instance: &Instance) -> bool {
+pub(crate) fn awaits_setup(draft: &Draft<'_>, instance: &Instance) -> bool {
     draft.memory.missing_since.contains_key(instance.id()) && can_be_set_up_again(draft, instance.serial())
 }
 

@@ -47,14 +47,14 @@ fn outcome(draft: &mut Draft<'_>, serial: Serial, report: &EffectReport) {
             draft.apply(serial, Event::UndrainRequested, Reason::DrainTakenBack);
         }
         (EffectOutcome::Failed(failure), StateName::DrainRequested) => {
-            super::scale::pods::remember_failed_drain(draft, serial);
+            crate::kubernetes::remember_failed_drain(draft, serial);
             draft.apply(serial, Event::DrainCancelled, Reason::DrainFailed { failure: failure.clone() });
         }
         (EffectOutcome::Done, StateName::DrainRequested) => {
-            super::scale::pods::follow_accepted_drain(draft, serial, report.at);
+            crate::kubernetes::follow_accepted_drain(draft, serial, report.at);
         }
         (EffectOutcome::DrainRejected(message), StateName::DrainRequested) => {
-            super::scale::pods::remember_failed_drain(draft, serial);
+            crate::kubernetes::remember_failed_drain(draft, serial);
             draft.apply(serial, Event::DrainCancelled, Reason::DrainRejected { message: message.clone() });
         }
         (EffectOutcome::Failed(failure), StateName::Terminating) => {

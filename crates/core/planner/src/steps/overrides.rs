@@ -20,7 +20,7 @@ pub(crate) fn drain(draft: &mut Draft<'_>, seen_at: Timestamp) {
 }
 
 /// Holds the workload if it is paused, and says whether it is.
-pub(super) fn hold_if_paused(draft: &mut Draft<'_>) -> bool {
+pub(crate) fn hold_if_paused(draft: &mut Draft<'_>) -> bool {
     if draft.memory.overrides.paused {
         draft.report.hold = Some(HoldReason::Paused);
         draft.note(Subject::Workload, Severity::Warning, Reason::WorkloadHeld { why: HoldReason::Paused });

@@ -2,12 +2,12 @@
 //! soon as that is up, and early enough before the end in any case.
 
 use super::scale::carry_out;
-use super::scale::pods::could_take_pods_of;
 use crate::draft::{Draft, Serial};
 use crate::fleet;
+use crate::kubernetes::could_take_pods_of;
 use crate::plan::{Severity, Subject};
+use crate::polars::target_status::Names;
 use crate::reason::Reason;
-use crate::target_status::Names;
 use ostler_lifecycle::{Event, Instance, State};
 use ostler_model::kube::Pod;
 use ostler_model::{EndCause, Millis, Motive, NodeId, Timestamp};

@@ -2,8 +2,8 @@
 
 use crate::draft::Draft;
 use crate::evidence::cluster::View;
+use crate::evidence::ownership;
 use crate::memory::PolarsMemory;
-use crate::ownership;
 use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason};
 use ostler_model::WorkloadState;

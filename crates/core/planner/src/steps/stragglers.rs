@@ -2,8 +2,8 @@
 //! It still counts toward the maximums, and has until its timeout to come up, unless a later launch shows that it is stuck.
 
 use crate::attempts::LaunchFault;
+use crate::attempts::attributes::Attributes;
 use crate::attempts::machines::{came_up, entered, note_failure, planned_at};
-use crate::attributes::Attributes;
 use crate::draft::{Draft, Serial};
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;

@@ -1,8 +1,8 @@
 //! Terminates machines whose node is gone or never came up.
 
 use super::nodes::successor;
-use super::scale::pods::Promises;
 use crate::draft::Draft;
+use crate::kubernetes::Promises;
 use crate::plan::Subject;
 use crate::reason::Reason;
 use alloc::collections::{BTreeMap, BTreeSet};

@@ -7,8 +7,8 @@ pub(crate) mod minimum;
 pub(crate) mod places;
 
 use crate::draft::Draft;
-use crate::former_offerings::FormerOffering;
 use crate::memory::Memory;
+use crate::memory::former_offerings::FormerOffering;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;

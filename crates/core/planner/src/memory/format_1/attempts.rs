@@ -2,8 +2,8 @@
 //! `attempts`. The ones about single offerings are still written, so that their back-offs survive a rollback.
 
 use super::is_default;
+use crate::attempts::attributes::Attributes;
 use crate::attempts::{Attempt, FailedAttempts, LaunchFault, Suspect};
-use crate::attributes::Attributes;
 use crate::memory::{OfferingMemory, Smaller};
 use crate::supply::health::Shortage;
 use alloc::collections::BTreeMap;

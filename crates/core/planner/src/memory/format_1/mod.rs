@@ -50,7 +50,7 @@ pub(super) struct StoredMemory {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     known_pools: BTreeMap<OfferingId, Offering>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    measured: BTreeMap<OfferingId, crate::sizes::Measured>,
+    measured: BTreeMap<OfferingId, crate::ray::sizes::Measured>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     needed: BTreeSet<NodeId>,
     #[serde(default, skip_serializing_if = "Timers::is_empty")]

@@ -2,14 +2,14 @@
 
 use super::is_default;
 use crate::action::Overrides;
+use crate::attempts::attributes::Attributes;
 use crate::attempts::{Attempt, FailedAttempts, LaunchFault, Suspect};
-use crate::attributes::Attributes;
 use crate::evidence::partition::Partition;
 use crate::memory::{
     FailedDrains, Identity, Idle, LastLaunch, LastMove, Learned, NotTaken, PassedOver, RefusedRequest,
     Smaller, TakenTurn,
 };
-use crate::sizes::Measured;
+use crate::ray::sizes::Measured;
 use crate::supply::health::Shortage;
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};

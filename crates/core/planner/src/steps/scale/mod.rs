@@ -1,20 +1,16 @@
-//! Which machines should exist for what the workload asks for: asks the policy of `ostler-scaling` for this kind of
-//! workload, and carries out its decision.
+//! The step that decides which machines should exist. It passes the plan on to [`kubernetes`], [`ray`] or [`polars`].
 //!
-//! [`ray`], [`polars`] and [`pods`] hold what is specific to one kind: how its demand becomes a question, and what is
-//! reported and remembered. [`carry_out`] is the same for all.
+//! The modules here serve more than one kind of workload.
 
-pub(super) mod carry_out;
-pub(super) mod pods;
-mod polars;
-mod ray;
-mod samples;
-mod trials;
+pub(crate) mod carry_out;
+pub(crate) mod samples;
+pub(crate) mod trials;
 
 use crate::attempts::machines;
 use crate::draft::Draft;
 use crate::fleet::stays;
 use crate::reason::Reason;
+use crate::{kubernetes, polars, ray};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::{EndCause, Offering, OfferingId, Scoring, Timestamp, WorkloadPolicy, WorkloadState};
@@ -29,7 +25,9 @@ pub(crate) fn scale(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Times
     match (&snapshot.policy.workload, &state.cluster) {
         (WorkloadPolicy::Ray(policy), _) => ray::scale(draft, policy, state, seen_at),
         (WorkloadPolicy::Polars(_), _) => polars::scale(draft, seen_at),
-        (WorkloadPolicy::Kubernetes(policy), Some(cluster)) => pods::scale(draft, policy, cluster, seen_at),
+        (WorkloadPolicy::Kubernetes(policy), Some(cluster)) => {
+            kubernetes::scale(draft, policy, cluster, seen_at)
+        }
         // Its pods were not observed.
         (WorkloadPolicy::Kubernetes(_), None) => {}
     }
@@ -68,7 +66,7 @@ fn withdraw_hopeless(draft: &mut Draft<'_>) {
 }
 
 /// Adds the declared amount to the reason why demand is too large, if nodes as declared would have had enough.
-fn add_declared_amount(draft: &Draft<'_>, (id, why): &mut (OfferingId, Unfit)) {
+pub(crate) fn add_declared_amount(draft: &Draft<'_>, (id, why): &mut (OfferingId, Unfit)) {
     let (resource, needed, declared) = match why {
         Unfit::TooLarge { resource, asked, declared, .. } => (resource, *asked, declared),
         Unfit::TakenByDaemons { resource, asked, taken, declared, .. } => {

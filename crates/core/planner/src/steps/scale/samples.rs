@@ -3,7 +3,7 @@
 //! One node speaks for its instance type in all zones. It takes nodes of two types to speak for more, and only in what
 //! they agree on. The closest relatives count, and of those the newest, so one sound node ends a suspicion.
 
-use crate::attributes::{Attribute, Attributes};
+use crate::attempts::attributes::{Attribute, Attributes};
 use alloc::vec::Vec;
 use ostler_model::{Offering, Quantity, Resources};
 
@@ -19,10 +19,10 @@ struct Sample<'a, T> {
 }
 
 /// The newest first.
-pub(super) struct Samples<'a, T>(Vec<Sample<'a, T>>);
+pub(crate) struct Samples<'a, T>(Vec<Sample<'a, T>>);
 
 impl<'a, T> Samples<'a, T> {
-    pub(super) fn new(newest_first: impl Iterator<Item = (&'a Offering, T)>) -> Self {
+    pub(crate) fn new(newest_first: impl Iterator<Item = (&'a Offering, T)>) -> Self {
         let with_siblings = newest_first.filter(|(offering, _)| !offering.pool.is_plain());
         Self(
             with_siblings
@@ -36,17 +36,17 @@ impl<'a, T> Samples<'a, T> {
     }
 
     /// The observations that speak for an offering without nodes of its own: none, one or two.
-    pub(super) fn speaking_for(&self, offering: &Offering) -> Vec<&T> {
+    pub(crate) fn speaking_for(&self, offering: &Offering) -> Vec<&T> {
         self.witnesses(offering).into_iter().map(|sample| &sample.observed).collect()
     }
 
     /// All observations in the offering's pool: those of its own type, and then the newest first.
-    pub(super) fn closest_first(&self, offering: &Offering) -> impl Iterator<Item = &T> {
+    pub(crate) fn closest_first(&self, offering: &Offering) -> impl Iterator<Item = &T> {
         self.of_type(offering).chain(self.of_pool(offering)).map(|sample| &sample.observed)
     }
 
     /// How little a node of this offering would add to what is known. Accelerators come last, for their price.
-    pub(super) fn familiarity(&self, offering: &Offering) -> [bool; 3] {
+    pub(crate) fn familiarity(&self, offering: &Offering) -> [bool; 3] {
         if offering.pool.is_plain() {
             return [false; 3];
         }
@@ -88,7 +88,7 @@ impl<'a, T> Samples<'a, T> {
 
 impl Samples<'_, Resources> {
     /// The amounts that a node of the offering is expected to have in place of the declared ones.
-    pub(super) fn expected_amounts(&self, offering: &Offering) -> Resources {
+    pub(crate) fn expected_amounts(&self, offering: &Offering) -> Resources {
         let witnesses = self.witnesses(offering);
         let Some(first) = witnesses.first() else { return Resources::default() };
         if is_same_type(first.offering, offering) {

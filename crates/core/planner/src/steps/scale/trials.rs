@@ -6,8 +6,8 @@
 
 use super::carry_out;
 use super::samples::Samples;
+use crate::attempts::attributes::Attributes;
 use crate::attempts::{FailedLaunch, LaunchFault, TRIALS, machines, note_trial};
-use crate::attributes::Attributes;
 use crate::draft::Draft;
 use crate::fleet;
 use crate::plan::{Severity, Subject};
@@ -17,7 +17,7 @@ use ostler_model::{LaunchCause, Offering, OfferingIx, Resources, Timestamp};
 use ostler_scaling::decision::Launch;
 
 /// Counts the trial whose node has come up.
-pub(super) fn review(draft: &mut Draft<'_>) {
+pub(crate) fn review(draft: &mut Draft<'_>) {
     let Some(id) = draft.memory.on_trial.take() else { return };
     let Some(record) = draft.instances.values().find(|record| *record.id() == id) else { return };
     let Some(&place) = draft.offering_places().get(record.offering()) else { return };
@@ -39,18 +39,18 @@ fn in_a_row(draft: &Draft<'_>, offering: &Offering) -> u32 {
 }
 
 /// Is this the machine that is being tried? No work is planned for it, but it must not be withdrawn.
-pub(super) fn is_on_trial(draft: &Draft<'_>, record: &Instance) -> bool {
+pub(crate) fn is_on_trial(draft: &Draft<'_>, record: &Instance) -> bool {
     draft.memory.on_trial.as_ref() == Some(record.id())
 }
 
 /// Is it time to believe the declaration of an offering again that has had no node since then? Work that finds a place in
 /// another offering causes no trial. The wait is one step longer than that of a trial, so waiting work gets only one machine.
-pub(super) fn is_stale(draft: &Draft<'_>, offering: &Offering, vacant_since: Timestamp) -> bool {
+pub(crate) fn is_stale(draft: &Draft<'_>, offering: &Offering, vacant_since: Timestamp) -> bool {
     draft.snapshot.now.since(vacant_since) >= TRIALS.after(in_a_row(draft, offering).saturating_add(1))
 }
 
 /// Launches a machine of the most promising offering for which `could_help` holds, unless one is being tried.
-pub(super) fn launch_one(
+pub(crate) fn launch_one(
     draft: &mut Draft<'_>,
     cause: LaunchCause,
     samples: &Samples<'_, Resources>,

@@ -6,6 +6,7 @@ mod exact;
 mod fallback;
 mod fractions;
 mod give_up;
+pub(crate) mod headroom;
 mod impossible;
 mod memory;
 mod mirrors;
@@ -14,18 +15,18 @@ mod overdue;
 mod probes;
 mod problem;
 mod removals;
+pub(crate) mod sizes;
 mod slice_heads;
 mod slices;
 mod topology;
 
-use super::carry_out;
-use crate::demand_key::DemandKey;
 use crate::draft::{Draft, Serial};
-use crate::headroom;
 use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason, Vocabulary};
 use crate::report::DemandReport;
+use crate::report::demand_key::DemandKey;
 use crate::steps::overrides::hold_if_paused;
+use crate::steps::scale::carry_out;
 use crate::supply::{markets, minimum};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -52,7 +53,7 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
     if state.demand.tasks.len() == SHAPES_MAX {
         draft.warn(Subject::Workload, Reason::DemandCut);
     }
-    let headroom = headroom::ray::wanted(draft, policy, state, seen_at);
+    let headroom = headroom::wanted(draft, policy, state, seen_at);
     let question = problem(draft, policy, state, headroom);
     let mut decision = match policy.scoring {
         Scoring::Ray => decide(draft, policy, &question),
@@ -62,7 +63,7 @@ pub(super) fn scale(draft: &mut Draft<'_>, policy: &RayPolicy, state: &WorkloadS
     draft.displaced = decision.unplaced_tasks.iter().any(|left| left.index >= own);
     decision.unplaced_tasks.retain(|left| left.index < own);
     report(draft, state, &question, &decision);
-    headroom::ray::warn(draft, &decision);
+    headroom::warn(draft, &decision);
     let ids: BTreeSet<_> = decision.startable_gangs.iter().map(|&n| &question.problem.gangs[n].id).collect();
     let startable = state.demand.pending(|gang| ids.contains(&gang.id));
     if policy.scoring == Scoring::Ray {
@@ -191,7 +192,7 @@ fn report(draft: &mut Draft<'_>, state: &WorkloadState, question: &Question, dec
     // By words, so that the order in which the workload lists its demand shows nowhere.
     unplaced.sort_by(|a, b| (a.kind, &a.demand, a.count).cmp(&(b.kind, &b.demand, b.count)));
     for left in &mut unplaced {
-        left.why.iter_mut().for_each(|why| super::add_declared_amount(draft, why));
+        left.why.iter_mut().for_each(|why| crate::steps::scale::add_declared_amount(draft, why));
         let reason = Reason::Infeasible { why: left.why.clone() };
         draft.note(Subject::Demand(left.demand.clone()), Severity::Warning, reason);
     }

@@ -4,7 +4,7 @@ use super::not_taken::NotTaken;
 use super::{consolidation, displaced::displaced, fractions, give_up, memory, slices::Slices};
 use crate::draft::{Draft, Serial};
 use crate::fleet::{is_outdated, stays};
-use crate::former_offerings::{self, FormerOffering};
+use crate::memory::former_offerings::{self, FormerOffering};
 use crate::steps::nodes::awaits_setup;
 use crate::steps::scale::samples::Samples;
 use crate::steps::scale::trials;

@@ -6,7 +6,7 @@
 use super::{Expected, Observations};
 use crate::attempts::{LaunchFault, TRIALS};
 use crate::draft::Draft;
-use crate::zones::{depends_on_zone, known_zones, pending_specs, zone_of};
+use crate::kubernetes::zones::{depends_on_zone, known_zones, pending_specs, zone_of};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;

@@ -2,10 +2,10 @@
 
 use super::not_taken::is_not_taken;
 use super::problem::Question;
-use crate::demand_key::DemandKey;
 use crate::draft::Draft;
 use crate::plan::{Severity, Subject};
 use crate::reason::{Reason, Vocabulary};
+use crate::report::demand_key::DemandKey;
 use crate::report::{DemandReport, PodsReport, PoolReport};
 use crate::steps::scale::add_declared_amount;
 use alloc::collections::BTreeMap;

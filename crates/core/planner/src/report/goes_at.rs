@@ -1,8 +1,8 @@
 //! When a node that nothing needs will go, if nothing needs it until then.
 
 use crate::draft::Explained;
-use crate::former_offerings::idle_timeout_of;
 use crate::memory::Memory;
+use crate::memory::former_offerings::idle_timeout_of;
 use crate::reason::Reason;
 use crate::snapshot::Snapshot;
 use alloc::collections::BTreeMap;

@@ -1,8 +1,8 @@
 //! A shadow and `ostler snapshot` have no records of the workers that another autoscaler has launched. They assume some,
 //! so that a plan also says which workers would go. A shadow never commits these.
 
+use crate::polars::target_status::TargetStatus;
 use crate::snapshot::Snapshot;
-use crate::target_status::TargetStatus;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance};

@@ -3,7 +3,7 @@
 
 use crate::draft::{Draft, Serial};
 use crate::memory::Memory;
-use crate::target_status::Names;
+use crate::polars::target_status::Names;
 use ostler_lifecycle::StateName;
 use ostler_model::{InstanceId, Millis, Timestamp};
 

@@ -5,7 +5,7 @@ use super::problem::Question;
 use super::slices::Slices;
 use crate::draft::{Draft, Serial};
 use crate::fleet::stays;
-use crate::former_offerings::idle_timeout_of;
+use crate::memory::former_offerings::idle_timeout_of;
 use crate::steps::scale::carry_out::remove;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;

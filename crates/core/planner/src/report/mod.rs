@@ -1,19 +1,23 @@
 //! The complete state after a plan, for `status`, `explain` and the workload.
 
+pub(crate) mod demand_key;
+pub(crate) mod goes_at;
+pub(crate) mod pool_rows;
+
 use crate::action::Overrides;
-use crate::demand_key::DemandKey;
 use crate::draft::{Explained, Serial};
-use crate::goes_at::GoesAt;
+use crate::evidence::ownership::UnownedMachine;
 use crate::headroom::HeadroomReport;
 use crate::memory::{LastLaunch, RefusedRequest};
-use crate::ownership::UnownedMachine;
 use crate::plan::Note;
+use crate::polars::target_status::TargetStatus;
 use crate::reason::{HoldReason, Reason};
 use crate::snapshot::Snapshot;
-use crate::target_status::TargetStatus;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
+use demand_key::DemandKey;
+use goes_at::GoesAt;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::kube::Provisioning;
 use ostler_model::{

@@ -2,18 +2,22 @@
 //! which workers may go. A removal is one committed step, so a worker that a later request keeps is either gone already
 //! or stays.
 
-use super::carry_out;
+pub(crate) mod scale_request;
+pub(crate) mod target_status;
+pub(crate) mod worker_stays;
+
 use crate::draft::{Draft, Serial};
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
 use crate::report::TargetReport;
 use crate::steps::overrides::hold_if_paused;
+use crate::steps::scale::carry_out;
 use crate::supply::{generations, markets};
-use crate::target_status::TargetStatus;
 use alloc::vec::Vec;
 use ostler_model::Timestamp;
 use ostler_scaling::polars::{self, Answer, Worker};
 use ostler_scaling::ray::problem::Keep;
+use target_status::TargetStatus;
 
 /// New records for what is lacking, ends for what is too much.
 pub(crate) fn scale(draft: &mut Draft<'_>, seen_at: Timestamp) {

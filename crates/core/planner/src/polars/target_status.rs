@@ -2,12 +2,12 @@
 //! scheduler sees all use the same question.
 
 use crate::fleet::exists;
-use crate::former_offerings::former_offerings;
 use crate::memory::Memory;
-use crate::notices::Notices;
+use crate::memory::former_offerings::former_offerings;
+use crate::polars::worker_stays::WorkerStays;
+use crate::snapshot::notices::Notices;
 use crate::supply::health::OfferingHealth;
 use crate::supply::{allowances, max_within};
-use crate::worker_stays::WorkerStays;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, State};

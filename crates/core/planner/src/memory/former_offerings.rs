@@ -2,7 +2,7 @@
 
 use crate::draft::Draft;
 use crate::memory::Memory;
-use crate::sizes::largest;
+use crate::ray::sizes::largest;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;

@@ -5,8 +5,8 @@
 
 use crate::evidence::cluster::View;
 use crate::memory::Memory;
+use crate::polars::target_status::TargetStatus;
 use crate::snapshot::Snapshot;
-use crate::target_status::TargetStatus;
 use alloc::borrow::Cow;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString};

@@ -1,7 +1,7 @@
 //! What providers have announced of their machines: that they will end, cannot be ended, or are outdated.
 
 use crate::fleet;
-use crate::target_status::Listings;
+use crate::polars::target_status::Listings;
 use alloc::collections::{BTreeMap, BTreeSet};
 use ostler_lifecycle::Instance;
 use ostler_model::{CloudId, EndNotice, Motive, Node, OfferingId, Policy};

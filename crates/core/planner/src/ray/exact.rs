@@ -1,6 +1,6 @@
 //! Asks Ray's own policy, and adds what it does not know: the `limits`, and node types that are no longer configured.
 
-use crate::former_offerings::idle_timeout_of;
+use crate::memory::former_offerings::idle_timeout_of;
 use crate::supply::max_within;
 use ostler_model::{EndCause, LaunchCause, NodeKind, OfferingIx, RayPolicy};
 use ostler_scaling::decision::{Removal, Unfit};

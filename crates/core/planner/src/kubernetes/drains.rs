@@ -2,8 +2,8 @@
 
 use super::{bounces, failed_drains};
 use crate::draft::{Draft, Serial};
+use crate::kubernetes::veto::ActiveDrain;
 use crate::reason::Reason;
-use crate::veto::ActiveDrain;
 use alloc::collections::BTreeSet;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::{EndCause, Node, NodeId, NodeStatus, Timestamp, WorkloadState};

@@ -1,8 +1,8 @@
 //! Where the next tasks of a drained node would run.
 
 use crate::draft::Draft;
-use crate::steps::scale::ray::displaced::{divided, selectable_labels};
-use crate::steps::scale::ray::problem::Question;
+use crate::ray::displaced::{divided, selectable_labels};
+use crate::ray::problem::Question;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;

@@ -1,9 +1,9 @@
 //! The headroom of a Ray cluster. Ray lists only the tasks that wait, so the shape of one that starts at once must be
 //! told from the resources that come into use.
 
-use super::growth::Rise;
-use super::{Growth, Request, above, boot_time, covering, fitting, report, times};
 use crate::draft::Draft;
+use crate::headroom::growth::Rise;
+use crate::headroom::{Growth, Request, above, boot_time, covering, fitting, report, times};
 use crate::reason::Vocabulary;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;

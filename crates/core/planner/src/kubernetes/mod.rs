@@ -9,6 +9,7 @@ mod doubts;
 mod drains;
 mod expected;
 mod failed_drains;
+pub(crate) mod headroom;
 mod learn;
 mod not_taken;
 mod offerings;
@@ -18,7 +19,9 @@ mod promise;
 mod repair;
 mod rules;
 mod together;
+pub(crate) mod veto;
 mod words;
+pub(crate) mod zones;
 
 pub(crate) use drains::{follow_accepted_drain, follow_drains, remember_failed_drain, stop_vetoed_drains};
 pub(crate) use offerings::could_take_pods_of;
@@ -27,7 +30,6 @@ pub(crate) use promise::Promises;
 use crate::draft::{Draft, Serial};
 use crate::evidence::departed;
 use crate::evidence::partition::Partition;
-use crate::headroom;
 use crate::plan::Subject;
 use crate::reason::Reason;
 use crate::steps::overrides::hold_if_paused;
@@ -60,7 +62,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     }
     let mut stalled = changes::advance(draft, cluster, policy);
     not_taken::forget(draft, policy, cluster);
-    let auto_headroom = headroom::pods::wanted(draft, policy, cluster, seen_at);
+    let auto_headroom = headroom::wanted(draft, policy, cluster, seen_at);
 
     // A round that changes the records or the memory has outdated its own question, so another round follows.
     for revisions_left in (0..=REVISIONS_MAX).rev() {
@@ -81,7 +83,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
 
         not_taken::warn(draft, cluster);
         report_and_carry_out(draft, &question, &decision, &broken, seen_at);
-        return super::carry_out::quote(draft, decision.quote);
+        return crate::steps::scale::carry_out::quote(draft, decision.quote);
     }
 }
 
@@ -118,7 +120,7 @@ fn report_and_carry_out(
 ) {
     draft.displaced = decision.displaced;
     words::report(draft, question, decision);
-    headroom::pods::warn(draft, decision);
+    headroom::warn(draft, decision);
     rules::say_drained_first(draft, question, decision);
     rules::say_outdated(draft);
     problem::remember(draft, question, decision);
@@ -135,7 +137,7 @@ fn report_and_carry_out(
     broken.close(draft, question);
     answer::carry_out(draft, question, decision, seen_at);
     for launch in minimum::lacking(draft, &[], &kept_for_a_minimum(question, decision)) {
-        super::carry_out::launch(draft, &launch);
+        crate::steps::scale::carry_out::launch(draft, &launch);
     }
     doubts::try_a_pool(draft, &question.problem, decision);
 }

@@ -1,7 +1,12 @@
 //! Everything that a plan depends on.
 
+pub(crate) mod addresses;
+pub(crate) mod assumed;
+pub(crate) mod looks;
+pub(crate) mod notices;
+
 use crate::memory::Memory;
-use crate::target_status::TargetStatus;
+use crate::polars::target_status::TargetStatus;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;

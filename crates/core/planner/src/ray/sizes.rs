@@ -2,10 +2,10 @@
 //! size is measured on their nodes. So is the memory of a type that declares all but that, since Ray Data asks for memory
 //! by itself.
 
-use crate::demand_key::DemandKey;
 use crate::draft::Draft;
 use crate::plan::Subject;
 use crate::reason::Reason;
+use crate::report::demand_key::DemandKey;
 use crate::snapshot::Snapshot;
 use alloc::borrow::Cow;
 use alloc::collections::{BTreeMap, BTreeSet};

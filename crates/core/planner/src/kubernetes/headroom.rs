@@ -1,7 +1,7 @@
 //! The headroom of a Kubernetes cluster.
 
-use super::{Growth, Request, boot_time, fitting, report, times};
 use crate::draft::Draft;
+use crate::headroom::{Growth, Request, boot_time, fitting, report, times};
 use crate::reason::Vocabulary;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
