@@ -147,7 +147,8 @@ impl Ostler {
         fs::write(dir.join("ostler.yaml"), format!("{config:#}\n")).expect("a file"); // JSON is YAML
         let mut command = Command::new(binary);
         command.args(["run", "--log-format", "json", "-f"]).arg(dir.join("ostler.yaml"));
-        command.env("OSTLER_LOG", "info,ostler_daemon::planning=debug,ostler_daemon::sources=debug");
+        command
+            .env("OSTLER_LOG", "info,ostler_daemon::run::planning=debug,ostler_daemon::run::sources=debug");
         let log = File::create(dir.join("log")).expect("a log");
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn();
         let child = child.unwrap_or_else(|why| panic!("{}: {why}", binary.display()));

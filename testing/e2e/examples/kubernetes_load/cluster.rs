@@ -50,7 +50,8 @@ impl Cluster {
         fs::write(dir.path().join("ostler.yaml"), config).expect("a configuration can be written");
         let mut command = Command::new(binary);
         command.args(["run", "--log-format", "json", "-f"]).arg(dir.path().join("ostler.yaml"));
-        command.env("OSTLER_LOG", "info,ostler_daemon::planning=debug,ostler_daemon::sources=debug");
+        command
+            .env("OSTLER_LOG", "info,ostler_daemon::run::planning=debug,ostler_daemon::run::sources=debug");
         let log = File::create(dir.path().join("log")).expect("a log file");
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
         let ostler = command.spawn().unwrap_or_else(|why| panic!("{}: {why}", binary.display()));

@@ -1,7 +1,7 @@
 //! Keeps the nodes of Auto Scaling groups for as long as Cluster Autoscaler runs.
 
-use crate::kubernetes::connection;
-use crate::sources::within;
+use crate::clients::kubernetes::connection;
+use crate::run::sources::within;
 use ostler_config::{Configuration, DeploymentName, KubernetesConfig, OfferingConfig, WorkloadKind};
 use ostler_kube_client::Connection;
 use ostler_kube_client::handover::Predecessor;

@@ -1,0 +1,139 @@
+use super::*;
+use crate::clients::connect::RealOutside;
+use crate::clients::connections::Connections;
+use crate::configuration::reload::tests::configuration;
+use ostler_console::ReadModel;
+use ostler_model::Timestamp;
+use ostler_store::{JournalQuery, JournalRecord, MemoryStore, Records};
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// A store whose disk is full now and then.
+#[derive(Debug, Default)]
+struct Disk {
+    store: MemoryStore,
+    full: Arc<AtomicBool>,
+    renewed: Arc<AtomicBool>,
+}
+
+impl Disk {
+    fn write(&self) -> Result<(), StoreError> {
+        let full = self.full.load(Ordering::Relaxed);
+        if full { Err(StoreError::Full { path: "s.db".into() }) } else { Ok(()) }
+    }
+}
+
+impl Store for Disk {
+    fn load(&self, workload: &WorkloadId) -> Result<Records, StoreError> {
+        self.store.load(workload)
+    }
+    fn workloads(&self) -> Result<Vec<WorkloadId>, StoreError> {
+        self.store.workloads()
+    }
+    fn commit(&mut self, commit: &Commit) -> Result<u64, CommitError> {
+        self.write()?;
+        self.store.commit(commit)
+    }
+    fn acquire(&mut self, holder: &str, now: Timestamp, ttl: Millis) -> Result<Term, LeaderError> {
+        self.write()?;
+        self.store.acquire(holder, now, ttl)
+    }
+    fn renew(&mut self, term: Term, now: Timestamp) -> Result<(), LeaderError> {
+        self.write()?;
+        self.renewed.store(true, Ordering::Relaxed);
+        self.store.renew(term, now)
+    }
+    fn release(&mut self, term: Term) -> Result<(), LeaderError> {
+        self.write()?;
+        self.store.release(term)
+    }
+    fn journal(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, StoreError> {
+        self.store.journal(query)
+    }
+}
+
+fn status(dir: &Path) -> Arc<StatusStore> {
+    let text = format!(
+        "workloads: {{w: {{kind: ray, address: '127.0.0.1:1', pools: {{p: {{provider: here, max: 3, resources: {{CPU: 1}}}}}}}}}}\n\
+         providers: {{here: {{type: process, state_dir: {}, command: 'true'}}}}",
+        dir.display()
+    );
+    let connections = Connections::new(Arc::new(RealOutside::default()), configuration(&text));
+    Arc::new(StatusStore::new(
+        Arc::new(connections.expect("it can be used")),
+        Heartbeat::default(),
+        tokio::sync::mpsc::channel(1).0,
+    ))
+}
+
+fn wording() -> Wording {
+    Wording { terms: ostler_planner::Vocabulary::Ray, failures: std::collections::BTreeMap::new() }
+}
+
+fn plan() -> Arc<Plan> {
+    Arc::new(ostler_planner::plan(&crate::recording::passes::tests::snapshot()))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_disk_is_waited_out() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (full, lease) = (Arc::new(AtomicBool::new(true)), Millis(300));
+    let mut store = Disk { full: full.clone(), ..Disk::default() };
+    let room = async {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        full.store(false, Ordering::Relaxed);
+    };
+    let (term, ()) = tokio::join!(acquire(&mut store, lease), room);
+    let term = term.expect("it waits until there is room");
+
+    let (sender, mut inputs) = mpsc::channel(8);
+    let status = status(dir.path());
+    let (claims, heartbeat) = (Claims::default(), Heartbeat::default());
+    let started = StoreWriter::start(Box::new(store), term, lease, claims, heartbeat, status.clone(), sender);
+    let (writer, mut lost) = started.expect("it starts");
+    full.store(true, Ordering::Relaxed);
+    for _ in 0..4 {
+        writer.commit("w".into(), 0, plan(), wording());
+        assert_eq!(inputs.recv().await, Some(Input::CommitRefused { workload: "w".into() }));
+    }
+    assert_eq!(status.status().notices.len(), 1, "{:?}", status.status().notices);
+    tokio::time::sleep(Duration::from_millis(3 * lease.0)).await;
+    assert!(lost.try_recv().is_err(), "a lease that cannot be renewed for a while is not lost");
+
+    full.store(false, Ordering::Relaxed);
+    writer.commit("w".into(), 0, plan(), wording());
+    assert_eq!(inputs.recv().await, Some(Input::Committed { workload: "w".into(), version: 1 }));
+    assert_eq!(status.status().notices, Vec::<String>::new());
+    writer.stop();
+}
+
+/// Another Ostler takes over once the lease has ended.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_lease_of_a_loop_that_hangs_ends() {
+    for (heartbeat, hangs) in [(Heartbeat::default(), false), (Heartbeat::of_a_loop_that_hangs(), true)] {
+        let (dir, lease) = (tempfile::tempdir().expect("a directory"), Millis(300));
+        let mut store = Disk::default();
+        let (renewed, term) = (store.renewed.clone(), acquire(&mut store, lease).await.expect("it is free"));
+        let (sender, mut inputs) = mpsc::channel(8);
+        let status = status(dir.path());
+        let store = Box::new(store);
+        let started =
+            StoreWriter::start(store, term, lease, Claims::default(), heartbeat.clone(), status, sender);
+        let writer = started.expect("it starts").0;
+        if hangs {
+            // The thread considers a renewal after each job, and one is due by the second.
+            for pause in [0, lease.0] {
+                tokio::time::sleep(Duration::from_millis(pause)).await;
+                writer.load("w".into());
+                inputs.recv().await.expect("the records");
+            }
+        } else {
+            let deadline = Instant::now() + Duration::from_secs(60);
+            while !renewed.load(Ordering::Relaxed) && Instant::now() < deadline {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        }
+        writer.stop();
+        assert_eq!((renewed.load(Ordering::Relaxed), heartbeat.hangs_for().is_some()), (!hangs, hangs));
+    }
+}
