@@ -1,11 +1,11 @@
 //! Spare capacity: that of a pool, and `headroom: auto`.
 
-use crate::cursor::Cursor;
-use crate::diagnostic::Code;
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::Code;
+use crate::reader::settings::{Range, Section, Settings, settings};
+use crate::reader::value::Value;
+use crate::reader::yaml;
 use crate::service::{DAY, SECOND};
-use crate::settings::{Range, Section, Settings, settings};
-use crate::value::Value;
-use crate::yaml;
 use ostler_model::{
     AutoHeadroom, Millis, Offering, Policy, PoolHeadroom, Quantity, Resources, Timestamp, WorkloadPolicy,
 };

@@ -1,10 +1,10 @@
 //! Limits on what all machines of a workload have and cost together.
 
 use crate::configuration::OfferingConfig;
-use crate::cursor::Cursor;
-use crate::diagnostic::{Code, suggest};
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::{Code, suggest};
+use crate::reader::settings::settings;
 use crate::service::{DAY, SECOND};
-use crate::settings::settings;
 use ostler_model::{Millis, Offering, Policy, PoolKind, Pools, Price, Resources, Timestamp, Totals};
 
 settings! {

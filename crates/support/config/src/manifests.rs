@@ -1,9 +1,9 @@
 //! Kubernetes manifests, as `kubectl apply` reads them and `kubectl get -o yaml` writes them.
 
 use crate::configuration::Overrides;
-use crate::diagnostic::Diagnostics;
-use crate::file::File;
-use crate::yaml::{self, Dialect, MAX_BYTES, Node, Value};
+use crate::reader::diagnostic::Diagnostics;
+use crate::reader::file::File;
+use crate::reader::yaml::{self, Dialect, MAX_BYTES, Node, Value};
 use serde_json::Value as Json;
 use std::path::Path;
 use std::rc::Rc;

@@ -3,20 +3,20 @@
 use crate::configuration::{
     ApiConfig, Configuration, Deadlines, ProviderConfig, StoreConfig, WorkloadConfig,
 };
-use crate::cursor::Cursor;
-use crate::diagnostic::Code;
-use crate::idle_stop;
 use crate::kubernetes::{self, Kubernetes};
 use crate::polars::{self, Polars};
 use crate::providers::{Providers, provider};
+use crate::ray::cluster_file;
+use crate::ray::idle_stop;
+use crate::ray::options::RayOptions;
 use crate::ray::{self, Ray};
-use crate::ray_cluster;
-use crate::ray_options::RayOptions;
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::Code;
+use crate::reader::settings::{Settings, one_of, settings};
+use crate::reader::value::{Named, check_name};
+use crate::reader::yaml::{self, Dialect};
 use crate::requirements;
 use crate::service;
-use crate::settings::{Settings, one_of, settings};
-use crate::value::{Named, check_name};
-use crate::yaml::{self, Dialect};
 use ostler_model::WorkloadId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -133,9 +133,9 @@ fn from_cluster_file(
     let root = yaml::parse(&text, Dialect::Ray, &inner);
     let read = root.as_deref().and_then(|root| {
         let root = Cursor::root(&inner, Some(root));
-        let cluster = ray_cluster::settings(&root)?;
+        let cluster = cluster_file::settings(&root)?;
         let reached = ray::connection_with(cluster.auth_mode, settings, at.file);
-        Some(ray_cluster::cluster(cluster, &root, (id, reached), &prefix, store))
+        Some(cluster_file::cluster(cluster, &root, (id, reached), &prefix, store))
     });
     at.file.include(inner);
     let (mut workload, provider) = read?;

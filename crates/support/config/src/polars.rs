@@ -1,16 +1,16 @@
 //! The scaling service of a Polars cluster.
 
 use crate::configuration::{OfferingConfig, WorkloadConfig, WorkloadKind};
-use crate::cursor::Cursor;
-use crate::diagnostic::Code;
 use crate::limits;
 use crate::pools::{Tags, check_pool, check_total, probes_shortages, start_timeouts};
 use crate::providers::{ProviderConfig, Providers};
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::Code;
+use crate::reader::settings::settings;
+use crate::reader::value::{Command, Named, Text, choices, texts};
 use crate::requirements::Wishes;
 use crate::schedule::{self, Scheduled};
 use crate::service::DAY;
-use crate::settings::settings;
-use crate::value::{Command, Named, Text, choices, texts};
 use ipnet::IpNet;
 use ostler_model::{
     Labels, Millis, Offering, PolarsPolicy, Policy, Pool, Price, Resources, Timeouts, Totals, WorkloadId,

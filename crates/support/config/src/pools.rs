@@ -1,11 +1,11 @@
 //! Checks that the pools of every kind of workload have in common.
 
 use crate::configuration::OfferingConfig;
-use crate::cursor::Cursor;
-use crate::diagnostic::{Code, suggest};
 use crate::providers::{Providers, check_template};
-use crate::settings::Range;
-use crate::value::Value;
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::{Code, suggest};
+use crate::reader::settings::Range;
+use crate::reader::value::Value;
 use ostler_model::{Millis, PoolRef, ProviderId, TAG_PREFIX};
 use serde_json::{Value as Json, json};
 use std::collections::BTreeMap;

@@ -1,12 +1,12 @@
 //! Days, hours, and minimums that depend on them.
 
 use crate::configuration::OfferingConfig;
-use crate::cursor::Cursor;
-use crate::diagnostic::Code;
 use crate::pools::check_bounds;
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::Code;
+use crate::reader::settings::settings;
+use crate::reader::value::{Named, Text, choices, texts};
 use crate::service::{DAY, SECOND};
-use crate::settings::settings;
-use crate::value::{Named, Text, choices, texts};
 use ostler_model::calendar::{DAYS, Window, time_of_day};
 use ostler_model::time_zone::{ClockChange, TimeZone};
 use ostler_model::{Millis, Offering, ScheduledMin};

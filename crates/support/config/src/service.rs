@@ -1,10 +1,10 @@
 //! Ostler's own store, API and time limits.
 
-use crate::cursor::Cursor;
-use crate::diagnostic::Code;
-use crate::file::File;
 use crate::kubernetes::KubeConnection;
-use crate::settings::settings;
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::Code;
+use crate::reader::file::File;
+use crate::reader::settings::settings;
 use ostler_model::Millis;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -1,10 +1,10 @@
 //! Puts the settings of NodePools into the tree of a file, so that both are checked like any other configuration.
 
 use super::{Following, NodePools};
-use crate::cursor::Cursor;
-use crate::diagnostic::{Code, Place};
-use crate::file::File;
-use crate::yaml::{Entry, Node, Value};
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::{Code, Place};
+use crate::reader::file::File;
+use crate::reader::yaml::{Entry, Node, Value};
 use ostler_model::kube::CONVERTED_FROM;
 use serde_json::{Value as Json, json};
 use std::rc::Rc;

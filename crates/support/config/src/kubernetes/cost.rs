@@ -1,8 +1,8 @@
 //! What nodes cost beyond their price.
 
-use crate::cursor::Cursor;
+use crate::reader::cursor::Cursor;
+use crate::reader::settings::settings;
 use crate::service::{DAY, SECOND};
-use crate::settings::settings;
 use ostler_model::kube::CostPolicy;
 use ostler_model::{Millis, Price};
 use std::collections::BTreeMap;

@@ -8,16 +8,16 @@ mod rules;
 pub(crate) use pools::count_as_a_node;
 
 use crate::configuration::{OfferingConfig, WorkloadConfig, WorkloadKind};
-use crate::cursor::Cursor;
 use crate::headroom::Auto;
 use crate::limits;
 use crate::pools::{Tags, check_total, probes_shortages, start_timeouts};
 use crate::providers::Providers;
+use crate::reader::cursor::Cursor;
+use crate::reader::settings::settings;
+use crate::reader::value::{Named, NodeResources, Text, choices, texts};
 use crate::requirements::{KubeletSettings, PriceConfig, Wishes};
 use crate::schedule::{self, Day, Scheduled, TimeOfDay};
 use crate::service::{DAY, SECOND};
-use crate::settings::settings;
-use crate::value::{Named, NodeResources, Text, choices, texts};
 use ostler_model::kube::{
     DrainBudget, DrainReason, DrainRules, Expander, Filter, KubePolicy, PODS, PoolHeadroom, Share, Taint,
     TaintEffect, WhilePending,
@@ -399,7 +399,7 @@ impl Text for Taint {
     const NAME: &'static str = "taint";
     const EXAMPLE: &'static str = "dedicated=special:NoSchedule";
     fn instead_of(value: &Json) -> Option<String> {
-        crate::karpenter_hints::for_taint(value)
+        crate::reader::karpenter_hints::for_taint(value)
     }
     fn parse(text: &str) -> Option<Self> {
         let (name, effect) = text.rsplit_once(':')?;

@@ -1,15 +1,15 @@
 //! Node pools and their offerings.
 
 use super::{NodePool, OfferingSettings};
-use crate::architectures;
 use crate::configuration::{OfferingConfig, ProviderConfig};
-use crate::cursor::Cursor;
-use crate::diagnostic::Code;
 use crate::hash::launch_hash;
 use crate::pools::{Tags, check_bounds, check_pool};
 use crate::providers::Providers;
-use crate::value::Named;
-use crate::yaml::MAX_VALUES;
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::Code;
+use crate::reader::value::Named;
+use crate::reader::yaml::MAX_VALUES;
+use crate::requirements::architectures;
 use ostler_model::kube::{NODE_POOL, NodeTemplate, OWN_POOL, PODS, Taint, Terms, label_value};
 use ostler_model::{Labels, Offering, OfferingId, Pool, PoolKind, ProviderId, Quantity, WorkloadId};
 use serde_json::{Value as Json, json};

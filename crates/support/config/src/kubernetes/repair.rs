@@ -1,8 +1,8 @@
 //! Which nodes count as broken.
 
+use crate::reader::settings::settings;
+use crate::reader::value::{Text, texts};
 use crate::service::DAY;
-use crate::settings::settings;
-use crate::value::{Text, texts};
 use ostler_model::Millis;
 use ostler_model::kube::RepairPolicy;
 use std::sync::Arc;

@@ -2,11 +2,11 @@
 
 use super::{Kubernetes, NodePool};
 use crate::configuration::OfferingConfig;
-use crate::cursor::Cursor;
-use crate::diagnostic::Code;
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::Code;
+use crate::reader::settings::settings;
 use crate::schedule::offerings;
 use crate::service::{DAY, SECOND};
-use crate::settings::settings;
 use ostler_model::kube::PoolRules;
 use ostler_model::{Millis, PoolRef};
 use std::collections::{BTreeMap, BTreeSet};

@@ -3,7 +3,7 @@
 use super::wanted::Wanted;
 use super::wanted::with_labels;
 use crate::configuration::{OfferingConfig, WorkloadConfig};
-use crate::ray_prices::Prices;
+use crate::ray::prices::Prices;
 use ostler_catalogue::VARIANTS_MAX;
 use ostler_catalogue::{Catalogue, Identity, Live, PricedType};
 use ostler_model::kube::{DeviceClasses, PodSpec};

@@ -1,9 +1,9 @@
 //! The settings of a pool's kubelets that change what each instance type offers.
 
-use crate::cursor::Cursor;
-use crate::diagnostic::Code;
-use crate::settings::{Settings, settings};
-use crate::value::{NodeResources, Text, texts};
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::Code;
+use crate::reader::settings::{Settings, settings};
+use crate::reader::value::{NodeResources, Text, texts};
 use ostler_catalogue::{DISK, Kubelet, Reserved, Threshold};
 use serde_json::{Value as Json, json};
 

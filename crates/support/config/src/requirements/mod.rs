@@ -4,6 +4,7 @@
 //! the file is read, and again whenever prices change.
 
 mod adopt;
+pub(crate) mod architectures;
 mod excluded;
 mod expand;
 mod kubelet;
@@ -18,14 +19,13 @@ pub(crate) use kubelet::KubeletSettings;
 pub(crate) use prices::DiscountRule;
 pub use prices::PriceConfig;
 
-use crate::architectures;
 use crate::configuration::WorkloadConfig;
-use crate::cursor::Cursor;
-use crate::diagnostic::{Code, suggest};
 use crate::limits;
 use crate::ostler::ReadFile;
 use crate::providers::{ProviderConfig, Providers};
-use crate::settings::{Settings, settings};
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::{Code, suggest};
+use crate::reader::settings::{Settings, settings};
 use ostler_catalogue::{
     AWS, CAPACITY_TYPE, Capacity, Excluded, GOOGLE, Label, Operator, PricedType, Requirement, describes_type,
     ec2_type,
@@ -228,8 +228,9 @@ fn check_values(wanted: &Wanted, at: &Cursor<'_>) {
 
 /// Reports at the line of a requirement, or else at the list.
 fn item(list: &Cursor<'_>, requirement: &Requirement, report: impl FnOnce(&Cursor<'_>)) {
-    let is_it =
-        |item: &Cursor<'_>| <Requirement as crate::value::Value>::read(item).as_ref() == Some(requirement);
+    let is_it = |item: &Cursor<'_>| {
+        <Requirement as crate::reader::value::Value>::read(item).as_ref() == Some(requirement)
+    };
     report(&list.items().into_iter().flatten().find(is_it).unwrap_or(*list));
 }
 

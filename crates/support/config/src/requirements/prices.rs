@@ -1,11 +1,11 @@
 //! Where a provider's types and prices come from.
 
-use crate::cursor::Cursor;
-use crate::custom::Url;
-use crate::diagnostic::Code;
 use crate::ostler::ReadFile;
+use crate::providers::custom::Url;
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::Code;
+use crate::reader::settings::settings;
 use crate::service::{DAY, SECOND};
-use crate::settings::settings;
 use ostler_catalogue::{Catalogue, Discount, Prices, Requirement};
 use ostler_model::Millis;
 use std::path::PathBuf;

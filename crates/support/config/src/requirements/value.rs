@@ -1,10 +1,10 @@
 //! A requirement as a NodePool has it.
 
-use crate::cursor::Cursor;
-use crate::diagnostic::Code;
-use crate::settings::{Range, settings};
-use crate::value::{Value, choices};
-use crate::yaml;
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::Code;
+use crate::reader::settings::{Range, settings};
+use crate::reader::value::{Value, choices};
+use crate::reader::yaml;
 use ostler_catalogue::{Operator, Requirement};
 use serde_json::{Value as Json, json};
 

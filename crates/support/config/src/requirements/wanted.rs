@@ -2,14 +2,14 @@
 
 use super::labels::{TypeLabels, ZONE_ID};
 use super::open_labels::{self, OpenLabels};
-use crate::aws::{AwsTemplate, CapacityType};
 use crate::configuration::{OfferingConfig, WorkloadConfig};
-use crate::cursor::Cursor;
-use crate::diagnostic::Code;
 use crate::hash::launch_hash;
 use crate::providers::ProviderConfig;
-use crate::settings::Settings;
-use crate::value::{NodeResources, Value};
+use crate::providers::aws::{AwsTemplate, CapacityType};
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::Code;
+use crate::reader::settings::Settings;
+use crate::reader::value::{NodeResources, Value};
 use ostler_catalogue::{
     AWS, CAPACITY_TYPE, Capacity, Catalogue, Identity, NodeClass, Operator, PricedType, Prices, Requirement,
     Shape, VARIANTS_MAX, Wish, describes_type, listed,

@@ -2,12 +2,12 @@
 
 use super::events::When;
 use crate::configuration::Overrides;
-use crate::cursor::Cursor;
-use crate::diagnostic::Code;
-use crate::file::File;
-use crate::settings::{Range, settings};
-use crate::value::Value;
-use crate::yaml::{self, Dialect};
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::Code;
+use crate::reader::file::File;
+use crate::reader::settings::{Range, settings};
+use crate::reader::value::Value;
+use crate::reader::yaml::{self, Dialect};
 use serde_json::{Value as Json, json};
 use std::path::Path;
 use std::sync::Arc;

@@ -1,9 +1,9 @@
 //! Settings that are changed from outside of the file, to compare what comes of them.
 
 use crate::configuration::Overrides;
-use crate::diagnostic::{Code, Diagnostics, Place, suggest};
-use crate::file::File;
-use crate::yaml::{self, Dialect, Entry, Node, Value};
+use crate::reader::diagnostic::{Code, Diagnostics, Place, suggest};
+use crate::reader::file::File;
+use crate::reader::yaml::{self, Dialect, Entry, Node, Value};
 use serde_json::Value as Json;
 use std::path::Path;
 use std::rc::Rc;

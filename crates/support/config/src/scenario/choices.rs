@@ -1,6 +1,6 @@
 //! The words that a scenario file can choose from.
 
-use crate::value::choices;
+use crate::reader::value::choices;
 use ostler_model::Strategy;
 
 /// The scoring strategy of kube-scheduler's plug-in `NodeResourcesFit`.

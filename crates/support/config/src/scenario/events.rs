@@ -5,10 +5,10 @@ use super::choices::{CallFault, Found, MistakeKind, Operation, ProviderCall, Rej
 use super::quotes::Quotes;
 use super::timeline::Timeline;
 use crate::ostler::Workload;
+use crate::reader::settings::{one_of, settings};
+use crate::reader::value::{Named, NodeResources};
 use crate::requirements::DiscountRule;
 use crate::service::DAY;
-use crate::settings::{one_of, settings};
-use crate::value::{Named, NodeResources};
 use ostler_model::kube::Taint;
 use ostler_model::{FailureClass, Labels, Millis, OfferingId, Price, Resources, Strategy};
 use std::collections::{BTreeMap, BTreeSet};

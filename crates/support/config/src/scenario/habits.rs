@@ -1,8 +1,8 @@
 //! How the machines of a simulated pool behave: its `template`, as for the provider type `kwok`.
 
 use crate::configuration::OfferingConfig;
-use crate::quantity::with_unit;
-use crate::value::Text;
+use crate::reader::quantity::with_unit;
+use crate::reader::value::Text;
 use ostler_model::kube::Taint;
 use ostler_model::{FailureClass, Millis, Resources};
 use serde_json::Value as Json;

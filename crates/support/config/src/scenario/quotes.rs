@@ -1,7 +1,7 @@
 //! The event in which prices change.
 
 use super::events::When;
-use crate::settings::settings;
+use crate::reader::settings::settings;
 
 settings! {
     /// A provider is asked for its prices. They apply to pools with `requirements`.

@@ -2,10 +2,10 @@
 
 use super::events::{Event, Pods, When};
 use super::flow;
-use crate::cursor::Cursor;
-use crate::diagnostic::{Code, suggest};
-use crate::settings::Range;
-use crate::value::Value;
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::{Code, suggest};
+use crate::reader::settings::Range;
+use crate::reader::value::Value;
 use ostler_model::Millis;
 use serde_json::Value as Json;
 use std::collections::BTreeSet;

@@ -1,0 +1,142 @@
+//! Providers that users write themselves: a command, or a webhook.
+
+use crate::providers::beside;
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::Code;
+use crate::reader::settings::settings;
+use crate::reader::value::{Command, Environment, Text, texts};
+use crate::service::DAY;
+use ostler_model::Millis;
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+settings! {
+    /// Your own command lists, launches and terminates machines. `docs/providers/custom.md` shows how to write one.
+    struct ExecConfig("providers.NAME (type: exec)") {
+        /// The command: a text for `/bin/sh`, or a list of words to run without a shell. Its last argument is `list`, `launch` or
+        /// `terminate`.
+        command: Command = required;
+        /// Directory to run the command in.
+        working_dir: PathBuf = ("the directory of this file");
+        /// Environment variables to add to Ostler's own.
+        environment: Environment = ("none");
+        /// What commands and webhooks have in common.
+        calls: CallsConfig = flat;
+    }
+
+    /// Your own HTTP endpoint lists, launches and terminates machines. `docs/providers/custom.md` shows how to write one.
+    struct WebhookConfig("providers.NAME (type: webhook)") {
+        /// Where it is. Ostler sends `POST` requests to `URL/list`, `URL/launch` and `URL/terminate`.
+        url: Url = required;
+        /// File with the token that Ostler sends.
+        token_file: Option<PathBuf> = ("no token");
+        /// Environment variable with the token that Ostler sends, instead of `token_file`.
+        token_variable: Option<String> = ("no token");
+        /// PEM file with the authorities that may have signed the endpoint's certificate.
+        ca_file: Option<PathBuf> = ("those that the system trusts");
+        /// What commands and webhooks have in common.
+        calls: CallsConfig = flat;
+    }
+
+    /// What commands and webhooks have in common.
+    struct CallsConfig("") {
+        /// Marks the machines of this Ostler. Set it if several of them use the same account.
+        site: String = ("the provider's name");
+        /// Directory for logs, and for what must survive a restart.
+        state_dir: PathBuf = ("beside the store: `STORE-NAME` for `STORE.db`");
+        /// How long a call may take. A command that takes longer is killed.
+        timeout: Millis [100..=DAY] = "60s";
+        /// How long a new machine may be missing from the list.
+        appears_within: Millis [0..=DAY] = "10s";
+        /// How long a terminated machine may stay in the list.
+        gone_within: Millis [0..=DAY] = "5min";
+    }
+}
+
+pub(crate) fn exec(name: &str, config: ExecConfig, at: &Cursor<'_>, store: &std::path::Path) -> ExecConfig {
+    let working_dir = Some(config.working_dir).filter(|dir| !dir.as_os_str().is_empty());
+    ExecConfig {
+        working_dir: working_dir.unwrap_or_else(|| at.file.resolve(".")),
+        calls: calls(name, config.calls, store),
+        ..config
+    }
+}
+
+pub(crate) fn webhook(
+    name: &str,
+    config: WebhookConfig,
+    at: &Cursor<'_>,
+    store: &std::path::Path,
+) -> WebhookConfig {
+    if config.token_file.is_some() && config.token_variable.is_some() {
+        let message = format!("{at}: `token_file` and `token_variable` exclude each other");
+        at.file.error(Code::Conflict, at.key_at, message, "keep one of them");
+    }
+    if config.url.is_exposed() {
+        let message = format!("{at}: the token and the secrets of machines are sent unencrypted");
+        at.key("url").warning(Code::Unencrypted, message, "use `https://`");
+    }
+    WebhookConfig { calls: calls(name, config.calls, store), ..config }
+}
+
+fn calls(name: &str, config: CallsConfig, store: &std::path::Path) -> CallsConfig {
+    CallsConfig {
+        state_dir: Some(config.state_dir)
+            .filter(|dir| !dir.as_os_str().is_empty())
+            .unwrap_or_else(|| beside(store, name)),
+        ..config
+    }
+}
+
+/// An address on the web, without a slash at its end.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Url(pub String);
+
+texts! { Url }
+
+impl Text for Url {
+    const NAME: &'static str = "URL";
+    const EXAMPLE: &'static str = "https://machines.example.com/ostler";
+    const SCHEMA: fn() -> serde_json::Value =
+        || serde_json::json!({ "type": "string", "pattern": "^https?://" });
+    fn parse(text: &str) -> Option<Self> {
+        let rest = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"))?;
+        // A password in a URL would show in messages.
+        let fits = |c: char| c.is_ascii_graphic() && !"@?#\"<>\\^`{|}".contains(c);
+        let valid = !rest.starts_with(['/', ':']) && !rest.is_empty() && rest.chars().all(fits);
+        valid.then(|| Self(text.trim_end_matches('/').to_owned()))
+    }
+}
+
+impl Url {
+    /// Can others read what is sent there?
+    pub(crate) fn is_exposed(&self) -> bool {
+        let Some(rest) = self.0.strip_prefix("http://") else { return false };
+        let authority = rest.split('/').next().unwrap_or_default();
+        let host = authority.rsplit_once(':').map_or(authority, |(host, _)| host);
+        let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+        host != "localhost" && !address.is_ok_and(|address| address.is_loopback())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_this_host_needs_no_encryption() {
+        let exposed = |text| Url::parse(text).map(|url| url.is_exposed());
+        for text in ["https://a.example/x/", "http://127.0.0.1:8100", "http://[::1]:1/a", "http://localhost/"]
+        {
+            assert_eq!(exposed(text), Some(false), "{text}");
+        }
+        for text in ["http://machines.svc:80/a", "http://10.0.0.1", "http://localhost.example"] {
+            assert_eq!(exposed(text), Some(true), "{text}");
+        }
+        for text in
+            ["a.example", "http://", "https:///x", "https://me:secret@a.example", "ftp://a", "https://a b"]
+        {
+            assert_eq!(exposed(text), None, "{text}");
+        }
+    }
+}

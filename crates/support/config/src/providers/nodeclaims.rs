@@ -1,0 +1,65 @@
+//! Nodes that Karpenter launches.
+
+use crate::kubernetes::KubeConnection;
+use crate::reader::settings::settings;
+use crate::requirements::PriceConfig;
+use ostler_model::Labels;
+use ostler_model::kube::Taint;
+use serde_json::Value as Json;
+
+settings! {
+    /// Creates a NodeClaim for each node, which the Karpenter of the cluster launches. `docs/providers/karpenter.md` shows how.
+    struct NodeClaimsConfig("providers.NAME (type: nodeclaims)") {
+        /// How to reach the API server.
+        connection: KubeConnection = flat;
+        /// Marks the NodeClaims of this Ostler, as the label `ostler.dev/site`. Set it if several of them use the same cluster.
+        site: String = ("the provider's name");
+        /// What its machines are and cost.
+        prices: PriceConfig = flat;
+    }
+
+    /// What a pool's NodeClaims say, in addition to its labels, taints and `instance_type`.
+    struct NodeClaimsTemplate("workloads.NAME.pools.POOL.template (provider type: nodeclaims)") {
+        /// The object with the cloud's own settings.
+        node_class: NodeClass = required;
+        /// Requirements on the machine, written as in a NodePool.
+        requirements: Vec<Json> = ("none");
+        /// The NodePool from which the pool was converted.
+        node_pool: Option<NodePoolOrigin> = ("none");
+        /// How long Karpenter waits for the drain of a node before it terminates the machine, such as `1h`.
+        termination_grace_period: Option<String> = ("never");
+        /// Annotations of each node.
+        annotations: Labels = ("none");
+        /// Taints of each node.
+        taints: Vec<Taint> = ("the pool's");
+        /// Taints that a node starts with and loses before it accepts pods.
+        startup_taints: Vec<Taint> = ("the pool's");
+    }
+
+    /// `ostler init` writes this. Ostler warns while Karpenter scales the NodePool too.
+    struct NodePoolOrigin("workloads.NAME.pools.POOL.template.node_pool (provider type: nodeclaims)") {
+        /// The `metadata.name` of the NodePool.
+        name: String = required;
+        /// Its annotation `karpenter.sh/nodepool-hash` at the time, so that Ostler can warn of later changes.
+        hash: Option<String> = ("none");
+        /// Its annotation `karpenter.sh/nodepool-hash-version`.
+        hash_version: Option<String> = ("none");
+        /// Renew the nodes whose image or node class has changed.
+        renew_drifted: bool = true;
+        /// `follow_node_pools` sets this. Nodes that the pool no longer allows then stay until Karpenter reports their drift.
+        followed: bool = false;
+        /// `follow_node_pools` sets this to the time of the NodePool's last change. Older nodes that have drifted from the
+        /// NodePool are renewed.
+        changed_at: Option<String> = ("none");
+    }
+
+    /// Refers to a node class, such as `{group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}`.
+    struct NodeClass("workloads.NAME.pools.POOL.template.node_class (provider type: nodeclaims)") {
+        /// Its API group.
+        group: String = required;
+        /// Its kind.
+        kind: String = required;
+        /// Its name.
+        name: String = required;
+    }
+}

@@ -1,0 +1,44 @@
+//! Machines that are pods.
+
+use crate::kubernetes::KubeConnection;
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::Code;
+use crate::reader::settings::settings;
+use crate::service::DAY;
+use ostler_model::Millis;
+use serde_json::Value as Json;
+
+settings! {
+    /// Creates a pod for each machine, in a Kubernetes cluster. `docs/guides/polars.md` shows how.
+    struct PodsConfig("providers.NAME (type: pods)") {
+        /// How to reach the API server.
+        connection: KubeConnection = flat;
+        /// The namespace of the pods.
+        namespace: Option<String> = ("the one of the context, or of Ostler's own pod");
+        /// Marks the pods of this Ostler, as the label `ostler.dev/site`. Set it if several of them use the same namespace.
+        site: String = ("the provider's name");
+        /// How long a pod may take to start. After that, Ostler tries other pools.
+        start_timeout: Millis [0..=DAY] = "3min";
+    }
+
+    /// Where the pods of a pool come from. Set one of the two.
+    struct PodsTemplate("workloads.NAME.pools.POOL.template (provider type: pods)") {
+        /// Use the pod template of this Deployment. Keep the Deployment itself at 0 replicas.
+        deployment: Option<String> = ("`pod` is set");
+        /// A pod template: `metadata` with labels and annotations, and the `spec` of the pod.
+        pod: Option<Json> = ("`deployment` is set");
+    }
+}
+
+pub(crate) fn check_template(template: &Cursor<'_>, pool: &Cursor<'_>, max: u32) {
+    template.section::<PodsTemplate>(None);
+    let (deployment, pod) = (template.key("deployment"), template.key("pod"));
+    if deployment.is_set() && pod.is_set() {
+        let message = format!("{template}: `deployment` and `pod` cannot both be set");
+        pod.error(Code::Conflict, message, "remove one of them");
+    } else if !deployment.is_set() && !pod.is_set() && max > 0 {
+        let message = format!("{template}: `deployment` or `pod` is required");
+        let hint = "`deployment` names a Deployment whose pod template is used";
+        pool.file.error(Code::MissingKey, pool.key_at, message, hint);
+    }
+}
