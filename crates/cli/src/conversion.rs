@@ -1,15 +1,15 @@
 //! The configuration that a switch from the cluster's autoscaler would install, for `ostler savings` and `ostler record`.
 
 use ostler_catalogue::{Live, NodeClass};
-use ostler_cluster_autoscaler::init as cluster_autoscaler;
 use ostler_config::{
     Configuration, NodePoolSettings, Overrides, WorkloadConfig, load_manifests, write_settings,
 };
-use ostler_kube_client::survey::Survey;
 use ostler_kube_client::{Cause, Connection};
+use ostler_migrate::cluster_autoscaler::convert as cluster_autoscaler;
+use ostler_migrate::common::survey::Survey;
+use ostler_migrate::karpenter::convert as karpenter;
 use ostler_model::kube::{DeviceClasses, KubeNode, NODE_POOL, PodSpec, ZONE};
 use ostler_model::{Offering, Policy, Price};
-use ostler_provider_nodeclaims::init as karpenter;
 use ostler_wire::changes::{Autoscaler, Conversion};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

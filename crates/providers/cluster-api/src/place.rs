@@ -18,11 +18,11 @@ use std::time::{Duration, Instant};
 /// A pool has no MachineDeployment, and so no machines.
 pub(crate) const MISSING: &str = "OSTLER-P641";
 
-pub(crate) const MACHINE_DEPLOYMENT: &str = "MachineDeployment";
-pub(crate) const MACHINE_SET: &str = "MachineSet";
+pub const MACHINE_DEPLOYMENT: &str = "MachineDeployment";
+pub const MACHINE_SET: &str = "MachineSet";
 
 /// The API group of OpenShift, whose clusters always manage themselves.
-pub(crate) const OPENSHIFT: &str = "machine.openshift.io";
+pub const OPENSHIFT: &str = "machine.openshift.io";
 
 /// The API group, or a kind of it, is not there.
 const NO_KIND: &str = "OSTLER-P643";
@@ -32,12 +32,13 @@ const KIND_KEPT: Duration = Duration::from_secs(600);
 
 /// Where the groups are.
 #[derive(Clone)]
-pub(crate) struct Place {
+#[expect(missing_debug_implementations, reason = "a client has none")]
+pub struct Place {
     /// Launches look often, and asking for the version of an API takes several requests.
     pub(crate) kinds: Arc<Mutex<BTreeMap<String, (Instant, ApiResource)>>>,
-    pub(crate) client: Client,
+    pub client: Client,
     pub(crate) api_group: String,
-    pub(crate) namespace: String,
+    pub namespace: String,
     pub(crate) cluster: Option<String>,
 }
 
@@ -60,7 +61,7 @@ pub(crate) fn invalid(pool: &OfferingId, why: &str) -> ProviderError {
 }
 
 impl Place {
-    pub(crate) fn open(config: &ClusterApiConfig) -> Result<Self, ProviderError> {
+    pub fn open(config: &ClusterApiConfig) -> Result<Self, ProviderError> {
         let connection = &config.connection;
         let found = connection.config().and_then(|found| Ok((found, connection.client()?)));
         let (found, client) =
@@ -174,10 +175,7 @@ impl Place {
     }
 
     /// All MachineDeployments, and all MachineSets that belong to none, with their kind.
-    pub(crate) async fn groups(
-        &self,
-        selector: &str,
-    ) -> Result<Vec<(&'static str, DynamicObject)>, ProviderError> {
+    pub async fn groups(&self, selector: &str) -> Result<Vec<(&'static str, DynamicObject)>, ProviderError> {
         let mut found = Vec::new();
         for name in [MACHINE_DEPLOYMENT, MACHINE_SET] {
             let listed = match self.list(name, selector).await {
@@ -194,7 +192,7 @@ impl Place {
         Ok(found)
     }
 
-    pub(crate) async fn list(&self, kind: &str, selector: &str) -> Result<Vec<DynamicObject>, ProviderError> {
+    pub async fn list(&self, kind: &str, selector: &str) -> Result<Vec<DynamicObject>, ProviderError> {
         let listed = self.api(&self.kind(kind).await?).list(&ListParams::default().labels(selector)).await;
         Ok(listed.map_err(|error| failed(&format!("list the {kind}s"), &error))?.items)
     }
@@ -208,7 +206,7 @@ impl Place {
     }
 
     /// `min` or `max` of a group.
-    pub(crate) fn bound(&self, group: &DynamicObject, which: &str) -> Result<Option<u64>, ProviderError> {
+    pub fn bound(&self, group: &DynamicObject, which: &str) -> Result<Option<u64>, ProviderError> {
         let key = format!("{}/cluster-api-autoscaler-node-group-{which}-size", self.api_group);
         let Some(text) = group.annotations().get(&key) else { return Ok(None) };
         text.trim().parse().map(Some).map_err(|_| {

@@ -16,11 +16,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-pub(crate) const POOL: &str = ostler_model::kube::OWN_POOL;
-pub(crate) const DO_NOT_DISRUPT: &str = "karpenter.sh/do-not-disrupt";
-pub(crate) const AZURE: &str = "karpenter.azure.com";
+pub const POOL: &str = ostler_model::kube::OWN_POOL;
+pub const DO_NOT_DISRUPT: &str = "karpenter.sh/do-not-disrupt";
+pub const AZURE: &str = "karpenter.azure.com";
 /// The instance type of the offering in the tags. The machine may be of another.
-pub(crate) const ASKED_FOR: &str = "ostler.dev/asked-for";
+pub const ASKED_FOR: &str = "ostler.dev/asked-for";
 /// When Karpenter ends the machine at the latest, whatever still runs on it.
 const ENDS_AT: &str = "karpenter.sh/nodeclaim-termination-timestamp";
 
@@ -40,7 +40,7 @@ const OF_MACHINE: [&str; 12] = [
     "failure-domain.beta.kubernetes.io/region",
 ];
 
-pub(crate) fn kind() -> ApiResource {
+pub fn kind() -> ApiResource {
     ApiResource::from_gvk(&GroupVersionKind::gvk("karpenter.sh", "v1", "NodeClaim"))
 }
 
@@ -68,10 +68,10 @@ pub(crate) struct Template {
 /// The object with the cloud's own settings: images, networks, roles.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct NodeClass {
-    pub(crate) group: String,
-    pub(crate) kind: String,
-    pub(crate) name: String,
+pub struct NodeClass {
+    pub group: String,
+    pub kind: String,
+    pub name: String,
 }
 
 impl Template {
@@ -161,7 +161,7 @@ pub(crate) fn claim(
 }
 
 /// Zones, instance types and the like are chosen by requirements. Any other requirement would never become a label of the node.
-pub(crate) fn is_set_by_karpenter(key: &str) -> bool {
+pub fn is_set_by_karpenter(key: &str) -> bool {
     let domain = key.split_once('/').map_or("", |(domain, _)| domain);
     OF_MACHINE.contains(&key)
         || domain.ends_with(".karpenter.sh")

@@ -31,12 +31,12 @@ pub(crate) async fn version(client: &kube::Client, class: &claim::NodeClass) -> 
     Some(Version { generation: object.metadata.generation, ids: ids.collect() })
 }
 
-pub(crate) async fn read(client: kube::Client, class: &claim::NodeClass) -> Option<DynamicObject> {
+pub async fn read(client: kube::Client, class: &claim::NodeClass) -> Option<DynamicObject> {
     let (kind, _) = discovery::group(&client, &class.group).await.ok()?.recommended_kind(&class.kind)?;
     Api::all_with(client, &kind).get(&class.name).await.ok()
 }
 
-pub(crate) fn of_status(status: &Value) -> NodeClass {
+pub fn of_status(status: &Value) -> NodeClass {
     // AWS lists `amis`, and Azure `images`.
     let images = items(&status["amis"]).chain(items(&status["images"]));
     let requirements = images.flat_map(|image| items(&image["requirements"]));

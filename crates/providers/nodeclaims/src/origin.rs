@@ -6,7 +6,7 @@ use crate::node_pool::{self, HASH, HASH_VERSION};
 use crate::renewal::drift;
 use kube::ResourceExt;
 use kube::api::{DynamicObject, ListParams};
-use ostler_kube_client::convert::name;
+use ostler_kube_client::fields::name;
 use ostler_kube_client::{created_at, timestamp};
 use ostler_model::kube::NODE_POOL;
 use ostler_model::{Labels, Millis};
@@ -69,23 +69,23 @@ pub fn replace_outdated(template: &mut Value) {
 }
 
 #[derive(Debug)]
-pub(crate) struct NodePools(pub(crate) Vec<Value>);
+pub struct NodePools(pub Vec<Value>);
 
 impl NodePools {
-    pub(crate) async fn read(client: &kube::Client) -> Result<Self, kube::Error> {
+    pub async fn read(client: &kube::Client) -> Result<Self, kube::Error> {
         let listed = node_pool::api(client.clone()).list(&ListParams::default()).await?;
         Ok(Self(listed.iter().map(|pool| json!(pool)).collect()))
     }
 
-    pub(crate) fn get(&self, wanted: &str) -> Option<&Value> {
+    pub fn get(&self, wanted: &str) -> Option<&Value> {
         self.0.iter().find(|pool| name(pool) == wanted)
     }
 
-    pub(crate) fn names(&self, is_wanted: impl Fn(&Value) -> bool) -> BTreeSet<String> {
+    pub fn names(&self, is_wanted: impl Fn(&Value) -> bool) -> BTreeSet<String> {
         self.0.iter().filter(|pool| is_wanted(pool)).map(|pool| name(pool).to_owned()).collect()
     }
 
-    pub(crate) fn among(&self, names: &BTreeSet<String>) -> impl Iterator<Item = &Value> {
+    pub fn among(&self, names: &BTreeSet<String>) -> impl Iterator<Item = &Value> {
         self.0.iter().filter(|pool| names.contains(name(pool)))
     }
 

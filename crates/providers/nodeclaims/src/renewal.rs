@@ -3,7 +3,7 @@
 use crate::node_class::Version;
 use kube::ResourceExt;
 use kube::api::DynamicObject;
-use ostler_kube_client::convert::seconds;
+use ostler_kube_client::fields::seconds;
 use ostler_kube_client::{Condition, condition, created_at};
 use ostler_model::{Millis, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,22 +16,22 @@ const CHECKED_WITHIN: Millis = Millis::secs(600);
 const RETRY_AFTER: Millis = Millis::secs(24 * 3600);
 const HOUR: Millis = Millis::secs(3600);
 
-pub(crate) fn drift(claim: &DynamicObject) -> Option<Condition> {
+pub fn drift(claim: &DynamicObject) -> Option<Condition> {
     condition(claim, "Drifted").filter(|drifted| drifted.status == Some(true))
 }
 
 /// Such as a new image or another subnet.
-pub(crate) fn is_of_the_cloud(drift: &Condition) -> bool {
+pub fn is_of_the_cloud(drift: &Condition) -> bool {
     !OF_THE_NODE_POOL.contains(&&*drift.reason)
 }
 
 /// When Karpenter deletes the claim, whatever protects it. A claim's `expireAfter` cannot be changed.
-pub(crate) fn expires_at(claim: &DynamicObject) -> Option<Timestamp> {
+pub fn expires_at(claim: &DynamicObject) -> Option<Timestamp> {
     Some(created_at(claim)? + Millis::secs(seconds(claim.data["spec"]["expireAfter"].as_str()?).ok()?))
 }
 
 /// The renewal begins in the last tenth of a claim's life, or in its last hour, but not in its first half.
-pub(crate) fn expires_soon(claim: &DynamicObject, now: Timestamp) -> bool {
+pub fn expires_soon(claim: &DynamicObject, now: Timestamp) -> bool {
     expires_at(claim).zip(created_at(claim)).is_some_and(|(end, start)| {
         let life = end.since(start).0;
         end.since(now).0 <= (life / 10).max(HOUR.0).min(life / 2)

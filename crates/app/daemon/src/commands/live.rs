@@ -7,7 +7,7 @@ use crate::commands::wrong_cluster::{self, Sign};
 use crate::error::DaemonError;
 use crate::run::sources::{first_look, within};
 use ostler_config::{Configuration, OfferingConfig, WorkloadConfig};
-use ostler_kube_client::survey::Survey;
+use ostler_migrate::common::survey::Survey;
 use ostler_model::kube::NODE_POOL;
 use ostler_model::{CloudInstance, Failure, FailureClass, Millis, OfferingId, ProviderId, WorkloadState};
 use ostler_provider::{DryRun, Problem, Provider};

@@ -4,7 +4,7 @@ use crate::clients::kubernetes::connection;
 use crate::run::sources::within;
 use ostler_config::{Configuration, DeploymentName, KubernetesConfig, OfferingConfig, WorkloadKind};
 use ostler_kube_client::Connection;
-use ostler_kube_client::handover::Predecessor;
+use ostler_migrate::common::handover::Predecessor;
 use ostler_model::{CloudInstance, Failure, FailureClass, Millis, OfferingId, ProviderId, WorkloadId};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};

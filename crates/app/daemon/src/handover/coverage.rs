@@ -2,7 +2,7 @@
 
 use super::{WORDS, cluster_autoscaler, cluster_of};
 use ostler_config::Configuration;
-use ostler_kube_client::handover::{Coverage, Stranded};
+use ostler_migrate::common::handover::{Coverage, Stranded};
 use ostler_model::kube::{CONVERTED_FROM, NODE_POOL, Pod, Takeover};
 use ostler_model::{NodeId, Offering, WorkloadPolicy};
 use ostler_planner::{Reason, Report, Snapshot};

@@ -12,8 +12,8 @@ use crate::run::sources::within;
 use crate::status::status_store::StatusStore;
 use ostler_catalogue::Live;
 use ostler_config::Configuration;
-use ostler_kube_client::handover::Answer;
 use ostler_lifecycle::StateName;
+use ostler_migrate::common::handover::Answer;
 use ostler_model::kube::{
     Cluster, HandoverAnswer, HandoverQuestion, HandoverVerdict, NODE_POOL, OWN_POOL, Pod,
 };

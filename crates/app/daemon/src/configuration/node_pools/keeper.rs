@@ -2,7 +2,7 @@
 
 use crate::run::store_writer::{in_cluster, process_name};
 use ostler_config::Configuration;
-use ostler_provider_nodeclaims::follow::Memory;
+use ostler_migrate::karpenter::follow::Memory;
 use ostler_store_kubernetes::Document;
 use std::io::ErrorKind;
 use std::path::PathBuf;

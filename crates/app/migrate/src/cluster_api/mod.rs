@@ -1,0 +1,161 @@
+//! An `ostler.yaml` from the annotations that Cluster Autoscaler reads. Pure, apart from [`objects`].
+
+mod pool;
+#[cfg(test)]
+mod tests;
+
+use crate::common::convert::{Converted, Invalid, duration};
+use kube::api::{Api, DynamicObject};
+use kube::discovery;
+use ostler_config::write_settings;
+use ostler_kube_client::fields::{name, text};
+use ostler_provider::ProviderError;
+use ostler_provider_cluster_api::ClusterApiConfig;
+use ostler_provider_cluster_api::place::{MACHINE_DEPLOYMENT, MACHINE_SET, OPENSHIFT, Place};
+use pool::Group;
+use serde_json::{Map, Value, json};
+
+const STANDARD_GROUP: &str = "cluster.x-k8s.io";
+const MACHINE_POOL: &str = "MachinePool";
+const HEADER: &str = "\
+# Nodes from Cluster API, see docs/providers/cluster-api.md. Check this file with `ostler check --live`, and try it with `ostler run --shadow`.
+# Before you start Ostler without --shadow, stop Cluster Autoscaler.
+";
+
+/// The MachineDeployments, MachineSets and MachinePools of a cluster, and their infrastructure templates.
+///
+/// # Errors
+/// There is no connection, no Cluster API, or no permission, or a bound is not a number.
+pub async fn objects(config: &ClusterApiConfig, selector: &str) -> Result<Vec<Value>, ProviderError> {
+    let place = Place::open(config)?;
+    let typed = |kind: &str, object: &DynamicObject| {
+        let mut object = json!(object);
+        (object["apiVersion"], object["kind"]) = (format!("{}/", config.api_group).into(), kind.into());
+        object
+    };
+    let mut found = Vec::new();
+    for (kind, object) in place.groups(selector).await? {
+        place.bound(&object, "min").and(place.bound(&object, "max"))?;
+        found.extend(infrastructure(&place, &object).await);
+        found.push(typed(kind, &object));
+    }
+    // They are only listed in a note, so it does not matter if the cluster has none or hides them.
+    let pools = place.list(MACHINE_POOL, selector).await.unwrap_or_default();
+    found.extend(pools.iter().map(|pool| typed(MACHINE_POOL, pool)));
+    Ok(found)
+}
+
+async fn infrastructure(place: &Place, group: &DynamicObject) -> Option<Value> {
+    let reference = &group.data["spec"]["template"]["spec"]["infrastructureRef"];
+    let version = reference["apiVersion"].as_str().and_then(|version| version.split_once('/'));
+    let api_group = reference["apiGroup"].as_str().or_else(|| Some(version?.0))?;
+    let kinds = discovery::group(&place.client, api_group).await.ok()?;
+    let (kind, _) = kinds.recommended_kind(reference["kind"].as_str()?)?;
+    let templates: Api<DynamicObject> = Api::namespaced_with(place.client.clone(), &place.namespace, &kind);
+    Some(json!(templates.get(reference["name"].as_str()?).await.ok()?))
+}
+
+/// Converts the objects that Cluster Autoscaler would scale: those with a minimum and a maximum. `None` if there are none.
+///
+/// # Errors
+/// An annotation is invalid or ambiguous, or the objects belong to several clusters or namespaces.
+pub fn configuration(config: &ClusterApiConfig, objects: &[Value]) -> Result<Option<Converted>, Invalid> {
+    let (mut config, mut pools, mut notes) = (config.clone(), Map::new(), Vec::new());
+    let (mut first, mut unready): (Option<&Value>, Option<u64>) = (None, None);
+    for (index, object) in objects.iter().enumerate().filter(|(_, object)| is_selected(&config, object)) {
+        let mut group = Group { index, object, api_group: api_group(object), objects, notes: &mut notes };
+        let Some(bounds) = group.bounds()? else { continue };
+        if object["kind"] == MACHINE_POOL {
+            group.note("Ostler cannot scale MachinePools. It keeps its size");
+            continue;
+        }
+        let first = *first.get_or_insert(object);
+        if object["metadata"]["namespace"] != first["metadata"]["namespace"] && config.namespace.is_none() {
+            return Err(group.invalid(
+                "/metadata/namespace",
+                &format!("is not that of {}; choose one with --namespace", name(first)),
+            ));
+        }
+        if cluster(object) != cluster(first) {
+            return Err(group.invalid(
+                "/spec/clusterName",
+                &format!("is not that of {}; choose one with --cluster", name(first)),
+            ));
+        }
+        if name(object).is_empty() || pools.contains_key(name(object)) {
+            return Err(group.invalid("/metadata/name", "is missing, or is that of another object too"));
+        }
+        pools.insert(name(object).to_owned(), group.pool(bounds)?);
+        unready = unready.max(group.unready()?);
+    }
+    let Some(first) = first else { return Ok(None) };
+    config.namespace =
+        config.namespace.or_else(|| first["metadata"]["namespace"].as_str().map(str::to_owned));
+    config.api_group = api_group(first).to_owned();
+    let mut workload = json!({ "kind": "kubernetes", "pools": pools });
+    if let Some(unready) = unready {
+        workload["scale_down"]["unready"] = duration(unready);
+    }
+    let kubeconfig = config.connection.kubeconfig.as_ref().map(|path| path.display().to_string());
+    let connection = [("kubeconfig", kubeconfig), ("context", config.connection.context.clone())];
+    if config.api_group == OPENSHIFT {
+        set(&mut workload, connection.clone());
+    } else {
+        notes.push(kubeconfig_note(cluster(first).or(config.cluster.as_deref())));
+    }
+    let mut text = String::from("workloads:\n  cluster:\n");
+    write_settings(&mut text, &workload, 4);
+    let mut provider = json!({ "type": "cluster-api" });
+    let settings = [
+        ("namespace", config.namespace.clone()),
+        ("cluster", config.cluster.clone()),
+        ("api_group", Some(config.api_group.clone()).filter(|group| group != STANDARD_GROUP)),
+    ];
+    set(&mut provider, connection.into_iter().chain(settings));
+    text.push_str("providers:\n");
+    write_settings(&mut text, &json!({ "machines": provider }), 2);
+    Ok(Some(Converted::new(HEADER, &notes, &text)))
+}
+
+fn set(object: &mut Value, settings: impl IntoIterator<Item = (&'static str, Option<String>)>) {
+    for (name, value) in settings {
+        if let Some(value) = value {
+            object[name] = value.into();
+        }
+    }
+}
+
+/// The objects do not say how to reach the cluster that their machines join.
+fn kubeconfig_note(cluster: Option<&str>) -> String {
+    format!(
+        "the workload has no `kubeconfig`, so Ostler watches the default context or the cluster that it runs in. If the machines join \
+         another cluster, set it to a file from `clusterctl get kubeconfig {}`",
+        cluster.unwrap_or("CLUSTER")
+    )
+}
+
+fn api_group(object: &Value) -> &str {
+    object["apiVersion"].as_str().and_then(|version| version.split_once('/')).map_or("", |(group, _)| group)
+}
+
+/// OpenShift has the cluster in a label.
+fn cluster(object: &Value) -> Option<&str> {
+    let label = |name: &str| object["metadata"]["labels"][format!("{}/{name}", api_group(object))].as_str();
+    object["spec"]["clusterName"]
+        .as_str()
+        .or_else(|| label("cluster-name"))
+        .or_else(|| label("cluster-api-cluster"))
+}
+
+/// A MachineSet of a MachineDeployment is scaled through that.
+fn is_selected(config: &ClusterApiConfig, object: &Value) -> bool {
+    let mut owners = object["metadata"]["ownerReferences"].as_array().into_iter().flatten();
+    let agrees = |wanted: &Option<String>, own: Option<&str>| {
+        wanted.as_deref().zip(own).is_none_or(|(wanted, own)| wanted == own)
+    };
+    [MACHINE_DEPLOYMENT, MACHINE_SET, MACHINE_POOL].contains(&&*text(&object["kind"]))
+        && owners.all(|owner| owner["kind"] != MACHINE_DEPLOYMENT)
+        && agrees(&config.namespace, object["metadata"]["namespace"].as_str())
+        && agrees(&config.cluster, cluster(object))
+        && (config.api_group == STANDARD_GROUP || config.api_group == api_group(object))
+}

@@ -1,0 +1,35 @@
+//! The Deployment of the autoscaler from which Ostler takes over.
+
+use k8s_openapi::api::apps::v1::Deployment;
+use kube::api::Api;
+use ostler_kube_client::{Connection, KubeError};
+
+/// A Deployment that Ostler only reads.
+#[derive(Debug, Clone)]
+pub struct Predecessor {
+    deployments: Api<Deployment>,
+    name: String,
+}
+
+impl Predecessor {
+    /// # Errors
+    /// There is no way to connect.
+    pub fn new(connection: &Connection, namespace: &str, name: &str) -> Result<Self, KubeError> {
+        Ok(Self { deployments: Api::namespaced(connection.client()?, namespace), name: name.to_owned() })
+    }
+
+    /// Whether it wants pods, or still has some. One that does not exist has none.
+    ///
+    /// # Errors
+    /// The API server refused or did not answer.
+    pub async fn has_replicas(&self) -> Result<bool, KubeError> {
+        let found = self.deployments.get_opt(&self.name).await;
+        let found =
+            found.map_err(|error| KubeError::new("read its Deployment", &error, "to get deployments"))?;
+        let Some(Deployment { spec, status, .. }) = found else { return Ok(false) };
+
+        let wanted = spec.replicas.unwrap_or(1);
+        let present = status.and_then(|status| status.replicas).unwrap_or(0);
+        Ok(wanted > 0 || present > 0)
+    }
+}

@@ -1,0 +1,103 @@
+//! Pods and their controllers.
+
+use super::failed;
+pub(super) use crate::common::handover::is_ostler;
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use kube::api::{Api, ApiResource, DynamicObject, ListParams};
+use kube::core::GroupVersionKind;
+use kube::{Client, ResourceExt};
+use ostler_kube_client::KubeError;
+use std::collections::BTreeSet;
+
+pub(super) const ALIVE: &str = "status.phase!=Succeeded,status.phase!=Failed";
+
+/// What a controller says of its number of pods.
+pub(super) struct Replicas {
+    pub(super) wanted: u64,
+    pub(super) created: u64,
+}
+
+/// The pods that must move if the node goes.
+pub(super) async fn on_node(client: &Client, node: &str) -> Result<Vec<Pod>, KubeError> {
+    let here = ListParams::default().fields(&format!("spec.nodeName={node},{ALIVE}"));
+    let mut pods: Vec<Pod> = Api::all(client.clone()).list(&here).await.map_err(failed("list pods"))?.items;
+    pods.retain(is_movable);
+    Ok(pods)
+}
+
+/// Whether it would need another node if its own went.
+pub(super) fn is_movable(pod: &Pod) -> bool {
+    let is_of_node = controller(pod).is_some_and(|owner| matches!(&*owner.kind, "DaemonSet" | "Node"));
+    !is_leaving(pod) && !is_of_node
+}
+
+/// All pods that have not ended, and have the same controller as one of these.
+pub(super) async fn siblings(client: &Client, pods: &[Pod]) -> Result<Vec<Pod>, KubeError> {
+    let mut found = Vec::new();
+    for namespace in pods.iter().filter_map(ResourceExt::namespace).collect::<BTreeSet<_>>() {
+        let all = Api::<Pod>::namespaced(client.clone(), &namespace)
+            .list(&ListParams::default().fields(ALIVE))
+            .await;
+        let all = all.map_err(failed("list pods"))?.into_iter();
+        found.extend(all.filter(|one| pods.iter().any(|pod| are_siblings(pod, one))));
+    }
+    Ok(found)
+}
+
+/// `None` if the pod's controller is not one of those of Kubernetes that keep a number of pods, or cannot be read.
+pub(super) async fn replicas(client: &Client, pod: &Pod) -> Option<Replicas> {
+    let owner = controller(pod)?;
+    let group = match (&*owner.api_version, &*owner.kind) {
+        ("apps/v1", "ReplicaSet" | "StatefulSet") => "apps",
+        ("v1", "ReplicationController") => "",
+        _ => return None,
+    };
+    let kind = ApiResource::from_gvk(&GroupVersionKind::gvk(group, "v1", &owner.kind));
+    let owners: Api<DynamicObject> = Api::namespaced_with(client.clone(), &pod.namespace()?, &kind);
+    let found = owners.get(&owner.name).await.ok()?.data;
+    Some(Replicas {
+        wanted: found["spec"]["replicas"].as_u64()?,
+        created: found["status"]["replicas"].as_u64()?,
+    })
+}
+
+pub(super) fn controller(pod: &Pod) -> Option<&OwnerReference> {
+    pod.owner_references().iter().find(|owner| owner.controller == Some(true))
+}
+
+/// One pod of each controller.
+pub(super) fn examples(pods: &[Pod]) -> Vec<&Pod> {
+    let mut seen = BTreeSet::new();
+    pods.iter().filter(|pod| seen.insert(controller(pod).map(|owner| owner.uid.clone()))).collect()
+}
+
+pub(super) fn are_siblings(one: &Pod, other: &Pod) -> bool {
+    controller(one).map(|owner| &owner.uid) == controller(other).map(|owner| &owner.uid)
+}
+
+/// Whether another one of these pods is ready to do its work.
+pub(super) fn has_stand_in(pod: &Pod, pods: &[Pod]) -> bool {
+    pods.iter().any(|other| are_siblings(pod, other) && other.uid() != pod.uid() && is_ready(other))
+}
+
+pub(super) fn is_leaving(pod: &Pod) -> bool {
+    pod.metadata.deletion_timestamp.is_some()
+}
+
+pub(super) fn is_ready(pod: &Pod) -> bool {
+    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    !is_leaving(pod) && conditions.any(|one| one.type_ == "Ready" && one.status == "True")
+}
+
+pub(super) fn full_name(pod: &Pod) -> String {
+    format!("{}/{}", pod.namespace().unwrap_or_default(), pod.name_any())
+}
+
+/// Such as `ReplicaSet shop/web`.
+pub(super) fn controller_name(pod: &Pod) -> String {
+    let named = |owner: &OwnerReference| {
+        format!("{} {}/{}", owner.kind, pod.namespace().unwrap_or_default(), owner.name)
+    };
+    controller(pod).map(named).unwrap_or_default()
+}

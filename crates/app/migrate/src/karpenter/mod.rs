@@ -1,0 +1,9 @@
+//! Migration from Karpenter. `docs/providers/karpenter.md` is for users.
+//!
+//! [`convert`] turns NodePools into a configuration, [`follow`] repeats that whenever they change, and [`handover`] moves
+//! their nodes to Ostler or back.
+
+pub mod convert;
+pub mod follow;
+pub mod handover;
+mod service;
