@@ -1,18 +1,10 @@
 //! The configuration as the rest of Ostler sees it. It is checked here and nowhere else.
 
-pub use crate::kubernetes::{DeploymentName, KubeConnection, KubernetesConfig, KwokConfig, LeaseConfig};
+pub use crate::kubernetes::{DeploymentName, KubeConnection, KubernetesConfig, LeaseConfig};
 pub use crate::polars::{PolarsConfig, Probe, ProbeKind};
-pub use crate::providers::aws::{AwsConfig, AwsLaunch, CapacityType};
-pub use crate::providers::cluster_api::ClusterApiConfig;
-pub use crate::providers::custom::{CallsConfig, ExecConfig, Url, WebhookConfig};
-pub use crate::providers::nodeclaims::NodeClaimsConfig;
-pub use crate::providers::pods::PodsConfig;
-pub use crate::providers::slurm::SlurmConfig;
-pub use crate::providers::ssh::{Hidden, LoginConfig, RayNodesConfig, SshConfig};
-pub use crate::providers::{CallLimits, ExternalGrpcConfig, ProcessConfig, ProviderConfig};
+pub use crate::providers::*;
 pub use crate::ray::RayTls;
 pub use crate::ray::idle_stop::{Hook, IdleStopConfig};
-pub use crate::ray::kuberay::KubeRayConfig;
 pub use crate::requirements::{Expansion, PriceConfig};
 pub use crate::service::{ApiConfig, ClusterStore, Deadlines, StoreConfig};
 use ostler_model::{Millis, Offering, Policy, ProviderId, Scoring, WorkloadId};

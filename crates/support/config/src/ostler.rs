@@ -5,7 +5,8 @@ use crate::configuration::{
 };
 use crate::kubernetes::{self, Kubernetes};
 use crate::polars::{self, Polars};
-use crate::providers::{Providers, provider};
+use crate::providers::Providers;
+use crate::providers::interface::ProviderSection;
 use crate::ray::cluster_file;
 use crate::ray::idle_stop;
 use crate::ray::options::RayOptions;
@@ -55,12 +56,13 @@ pub(crate) fn read(root: &Cursor<'_>, read_file: ReadFile<'_>) -> Option<Configu
     let (mut providers, mut call_limits) = (Providers::new(), BTreeMap::new());
     let mut chosen_sites = BTreeSet::new();
     for (name, mut config) in settings.providers.0 {
-        if config.site().is_some_and(|site| !site.is_empty() && *site != name) {
+        if config.settings_mut().site().is_some_and(|site| !site.is_empty() && *site != name) {
             chosen_sites.insert(name.as_str().into());
         }
         let at = providers_at.key(&name);
         check_name(&at, &name);
-        providers.insert(name.as_str().into(), provider(&name, config, &at, &store));
+        config.complete(&ProviderSection { name: &name, at: &at, store: &store.path });
+        providers.insert(name.as_str().into(), config);
         call_limits.insert(name.as_str().into(), Settings::read(&at));
     }
     if root.file.overrides.address.is_some() && settings.workloads.0.len() > 1 {

@@ -1,6 +1,7 @@
 //! Checks that the pools of every kind of workload have in common.
 
 use crate::configuration::OfferingConfig;
+use crate::providers::interface::PoolTemplate;
 use crate::providers::{Providers, check_template};
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::{Code, suggest};
@@ -66,7 +67,8 @@ pub(crate) fn check_pool(
     if at.key("max").is_set() {
         check_bounds(at, ("min", min), ("`max`", max));
     }
-    (provider.into(), check_template(known, &at.key("template"), at, max))
+    let pool = PoolTemplate { template: &at.key("template"), at, may_launch: max > 0 };
+    (provider.into(), check_template(known, &pool))
 }
 
 /// Pools that have their own `start_timeout`.

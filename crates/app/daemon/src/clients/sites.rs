@@ -2,9 +2,7 @@
 
 use crate::error::DaemonError;
 use crate::run::store_writer::{decode, host_name};
-use ostler_config::{
-    Configuration, OfferingConfig, PolarsConfig, ProviderConfig, WorkloadConfig, WorkloadKind,
-};
+use ostler_config::{Configuration, OfferingConfig, PolarsConfig, WorkloadConfig, WorkloadKind};
 use ostler_lifecycle::StateName;
 use ostler_model::whereabouts::Vantage;
 use ostler_model::{ClusterMark, OfferingId, Ownership, ProviderId, counted};
@@ -15,9 +13,8 @@ use std::time::UNIX_EPOCH;
 /// What the planner needs to tell the workload's machines from those of other clusters.
 pub(crate) fn ownership(config: &Configuration, workload: &WorkloadConfig) -> Ownership {
     let shared = config.providers.keys().filter(|id| is_shared(config, id));
-    let is_private =
-        |provider: &ProviderConfig| matches!(provider, ProviderConfig::Process(_) | ProviderConfig::Kwok(_));
-    let reachable = config.providers.iter().filter(|(_, provider)| !is_private(provider));
+    let reachable =
+        config.providers.iter().filter(|(_, provider)| provider.machines().are_reachable_from_other_hosts);
     let vantage = |endpoint: String| Vantage {
         host: ClusterMark::of(&this_host()),
         endpoint,
@@ -83,57 +80,14 @@ pub fn check_sites(store: &dyn Store, config: &Configuration) -> Result<(), Daem
     Ok(())
 }
 
-/// What decides which machines a provider lists. Stores keep this text, so it must not change between releases. It leaves
-/// out how the provider is reached, which may differ between `ostler run` in a cluster and `ostler down` on a laptop.
+/// What decides which machines a provider lists, in the words that stores keep.
 fn site(config: &Configuration, id: &ProviderId) -> Option<String> {
-    let at = |kind: &str, site: &str| format!("`type: {kind}` and `site: {site}`");
-    Some(match config.providers.get(id)? {
-        ProviderConfig::Aws(aws) => format!("{} in {}", at("aws", &aws.site), aws.region),
-        ProviderConfig::Exec(exec) => at("exec", &exec.calls.site),
-        ProviderConfig::NodeClaims(claims) => at("nodeclaims", &claims.site),
-        ProviderConfig::Pods(pods) => at("pods", &pods.site),
-        ProviderConfig::Ray(nodes) => format!("{} in cluster {}", at("ray", &nodes.site), nodes.cluster_name),
-        ProviderConfig::Slurm(slurm) => at("slurm", &slurm.site),
-        ProviderConfig::Ssh(hosts) => at("ssh", &hosts.site),
-        ProviderConfig::Webhook(webhook) => at("webhook", &webhook.calls.site),
-        ProviderConfig::Kwok(_) => format!("`type: kwok` and the name {id}"),
-        ProviderConfig::Process(process) => {
-            // The directory is named after the store by default, and the two may be moved together.
-            let store = config.store.path.file_stem().unwrap_or_default().to_string_lossy();
-            let name = process.state_dir.file_name().unwrap_or_default().to_string_lossy();
-            let end = name.strip_prefix(&format!("{store}-")).unwrap_or(&name);
-            format!("`type: process` and a `state_dir` that ends with {end}")
-        }
-        ProviderConfig::ClusterApi(_) => "`type: cluster-api`".to_owned(),
-        ProviderConfig::ExternalGrpc(_) => "`type: externalgrpc`".to_owned(),
-        ProviderConfig::KubeRay(_) => "`type: kuberay`".to_owned(),
-    })
+    Some(config.providers.get(id)?.stored_identity(id, &config.store.path))
 }
 
 /// Could another cluster, made from the same example, have machines with the same tags there?
 fn is_shared(config: &Configuration, id: &ProviderId) -> bool {
-    use ProviderConfig as P;
-    match config.providers[id] {
-        P::Aws(_) | P::Exec(_) | P::Pods(_) | P::Ray(_) | P::Slurm(_) | P::Ssh(_) | P::Webhook(_) => {
-            !config.chosen_sites.contains(id)
-        }
-        // Their machines are in a group that the configuration names, in the cluster itself, or in a locked directory.
-        P::ClusterApi(_)
-        | P::ExternalGrpc(_)
-        | P::KubeRay(_)
-        | P::Kwok(_)
-        | P::NodeClaims(_)
-        | P::Process(_) => false,
-    }
-}
-
-/// Can its listing be incomplete without an error? Those of `/proc` and of a Kubernetes API server cannot.
-pub(crate) fn may_omit_machines(provider: &ProviderConfig) -> bool {
-    use ProviderConfig as P;
-    !matches!(
-        provider,
-        P::ClusterApi(_) | P::KubeRay(_) | P::Kwok(_) | P::NodeClaims(_) | P::Pods(_) | P::Process(_)
-    )
+    config.providers[id].machines().may_be_shared && !config.chosen_sites.contains(id)
 }
 
 /// Polars' protocol has no cluster id, but only one service can listen on a port of a host.

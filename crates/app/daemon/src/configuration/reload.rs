@@ -2,7 +2,7 @@
 //! over, is refused as a whole, and the old one stays in force.
 
 use crate::error::DaemonError;
-use ostler_config::{Configuration, ProviderConfig};
+use ostler_config::Configuration;
 use ostler_model::{Offering, OfferingId, ProviderId, WorkloadId, counted};
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
@@ -92,42 +92,20 @@ pub(crate) fn check(
 fn keeps(new: &Configuration, workload: &WorkloadId, offering: &Offering, old: &Configuration) -> bool {
     let Some(workload) = new.workloads.iter().find(|one| one.id == *workload) else { return false };
     let same = workload.offerings.iter().find(|one| one.offering.id == offering.id);
-    if same.is_none() && lists_only_its_pools(new.providers.get(&offering.pool.provider)) {
+    if same.is_none()
+        && let Some(provider) = new.providers.get(&offering.pool.provider)
+        && provider.machines().are_found_by_pool
+    {
         return false;
     }
     // The machines of a pool that was taken out are terminated, through the provider that it had.
     let provider = same.map_or(&offering.pool.provider, |same| &same.offering.pool.provider);
-    place(new, provider).is_some_and(|now| Some(now) == place(old, &offering.pool.provider))
-}
-
-/// Its machines have no tags: without their pool, nobody finds them.
-fn lists_only_its_pools(provider: Option<&ProviderConfig>) -> bool {
-    matches!(provider, Some(ProviderConfig::ClusterApi(_) | ProviderConfig::ExternalGrpc(_)))
+    identity(new, provider).is_some_and(|now| Some(now) == identity(old, &offering.pool.provider))
 }
 
 /// Where a provider finds its machines.
-fn place(configuration: &Configuration, id: &ProviderId) -> Option<String> {
-    Some(match configuration.providers.get(id)? {
-        ProviderConfig::Process(process) => format!("process {}", process.state_dir.display()),
-        ProviderConfig::Aws(config) => format!("aws {} {} {:?}", config.site, config.region, config.profile),
-        ProviderConfig::Exec(config) => format!("exec {}", config.calls.site),
-        ProviderConfig::Ray(nodes) => format!("ray {} {}", nodes.site, nodes.cluster_name),
-        ProviderConfig::Ssh(hosts) => format!("ssh {}", hosts.site),
-        ProviderConfig::Slurm(config) => format!("slurm {} {:?}", config.site, config.conf_file),
-        ProviderConfig::Webhook(config) => format!("webhook {}", config.calls.site),
-        ProviderConfig::KubeRay(config) => {
-            format!("kuberay {}/{} {:?}", config.namespace, config.cluster, config.connection)
-        }
-        ProviderConfig::Kwok(config) => format!("{id} {:?}", config.connection),
-        ProviderConfig::ClusterApi(machines) => {
-            format!("cluster-api {} {:?} {:?}", machines.site, machines.namespace, machines.connection)
-        }
-        ProviderConfig::NodeClaims(claims) => format!("nodeclaims {} {:?}", claims.site, claims.connection),
-        ProviderConfig::Pods(pods) => {
-            format!("pods {} {:?} {:?}", pods.site, pods.namespace, pods.connection)
-        }
-        ProviderConfig::ExternalGrpc(server) => format!("{id} {}", server.address.0),
-    })
+fn identity(configuration: &Configuration, id: &ProviderId) -> Option<String> {
+    Some(configuration.providers.get(id)?.identity(id))
 }
 
 /// What tells whether a file is another than before.

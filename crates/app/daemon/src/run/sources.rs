@@ -202,7 +202,7 @@ async fn look_at_provider(id: &ProviderId, connections: &Connections) -> Option<
     let provider = connections.provider(id)?;
     let at = now();
     let may_omit_machines =
-        connections.config()?.providers.get(id).is_some_and(crate::clients::sites::may_omit_machines);
+        connections.config()?.providers.get(id).is_some_and(|provider| provider.machines().may_be_omitted);
     let mut caveats = Caveats { may_omit_machines, strays: Vec::new() };
     let mut result = provider.list().await.map(|listing| {
         for skipped in &listing.skipped {

@@ -1,4 +1,4 @@
-//! The nodes of a Kubernetes cluster, and simulated nodes.
+//! The nodes of a Kubernetes cluster.
 
 mod cost;
 mod pools;
@@ -15,7 +15,7 @@ use crate::providers::Providers;
 use crate::reader::cursor::Cursor;
 use crate::reader::settings::settings;
 use crate::reader::value::{Named, NodeResources, Text, choices, texts};
-use crate::requirements::{KubeletSettings, PriceConfig, Wishes};
+use crate::requirements::{KubeletSettings, Wishes};
 use crate::schedule::{self, Day, Scheduled, TimeOfDay};
 use crate::service::{DAY, SECOND};
 use ostler_model::kube::{
@@ -34,14 +34,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 settings! {
-    /// Simulates nodes, to try things out: Node objects in a cluster, without machines.
-    struct KwokConfig("providers.NAME (type: kwok)") {
-        /// How to reach the API server.
-        connection: KubeConnection = flat;
-        /// What its machines are and cost.
-        prices: PriceConfig = flat;
-    }
-
     /// How to reach the API server.
     struct KubeConnection("") {
         /// The kubeconfig.
@@ -352,26 +344,6 @@ settings! {
         instance_type: Option<String> = ("the pool's");
         /// Settings for the provider.
         template: Option<Json> = ("the pool's");
-    }
-
-    /// How simulated nodes behave.
-    struct KwokTemplate("workloads.NAME.pools.POOL.template (provider type: kwok)") {
-        /// Time from the launch until the node is ready.
-        boot: Millis = "1s";
-        /// Time from then until the startup taints are removed.
-        startup: Millis = "0s";
-        /// How long pods take to stop, at most their grace period.
-        stop: Millis = "1s";
-        /// What a node reports where that differs from the pool's `resources`, such as `{cpu: 3900m}`.
-        allocatable: Json = ("the pool's `resources`");
-        /// Taints of each node.
-        taints: Vec<Taint> = ("the pool's");
-        /// Taints until `startup` is over.
-        startup_taints: Vec<Taint> = ("the pool's");
-        /// Nodes never become ready.
-        never_ready: bool = false;
-        /// Launches fail with this error.
-        refuse: Option<FailureClass> = ("launches succeed");
     }
 }
 

@@ -1,5 +1,6 @@
 //! Machines that are EC2 instances.
 
+use super::interface::{MachineTraits, PoolTemplate, ProviderSettings, type_and_site};
 use crate::providers::custom::Url;
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;
@@ -7,7 +8,9 @@ use crate::reader::settings::settings;
 use crate::reader::value::{Environment, choices};
 use crate::reader::yaml::Value;
 use crate::requirements::PriceConfig;
+use ostler_model::ProviderId;
 use serde_json::{Value as Json, json};
+use std::path::Path;
 
 settings! {
     /// Launches an EC2 instance for each machine. `docs/providers/aws.md` shows how, and which permissions Ostler needs.
@@ -70,8 +73,71 @@ choices! {
     CapacityType: [("on-demand", CapacityType::OnDemand), ("spot", CapacityType::Spot)];
 }
 
-/// What can be wrong in a provider and in a pool.
-pub(crate) fn check(at: &Cursor<'_>) {
+impl ProviderSettings for AwsConfig {
+    fn site(&mut self) -> Option<&mut String> {
+        Some(&mut self.site)
+    }
+
+    fn identity(&self, _: &ProviderId) -> String {
+        format!("aws {} {} {:?}", self.site, self.region, self.profile)
+    }
+
+    fn stored_identity(&self, _: &ProviderId, _: &Path) -> String {
+        format!("{} in {}", type_and_site("aws", &self.site), self.region)
+    }
+
+    fn machines(&self) -> MachineTraits {
+        MachineTraits::CLOUD
+    }
+
+    fn check(&self, at: &Cursor<'_>) {
+        check_launch(at);
+    }
+
+    fn check_template(&self, pool: &PoolTemplate<'_>) {
+        let template = pool.template;
+        let own = template.section::<AwsTemplate>(None);
+        check_launch(template);
+        if own.is_some_and(|own| own.auto_scaling_group.is_some()) {
+            if let Some(other) = template
+                .entries()
+                .into_iter()
+                .flatten()
+                .find(|one| !["auto_scaling_group", "allow_unprotected"].contains(&one.key))
+            {
+                let message = format!("{other} has no effect with `auto_scaling_group`");
+                other.error(Code::Conflict, message, "set it in the group's launch template");
+            }
+            return;
+        }
+        let general = &self.template;
+        let is_set = template.key("image").is_set() || template.key("launch_template").is_set();
+        if !is_set && general.image.is_none() && general.launch_template.is_none() && pool.may_launch {
+            let message = format!("{template}: `image` or `launch_template` is required");
+            let hint = "set one of them here or in the provider, to say what a machine starts from";
+            pool.at.file.error(Code::MissingKey, pool.at.key_at, message, hint);
+        }
+    }
+
+    fn launch_hash_input(&self, template: Json) -> Json {
+        let AwsLaunch { image, launch_template, user_data, environment, parameters, .. } = &self.template;
+        let provider = json!({
+            "image": image,
+            "launch_template": launch_template,
+            "user_data": user_data,
+            "environment": environment.0,
+            "parameters": parameters,
+        });
+        json!({ "provider": provider, "template": template })
+    }
+
+    fn prices(&self) -> Option<&PriceConfig> {
+        Some(&self.prices)
+    }
+}
+
+/// Checks the settings of [`AwsLaunch`], in a provider or in a template.
+fn check_launch(at: &Cursor<'_>) {
     let user_data = at.key("user_data");
     if let Some(Value::Text(text)) = user_data.node.map(|node| &node.value)
         && text.starts_with(|c: char| c.is_ascii_alphabetic())
@@ -86,43 +152,9 @@ pub(crate) fn check(at: &Cursor<'_>) {
     }
 }
 
-/// A pool that may launch machines needs an image, its own or the provider's.
-pub(crate) fn check_template(config: &AwsConfig, template: &Cursor<'_>, pool: &Cursor<'_>, max: u32) {
-    let own = template.section::<AwsTemplate>(None);
-    check(template);
-    if own.is_some_and(|own| own.auto_scaling_group.is_some()) {
-        if let Some(other) = template
-            .entries()
-            .into_iter()
-            .flatten()
-            .find(|one| !["auto_scaling_group", "allow_unprotected"].contains(&one.key))
-        {
-            let message = format!("{other} has no effect with `auto_scaling_group`");
-            other.error(Code::Conflict, message, "set it in the group's launch template");
-        }
-        return;
-    }
-    let general = &config.template;
-    let is_set = template.key("image").is_set() || template.key("launch_template").is_set();
-    if !is_set && general.image.is_none() && general.launch_template.is_none() && max > 0 {
-        let message = format!("{template}: `image` or `launch_template` is required");
-        let hint = "set one of them here or in the provider, to say what a machine starts from";
-        pool.file.error(Code::MissingKey, pool.key_at, message, hint);
-    }
-}
-
 /// Can Ostler find out what the pool's machines have?
 pub(crate) fn knows_size(config: &AwsConfig, template: &Cursor<'_>, instance_type: Option<&str>) -> bool {
     let is_launched = !template.key("auto_scaling_group").is_set();
     let in_template = template.key("instance_types").is_set() || !config.template.instance_types.is_empty();
     instance_type.is_some() || is_launched && in_template
-}
-
-/// What in a provider determines what its machines are.
-pub(crate) fn parts(config: &AwsConfig) -> Json {
-    let AwsLaunch { image, launch_template, user_data, environment, parameters, .. } = &config.template;
-    json!({
-        "image": image, "launch_template": launch_template, "user_data": user_data, "environment": environment.0,
-        "parameters": parameters
-    })
 }

@@ -1,7 +1,10 @@
 //! Nodes that Cluster API creates.
 
+use super::interface::{MachineTraits, PoolTemplate, ProviderSettings};
 use crate::kubernetes::KubeConnection;
 use crate::reader::settings::settings;
+use ostler_model::ProviderId;
+use std::path::Path;
 
 settings! {
     /// Scales MachineDeployments and MachineSets of Cluster API. `docs/providers/cluster-api.md` shows how.
@@ -26,5 +29,27 @@ settings! {
         machine_set: Option<String> = ("none");
         /// Labels that only one MachineDeployment has, such as `tier=general`.
         selector: Option<String> = ("none");
+    }
+}
+
+impl ProviderSettings for ClusterApiConfig {
+    fn site(&mut self) -> Option<&mut String> {
+        Some(&mut self.site)
+    }
+
+    fn identity(&self, _: &ProviderId) -> String {
+        format!("cluster-api {} {:?} {:?}", self.site, self.namespace, self.connection)
+    }
+
+    fn stored_identity(&self, _: &ProviderId, _: &Path) -> String {
+        "`type: cluster-api`".to_owned()
+    }
+
+    fn machines(&self) -> MachineTraits {
+        MachineTraits { are_found_by_pool: true, ..MachineTraits::KUBERNETES }
+    }
+
+    fn check_template(&self, pool: &PoolTemplate<'_>) {
+        pool.template.section::<ClusterApiTemplate>(None);
     }
 }

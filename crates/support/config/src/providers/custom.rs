@@ -1,43 +1,13 @@
-//! Providers that users write themselves: a command, or a webhook.
+//! What the providers `exec` and `webhook` have in common.
 
-use crate::providers::beside;
-use crate::reader::cursor::Cursor;
-use crate::reader::diagnostic::Code;
 use crate::reader::settings::settings;
-use crate::reader::value::{Command, Environment, Text, texts};
+use crate::reader::value::{Text, texts};
 use crate::service::DAY;
 use ostler_model::Millis;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
 settings! {
-    /// Your own command lists, launches and terminates machines. `docs/providers/custom.md` shows how to write one.
-    struct ExecConfig("providers.NAME (type: exec)") {
-        /// The command: a text for `/bin/sh`, or a list of words to run without a shell. Its last argument is `list`, `launch` or
-        /// `terminate`.
-        command: Command = required;
-        /// Directory to run the command in.
-        working_dir: PathBuf = ("the directory of this file");
-        /// Environment variables to add to Ostler's own.
-        environment: Environment = ("none");
-        /// What commands and webhooks have in common.
-        calls: CallsConfig = flat;
-    }
-
-    /// Your own HTTP endpoint lists, launches and terminates machines. `docs/providers/custom.md` shows how to write one.
-    struct WebhookConfig("providers.NAME (type: webhook)") {
-        /// Where it is. Ostler sends `POST` requests to `URL/list`, `URL/launch` and `URL/terminate`.
-        url: Url = required;
-        /// File with the token that Ostler sends.
-        token_file: Option<PathBuf> = ("no token");
-        /// Environment variable with the token that Ostler sends, instead of `token_file`.
-        token_variable: Option<String> = ("no token");
-        /// PEM file with the authorities that may have signed the endpoint's certificate.
-        ca_file: Option<PathBuf> = ("those that the system trusts");
-        /// What commands and webhooks have in common.
-        calls: CallsConfig = flat;
-    }
-
     /// What commands and webhooks have in common.
     struct CallsConfig("") {
         /// Marks the machines of this Ostler. Set it if several of them use the same account.
@@ -50,41 +20,6 @@ settings! {
         appears_within: Millis [0..=DAY] = "10s";
         /// How long a terminated machine may stay in the list.
         gone_within: Millis [0..=DAY] = "5min";
-    }
-}
-
-pub(crate) fn exec(name: &str, config: ExecConfig, at: &Cursor<'_>, store: &std::path::Path) -> ExecConfig {
-    let working_dir = Some(config.working_dir).filter(|dir| !dir.as_os_str().is_empty());
-    ExecConfig {
-        working_dir: working_dir.unwrap_or_else(|| at.file.resolve(".")),
-        calls: calls(name, config.calls, store),
-        ..config
-    }
-}
-
-pub(crate) fn webhook(
-    name: &str,
-    config: WebhookConfig,
-    at: &Cursor<'_>,
-    store: &std::path::Path,
-) -> WebhookConfig {
-    if config.token_file.is_some() && config.token_variable.is_some() {
-        let message = format!("{at}: `token_file` and `token_variable` exclude each other");
-        at.file.error(Code::Conflict, at.key_at, message, "keep one of them");
-    }
-    if config.url.is_exposed() {
-        let message = format!("{at}: the token and the secrets of machines are sent unencrypted");
-        at.key("url").warning(Code::Unencrypted, message, "use `https://`");
-    }
-    WebhookConfig { calls: calls(name, config.calls, store), ..config }
-}
-
-fn calls(name: &str, config: CallsConfig, store: &std::path::Path) -> CallsConfig {
-    CallsConfig {
-        state_dir: Some(config.state_dir)
-            .filter(|dir| !dir.as_os_str().is_empty())
-            .unwrap_or_else(|| beside(store, name)),
-        ..config
     }
 }
 

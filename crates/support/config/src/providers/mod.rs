@@ -1,40 +1,55 @@
-//! Where machines come from.
+//! Where machines come from. Each type of provider has a file here, which declares its settings and implements
+//! [`ProviderSettings`] for them.
 
 pub(crate) mod aws;
 pub(crate) mod cluster_api;
 pub(crate) mod custom;
+mod exec;
+mod external_grpc;
+pub(crate) mod install;
+pub(crate) mod interface;
+mod kuberay;
+pub(crate) mod kwok;
 pub(crate) mod nodeclaims;
 pub(crate) mod pods;
-pub(crate) mod slurm;
+mod process;
+pub(crate) mod ray;
+mod slurm;
 pub(crate) mod ssh;
+mod webhook;
 
-use crate::configuration::StoreConfig;
+pub use aws::{AwsConfig, AwsLaunch, CapacityType};
+pub use cluster_api::ClusterApiConfig;
+pub use custom::{CallsConfig, Url};
+pub use exec::ExecConfig;
+pub use external_grpc::ExternalGrpcConfig;
+pub use install::LoginConfig;
+pub use interface::MachineTraits;
+pub use kuberay::KubeRayConfig;
+pub use kwok::KwokConfig;
+pub use nodeclaims::NodeClaimsConfig;
+pub use pods::PodsConfig;
+pub use process::{ProcessConfig, ProcessTemplate};
+pub use ray::{Hidden, RayNodesConfig};
+pub use slurm::SlurmConfig;
+pub use ssh::SshConfig;
+pub use webhook::WebhookConfig;
+
 use crate::hash::launch_hash;
-use crate::kubernetes::{KwokConfig, KwokTemplate};
-use crate::ray::kuberay::KubeRayConfig;
-use crate::reader::cursor::Cursor;
-use crate::reader::diagnostic::Code;
 use crate::reader::settings::{one_of, settings};
-use crate::reader::value::{Address, Command, Environment};
 use crate::requirements::PriceConfig;
 use crate::service::DAY;
-use aws::AwsConfig;
-use cluster_api::{ClusterApiConfig, ClusterApiTemplate};
-use custom::{CallsConfig, ExecConfig, WebhookConfig};
-use nodeclaims::{NodeClaimsConfig, NodeClaimsTemplate};
+use interface::{PoolTemplate, ProviderSection, ProviderSettings, Trial};
 use ostler_model::{Millis, ProviderId};
-use pods::PodsConfig;
-use serde_json::{Value as Json, json};
-use slurm::SlurmConfig;
-use ssh::{RayNodesConfig, RayNodesTemplate, SshConfig, SshTemplate};
+use serde_json::Value as Json;
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 pub(crate) type Providers = BTreeMap<ProviderId, ProviderConfig>;
 
 one_of! {
     /// Where machines come from.
-    enum ProviderConfig by "type" with CallLimits {
+    enum ProviderConfig: ProviderSettings by "type" with CallLimits {
         Aws(AwsConfig) = "aws";
         ClusterApi(ClusterApiConfig) = "cluster-api";
         Exec(ExecConfig) = "exec";
@@ -64,99 +79,59 @@ settings! {
         /// How long a call to this provider may take before it counts as failed.
         deadline: Option<Millis> [100..=DAY] = ("see `deadlines`");
     }
-
-    /// Starts each machine as a group of processes on this host.
-    struct ProcessConfig("providers.NAME (type: process)") {
-        /// The command that starts a machine: a text for `/bin/sh -c`, or a list of words to run without a shell. It must
-        /// stay in the foreground for as long as the machine lives.
-        command: Option<Command> = ("each pool sets its own in its `template`");
-        /// The user that machines run as, so that their work cannot read Ostler's store and secrets. Ostler must run as
-        /// root for this.
-        user: Option<String> = ("the user that Ostler runs as");
-        /// Environment variables for each machine. From Ostler's own environment it gets only `HOME`, `LANG`, `LC_ALL`,
-        /// `LC_CTYPE`, `LD_LIBRARY_PATH`, `LOGNAME`, `PATH`, `SHELL`, `TMPDIR`, `TZ` and `USER`.
-        environment: Environment = ("none");
-        /// How long a machine may take to stop after SIGTERM before it gets SIGKILL.
-        stop_grace: Millis [0..=DAY] = "10s";
-        /// Directory for the records and logs of the machines.
-        state_dir: PathBuf = ("beside the store: `STORE-NAME` for `STORE.db`");
-        /// Maximum number of machines, whatever the pools ask for.
-        max_machines: u32 [0..=100_000] = 64;
-    }
-
-    /// Settings of a pool whose provider has `type: process`. In a Ray cluster file they belong in `node_config`.
-    struct ProcessTemplate("workloads.NAME.pools.POOL.template (provider type: process)") {
-        /// The command that starts a machine of this pool.
-        command: Option<Command> = ("the provider's");
-        /// Environment variables to add to those of the provider.
-        environment: Environment = ("none");
-    }
-
-    /// Uses a server that implements Cluster Autoscaler's external gRPC provider protocol. Each pool is one of its node
-    /// groups: `template.group`, or else the group with the pool's name.
-    struct ExternalGrpcConfig("providers.NAME (type: externalgrpc)") {
-        /// Address of the server.
-        address: Address = required;
-        /// PEM file with the authorities that may have signed the server's certificate. Turns on TLS.
-        ca_file: Option<PathBuf> = ("no TLS");
-        /// PEM file with Ostler's own certificate. Requires `key_file`.
-        cert_file: Option<PathBuf> = ("none");
-        /// PEM file with the private key of `cert_file`.
-        key_file: Option<PathBuf> = ("none");
-        /// How long a call may take before it counts as failed.
-        timeout: Millis [100..=DAY] = "5s";
-    }
 }
 
 impl ProviderConfig {
-    /// What marks the machines of this Ostler.
-    pub(crate) fn site(&mut self) -> Option<&mut String> {
-        match self {
-            Self::Aws(config) => Some(&mut config.site),
-            Self::ClusterApi(config) => Some(&mut config.site),
-            Self::Exec(config) => Some(&mut config.calls.site),
-            Self::NodeClaims(config) => Some(&mut config.site),
-            Self::Pods(config) => Some(&mut config.site),
-            Self::Ray(config) => Some(&mut config.site),
-            Self::Slurm(config) => Some(&mut config.site),
-            Self::Ssh(config) => Some(&mut config.site),
-            Self::Webhook(config) => Some(&mut config.calls.site),
-            Self::ExternalGrpc(_) | Self::KubeRay(_) | Self::Kwok(_) | Self::Process(_) => None,
-        }
+    /// All settings that decide which machines the provider finds. It must stay the same across a reload.
+    pub fn identity(&self, name: &ProviderId) -> String {
+        self.settings().identity(name)
+    }
+
+    /// The part of [`identity`](Self::identity) that must stay the same across restarts, as stores keep it.
+    pub fn stored_identity(&self, name: &ProviderId, store: &Path) -> String {
+        self.settings().stored_identity(name, store)
+    }
+
+    /// How far Ostler can trust the provider's list of machines.
+    pub fn machines(&self) -> MachineTraits {
+        self.settings().machines()
     }
 
     /// Where its types and prices come from, if its pools may have `requirements`.
-    pub const fn prices(&self) -> Option<&PriceConfig> {
-        match self {
-            Self::Aws(config) => Some(&config.prices),
-            Self::Kwok(config) => Some(&config.prices),
-            Self::NodeClaims(config) => Some(&config.prices),
-            _ => None,
-        }
+    pub fn prices(&self) -> Option<&PriceConfig> {
+        self.settings().prices()
     }
 
     /// The same provider with machines that a running Ostler does not see, for a trial; `None` if it cannot be tried in this way.
-    /// `again` is for a second look at the trial after a restart: a command finds what it remembered, a webhook must do without.
-    pub fn apart(&self, scratch: &Path, again: bool) -> Option<Self> {
-        let apart = |calls: &CallsConfig, dir: &str| CallsConfig {
-            site: format!("{}-check", calls.site),
-            state_dir: scratch.join(dir),
-            ..calls.clone()
-        };
-        match self {
-            Self::Exec(config) => {
-                Some(Self::Exec(ExecConfig { calls: apart(&config.calls, "command"), ..config.clone() }))
-            }
-            Self::Webhook(config) => {
-                let dir = if again { "restarted" } else { "webhook" };
-                Some(Self::Webhook(WebhookConfig { calls: apart(&config.calls, dir), ..config.clone() }))
-            }
-            Self::Slurm(config) => {
-                Some(Self::Slurm(SlurmConfig { site: format!("{}-check", config.site), ..config.clone() }))
-            }
-            _ => None,
-        }
+    /// `is_restarted` is for the second half of the trial, which simulates a restart.
+    pub fn apart(&self, scratch: &Path, is_restarted: bool) -> Option<Self> {
+        let mut provider = self.clone();
+        let is_isolated = provider.settings_mut().isolate(&Trial { scratch, is_restarted });
+        is_isolated.then_some(provider)
     }
+
+    /// Checks the settings together, and sets the defaults that depend on the rest of the configuration.
+    pub(crate) fn complete(&mut self, section: &ProviderSection<'_>) {
+        let settings = self.settings_mut();
+        if let Some(site) = settings.site()
+            && site.is_empty()
+        {
+            section.name.clone_into(site);
+        }
+        if let Some(prices) = settings.prices() {
+            prices.check(section.at);
+        }
+        settings.check(section.at);
+        settings.fill_defaults(section);
+    }
+}
+
+/// Checks the template of a pool, and hashes everything that determines what its machines are.
+pub(crate) fn check_template(provider: Option<&ProviderConfig>, pool: &PoolTemplate<'_>) -> String {
+    let Some(settings) = provider.map(ProviderConfig::settings) else { return launch_hash(&Json::Null) };
+    settings.check_template(pool);
+    let template = pool.template.node.map_or(Json::Null, |node| node.to_json());
+    launch_hash(&settings.launch_hash_input(template))
 }
 
 #[allow(clippy::derivable_impls, reason = "`settings!` writes the derives")]
@@ -164,151 +139,4 @@ impl Default for CallLimits {
     fn default() -> Self {
         Self { max_calls_per_second: None, max_concurrent_calls: None, deadline: None }
     }
-}
-
-/// The provider with what depends on other settings.
-pub(crate) fn provider(
-    name: &str,
-    mut provider: ProviderConfig,
-    at: &Cursor<'_>,
-    store: &StoreConfig,
-) -> ProviderConfig {
-    if let Some(site) = provider.site().filter(|site| site.is_empty()) {
-        name.clone_into(site);
-    }
-    if let Some(prices) = provider.prices() {
-        prices.check(at);
-    }
-    match provider {
-        ProviderConfig::Process(config) => ProviderConfig::Process(process(name, config, at, store)),
-        ProviderConfig::ExternalGrpc(config) => {
-            if config.cert_file.is_some() != config.key_file.is_some() {
-                let message = format!("{at}: `cert_file` and `key_file` must be set together");
-                at.file.error(Code::MissingKey, at.key_at, message, "set both or neither");
-            }
-            ProviderConfig::ExternalGrpc(config)
-        }
-        ProviderConfig::Exec(config) => ProviderConfig::Exec(custom::exec(name, config, at, &store.path)),
-        ProviderConfig::Ray(config) => ProviderConfig::Ray(ssh::ray_nodes(name, config, &store.path)),
-        ProviderConfig::Ssh(config) => ProviderConfig::Ssh(ssh::ssh(name, config, &store.path)),
-        ProviderConfig::Webhook(config) => {
-            ProviderConfig::Webhook(custom::webhook(name, config, at, &store.path))
-        }
-        ProviderConfig::Aws(_) => {
-            aws::check(at);
-            provider
-        }
-        ProviderConfig::Slurm(config) => ProviderConfig::Slurm(slurm::provider(config, at)),
-        ProviderConfig::ClusterApi(_)
-        | ProviderConfig::KubeRay(_)
-        | ProviderConfig::Kwok(_)
-        | ProviderConfig::NodeClaims(_)
-        | ProviderConfig::Pods(_) => provider,
-    }
-}
-
-/// Where a provider keeps its state unless `state_dir` is set.
-pub(crate) fn beside(store: &Path, name: &str) -> PathBuf {
-    let mut path = store.with_extension("").into_os_string();
-    path.push(format!("-{name}"));
-    path.into()
-}
-
-pub(crate) fn process(
-    name: &str,
-    config: ProcessConfig,
-    at: &Cursor<'_>,
-    store: &StoreConfig,
-) -> ProcessConfig {
-    // A command that is not valid has been reported, and is not reported as missing once more for each pool.
-    let invalid = at.key("command").is_set().then(|| Command::Words(Vec::new()));
-    let state_dir = Some(config.state_dir).filter(|dir| !dir.as_os_str().is_empty());
-    ProcessConfig {
-        command: config.command.or(invalid),
-        state_dir: state_dir.unwrap_or_else(|| beside(&store.path, name)),
-        ..config
-    }
-}
-
-/// Checks the template of a pool, and hashes everything that determines what its machines are.
-pub(crate) fn check_template(
-    provider: Option<&ProviderConfig>,
-    template: &Cursor<'_>,
-    pool_at: &Cursor<'_>,
-    max: u32,
-) -> String {
-    let json = || template.node.map_or(Json::Null, |node| node.to_json());
-    let parts = match provider {
-        Some(ProviderConfig::Process(process)) => {
-            check_command(process.command.as_ref(), template, pool_at, max);
-            json!({ "provider": process_parts(process), "template": json() })
-        }
-        Some(ProviderConfig::Exec(_) | ProviderConfig::Webhook(_)) => json!({ "template": json() }),
-        Some(ProviderConfig::Aws(config)) => {
-            aws::check_template(config, template, pool_at, max);
-            json!({ "provider": aws::parts(config), "template": json() })
-        }
-        Some(ProviderConfig::Slurm(config)) => {
-            slurm::check_template(config, template, pool_at, max);
-            json!({ "provider": slurm::parts(config), "template": json() })
-        }
-        // A scenario plays a pool of Karpenter as it is.
-        Some(ProviderConfig::Kwok(_))
-            if template.file.is_scenario() && template.key("node_class").is_set() =>
-        {
-            template.section::<NodeClaimsTemplate>(None);
-            json!({ "template": json() })
-        }
-        Some(ProviderConfig::Kwok(_)) => {
-            template.section::<KwokTemplate>(None);
-            json!({ "template": json() })
-        }
-        Some(ProviderConfig::ClusterApi(_)) => {
-            template.section::<ClusterApiTemplate>(None);
-            json!({ "template": json() })
-        }
-        Some(ProviderConfig::NodeClaims(_)) => {
-            template.section::<NodeClaimsTemplate>(None);
-            json!({ "template": json() })
-        }
-        Some(ProviderConfig::Pods(_)) => {
-            pods::check_template(template, pool_at, max);
-            json!({ "template": json() })
-        }
-        Some(ProviderConfig::Ray(config)) => {
-            template.section::<RayNodesTemplate>(None);
-            json!({ "provider": config.provider.0, "template": json() })
-        }
-        Some(ProviderConfig::Ssh(_)) => {
-            template.section::<SshTemplate>(None);
-            json!({ "template": json() })
-        }
-        Some(ProviderConfig::ExternalGrpc(_) | ProviderConfig::KubeRay(_)) | None => Json::Null,
-    };
-    launch_hash(&parts)
-}
-
-/// A pool that may launch machines needs a command, its own or the provider's.
-pub(crate) fn check_command(
-    general: Option<&Command>,
-    template: &Cursor<'_>,
-    pool_at: &Cursor<'_>,
-    max: u32,
-) {
-    template.section::<ProcessTemplate>(None);
-    let own = template.key("command");
-    if !own.is_set() && general.is_none() && max > 0 {
-        let hint = "set it here or in the provider, to say what starts a machine";
-        pool_at.file.error(Code::MissingKey, pool_at.key_at, format!("{own} is required"), hint);
-    }
-}
-
-/// What in a provider determines what its machines are.
-pub(crate) fn process_parts(process: &ProcessConfig) -> Json {
-    let command = process.command.as_ref().map(Command::to_json);
-    let mut parts = json!({ "command": command, "environment": process.environment.0 });
-    if let Some(user) = &process.user {
-        parts["user"] = json!(user);
-    }
-    parts
 }

@@ -1,11 +1,13 @@
 //! Nodes that Karpenter launches.
 
+use super::interface::{MachineTraits, PoolTemplate, ProviderSettings, type_and_site};
 use crate::kubernetes::KubeConnection;
 use crate::reader::settings::settings;
 use crate::requirements::PriceConfig;
-use ostler_model::Labels;
 use ostler_model::kube::Taint;
+use ostler_model::{Labels, ProviderId};
 use serde_json::Value as Json;
+use std::path::Path;
 
 settings! {
     /// Creates a NodeClaim for each node, which the Karpenter of the cluster launches. `docs/providers/karpenter.md` shows how.
@@ -61,5 +63,31 @@ settings! {
         kind: String = required;
         /// Its name.
         name: String = required;
+    }
+}
+
+impl ProviderSettings for NodeClaimsConfig {
+    fn site(&mut self) -> Option<&mut String> {
+        Some(&mut self.site)
+    }
+
+    fn identity(&self, _: &ProviderId) -> String {
+        format!("nodeclaims {} {:?}", self.site, self.connection)
+    }
+
+    fn stored_identity(&self, _: &ProviderId, _: &Path) -> String {
+        type_and_site("nodeclaims", &self.site)
+    }
+
+    fn machines(&self) -> MachineTraits {
+        MachineTraits::KUBERNETES
+    }
+
+    fn check_template(&self, pool: &PoolTemplate<'_>) {
+        pool.template.section::<NodeClaimsTemplate>(None);
+    }
+
+    fn prices(&self) -> Option<&PriceConfig> {
+        Some(&self.prices)
     }
 }

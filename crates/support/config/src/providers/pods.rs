@@ -1,12 +1,13 @@
 //! Machines that are pods.
 
+use super::interface::{MachineTraits, PoolTemplate, ProviderSettings, type_and_site};
 use crate::kubernetes::KubeConnection;
-use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;
 use crate::reader::settings::settings;
 use crate::service::DAY;
-use ostler_model::Millis;
+use ostler_model::{Millis, ProviderId};
 use serde_json::Value as Json;
+use std::path::Path;
 
 settings! {
     /// Creates a pod for each machine, in a Kubernetes cluster. `docs/guides/polars.md` shows how.
@@ -30,15 +31,35 @@ settings! {
     }
 }
 
-pub(crate) fn check_template(template: &Cursor<'_>, pool: &Cursor<'_>, max: u32) {
-    template.section::<PodsTemplate>(None);
-    let (deployment, pod) = (template.key("deployment"), template.key("pod"));
-    if deployment.is_set() && pod.is_set() {
-        let message = format!("{template}: `deployment` and `pod` cannot both be set");
-        pod.error(Code::Conflict, message, "remove one of them");
-    } else if !deployment.is_set() && !pod.is_set() && max > 0 {
-        let message = format!("{template}: `deployment` or `pod` is required");
-        let hint = "`deployment` names a Deployment whose pod template is used";
-        pool.file.error(Code::MissingKey, pool.key_at, message, hint);
+impl ProviderSettings for PodsConfig {
+    fn site(&mut self) -> Option<&mut String> {
+        Some(&mut self.site)
+    }
+
+    fn identity(&self, _: &ProviderId) -> String {
+        format!("pods {} {:?} {:?}", self.site, self.namespace, self.connection)
+    }
+
+    fn stored_identity(&self, _: &ProviderId, _: &Path) -> String {
+        type_and_site("pods", &self.site)
+    }
+
+    fn machines(&self) -> MachineTraits {
+        // The workers of several Polars or Ray clusters may be in one namespace.
+        MachineTraits { may_be_shared: true, ..MachineTraits::KUBERNETES }
+    }
+
+    fn check_template(&self, pool: &PoolTemplate<'_>) {
+        let template = pool.template;
+        template.section::<PodsTemplate>(None);
+        let (deployment, pod) = (template.key("deployment"), template.key("pod"));
+        if deployment.is_set() && pod.is_set() {
+            let message = format!("{template}: `deployment` and `pod` cannot both be set");
+            pod.error(Code::Conflict, message, "remove one of them");
+        } else if !deployment.is_set() && !pod.is_set() && pool.may_launch {
+            let message = format!("{template}: `deployment` or `pod` is required");
+            let hint = "`deployment` names a Deployment whose pod template is used";
+            pool.at.file.error(Code::MissingKey, pool.at.key_at, message, hint);
+        }
     }
 }

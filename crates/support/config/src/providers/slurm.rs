@@ -1,13 +1,15 @@
 //! Machines that are Slurm jobs.
 
-use crate::reader::cursor::Cursor;
+use super::interface::{
+    MachineTraits, PoolTemplate, ProviderSection, ProviderSettings, Trial, type_and_site,
+};
 use crate::reader::diagnostic::Code;
 use crate::reader::settings::settings;
 use crate::reader::value::{Command, Environment};
 use crate::service::DAY;
-use ostler_model::Millis;
+use ostler_model::{Millis, ProviderId};
 use serde_json::{Value as Json, json};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 settings! {
@@ -50,25 +52,49 @@ settings! {
     }
 }
 
-pub(crate) fn provider(config: SlurmConfig, at: &Cursor<'_>) -> SlurmConfig {
-    let working_dir = Some(config.working_dir).filter(|dir| !dir.as_os_str().is_empty());
-    SlurmConfig { working_dir: working_dir.unwrap_or_else(|| at.file.resolve(".")), ..config }
-}
-
-/// A pool that may launch machines needs a command, its own or the provider's.
-pub(crate) fn check_template(config: &SlurmConfig, template: &Cursor<'_>, pool: &Cursor<'_>, max: u32) {
-    template.section::<SlurmTemplate>(None);
-    let command = template.key("command");
-    if !command.is_set() && config.command.is_none() && max > 0 {
-        let hint = "set it here or in the provider, to say what a job runs";
-        pool.file.error(Code::MissingKey, pool.key_at, format!("{command} is required"), hint);
+impl ProviderSettings for SlurmConfig {
+    fn site(&mut self) -> Option<&mut String> {
+        Some(&mut self.site)
     }
-}
 
-/// What in a provider determines what its machines are.
-pub(crate) fn parts(config: &SlurmConfig) -> Json {
-    let command = config.command.as_ref().map(Command::to_json);
-    json!({
-        "command": command, "partitions": config.partitions, "options": config.options, "environment": config.environment.0
-    })
+    fn identity(&self, _: &ProviderId) -> String {
+        format!("slurm {} {:?}", self.site, self.conf_file)
+    }
+
+    fn stored_identity(&self, _: &ProviderId, _: &Path) -> String {
+        type_and_site("slurm", &self.site)
+    }
+
+    fn machines(&self) -> MachineTraits {
+        MachineTraits::CLOUD
+    }
+
+    fn fill_defaults(&mut self, section: &ProviderSection<'_>) {
+        section.fill_working_dir(&mut self.working_dir);
+    }
+
+    fn check_template(&self, pool: &PoolTemplate<'_>) {
+        let template = pool.template;
+        template.section::<SlurmTemplate>(None);
+        let command = template.key("command");
+        if !command.is_set() && self.command.is_none() && pool.may_launch {
+            let hint = "set it here or in the provider, to say what a job runs";
+            pool.at.file.error(Code::MissingKey, pool.at.key_at, format!("{command} is required"), hint);
+        }
+    }
+
+    fn launch_hash_input(&self, template: Json) -> Json {
+        let provider = json!({
+            "command": self.command.as_ref().map(Command::to_json),
+            "partitions": self.partitions,
+            "options": self.options,
+            "environment": self.environment.0,
+        });
+        json!({ "provider": provider, "template": template })
+    }
+
+    fn isolate(&mut self, _: &Trial<'_>) -> bool {
+        self.site.push_str("-check");
+        true
+    }
 }

@@ -5,7 +5,7 @@ use crate::configuration::{
 };
 use crate::hash::launch_hash;
 use crate::pools::{check_bounds, check_tag, check_total};
-use crate::providers::check_command;
+use crate::providers::interface::{PoolTemplate, ProviderSettings};
 use crate::ray;
 use crate::ray::options::RayOptions;
 use crate::ray::prices::{Prices, asks_for_spot};
@@ -202,7 +202,11 @@ pub(crate) fn cluster(
             at.file.warning(Code::NotPrepared, at.key_at, message, hint);
         }
         if let Some(ProviderConfig::Process(process)) = &config {
-            check_command(process.command.as_ref(), &at.key("node_config"), &at, most);
+            process.check_template(&PoolTemplate {
+                template: &at.key("node_config"),
+                at: &at,
+                may_launch: most > 0,
+            });
         }
         let mut offering = Offering {
             resources: node_type.resources.clone(),

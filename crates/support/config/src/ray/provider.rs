@@ -1,9 +1,8 @@
 //! The `provider` section of Ray's cluster files, and what its machines are made of.
 
 use crate::configuration::{ProcessConfig, ProviderConfig, StoreConfig};
-use crate::providers::ssh;
-use crate::providers::ssh::{Hidden, LoginConfig, RayNodesConfig, SshConfig};
-use crate::providers::{process, process_parts};
+use crate::providers::interface::ProviderSection;
+use crate::providers::{Hidden, LoginConfig, RayNodesConfig, SshConfig};
 use crate::ray::cluster_file::{ClusterNodeType, RayCluster};
 use crate::ray::options::RayOptions;
 use crate::ray::up;
@@ -13,7 +12,7 @@ use crate::reader::settings::{Range, Section, Settings, settings};
 use crate::reader::value::{Command, Environment, Seconds, Value};
 use crate::reader::yaml;
 use crate::service::DAY;
-use ostler_model::{Millis, Price};
+use ostler_model::Price;
 use serde_json::{Value as Json, json};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -139,32 +138,27 @@ impl RayProvider {
         at: &Cursor<'_>,
         store: &StoreConfig,
     ) -> Option<ProviderConfig> {
-        match self {
-            Self::Process(ours) => Some(ProviderConfig::Process(process(name, ours.config(), at, store))),
-            Self::Hosts(hosts) => {
-                let config = SshConfig {
-                    hosts: hosts.worker_ips.clone(),
-                    login: cluster.auth.login(),
-                    stop_grace: Millis::secs(10),
-                    site: cluster.cluster_name.clone(),
-                    state_dir: PathBuf::new(),
-                };
-                Some(ProviderConfig::Ssh(ssh::ssh(name, config, &store.path)))
-            }
-            Self::Nodes(_, settings) => {
-                // The defaults of `type: ray`.
-                let standard = <RayNodesConfig as Settings>::read(&Cursor::root(at.file, None));
-                let config = RayNodesConfig {
-                    provider: settings.clone(),
-                    cluster_name: cluster.cluster_name.clone(),
-                    site: cluster.cluster_name.clone(),
-                    login: cluster.auth.login(),
-                    ..standard
-                };
-                Some(ProviderConfig::Ray(ssh::ray_nodes(name, config, &store.path)))
-            }
-            Self::None => None,
-        }
+        // The settings that a cluster file lacks have the defaults of `ostler.yaml`.
+        let nothing = Cursor::root(at.file, None);
+        let mut provider = match self {
+            Self::Process(ours) => ProviderConfig::Process(ours.config()),
+            Self::Hosts(hosts) => ProviderConfig::Ssh(SshConfig {
+                hosts: hosts.worker_ips.clone(),
+                login: cluster.auth.login(),
+                site: cluster.cluster_name.clone(),
+                ..Settings::read(&nothing)
+            }),
+            Self::Nodes(_, settings) => ProviderConfig::Ray(RayNodesConfig {
+                provider: settings.clone(),
+                cluster_name: cluster.cluster_name.clone(),
+                site: cluster.cluster_name.clone(),
+                login: cluster.auth.login(),
+                ..Settings::read(&nothing)
+            }),
+            Self::None => return None,
+        };
+        provider.settings_mut().fill_defaults(&ProviderSection { name, at, store: &store.path });
+        Some(provider)
     }
 
     /// The node types, where the provider settles them.
@@ -231,7 +225,7 @@ impl RayProvider {
     /// What in the provider determines what its machines are.
     pub(crate) fn parts(&self) -> Json {
         match self {
-            Self::Process(ours) => process_parts(&ours.config()),
+            Self::Process(ours) => ours.config().hashed_settings(),
             Self::Nodes(_, Hidden(settings)) => {
                 let mut settings = settings.clone();
                 if let Some(settings) = settings.as_object_mut() {

@@ -1,12 +1,15 @@
 //! The declared settings as a reference page and as a schema for editors.
 
-use crate::kubernetes::{KubeConnection, KwokTemplate};
+use crate::kubernetes::KubeConnection;
 use crate::ostler::{Ostler, Workload};
 use crate::providers::cluster_api::ClusterApiTemplate;
 use crate::providers::custom::CallsConfig;
+use crate::providers::install::{InstallTemplate, LoginConfig};
+use crate::providers::kwok::KwokTemplate;
 use crate::providers::nodeclaims::NodeClaimsTemplate;
 use crate::providers::pods::PodsTemplate;
-use crate::providers::ssh::{InstallTemplate, LoginConfig, RayNodesTemplate, SshTemplate};
+use crate::providers::ray::RayNodesTemplate;
+use crate::providers::ssh::SshTemplate;
 use crate::providers::{CallLimits, ProcessTemplate};
 use crate::ray::cluster_file::RayCluster;
 use crate::ray::variables::RayVariables;

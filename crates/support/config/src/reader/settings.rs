@@ -178,7 +178,32 @@ macro_rules! default {
 
 /// An enum of sections of several kinds: one key in each says which kind it is. The settings after `with` may be in each of
 /// them; everything that needs them reads them from the same place.
+///
+/// With `enum Name: Trait`, each kind must implement the trait, and `settings()` returns the section as that trait.
 macro_rules! one_of {
+    (
+        $(#[doc = $about:literal])+
+        enum $enum:ident: $trait:ident by $tag:literal $(with $common:ident)? {
+            $($variant:ident($type:ty) = $name:literal $(, once $old:literal)?;)+
+        }
+        $($rest:tt)*
+    ) => {
+        $crate::reader::settings::one_of! {
+            $(#[doc = $about])+
+            enum $enum by $tag $(with $common)? { $($variant($type) = $name $(, once $old)?;)+ }
+            $($rest)*
+        }
+
+        impl $enum {
+            pub(crate) fn settings(&self) -> &dyn $trait {
+                match self { $(Self::$variant(settings) => settings,)+ }
+            }
+
+            pub(crate) fn settings_mut(&mut self) -> &mut dyn $trait {
+                match self { $(Self::$variant(settings) => settings,)+ }
+            }
+        }
+    };
     (
         $(#[doc = $about:literal])+
         enum $enum:ident by $tag:literal $(with $common:ident)? {

@@ -24,10 +24,10 @@ pub use quotes::Quotes;
 pub use write::{write_resources, write_span, write_workload};
 
 use crate::configuration::{Overrides, ProviderConfig, WorkloadConfig, WorkloadKind};
-use crate::kubernetes::{self, KubeConnection, KwokConfig};
+use crate::kubernetes::{self, KubeConnection};
 use crate::ostler::Workload;
 use crate::pools::check_bounds;
-use crate::providers::Providers;
+use crate::providers::{KwokConfig, Providers};
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::{Code, Diagnostics, suggest};
 use crate::reader::document::{section_schema, write_section, write_section_without};

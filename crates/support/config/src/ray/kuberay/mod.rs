@@ -1,4 +1,4 @@
-//! RayClusters of KubeRay: the provider, and a RayCluster as the whole configuration.
+//! A RayCluster of KubeRay as the whole configuration.
 
 mod group;
 mod manifests;
@@ -6,15 +6,15 @@ mod manifests;
 pub use manifests::load_kuberay_manifests;
 
 use crate::configuration::{
-    CallLimits, Configuration, KubeConnection, OfferingConfig, Overrides, ProviderConfig, RayConfig,
-    WorkloadConfig, WorkloadKind,
+    CallLimits, Configuration, KubeConnection, KubeRayConfig, OfferingConfig, Overrides, ProviderConfig,
+    RayConfig, WorkloadConfig, WorkloadKind,
 };
 use crate::ray::prices::Prices;
 use crate::ray::{self, cluster_file, options};
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::{Code, Diagnostic, Diagnostics};
 use crate::reader::file::File;
-use crate::reader::settings::{Settings, settings};
+use crate::reader::settings::Settings;
 use crate::reader::value::OrNever;
 use crate::requirements::Expansion;
 use crate::{Loaded, finish, service};
@@ -25,27 +25,6 @@ use serde::Deserialize;
 use serde_json::Value as Json;
 use std::collections::BTreeMap;
 use std::path::Path;
-
-settings! {
-    /// Scales the worker groups of a RayCluster. The KubeRay operator creates and deletes the pods. Each pool is the worker
-    /// group with the same name.
-    struct KubeRayConfig("providers.NAME (type: kuberay)") {
-        /// The name of the RayCluster.
-        cluster: String = required;
-        /// The namespace of the RayCluster.
-        namespace: String = "default";
-        /// How long a pod may wait for a node. After that, Ostler deletes it and tries other pools first. Allow enough time for
-        /// nodes to be added.
-        give_up_after: OrNever = "5min";
-        /// Annotate the head, and workers that may be at work, so that node autoscalers leave their nodes alone. `false` removes
-        /// these annotations.
-        mark_busy: bool = true;
-        /// How long a worker must have been idle before its node may be removed.
-        unmark_after: OrNever = "1min";
-        /// How to reach the API server.
-        connection: KubeConnection = flat;
-    }
-}
 
 /// What the RayCluster does not say.
 #[derive(Debug, Clone)]

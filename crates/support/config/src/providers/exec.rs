@@ -1,0 +1,53 @@
+//! Machines from the user's own command.
+
+use super::custom::CallsConfig;
+use super::interface::{MachineTraits, ProviderSection, ProviderSettings, Trial, type_and_site};
+use crate::reader::settings::settings;
+use crate::reader::value::{Command, Environment};
+use ostler_model::ProviderId;
+use std::path::{Path, PathBuf};
+
+settings! {
+    /// Your own command lists, launches and terminates machines. `docs/providers/custom.md` shows how to write one.
+    struct ExecConfig("providers.NAME (type: exec)") {
+        /// The command: a text for `/bin/sh`, or a list of words to run without a shell. Its last argument is `list`, `launch` or
+        /// `terminate`.
+        command: Command = required;
+        /// Directory to run the command in.
+        working_dir: PathBuf = ("the directory of this file");
+        /// Environment variables to add to Ostler's own.
+        environment: Environment = ("none");
+        /// What commands and webhooks have in common.
+        calls: CallsConfig = flat;
+    }
+}
+
+impl ProviderSettings for ExecConfig {
+    fn site(&mut self) -> Option<&mut String> {
+        Some(&mut self.calls.site)
+    }
+
+    fn identity(&self, _: &ProviderId) -> String {
+        format!("exec {}", self.calls.site)
+    }
+
+    fn stored_identity(&self, _: &ProviderId, _: &Path) -> String {
+        type_and_site("exec", &self.calls.site)
+    }
+
+    fn machines(&self) -> MachineTraits {
+        MachineTraits::CLOUD
+    }
+
+    fn fill_defaults(&mut self, section: &ProviderSection<'_>) {
+        section.fill_working_dir(&mut self.working_dir);
+        section.fill_state_dir(&mut self.calls.state_dir);
+    }
+
+    fn isolate(&mut self, trial: &Trial<'_>) -> bool {
+        self.calls.site.push_str("-check");
+        // A command may rely on its state directory after a restart.
+        self.calls.state_dir = trial.scratch.join("command");
+        true
+    }
+}

@@ -1,0 +1,58 @@
+//! Machines of a server that implements Cluster Autoscaler's external gRPC protocol.
+
+use super::interface::{MachineTraits, ProviderSettings};
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::Code;
+use crate::reader::settings::settings;
+use crate::reader::value::Address;
+use crate::service::DAY;
+use ostler_model::{Millis, ProviderId};
+use serde_json::Value as Json;
+use std::path::{Path, PathBuf};
+
+settings! {
+    /// Uses a server that implements Cluster Autoscaler's external gRPC provider protocol. Each pool is one of its node
+    /// groups: `template.group`, or else the group with the pool's name.
+    struct ExternalGrpcConfig("providers.NAME (type: externalgrpc)") {
+        /// Address of the server.
+        address: Address = required;
+        /// PEM file with the authorities that may have signed the server's certificate. Turns on TLS.
+        ca_file: Option<PathBuf> = ("no TLS");
+        /// PEM file with Ostler's own certificate. Requires `key_file`.
+        cert_file: Option<PathBuf> = ("none");
+        /// PEM file with the private key of `cert_file`.
+        key_file: Option<PathBuf> = ("none");
+        /// How long a call may take before it counts as failed.
+        timeout: Millis [100..=DAY] = "5s";
+    }
+}
+
+impl ProviderSettings for ExternalGrpcConfig {
+    fn site(&mut self) -> Option<&mut String> {
+        None
+    }
+
+    fn identity(&self, name: &ProviderId) -> String {
+        format!("{name} {}", self.address.0)
+    }
+
+    fn stored_identity(&self, _: &ProviderId, _: &Path) -> String {
+        "`type: externalgrpc`".to_owned()
+    }
+
+    fn machines(&self) -> MachineTraits {
+        MachineTraits { may_be_shared: false, are_found_by_pool: true, ..MachineTraits::CLOUD }
+    }
+
+    fn check(&self, at: &Cursor<'_>) {
+        if self.cert_file.is_some() != self.key_file.is_some() {
+            let message = format!("{at}: `cert_file` and `key_file` must be set together");
+            at.file.error(Code::MissingKey, at.key_at, message, "set both or neither");
+        }
+    }
+
+    fn launch_hash_input(&self, _: Json) -> Json {
+        // The server decides what the machines of a node group are.
+        Json::Null
+    }
+}

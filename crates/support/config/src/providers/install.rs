@@ -1,0 +1,39 @@
+//! How the providers `ssh` and `ray` log in to a machine and make it a worker.
+
+use crate::reader::settings::settings;
+use serde_json::Value as Json;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+settings! {
+    /// How to log in.
+    struct LoginConfig("providers.NAME (login)") {
+        /// The user to log in as.
+        user: Option<String> = ("as `ssh` does");
+        /// The private key.
+        key_file: Option<PathBuf> = ("as `ssh` does");
+        /// The command that connects to a host, as `ProxyCommand` in `~/.ssh/config`.
+        proxy_command: Option<String> = ("none");
+    }
+
+    /// What to do on a new machine, in this order.
+    struct InstallTemplate("workloads.NAME.pools.POOL.template (installation)") {
+        /// Files and directories to copy from this host, by their path on the machine: `{REMOTE: LOCAL}`.
+        file_mounts: BTreeMap<Arc<str>, Arc<str>> = ("none");
+        /// More files and directories, with the same path on both sides. They may be missing.
+        cluster_synced_files: Vec<Arc<str>> = ("none");
+        /// Patterns of files not to copy, for `rsync --exclude`.
+        rsync_exclude: Vec<Arc<str>> = ("none");
+        /// Names of files that list such patterns, such as `.gitignore`.
+        rsync_filter: Vec<Arc<str>> = ("none");
+        /// Commands to run first, outside of the container.
+        initialization_commands: Vec<Arc<str>> = ("none");
+        /// The `docker` section of a Ray cluster file. Later commands run in that container.
+        docker: Json = ("no container");
+        /// Commands that install what the worker needs.
+        setup_commands: Vec<Arc<str>> = ("none");
+        /// Commands that start the worker and leave it running in the background.
+        start_commands: Vec<Arc<str>> = ("none");
+    }
+}

@@ -1,0 +1,72 @@
+//! Simulated nodes.
+
+use super::interface::{MachineTraits, PoolTemplate, ProviderSettings};
+use super::nodeclaims::NodeClaimsTemplate;
+use crate::kubernetes::KubeConnection;
+use crate::reader::settings::settings;
+use crate::requirements::PriceConfig;
+use ostler_model::kube::Taint;
+use ostler_model::{FailureClass, Millis, ProviderId};
+use serde_json::Value as Json;
+use std::path::Path;
+
+settings! {
+    /// Simulates nodes, to try things out: Node objects in a cluster, without machines.
+    struct KwokConfig("providers.NAME (type: kwok)") {
+        /// How to reach the API server.
+        connection: KubeConnection = flat;
+        /// What its machines are and cost.
+        prices: PriceConfig = flat;
+    }
+
+    /// How simulated nodes behave.
+    struct KwokTemplate("workloads.NAME.pools.POOL.template (provider type: kwok)") {
+        /// Time from the launch until the node is ready.
+        boot: Millis = "1s";
+        /// Time from then until the startup taints are removed.
+        startup: Millis = "0s";
+        /// How long pods take to stop, at most their grace period.
+        stop: Millis = "1s";
+        /// What a node reports where that differs from the pool's `resources`, such as `{cpu: 3900m}`.
+        allocatable: Json = ("the pool's `resources`");
+        /// Taints of each node.
+        taints: Vec<Taint> = ("the pool's");
+        /// Taints until `startup` is over.
+        startup_taints: Vec<Taint> = ("the pool's");
+        /// Nodes never become ready.
+        never_ready: bool = false;
+        /// Launches fail with this error.
+        refuse: Option<FailureClass> = ("launches succeed");
+    }
+}
+
+impl ProviderSettings for KwokConfig {
+    fn site(&mut self) -> Option<&mut String> {
+        None
+    }
+
+    fn identity(&self, name: &ProviderId) -> String {
+        format!("{name} {:?}", self.connection)
+    }
+
+    fn stored_identity(&self, name: &ProviderId, _: &Path) -> String {
+        format!("`type: kwok` and the name {name}")
+    }
+
+    fn machines(&self) -> MachineTraits {
+        MachineTraits { are_reachable_from_other_hosts: false, ..MachineTraits::KUBERNETES }
+    }
+
+    fn check_template(&self, pool: &PoolTemplate<'_>) {
+        // A scenario may simulate a pool of Karpenter without changes.
+        if pool.at.file.is_scenario() && pool.template.key("node_class").is_set() {
+            pool.template.section::<NodeClaimsTemplate>(None);
+        } else {
+            pool.template.section::<KwokTemplate>(None);
+        }
+    }
+
+    fn prices(&self) -> Option<&PriceConfig> {
+        Some(&self.prices)
+    }
+}

@@ -1,0 +1,100 @@
+//! Machines that are processes on this host.
+
+use super::interface::{MachineTraits, PoolTemplate, ProviderSection, ProviderSettings};
+use crate::reader::diagnostic::Code;
+use crate::reader::settings::settings;
+use crate::reader::value::{Command, Environment};
+use crate::service::DAY;
+use ostler_model::{Millis, ProviderId};
+use serde_json::{Value as Json, json};
+use std::path::{Path, PathBuf};
+
+settings! {
+    /// Starts each machine as a group of processes on this host.
+    struct ProcessConfig("providers.NAME (type: process)") {
+        /// The command that starts a machine: a text for `/bin/sh -c`, or a list of words to run without a shell. It must
+        /// stay in the foreground for as long as the machine lives.
+        command: Option<Command> = ("each pool sets its own in its `template`");
+        /// The user that machines run as, so that their work cannot read Ostler's store and secrets. Ostler must run as
+        /// root for this.
+        user: Option<String> = ("the user that Ostler runs as");
+        /// Environment variables for each machine. From Ostler's own environment it gets only `HOME`, `LANG`, `LC_ALL`,
+        /// `LC_CTYPE`, `LD_LIBRARY_PATH`, `LOGNAME`, `PATH`, `SHELL`, `TMPDIR`, `TZ` and `USER`.
+        environment: Environment = ("none");
+        /// How long a machine may take to stop after SIGTERM before it gets SIGKILL.
+        stop_grace: Millis [0..=DAY] = "10s";
+        /// Directory for the records and logs of the machines.
+        state_dir: PathBuf = ("beside the store: `STORE-NAME` for `STORE.db`");
+        /// Maximum number of machines, whatever the pools ask for.
+        max_machines: u32 [0..=100_000] = 64;
+    }
+
+    /// Settings of a pool whose provider has `type: process`. In a Ray cluster file they belong in `node_config`.
+    struct ProcessTemplate("workloads.NAME.pools.POOL.template (provider type: process)") {
+        /// The command that starts a machine of this pool.
+        command: Option<Command> = ("the provider's");
+        /// Environment variables to add to those of the provider.
+        environment: Environment = ("none");
+    }
+}
+
+impl ProviderSettings for ProcessConfig {
+    fn site(&mut self) -> Option<&mut String> {
+        None
+    }
+
+    fn identity(&self, _: &ProviderId) -> String {
+        format!("process {}", self.state_dir.display())
+    }
+
+    fn stored_identity(&self, _: &ProviderId, store: &Path) -> String {
+        // The directory is named after the store by default, and the two may be moved together.
+        let store = store.file_stem().unwrap_or_default().to_string_lossy();
+        let name = self.state_dir.file_name().unwrap_or_default().to_string_lossy();
+        let end = name.strip_prefix(&format!("{store}-")).unwrap_or(&name);
+        format!("`type: process` and a `state_dir` that ends with {end}")
+    }
+
+    fn machines(&self) -> MachineTraits {
+        // The state directory is locked, and `/proc` shows every process.
+        MachineTraits {
+            may_be_shared: false,
+            may_be_omitted: false,
+            are_found_by_pool: false,
+            are_reachable_from_other_hosts: false,
+        }
+    }
+
+    fn fill_defaults(&mut self, section: &ProviderSection<'_>) {
+        // A command that is not valid has been reported, and is not reported as missing once more for each pool.
+        if self.command.is_none() && section.at.key("command").is_set() {
+            self.command = Some(Command::Words(Vec::new()));
+        }
+        section.fill_state_dir(&mut self.state_dir);
+    }
+
+    fn check_template(&self, pool: &PoolTemplate<'_>) {
+        pool.template.section::<ProcessTemplate>(None);
+        let own = pool.template.key("command");
+        if !own.is_set() && self.command.is_none() && pool.may_launch {
+            let hint = "set it here or in the provider, to say what starts a machine";
+            pool.at.file.error(Code::MissingKey, pool.at.key_at, format!("{own} is required"), hint);
+        }
+    }
+
+    fn launch_hash_input(&self, template: Json) -> Json {
+        json!({ "provider": self.hashed_settings(), "template": template })
+    }
+}
+
+impl ProcessConfig {
+    /// The settings that determine what a machine is.
+    pub(crate) fn hashed_settings(&self) -> Json {
+        let command = self.command.as_ref().map(Command::to_json);
+        let mut settings = json!({ "command": command, "environment": self.environment.0 });
+        if let Some(user) = &self.user {
+            settings["user"] = json!(user);
+        }
+        settings
+    }
+}

@@ -1,0 +1,107 @@
+//! Machines from a node provider of Ray.
+
+use super::install::{InstallTemplate, LoginConfig};
+use super::interface::{MachineTraits, PoolTemplate, ProviderSection, ProviderSettings, type_and_site};
+use crate::reader::cursor::Cursor;
+use crate::reader::settings::{Range, settings};
+use crate::reader::value::{Environment, Value};
+use crate::service::DAY;
+use ostler_model::{Millis, ProviderId};
+use serde_json::{Value as Json, json};
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+settings! {
+    /// Uses a node provider of Ray: a cloud that `ray up` knows, or a Python class of your own. Needs Ray on this host. See `docs/guides/ray.md`.
+    struct RayNodesConfig("providers.NAME (type: ray)") {
+        /// The `provider` section of a Ray cluster file, such as `{type: aws, region: us-west-2}`.
+        provider: Hidden = required;
+        /// The cluster's name, by which the node provider tags its machines.
+        cluster_name: String = ("the provider's name");
+        /// How to log in.
+        login: LoginConfig = flat;
+        /// The Python that has Ray.
+        python: Option<String> = ("the one that `ray` runs with");
+        /// Environment variables to add to Ostler's own for the node provider.
+        environment: Environment = ("none");
+        /// How long a call to the node provider may take before its process is replaced.
+        timeout: Millis [100..=DAY] = "2min";
+        /// How long a new machine may be missing from the list.
+        appears_within: Millis [0..=DAY] = "30s";
+        /// How long a terminated machine may stay in the list.
+        gone_within: Millis [0..=DAY] = "10min";
+        /// Marks the machines of this Ostler. Set it if several of them use the same cluster name.
+        site: String = ("the provider's name");
+        /// Directory for logs, and for what must survive a restart.
+        state_dir: PathBuf = ("beside the store: `STORE-NAME` for `STORE.db`");
+    }
+
+    /// How the node provider makes machines, and what makes them workers.
+    struct RayNodesTemplate("workloads.NAME.pools.POOL.template (provider type: ray)") {
+        /// Settings for the node provider, as in a Ray cluster file.
+        node_config: Json = ("the node provider's defaults");
+        /// What to do on a new machine.
+        install: InstallTemplate = flat;
+    }
+}
+
+impl ProviderSettings for RayNodesConfig {
+    fn site(&mut self) -> Option<&mut String> {
+        Some(&mut self.site)
+    }
+
+    fn identity(&self, _: &ProviderId) -> String {
+        format!("ray {} {}", self.site, self.cluster_name)
+    }
+
+    fn stored_identity(&self, _: &ProviderId, _: &Path) -> String {
+        format!("{} in cluster {}", type_and_site("ray", &self.site), self.cluster_name)
+    }
+
+    fn machines(&self) -> MachineTraits {
+        MachineTraits::CLOUD
+    }
+
+    fn fill_defaults(&mut self, section: &ProviderSection<'_>) {
+        if self.cluster_name.is_empty() {
+            section.name.clone_into(&mut self.cluster_name);
+        }
+        section.fill_state_dir(&mut self.state_dir);
+    }
+
+    fn check_template(&self, pool: &PoolTemplate<'_>) {
+        pool.template.section::<RayNodesTemplate>(None);
+    }
+
+    fn launch_hash_input(&self, template: Json) -> Json {
+        json!({ "provider": self.provider.0, "template": template })
+    }
+}
+
+/// Settings that may hold secrets, so `Debug` does not show them.
+#[derive(Clone, PartialEq, Eq, Default)]
+pub struct Hidden(pub Json);
+
+impl fmt::Debug for Hidden {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("…")
+    }
+}
+
+impl Value for Hidden {
+    fn what() -> String {
+        "a section".to_owned()
+    }
+    fn schema(_: Range) -> Json {
+        json!({ "type": "object" })
+    }
+    fn read(at: &Cursor<'_>) -> Option<Self> {
+        match at.entries() {
+            Some(_) => Json::read(at).map(Self),
+            None => at.mismatch("a section", "write `{type: aws, region: us-west-2}`"),
+        }
+    }
+    fn unset(_: &Cursor<'_>) -> Self {
+        Self::default()
+    }
+}

@@ -1,0 +1,65 @@
+//! Machines from the user's own HTTP endpoint.
+
+use super::custom::{CallsConfig, Url};
+use super::interface::{MachineTraits, ProviderSection, ProviderSettings, Trial, type_and_site};
+use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::Code;
+use crate::reader::settings::settings;
+use ostler_model::ProviderId;
+use std::path::{Path, PathBuf};
+
+settings! {
+    /// Your own HTTP endpoint lists, launches and terminates machines. `docs/providers/custom.md` shows how to write one.
+    struct WebhookConfig("providers.NAME (type: webhook)") {
+        /// Where it is. Ostler sends `POST` requests to `URL/list`, `URL/launch` and `URL/terminate`.
+        url: Url = required;
+        /// File with the token that Ostler sends.
+        token_file: Option<PathBuf> = ("no token");
+        /// Environment variable with the token that Ostler sends, instead of `token_file`.
+        token_variable: Option<String> = ("no token");
+        /// PEM file with the authorities that may have signed the endpoint's certificate.
+        ca_file: Option<PathBuf> = ("those that the system trusts");
+        /// What commands and webhooks have in common.
+        calls: CallsConfig = flat;
+    }
+}
+
+impl ProviderSettings for WebhookConfig {
+    fn site(&mut self) -> Option<&mut String> {
+        Some(&mut self.calls.site)
+    }
+
+    fn identity(&self, _: &ProviderId) -> String {
+        format!("webhook {}", self.calls.site)
+    }
+
+    fn stored_identity(&self, _: &ProviderId, _: &Path) -> String {
+        type_and_site("webhook", &self.calls.site)
+    }
+
+    fn machines(&self) -> MachineTraits {
+        MachineTraits::CLOUD
+    }
+
+    fn fill_defaults(&mut self, section: &ProviderSection<'_>) {
+        section.fill_state_dir(&mut self.calls.state_dir);
+    }
+
+    fn check(&self, at: &Cursor<'_>) {
+        if self.token_file.is_some() && self.token_variable.is_some() {
+            let message = format!("{at}: `token_file` and `token_variable` exclude each other");
+            at.file.error(Code::Conflict, at.key_at, message, "keep one of them");
+        }
+        if self.url.is_exposed() {
+            let message = format!("{at}: the token and the secrets of machines are sent unencrypted");
+            at.key("url").warning(Code::Unencrypted, message, "use `https://`");
+        }
+    }
+
+    fn isolate(&mut self, trial: &Trial<'_>) -> bool {
+        self.calls.site.push_str("-check");
+        // A webhook must work without the state directory after a restart.
+        self.calls.state_dir = trial.scratch.join(if trial.is_restarted { "restarted" } else { "webhook" });
+        true
+    }
+}
