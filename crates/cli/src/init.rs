@@ -6,6 +6,7 @@ use crate::files;
 use crate::out::Out;
 use crate::run::{runtime, trouble};
 use clap::Args;
+use ostler_config::{ClusterApiConfig, KubeConnection};
 use ostler_config::{Manifest, Overrides, load_manifests};
 use ostler_kube_client::Connection;
 use ostler_migrate::cluster_api;
@@ -14,7 +15,6 @@ use ostler_migrate::common::convert::{Converted, Invalid};
 use ostler_migrate::common::survey::Survey;
 use ostler_migrate::karpenter::convert::{InstanceTypes, configuration, objects};
 use ostler_model::Access;
-use ostler_provider_cluster_api::ClusterApiConfig;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -61,8 +61,7 @@ impl ConnectionArgs {
 /// The read-only connection of a Kubernetes workload.
 pub(crate) fn connection_of(workload: &ostler_config::WorkloadConfig) -> Option<Connection> {
     let ostler_config::WorkloadKind::Kubernetes(cluster) = &workload.kind else { return None };
-    let ostler_config::KubeConnection { kubeconfig, context } = cluster.connection.clone();
-    Some(ConnectionArgs { kubeconfig, context }.into())
+    Some(Connection::new(&cluster.connection, Access::ReadOnly))
 }
 
 impl From<ConnectionArgs> for Connection {
@@ -176,7 +175,10 @@ impl Manifests {
 fn from_cluster_api(args: InitArgs, manifests: &Manifests) -> Result<Converted, Trouble> {
     let config = ClusterApiConfig {
         site: String::new(), // nothing is launched
-        connection: args.connection.into(),
+        connection: KubeConnection {
+            kubeconfig: args.connection.kubeconfig,
+            context: args.connection.context,
+        },
         namespace: args.namespace,
         cluster: args.cluster,
         api_group: args.api_group,

@@ -2,9 +2,9 @@
 
 use crate::login::{Ring, Sources, signer};
 use crate::map::Page;
-use crate::provider::AwsConfig;
 use crate::refusal::Refusal;
 use http::{Request, header};
+use ostler_config::AwsConfig;
 use ostler_http::Client;
 use ostler_model::{Access, FailureClass};
 use ostler_provider::ProviderError;
@@ -55,18 +55,34 @@ pub(crate) struct Api {
     signer: Signer<Credential>,
 }
 
+/// Where calls go, and whose credentials they use.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Location<'a> {
+    pub(crate) region: &'a str,
+    /// `None`: AWS's own for the region.
+    pub(crate) endpoint: Option<&'a str>,
+    /// `None`: the credentials of the environment.
+    pub(crate) profile: Option<&'a str>,
+}
+
+impl<'a> Location<'a> {
+    pub(crate) fn of(config: &'a AwsConfig) -> Self {
+        let endpoint = config.endpoint.as_ref().map(|url| url.0.as_str());
+        Self { region: &config.region, endpoint, profile: config.profile.as_deref() }
+    }
+}
+
 impl Api {
     pub(crate) fn new(
         service: Service,
-        config: &AwsConfig,
+        Location { region, endpoint, profile }: Location<'_>,
         sources: &Sources,
+        access: Access,
     ) -> Result<Self, ProviderError> {
-        let AwsConfig { region, endpoint, profile, access, .. } = config;
         let client = |timeout| Client::new(timeout, None).map_err(|error| failed("", &error.to_string()));
-        let url = crate::endpoint::url(service, region, endpoint.as_deref(), |name| std::env::var(name).ok());
-        let signer =
-            signer(client(LOGIN_TIMEOUT)?, service.name, region, profile.as_deref(), sources.clone())?;
-        Ok(Self { version: service.version, access: *access, url, client: client(TIMEOUT)?, signer })
+        let url = crate::endpoint::url(service, region, endpoint, |name| std::env::var(name).ok());
+        let signer = signer(client(LOGIN_TIMEOUT)?, service.name, region, profile, sources.clone())?;
+        Ok(Self { version: service.version, access, url, client: client(TIMEOUT)?, signer })
     }
 
     /// What AWS answers, or its refusal.

@@ -3,11 +3,12 @@
 use crate::api::{Parameters, fingerprint};
 use crate::network;
 use crate::user_data::user_data;
+use ostler_config::{AwsLaunch, AwsTemplate, CapacityType, Environment};
 use ostler_model::{FailureClass, LaunchToken};
 use ostler_provider::{LaunchSpec, ProviderError, tags, variables};
 use reqsign_core::hash::base64_encode;
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -31,62 +32,6 @@ const TAKEN: [(&str, &str); 9] = [
     ("TagSpecification", "; set `tags` of the pool or the workload"),
     ("UserData", "; set `user_data`"),
 ];
-
-/// How the instances of a pool are launched. What a pool sets replaces what its provider sets.
-#[derive(Clone, Default, PartialEq, Eq, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct Template {
-    /// The id of an AMI.
-    pub image: Option<String>,
-    /// The name or id of a launch template, and its version if there is a colon.
-    pub launch_template: Option<String>,
-    /// In order of preference.
-    pub instance_types: Vec<String>,
-    /// In order of preference.
-    pub capacity_types: Vec<CapacityType>,
-    /// In order of preference.
-    pub subnets: Vec<String>,
-    /// What the instance runs when it starts.
-    pub user_data: Option<String>,
-    /// Variables for `user_data`.
-    pub environment: BTreeMap<String, String>,
-    /// Other parameters of `RunInstances`.
-    pub parameters: BTreeMap<String, Value>,
-    /// The Auto Scaling group that launches the instances. It has settings of its own for all of the above.
-    pub auto_scaling_group: Option<String>,
-    /// That group need not protect new instances from scale-in.
-    pub allow_unprotected: bool,
-}
-
-impl fmt::Debug for Template {
-    /// Without what may hold secrets.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Template")
-            .field("image", &self.image)
-            .field("launch_template", &self.launch_template)
-            .field("instance_types", &self.instance_types)
-            .field("capacity_types", &self.capacity_types)
-            .field("subnets", &self.subnets)
-            .field("auto_scaling_group", &self.auto_scaling_group)
-            .finish_non_exhaustive()
-    }
-}
-
-/// How an instance is paid for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum CapacityType {
-    /// At the full price, for as long as it is needed.
-    OnDemand,
-    /// Cheaper, until AWS needs it.
-    Spot,
-}
-
-impl fmt::Display for CapacityType {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if *self == Self::Spot { "spot" } else { "on-demand" })
-    }
-}
 
 /// One of the instances that would do.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -134,16 +79,16 @@ impl fmt::Debug for Launch {
 impl Launch {
     pub(crate) fn new(
         site: &str,
-        general: &Template,
+        general: &AwsLaunch,
         spec: &LaunchSpec,
         token: &LaunchToken,
     ) -> Result<Self, ProviderError> {
         let tags = tags::write(site, spec, token)?;
-        let template = template(general, spec)?;
+        let AwsTemplate { launch: template, auto_scaling_group, .. } = template(general, spec)?;
         let mut parameters = Parameters::new();
         // Nothing is left when the machine shuts itself down.
         parameters.insert("InstanceInitiatedShutdownBehavior".to_owned(), "terminate".to_owned());
-        for (name, value) in &template.parameters {
+        for (name, value) in template.parameters() {
             flatten(name, value, &mut parameters);
         }
         parameters.extend(template.image.as_ref().map(|image| ("ImageId".to_owned(), image.clone())));
@@ -154,7 +99,7 @@ impl Launch {
             offers: offers(&template),
             tags,
             variables: environment(&template, spec, token),
-            group: template.auto_scaling_group,
+            group: auto_scaling_group,
             parameters,
             user_data: template.user_data,
         })
@@ -231,18 +176,21 @@ fn values<'l>(
 }
 
 /// The provider's template with what the pool sets.
-pub(crate) fn template(general: &Template, spec: &LaunchSpec) -> Result<Template, ProviderError> {
+pub(crate) fn template(general: &AwsLaunch, spec: &LaunchSpec) -> Result<AwsTemplate, ProviderError> {
     let invalid = |text: String| {
         let message = format!("pool {}: `template`: {text}", spec.pool);
         ProviderError::new(FailureClass::Permanent, "OSTLER-P820", message)
     };
     let own = Some(&spec.template).filter(|template| !template.is_null());
-    let own: Template = own
-        .map_or(Ok(Template::default()), Template::deserialize)
+    let AwsTemplate { launch: own, auto_scaling_group, allow_unprotected } = own
+        .map_or(Ok(AwsTemplate::default()), AwsTemplate::deserialize)
         .map_err(|error| invalid(error.to_string()))?;
     let or = |own: Vec<String>, general: &Vec<String>| if own.is_empty() { general.clone() } else { own };
     let of_pool = Some(spec.instance_type.clone()).filter(|name| !name.is_empty());
-    let template = Template {
+    let parameters = general.parameters().chain(own.parameters());
+    let parameters: Map<_, _> = parameters.map(|(name, value)| (name.clone(), value.clone())).collect();
+    let taken = TAKEN.iter().find(|(name, _)| parameters.contains_key(*name));
+    let launch = AwsLaunch {
         image: own.image.or_else(|| general.image.clone()),
         launch_template: own.launch_template.or_else(|| general.launch_template.clone()),
         instance_types: or(or(own.instance_types, &of_pool.into_iter().collect()), &general.instance_types),
@@ -253,23 +201,22 @@ pub(crate) fn template(general: &Template, spec: &LaunchSpec) -> Result<Template
         },
         subnets: or(own.subnets, &general.subnets),
         user_data: own.user_data.or_else(|| general.user_data.clone()),
-        environment: general.environment.clone().into_iter().chain(own.environment).collect(),
-        parameters: general.parameters.clone().into_iter().chain(own.parameters).collect(),
-        auto_scaling_group: own.auto_scaling_group,
-        allow_unprotected: own.allow_unprotected,
+        environment: Environment(
+            general.environment.0.clone().into_iter().chain(own.environment.0).collect(),
+        ),
+        parameters: Some(Value::Object(parameters)),
     };
-    if template.auto_scaling_group.is_none() && template.image.is_none() && template.launch_template.is_none()
-    {
+    if auto_scaling_group.is_none() && launch.image.is_none() && launch.launch_template.is_none() {
         return Err(invalid("`image` or `launch_template` is required".to_owned()));
     }
-    match TAKEN.iter().find(|(name, _)| template.parameters.contains_key(*name)) {
+    match taken {
         Some((name, instead)) => Err(invalid(format!("`parameters` cannot have `{name}`{instead}"))),
-        None => Ok(template),
+        None => Ok(AwsTemplate { auto_scaling_group, allow_unprotected, launch }),
     }
 }
 
 /// A preferred capacity type is tried with all instance types, and those in all subnets, before the next one.
-fn offers(template: &Template) -> Vec<Offer> {
+fn offers(template: &AwsLaunch) -> Vec<Offer> {
     let all = |names: &[String]| -> Vec<Option<String>> {
         if names.is_empty() { vec![None] } else { names.iter().cloned().map(Some).collect() }
     };
@@ -322,8 +269,8 @@ pub(crate) fn tag(at: &str, tags: &BTreeMap<String, String>, parameters: &mut Pa
     }
 }
 
-fn environment(template: &Template, spec: &LaunchSpec, token: &LaunchToken) -> BTreeMap<String, String> {
-    let mut environment = template.environment.clone();
+fn environment(template: &AwsLaunch, spec: &LaunchSpec, token: &LaunchToken) -> BTreeMap<String, String> {
+    let mut environment = template.environment.variables();
     environment.extend(variables::for_installation(&"".into(), spec, token));
     // The id is known only once the instance exists.
     environment.remove("RAY_CLOUD_INSTANCE_ID");
@@ -348,7 +295,7 @@ mod tests {
     }
 
     fn launch(template: Value) -> Result<Launch, ProviderError> {
-        Launch::new("here", &Template::default(), &spec(template), &"i.1".into())
+        Launch::new("here", &AwsLaunch::default(), &spec(template), &"i.1".into())
     }
 
     #[test]
@@ -419,7 +366,7 @@ mod tests {
         let launch = |instance: &str| {
             let spec = LaunchSpec { instance: instance.into(), ..spec(template.clone()) };
             let token = LaunchToken::of(&spec.instance, 1);
-            Launch::new("here", &Template::default(), &spec, &token).expect("it is valid")
+            Launch::new("here", &AwsLaunch::default(), &spec, &token).expect("it is valid")
         };
         let (one, two) = (launch("i-0123abcd-1"), launch("i-0123abcd-2"));
         assert!(one.kind() == two.kind() && one.most() == 17, "{}", one.most());
@@ -464,7 +411,7 @@ mod tests {
     /// What the pool says comes before what the provider says.
     #[test]
     fn the_instance_type_of_a_pool_counts() {
-        let general = Template { instance_types: vec!["m5.large".into()], ..Template::default() };
+        let general = AwsLaunch { instance_types: vec!["m5.large".into()], ..AwsLaunch::default() };
         let types = |of_pool: &str, template| {
             let spec = LaunchSpec { instance_type: of_pool.into(), ..spec(template) };
             let launch = Launch::new("here", &general, &spec, &"i.1".into()).expect("it is valid");

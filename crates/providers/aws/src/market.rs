@@ -1,11 +1,10 @@
 //! What instance types have and cost.
 
 use crate::api::Api;
-use crate::launch::{CapacityType, Template};
 use crate::map::{Page, Set};
-use crate::provider::AwsConfig;
 use crate::quotes;
 use ostler_catalogue::{Capacity, Catalogue, Identity, Prices};
+use ostler_config::{AwsConfig, AwsLaunch, CapacityType};
 use ostler_model::{FailureClass, Price};
 use ostler_provider::{Offer, ProviderError};
 use serde::Deserialize;
@@ -49,7 +48,7 @@ struct Gpu {
 }
 
 /// What each instance that the pool allows has at least.
-pub(crate) async fn size(ec2: &Api, template: &Template) -> Result<Offer, ProviderError> {
+pub(crate) async fn size(ec2: &Api, template: &AwsLaunch) -> Result<Offer, ProviderError> {
     if template.instance_types.is_empty() {
         return Ok(Offer::default());
     }
@@ -79,7 +78,7 @@ fn smallest(types: &[InstanceType]) -> Offer {
 pub(crate) async fn cost(
     ec2: &Api,
     config: &AwsConfig,
-    template: &Template,
+    template: &AwsLaunch,
     running: &[Identity],
 ) -> Result<Price, ProviderError> {
     let is_spot = template.capacity_types.first() == Some(&CapacityType::Spot);
@@ -108,8 +107,8 @@ fn mean(catalogue: &Catalogue, machines: &[Identity]) -> Price {
 
 /// The file is read each time, so that a change needs no restart.
 fn catalogue(config: &AwsConfig) -> Result<Catalogue, ProviderError> {
-    let mut catalogue = Catalogue { is_ec2: true, ..config.catalogue.clone() };
-    if let Some(file) = &config.prices_file {
+    let mut catalogue = Catalogue { is_ec2: true, ..config.prices.catalogue() };
+    if let Some(file) = &config.prices.prices_file {
         catalogue.own = read_prices(file).map(Arc::new).map_err(|why| {
             let message = format!("`prices_file` {}: {why}", file.display());
             ProviderError::new(FailureClass::Permanent, "OSTLER-P826", message)

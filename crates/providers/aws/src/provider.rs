@@ -1,18 +1,19 @@
 //! The provider contract on top of EC2.
 
-use crate::api::{AUTO_SCALING, Api, EC2, THROTTLED, TIMEOUT};
+use crate::api::{AUTO_SCALING, Api, EC2, Location, THROTTLED, TIMEOUT};
 use crate::batch::Batch;
 use crate::check;
 use crate::events::Events;
 use crate::group::Groups;
-use crate::launch::{self, Launch, Template};
+use crate::launch::{self, Launch};
 use crate::login::Sources;
 use crate::map::{self, Instance, Ours, Reservation};
 use crate::market;
 use crate::runs::Runs;
 use crate::strays;
 use async_trait::async_trait;
-use ostler_catalogue::{Catalogue, Identity};
+use ostler_catalogue::Identity;
+use ostler_config::AwsConfig;
 use ostler_model::{
     Access, CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis, OfferingId, WorkloadId,
 };
@@ -24,7 +25,7 @@ use parking_lot::Mutex;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,29 +36,7 @@ const ENDS_MAX: usize = 100;
 /// Instances and launches that are remembered.
 const KNOWN_MAX: usize = 100_000;
 
-/// Which instances are ours, and how they are launched.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AwsConfig {
-    /// Tells the instances of several Ostlers apart.
-    pub site: String,
-    /// Where the instances are.
-    pub region: String,
-    /// `None`: AWS's own for the region.
-    pub endpoint: Option<String>,
-    /// A profile of AWS's configuration files.
-    pub profile: Option<String>,
-    /// The user's own prices.
-    pub prices_file: Option<PathBuf>,
-    /// Discounts, and the user's own prices if there is no file.
-    pub catalogue: Catalogue,
-    /// What all pools have in common.
-    pub template: Template,
-    /// Whether calls that change something are sent.
-    pub access: Access,
-}
-
 /// Machines that are EC2 instances.
-#[derive(Debug)]
 pub struct AwsProvider {
     config: AwsConfig,
     ec2: Arc<Api>,
@@ -76,6 +55,14 @@ pub struct AwsProvider {
     known: Mutex<Known>,
 }
 
+impl fmt::Debug for AwsProvider {
+    /// Without the user data and the parameters, which may hold secrets.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let AwsConfig { site, region, .. } = &self.config;
+        f.debug_struct("AwsProvider").field("site", site).field("region", region).finish_non_exhaustive()
+    }
+}
+
 type Launches = Batch<Launch, Result<CloudId, ProviderError>>;
 
 /// What needs no look.
@@ -91,9 +78,9 @@ impl AwsProvider {
     ///
     /// # Errors
     /// `OSTLER-P823` if the system's certificates cannot be read.
-    pub fn open(config: AwsConfig) -> Result<Self, ProviderError> {
+    pub fn open(config: AwsConfig, access: Access) -> Result<Self, ProviderError> {
         let sources = Sources::new(config.profile.as_deref());
-        let api = |service| Api::new(service, &config, &sources);
+        let api = |service| Api::new(service, Location::of(&config), &sources, access);
         let ec2 = Arc::new(api(EC2)?);
         Ok(Self {
             runs: Runs::new(ec2.clone()),
@@ -372,8 +359,8 @@ impl Provider for AwsProvider {
         let token = LaunchToken::of(&spec.instance, spec.attempt);
         let launch = Launch::new(&self.config.site, &self.config.template, spec, &token)?;
         let template = launch::template(&self.config.template, spec)?;
-        market::size(&self.ec2, &template).await?;
-        market::cost(&self.ec2, &self.config, &template, &[]).await?;
+        market::size(&self.ec2, &template.launch).await?;
+        market::cost(&self.ec2, &self.config, &template.launch, &[]).await?;
         if launch.group.is_none() {
             self.runs.dry_run(&launch).await?;
         }
@@ -382,11 +369,11 @@ impl Provider for AwsProvider {
 
     async fn offer(&self, spec: &LaunchSpec) -> Result<ostler_provider::Offer, ProviderError> {
         let template = launch::template(&self.config.template, spec)?;
-        let size = market::size(&self.ec2, &template).await?;
+        let size = market::size(&self.ec2, &template.launch).await?;
         // Work needs the size to get machines at all, so that does not depend on the price.
         let pool = (spec.workload.clone(), spec.pool.clone());
         let running = self.running.lock().get(&pool).cloned().unwrap_or_default();
-        let cost = market::cost(&self.ec2, &self.config, &template, &running).await;
+        let cost = market::cost(&self.ec2, &self.config, &template.launch, &running).await;
         let mut unpriced = self.unpriced.lock();
         unpriced.remove(&pool);
         unpriced.extend(cost.clone().err().map(|error| (pool, error)));

@@ -1,9 +1,10 @@
 //! What a region sells, where, and its spot prices.
 
-use crate::api::{Api, EC2};
+use crate::api::{Api, EC2, Location};
 use crate::login::Sources;
-use crate::provider::AwsConfig;
 use ostler_catalogue::{Capacity, Prices};
+use ostler_config::AwsConfig;
+use ostler_model::Access;
 use ostler_provider::ProviderError;
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -37,7 +38,8 @@ struct Subnet {
 /// # Errors
 /// EC2 does not answer, or refuses one of the calls.
 pub async fn prices(config: &AwsConfig, subnets: &BTreeSet<String>) -> Result<Prices, ProviderError> {
-    let ec2 = Api::new(EC2, config, &Sources::new(config.profile.as_deref()))?;
+    let ec2 =
+        Api::new(EC2, Location::of(config), &Sources::new(config.profile.as_deref()), Access::ReadOnly)?;
     let by_zone = [("LocationType".to_owned(), "availability-zone".to_owned())].into();
     let ids: Vec<&str> = subnets.iter().map(String::as_str).collect();
     let subnets = async {

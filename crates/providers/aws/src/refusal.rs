@@ -1,8 +1,9 @@
 //! What it means that AWS refuses a call. Pure.
 
-use crate::launch::{CapacityType, Offer};
+use crate::launch::Offer;
 use http::StatusCode;
 use ostler_catalogue::{CAPACITY_TYPE, quota_scope};
+use ostler_config::CapacityType;
 use ostler_model::kube::{INSTANCE_TYPE, ZONE};
 use ostler_model::{FailureClass, Labels, Scope};
 use ostler_provider::{LaunchSpec, ProviderError};

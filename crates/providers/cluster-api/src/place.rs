@@ -2,11 +2,11 @@
 
 use crate::group::Group;
 use crate::owners::{owns, required_labels};
-use crate::provider::ClusterApiConfig;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use kube::{Client, ResourceExt, discovery};
-use ostler_kube_client::{KubeError, Permission, require};
-use ostler_model::{FailureClass, OfferingId};
+use ostler_config::{ClusterApiConfig, ClusterApiTemplate};
+use ostler_kube_client::{Connection, KubeError, Permission, require};
+use ostler_model::{Access, FailureClass, OfferingId};
 use ostler_provider::ProviderError;
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -42,15 +42,6 @@ pub struct Place {
     pub(crate) cluster: Option<String>,
 }
 
-/// A pool's template. Without any setting, it is the MachineDeployment with the pool's name.
-#[derive(Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-struct Template {
-    machine_deployment: Option<String>,
-    machine_set: Option<String>,
-    selector: Option<String>,
-}
-
 pub(crate) fn failed(what: &str, error: &kube::Error) -> ProviderError {
     let error = KubeError::new(what, error, "the permissions in docs/providers/cluster-api.md");
     ProviderError::new(error.cause.class(), "OSTLER-P642", error.message)
@@ -61,8 +52,8 @@ pub(crate) fn invalid(pool: &OfferingId, why: &str) -> ProviderError {
 }
 
 impl Place {
-    pub fn open(config: &ClusterApiConfig) -> Result<Self, ProviderError> {
-        let connection = &config.connection;
+    pub fn open(config: &ClusterApiConfig, access: Access) -> Result<Self, ProviderError> {
+        let connection = Connection::new(&config.connection, access);
         let found = connection.config().and_then(|found| Ok((found, connection.client()?)));
         let (found, client) =
             found.map_err(|error| ProviderError::new(error.cause.class(), "OSTLER-P645", error.message))?;
@@ -108,7 +99,7 @@ impl Place {
 
     /// Reads the group of a pool.
     pub(crate) async fn group(&self, pool: &OfferingId, template: &Value) -> Result<Group, ProviderError> {
-        let template = Option::<Template>::deserialize(template);
+        let template = Option::<ClusterApiTemplate>::deserialize(template);
         let template =
             template.map_err(|error| invalid(pool, &format!("template: {error}")))?.unwrap_or_default();
         let kind = if template.machine_set.is_some() { MACHINE_SET } else { MACHINE_DEPLOYMENT };

@@ -5,8 +5,9 @@ use crate::place::{MISSING, Place};
 use crate::scale::{Pool, State, not_yet};
 use async_trait::async_trait;
 use kube::ResourceExt;
-use ostler_kube_client::{Connection, created_at};
-use ostler_model::{CloudId, CloudInstance, CloudPhase, LaunchToken, Millis, NodeKind};
+use ostler_config::ClusterApiConfig;
+use ostler_kube_client::created_at;
+use ostler_model::{Access, CloudId, CloudInstance, CloudPhase, LaunchToken, Millis, NodeKind};
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, OpenLaunch, Problem, Provider, ProviderError, ServedPool, tags,
 };
@@ -20,21 +21,6 @@ use std::time::{Duration, Instant};
 const PATIENCE: Duration = Duration::from_secs(30);
 /// A Machine object normally appears within seconds. This is shorter than the time for which a launch is repeated.
 const GIVE_UP_AFTER: Millis = Millis::secs(90);
-
-/// Which machines to scale.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ClusterApiConfig {
-    /// Tells the machines of several Ostlers apart.
-    pub site: String,
-    /// The management cluster.
-    pub connection: Connection,
-    /// `None`: that of the kubeconfig's context, or of Ostler's own pod.
-    pub namespace: Option<String>,
-    /// Only MachineDeployments and MachineSets of this cluster.
-    pub cluster: Option<String>,
-    /// The API group; OpenShift has one of its own.
-    pub api_group: String,
-}
 
 /// Machines of Cluster API.
 pub struct ClusterApiProvider {
@@ -62,8 +48,8 @@ impl ClusterApiProvider {
     ///
     /// # Errors
     /// `OSTLER-P645` if there is no way to connect.
-    pub fn open(config: ClusterApiConfig) -> Result<Self, ProviderError> {
-        let place = Place::open(&config)?;
+    pub fn open(config: ClusterApiConfig, access: Access) -> Result<Self, ProviderError> {
+        let place = Place::open(&config, access)?;
         let (pools, scaled) = Default::default();
         Ok(Self { site: config.site, place, give_up_after: GIVE_UP_AFTER, pools, scaled })
     }

@@ -1,14 +1,13 @@
 //! Runs the command, with limits on its time and its output.
 
 use crate::map::{failed, refusal};
+use ostler_config::ExecConfig;
 use ostler_model::FailureClass;
 use ostler_provider::{ProviderError, last_line};
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::collections::BTreeMap;
-use std::fmt;
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
-use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -20,40 +19,15 @@ const OUTPUT_MAX: u64 = 32 << 20;
 /// the pipe open.
 const REST: Duration = Duration::from_millis(200);
 
-/// What to run, and how.
-#[derive(Clone, PartialEq, Eq)]
-pub struct CommandConfig {
-    /// The program and its first arguments; the operation is added as the last one.
-    pub argv: Vec<String>,
-    /// Where it runs.
-    pub working_dir: PathBuf,
-    /// Added to Ostler's own environment.
-    pub environment: BTreeMap<String, String>,
-}
-
-impl fmt::Debug for CommandConfig {
-    /// Only the names of the variables: their values may be secrets.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = self.environment.keys();
-        f.debug_struct("CommandConfig")
-            .field("argv", &self.argv)
-            .field("environment", &names)
-            .finish_non_exhaustive()
-    }
-}
-
 #[derive(Debug)]
 pub(crate) struct Command {
-    config: CommandConfig,
+    config: ExecConfig,
     timeout: Duration,
 }
 
 impl Command {
-    pub(crate) fn new(config: CommandConfig, timeout: Duration) -> Result<Self, ProviderError> {
-        if config.argv.is_empty() {
-            return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P401", "`command` is empty"));
-        }
-        Ok(Self { config, timeout })
+    pub(crate) fn new(config: ExecConfig) -> Self {
+        Self { timeout: Duration::from_millis(config.calls.timeout.0), config }
     }
 
     /// Runs one operation with a JSON request on its standard input, and returns what it prints.
@@ -86,9 +60,17 @@ impl Command {
     }
 
     fn spawn(&self, operation: &str, request: &str, log: File) -> Result<Child, ProviderError> {
-        let CommandConfig { argv, working_dir, environment } = &self.config;
+        let ExecConfig { command, working_dir, environment, .. } = &self.config;
+        let argv = match command {
+            ostler_config::Command::Words(words) => words.clone(),
+            // The operation becomes the script's first argument.
+            ostler_config::Command::Shell(text) => {
+                vec!["/bin/sh".to_owned(), "-c".to_owned(), format!("{text} \"$@\""), "sh".to_owned()]
+            }
+        };
+
         let mut command = tokio::process::Command::new(&argv[0]);
-        command.args(&argv[1..]).arg(operation).current_dir(working_dir).envs(environment);
+        command.args(&argv[1..]).arg(operation).current_dir(working_dir).envs(environment.variables());
         if let Ok(serde_json::Value::Object(request)) = serde_json::from_str(request) {
             command.envs(variables(&request));
         }

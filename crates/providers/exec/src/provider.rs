@@ -1,15 +1,15 @@
 //! The provider contract on top of a command or webhook.
 
-use crate::command::{Command, CommandConfig};
+use crate::command::Command;
 use crate::map;
 use crate::recent::Recent;
-use crate::webhook::{Webhook, WebhookConfig};
+use crate::webhook::Webhook;
 use async_trait::async_trait;
-use ostler_model::{CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis};
-use ostler_provider::launches::{Launches, complete};
+use ostler_config::{CallsConfig, ExecConfig, WebhookConfig};
+use ostler_model::{Access, CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis};
+use ostler_provider::launches::{Launches, complete, own_dir};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Provider, ProviderError, ServedPool, tags};
 use std::fs::File;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
@@ -19,39 +19,13 @@ const CALLS_MAX: usize = 16;
 /// A termination trusts a listing of this age. Ostler lists more often than this anyway.
 const RECENT: Duration = Duration::from_secs(30);
 
-/// Who makes the machines, and how long that may take.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ExecConfig {
-    /// Tells the machines of several Ostlers apart that use the same account.
-    pub site: String,
-    /// Who makes the machines.
-    pub backend: Backend,
-    /// Remembers launches, and keeps the command's logs.
-    pub state_dir: PathBuf,
-    /// A call that takes longer has failed; a command is killed.
-    pub timeout: Millis,
-    /// A new machine is in the output of `list` within this time.
-    pub appears_within: Millis,
-    /// A terminated machine has left the output of `list` within this time.
-    pub gone_within: Millis,
-}
-
-/// Who makes the machines.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Backend {
-    /// A program on this host.
-    Command(CommandConfig),
-    /// An HTTP endpoint.
-    Webhook(WebhookConfig),
-}
-
 /// Machines from your own command or webhook.
 #[derive(Debug, Clone)]
 pub struct ExecProvider(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    config: ExecConfig,
+    config: CallsConfig,
     calls: Calls,
     running: Semaphore,
     launches: Launches,
@@ -65,16 +39,24 @@ enum Calls {
 }
 
 impl ExecProvider {
-    /// Prepares the state directory. Makes no call yet.
+    /// Prepares the state directory of a command. Makes no call yet.
     ///
     /// # Errors
-    /// `OSTLER-P401` if the state directory or a setting cannot be used.
-    pub fn open(config: ExecConfig) -> Result<Self, ProviderError> {
-        let timeout = Duration::from_millis(config.timeout.0);
-        let calls = match config.backend.clone() {
-            Backend::Command(command) => Calls::Command(Command::new(command, timeout)?),
-            Backend::Webhook(webhook) => Calls::Webhook(Webhook::new(webhook, timeout)?),
-        };
+    /// `OSTLER-P401` if the state directory cannot be used.
+    pub fn command(config: &ExecConfig, access: Access) -> Result<Self, ProviderError> {
+        Self::open(&config.calls, Calls::Command(Command::new(config.clone())), access)
+    }
+
+    /// Prepares the state directory of a webhook. Makes no call yet.
+    ///
+    /// # Errors
+    /// `OSTLER-P401` if the state directory or `ca_file` cannot be used.
+    pub fn webhook(config: &WebhookConfig, access: Access) -> Result<Self, ProviderError> {
+        Self::open(&config.calls, Calls::Webhook(Webhook::new(config.clone())?), access)
+    }
+
+    fn open(config: &CallsConfig, calls: Calls, access: Access) -> Result<Self, ProviderError> {
+        let config = CallsConfig { state_dir: own_dir(&config.state_dir, access), ..config.clone() };
         let launches = Launches::open(&config.state_dir)?;
         Ok(Self(Arc::new(Inner {
             config,

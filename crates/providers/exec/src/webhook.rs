@@ -2,36 +2,14 @@
 
 use crate::map::{failed, refusal};
 use http::{Request, Response, StatusCode, header};
+use ostler_config::WebhookConfig;
 use ostler_http::{Client, Token};
 use ostler_model::FailureClass;
 use ostler_provider::{ProviderError, one_line};
-use std::path::PathBuf;
 use std::time::Duration;
 
 /// Bytes of an answer that are read.
 const ANSWER_MAX: u64 = 32 << 20;
-
-/// Where the webhook is.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WebhookConfig {
-    /// Without the operation, which is added as the last part of the path.
-    pub url: String,
-    /// The bearer token.
-    pub token: TokenSource,
-    /// Authorities to trust instead of the system's.
-    pub ca_file: Option<PathBuf>,
-}
-
-/// Where the token is. It is read for each call, so it can be renewed at any time.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum TokenSource {
-    /// The webhook needs none.
-    None,
-    /// In this file.
-    File(PathBuf),
-    /// In this environment variable.
-    Variable(String),
-}
 
 #[derive(Debug)]
 pub(crate) struct Webhook {
@@ -40,7 +18,8 @@ pub(crate) struct Webhook {
 }
 
 impl Webhook {
-    pub(crate) fn new(config: WebhookConfig, timeout: Duration) -> Result<Self, ProviderError> {
+    pub(crate) fn new(config: WebhookConfig) -> Result<Self, ProviderError> {
+        let timeout = Duration::from_millis(config.calls.timeout.0);
         let client = Client::new(timeout, config.ca_file.as_deref()).map_err(|error| {
             ProviderError::new(FailureClass::Permanent, "OSTLER-P401", format!("`ca_file`: {error}"))
         })?;
@@ -49,9 +28,9 @@ impl Webhook {
 
     /// Sends one operation with a JSON request, and returns the answer.
     pub(crate) async fn run(&self, operation: &str, request: &str) -> Result<String, ProviderError> {
-        let url = format!("{}/{operation}", self.config.url);
+        let url = format!("{}/{operation}", self.config.url.0);
         let mut call = Request::post(&url).header(header::CONTENT_TYPE, "application/json");
-        if let Some(token) = self.config.token.read()? {
+        if let Some(token) = self.token()? {
             call = call.header(header::AUTHORIZATION, format!("Bearer {}", token.expose()));
         }
         let call = call.body(request.as_bytes().to_vec()).map_err(|error| {
@@ -65,18 +44,15 @@ impl Webhook {
         let text = String::from_utf8_lossy(answer.body()).into_owned();
         if answer.status().is_success() { Ok(text) } else { Err(refused(operation, &url, &answer, &text)) }
     }
-}
 
-impl TokenSource {
-    fn read(&self) -> Result<Option<Token>, ProviderError> {
-        let (place, read) = match self {
-            Self::None => return Ok(None),
-            Self::File(path) => {
-                (path.display().to_string(), std::fs::read_to_string(path).map_err(|error| error.to_string()))
-            }
-            Self::Variable(name) => {
-                (format!("${name}"), std::env::var(name).map_err(|error| error.to_string()))
-            }
+    /// The token is read for each call, so it can be renewed at any time.
+    fn token(&self) -> Result<Option<Token>, ProviderError> {
+        let (place, read) = if let Some(path) = &self.config.token_file {
+            (path.display().to_string(), std::fs::read_to_string(path).map_err(|error| error.to_string()))
+        } else if let Some(name) = &self.config.token_variable {
+            (format!("${name}"), std::env::var(name).map_err(|error| error.to_string()))
+        } else {
+            return Ok(None);
         };
         let text =
             read.map_err(|error| misconfigured(format!("cannot read the token from {place}: {error}")))?;

@@ -38,13 +38,13 @@ pub(crate) struct Bounds {
 impl Client {
     pub(crate) fn new(config: &Config) -> Result<Self, ProviderError> {
         let scheme = if config.tls.is_some() { "https" } else { "http" };
-        let bad = |why: &dyn std::fmt::Display| wrong(format!("address {:?}: {why}", config.address));
-        let mut endpoint = Endpoint::from_shared(format!("{scheme}://{}", config.address))
+        let bad = |why: &dyn std::fmt::Display| wrong(format!("address {:?}: {why}", config.address()));
+        let mut endpoint = Endpoint::from_shared(format!("{scheme}://{}", config.address()))
             .map_err(|why| bad(&why))?
-            .connect_timeout(config.timeout)
+            .connect_timeout(config.timeout())
             .tcp_nodelay(true)
             .http2_keep_alive_interval(KEEP_ALIVE)
-            .keep_alive_timeout(config.timeout)
+            .keep_alive_timeout(config.timeout())
             .keep_alive_while_idle(false);
         if let Some(tls) = &config.tls {
             // What it says of a wrong certificate holds nothing of the key.
@@ -53,7 +53,12 @@ impl Client {
             })?;
         }
         let inner = CloudProviderClient::new(endpoint.connect_lazy()).max_decoding_message_size(ANSWER_MAX);
-        Ok(Self { address: config.address.clone(), timeout: config.timeout, access: config.access, inner })
+        Ok(Self {
+            address: config.address().to_owned(),
+            timeout: config.timeout(),
+            access: config.access,
+            inner,
+        })
     }
 
     pub(crate) const fn timeout(&self) -> Duration {

@@ -1,23 +1,22 @@
 //! Settings of the provider and of its pools.
 
 use crate::error::{CONFIG, refuse};
+use ostler_config::ExternalGrpcConfig;
 use ostler_model::{Access, FailureClass, OfferingId, WorkloadId};
 use ostler_provider::{ProviderError, ServedPool};
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// A provider of a server's node groups.
+/// All that the provider is opened with.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Config {
-    /// `HOST:PORT` of the server.
-    pub address: String,
-    /// With it the connection is by TLS; without it, it is plain.
+    /// What the user has configured.
+    pub settings: ExternalGrpcConfig,
+    /// The contents of the certificate files that the settings name. Without them, the connection is not encrypted.
     pub tls: Option<Tls>,
-    /// No answer to a call within this is none. Above zero.
-    pub timeout: Duration,
     /// The ledger; `NAME.lock` and `NAME.new` are beside it. One running Ostler for each.
     pub state_file: PathBuf,
     /// How long things may take.
@@ -127,36 +126,35 @@ pub(crate) fn groups_of(pools: &[ServedPool]) -> Result<Vec<Group>, ProviderErro
 }
 
 impl Config {
-    /// With the default timing, without TLS.
-    pub fn new(address: impl Into<String>, state_file: impl Into<PathBuf>) -> Self {
-        Self {
-            address: address.into(),
-            tls: None,
-            timeout: Duration::from_secs(5),
-            state_file: state_file.into(),
-            timing: Timing::default(),
-            access: Access::ReadWrite,
-        }
+    /// Reads the certificate files. The timing is the default one.
+    ///
+    /// # Errors
+    /// A file cannot be read.
+    pub fn new(settings: ExternalGrpcConfig, state_file: PathBuf, access: Access) -> Result<Self, String> {
+        let read = |path: &Path| {
+            std::fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))
+        };
+        let identity = match (&settings.cert_file, &settings.key_file) {
+            (Some(certificate), Some(key)) => Some((read(certificate)?, read(key)?)),
+            _ => None,
+        };
+        let tls = settings.ca_file.as_deref().map(read).transpose()?.map(|ca| Tls { ca, identity });
+        Ok(Self { settings, tls, state_file, timing: Timing::default(), access })
     }
 
-    /// `OSTLER-P301` if a value is out of range.
-    pub(crate) fn check(&self) -> Result<(), ProviderError> {
-        let port = self.address.rsplit_once(':').filter(|(host, _)| !host.is_empty());
-        if port.is_none_or(|(_, port)| port.parse::<u16>().is_err()) || self.address.contains('/') {
-            return Err(wrong(format!(
-                "address {:?} is not HOST:PORT; write e.g. cloud-provider.kube-system:8086",
-                self.address
-            )));
-        }
-        if self.timeout.is_zero() || self.timing.poll.is_zero() {
-            return Err(wrong("timeout and poll must be above zero; give e.g. 5s".into()));
-        }
-        Ok(())
+    /// `HOST:PORT` of the server.
+    pub(crate) fn address(&self) -> &str {
+        &self.settings.address.0
+    }
+
+    /// How long one call to the server may take.
+    pub(crate) fn timeout(&self) -> Duration {
+        Duration::from_millis(self.settings.timeout.0)
     }
 
     /// A launch, or another call whose server is slow, has ended by then.
     pub(crate) fn patience(&self) -> Duration {
-        self.timing.patience.max(self.timeout.saturating_mul(4))
+        self.timing.patience.max(self.timeout().saturating_mul(4))
     }
 }
 

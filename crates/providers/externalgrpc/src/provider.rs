@@ -66,7 +66,6 @@ impl ExternalGrpcProvider {
     /// `OSTLER-P301` a knob is wrong, `OSTLER-P302` the ledger cannot be used, `OSTLER-P303` another Ostler
     /// has it.
     pub async fn open(config: Config) -> Result<Self, ProviderError> {
-        config.check()?;
         let storage: Arc<dyn Storage> = if config.access.may_write() {
             Arc::new(FileStorage::open(&config.state_file).await?)
         } else {
@@ -80,7 +79,6 @@ impl ExternalGrpcProvider {
     /// # Errors
     /// As [`open`](Self::open).
     pub fn open_with(config: Config, storage: Arc<dyn Storage>) -> Result<Self, ProviderError> {
-        config.check()?;
         let server = Arc::new(Server::new(&config)?);
         let store = Store::open(storage, &config.state_file)?;
         Ok(Self::start(Core { config, server, store, groups: RwLock::default() }))
@@ -92,7 +90,6 @@ impl ExternalGrpcProvider {
     /// # Errors
     /// `OSTLER-P301` a setting is wrong.
     pub fn reconfigured(&self, config: Config) -> Result<Option<Self>, ProviderError> {
-        config.check()?;
         if config.state_file != self.core.config.state_file || config.access != self.core.config.access {
             return Ok(None);
         }
@@ -144,7 +141,7 @@ impl Core {
 
     fn slow(&self, call: &str, limit: Duration) -> ProviderError {
         let text =
-            format!("{}: {call} did not finish within {limit:?}. Ostler tries again", self.config.address);
+            format!("{}: {call} did not finish within {limit:?}. Ostler tries again", self.config.address());
         refuse(FailureClass::Transient, NO_ANSWER, text)
     }
 
@@ -268,7 +265,7 @@ impl Core {
             |one: &&Arc<NodeGroup>| one.group.workload == launch.workload && one.group.pool == launch.pool;
         let Some(node_group) = groups.values().find(is_its_group) else { return Ok(()) };
 
-        let limit = self.config.patience().saturating_sub(self.config.timeout);
+        let limit = self.config.patience().saturating_sub(self.config.timeout());
         let is_withdrawn = |observed: &Observed| observed.has_withdrawn(&launch.token);
         if node_group.scaler.cancel(&**node_group, &launch.token, limit, is_withdrawn).await? {
             return Ok(());
@@ -319,7 +316,7 @@ impl Provider for ExternalGrpcProvider {
             chooses_victims: false,
             answers_within: Millis(millis(self.core.config.patience()).0.saturating_add(SLACK.0)),
             // A launch is answered by what was listed; a look that began before may end after it.
-            appears_within: millis(self.core.config.timeout),
+            appears_within: millis(self.core.config.timeout()),
             gone_within: GONE_WITHIN,
             ..Capabilities::default()
         }
@@ -346,7 +343,7 @@ impl Provider for ExternalGrpcProvider {
             refuse(FailureClass::Transient, NOT_SEEN, text)
         };
         // The last pass gets the time for one call, so that it is not cut off.
-        let limit = self.core.config.patience().saturating_sub(self.core.config.timeout);
+        let limit = self.core.config.patience().saturating_sub(self.core.config.timeout());
         self.core
             .bounded(node_group.scaler.launch(&*node_group, spec, token, limit), late)
             .await?
@@ -371,6 +368,6 @@ impl Provider for ExternalGrpcProvider {
     fn details(&self, id: &CloudId) -> Option<String> {
         let (group, record) = self.core.recorded(id)?;
         let trouble = record.failures.get(id).map(|why| format!(", could not be made: {why}"));
-        Some(format!("node group {group} of {}{}", self.core.config.address, trouble.unwrap_or_default()))
+        Some(format!("node group {group} of {}{}", self.core.config.address(), trouble.unwrap_or_default()))
     }
 }

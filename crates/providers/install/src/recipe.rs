@@ -2,24 +2,20 @@
 
 use crate::docker::Docker;
 use crate::ssh::LIFE;
+use ostler_config::InstallTemplate;
 use ostler_model::FailureClass;
 use ostler_provider::variables::SESSION;
 use ostler_provider::{ProviderError, quote};
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// What to do on a new machine, in the words of Ray's cluster files. Other settings of a template are none of its business.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
-#[serde(default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Recipe {
-    initialization_commands: Vec<String>,
-    setup_commands: Vec<String>,
-    start_commands: Vec<String>,
-    file_mounts: BTreeMap<String, String>,
-    cluster_synced_files: Vec<String>,
-    rsync_exclude: Vec<String>,
-    rsync_filter: Vec<String>,
+    template: InstallTemplate,
+    /// The template's `docker` section, which the configuration passes on unread.
     docker: Option<Docker>,
 }
 
@@ -49,20 +45,23 @@ impl Recipe {
         if template.is_null() {
             return Ok(Self::default());
         }
-        Self::deserialize(template).map_err(|error| {
+        let unreadable = |error: serde_json::Error| {
             let message = format!("pool {pool}: the template cannot be read: {error}");
             ProviderError::new(FailureClass::Permanent, "OSTLER-P726", message)
-        })
+        };
+        let template = InstallTemplate::deserialize(template).map_err(unreadable)?;
+        let docker = Option::deserialize(&template.docker).map_err(unreadable)?;
+        Ok(Self { template, docker })
     }
 
     /// Whether machines need `rsync`.
     pub fn copies_files(&self) -> bool {
-        !self.file_mounts.is_empty() || !self.cluster_synced_files.is_empty()
+        !self.template.file_mounts.is_empty() || !self.template.cluster_synced_files.is_empty()
     }
 
     /// The files and directories on this host that must exist.
-    pub(crate) fn sources(&self) -> impl Iterator<Item = &String> {
-        self.file_mounts.values()
+    pub(crate) fn sources(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.template.file_mounts.values()
     }
 
     /// The shell command that ends what a search for processes would not find: the container.
@@ -87,20 +86,22 @@ impl Recipe {
             _ => here(command),
         };
         let mut steps = self.copies(cluster);
-        for step in numbered("initialization command", &self.initialization_commands, here) {
+        for step in numbered("initialization command", &self.template.initialization_commands, here) {
             steps.extend([step, Step { title: "logging out".to_owned(), work: Work::LogOut }]);
         }
         if let Some(docker) = self.docker() {
-            let mounts = self.file_mounts.keys().map(|to| (mount_point(cluster, to), to.clone()));
+            let mounts =
+                self.template.file_mounts.keys().map(|to| (mount_point(cluster, to), to.to_string()));
             let start = docker.start(&mounts.collect::<Vec<_>>());
             steps.push(Step {
                 title: "starting the container".to_owned(),
                 work: Work::Run(format!("sh -c {}", quote(&start))),
             });
         }
-        steps.extend(numbered("setup command", &self.setup_commands, inside));
+        steps.extend(numbered("setup command", &self.template.setup_commands, inside));
         // In one go, and noted on the machine: once the worker has been started, nothing of this may be repeated.
-        let mut start: Vec<String> = self.start_commands.iter().map(|command| inside(command)).collect();
+        let mut start: Vec<String> =
+            self.template.start_commands.iter().map(|command| inside(command)).collect();
         start.push(format!("printf %s {} >~/.ostler/{name}.started", started_for(variables)));
         start.push(format!("rm -f ~/.ostler/{name}.env"));
         let title = "start commands".to_owned();
@@ -109,17 +110,21 @@ impl Recipe {
     }
 
     fn copies(&self, cluster: &str) -> Vec<Step> {
-        let exclude = self.rsync_exclude.iter().flat_map(|what| ["--exclude".to_owned(), what.clone()]);
-        let filter =
-            self.rsync_filter.iter().flat_map(|file| ["--filter".to_owned(), format!("dir-merge,- {file}")]);
+        let exclude =
+            self.template.rsync_exclude.iter().flat_map(|what| ["--exclude".to_owned(), what.to_string()]);
+        let filter = self
+            .template
+            .rsync_filter
+            .iter()
+            .flat_map(|file| ["--filter".to_owned(), format!("dir-merge,- {file}")]);
         let options: Vec<String> = exclude.chain(filter).collect();
-        let copy = |from: &String, to: &String, optional| {
-            let to = if self.docker().is_some() { mount_point(cluster, to) } else { to.clone() };
-            let work = Work::Copy { from: from.clone(), to, options: options.clone(), optional };
+        let copy = |from: &str, to: &str, optional| {
+            let to = if self.docker().is_some() { mount_point(cluster, to) } else { to.to_owned() };
+            let work = Work::Copy { from: from.to_owned(), to, options: options.clone(), optional };
             Step { title: format!("copying {from}"), work }
         };
-        let mounts = self.file_mounts.iter().map(|(to, from)| copy(from, to, false));
-        mounts.chain(self.cluster_synced_files.iter().map(|path| copy(path, path, true))).collect()
+        let mounts = self.template.file_mounts.iter().map(|(to, from)| copy(from, to, false));
+        mounts.chain(self.template.cluster_synced_files.iter().map(|path| copy(path, path, true))).collect()
     }
 }
 
@@ -146,9 +151,9 @@ fn started_for(variables: &BTreeMap<String, String>) -> String {
     format!("\"{LIFE}\"{session}")
 }
 
-fn numbered(what: &str, commands: &[String], run: impl Fn(&str) -> String) -> Vec<Step> {
+fn numbered(what: &str, commands: &[Arc<str>], run: impl Fn(&str) -> String) -> Vec<Step> {
     let count = commands.len();
-    let step = |(n, command): (usize, &String)| {
+    let step = |(n, command): (usize, &Arc<str>)| {
         let short: String = command.trim().chars().take(60).collect();
         Step { title: format!("{what} {} of {count} ({short})", n + 1), work: Work::Run(run(command)) }
     };

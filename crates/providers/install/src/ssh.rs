@@ -1,5 +1,6 @@
 //! Commands on other hosts, by the system's `ssh`.
 
+use ostler_config::LoginConfig;
 use ostler_model::FailureClass;
 use ostler_provider::{ProviderError, quote};
 use std::fmt;
@@ -77,19 +78,6 @@ impl fmt::Display for Host {
     }
 }
 
-/// How to log in.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Login {
-    /// The user, for hosts that do not name their own.
-    pub user: Option<String>,
-    /// The private key; `None` leaves the choice to `ssh`.
-    pub key_file: Option<PathBuf>,
-    /// As in `~/.ssh/config`.
-    pub proxy_command: Option<String>,
-    /// Which hosts are trusted.
-    pub host_keys: HostKeys,
-}
-
 /// Which host keys are accepted.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum HostKeys {
@@ -102,15 +90,16 @@ pub enum HostKeys {
 /// Runs `ssh`. Commands for one host share a connection.
 #[derive(Debug)]
 pub struct Ssh {
-    login: Login,
+    login: LoginConfig,
+    host_keys: HostKeys,
     /// Where connections are shared.
     sockets: PathBuf,
 }
 
 impl Ssh {
     /// Connects to nothing yet.
-    pub fn new(login: Login) -> Self {
-        Self { sockets: sockets(), login }
+    pub fn new(login: LoginConfig, host_keys: HostKeys) -> Self {
+        Self { sockets: sockets(), login, host_keys }
     }
 
     /// `ssh` with its options, without a host.
@@ -122,7 +111,7 @@ impl Ssh {
         option(format!("ConnectTimeout={CONNECT_S}"));
         option("ServerAliveInterval=5".to_owned());
         option("ServerAliveCountMax=3".to_owned());
-        match &self.login.host_keys {
+        match &self.host_keys {
             HostKeys::Any => {
                 option("StrictHostKeyChecking=no".to_owned());
                 option("UserKnownHostsFile=/dev/null".to_owned());
@@ -139,7 +128,7 @@ impl Ssh {
         if let Some(dir) = private(&self.sockets) {
             // A connection that was made with another key is another one.
             let mut login = DefaultHasher::new();
-            self.login.hash(&mut login);
+            (&self.login, &self.host_keys).hash(&mut login);
             option("ControlMaster=auto".to_owned());
             option("ControlPersist=30".to_owned());
             option(format!("ControlPath={}/{:08x}-%C", dir.display(), login.finish() as u32));
@@ -335,8 +324,9 @@ mod tests {
     #[test]
     fn the_directory_of_sockets_is_made_for_each_command() {
         let parent = std::env::temp_dir().join(format!("ostler-sockets-{}", std::process::id()));
-        let login = Login { user: None, key_file: None, proxy_command: None, host_keys: HostKeys::Any };
-        let (ssh, host) = (Ssh { login, sockets: parent.join("ssh") }, "a".parse().expect("an address"));
+        let (login, host_keys) = (LoginConfig::default(), HostKeys::Any);
+        let (ssh, host) =
+            (Ssh { login, host_keys, sockets: parent.join("ssh") }, "a".parse().expect("an address"));
         let shares = || ssh.program(&host).iter().any(|word| word.starts_with("ControlPath="));
         for _ in 0..2 {
             std::fs::create_dir(&parent).expect("a directory");

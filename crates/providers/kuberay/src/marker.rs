@@ -26,7 +26,7 @@ const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Whether pods are marked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Marking {
+pub(crate) enum Marking {
     /// A worker is marked until it has been idle for this long. `None`: always.
     Until(Option<Millis>),
     /// No pod is, and the marks of an earlier run are removed.

@@ -8,6 +8,7 @@ use crate::node_layer::Others;
 use crate::object::RayCluster;
 use crate::state::State;
 use async_trait::async_trait;
+use ostler_config::KubeRayConfig;
 use ostler_kube_client::{Connection, now};
 use ostler_model::{
     Access, CloudId, FailureClass, InstanceId, LaunchToken, Millis, Node, Timestamp, WorkloadId,
@@ -32,21 +33,6 @@ const OTHER_WRITER: Duration = Duration::from_secs(600);
 const CANCELS_WITHIN: Duration = Duration::from_secs(20);
 /// For launches without a limit, so that callers get an answer now and then.
 const ANSWERS_WITHIN: Millis = Millis::secs(600);
-
-/// Which RayCluster, and how to reach it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KubeRayConfig {
-    /// The API server.
-    pub connection: Connection,
-    /// The namespace of the RayCluster.
-    pub namespace: String,
-    /// Its name.
-    pub cluster: String,
-    /// How long a pod may go without a node before its launch is refused. `None`: for ever.
-    pub give_up_after: Option<Millis>,
-    /// Whether pods tell node autoscalers that they may be at work.
-    pub marking: Marking,
-}
 
 /// The workers of one RayCluster. A pool is the worker group of the same name.
 #[derive(Debug)]
@@ -83,11 +69,12 @@ impl KubeRayProvider {
     ///
     /// # Errors
     /// `OSTLER-P501` if the kubeconfig or the service account cannot be used.
-    pub fn open(config: KubeRayConfig) -> Result<Self, ProviderError> {
-        let KubeRayConfig { connection, namespace, cluster, give_up_after, marking } = config;
-        let api = ApiServer::open(&connection, &namespace, &cluster)?;
-        let provider = Self::new(Arc::new(api), namespace, give_up_after, marking, process());
-        Ok(Self { access: connection.access, ..provider })
+    pub fn open(config: KubeRayConfig, access: Access) -> Result<Self, ProviderError> {
+        let connection = Connection::new(&config.connection, access);
+        let api = ApiServer::open(&connection, &config.namespace, &config.cluster)?;
+        let marking = if config.mark_busy { Marking::Until(config.unmark_after.0) } else { Marking::Off };
+        let provider = Self::new(Arc::new(api), config.namespace, config.give_up_after.0, marking, process());
+        Ok(Self { access, ..provider })
     }
 
     pub(crate) fn new(

@@ -8,8 +8,9 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ListParams, PartialObjectMeta, Patch, PatchParams, PostParams};
 use kube::{Client, ResourceExt};
+use ostler_config::KwokConfig;
 use ostler_kube_client::{Connection, KubeError, is_label_value};
-use ostler_model::{CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis};
+use ostler_model::{Access, CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken, Millis};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Provider, ProviderError, tags};
 use std::fmt;
 
@@ -38,13 +39,14 @@ impl KwokProvider {
     ///
     /// # Errors
     /// `OSTLER-P201` if the site cannot be the value of a label, `OSTLER-P202` if there is no connection.
-    pub fn open(site: String, connection: &Connection) -> Result<Self, ProviderError> {
+    pub fn open(site: String, config: &KwokConfig, access: Access) -> Result<Self, ProviderError> {
         let unusable = |why: &dyn fmt::Display| {
             ProviderError::new(FailureClass::Permanent, "OSTLER-P202", why.to_string())
         };
         let site = checked(site)?;
+        let connection = Connection::new(&config.connection, access);
         let client = connection.client().map_err(|why| unusable(&why))?;
-        let kubelet = connection.access.may_write().then(|| Kubelet::start_apart(&site, connection.clone()));
+        let kubelet = access.may_write().then(|| Kubelet::start_apart(&site, connection));
         let kubelet = kubelet.transpose().map_err(|why| unusable(&why))?;
         Ok(Self { client, site, _kubelet: kubelet })
     }

@@ -6,13 +6,14 @@ use crate::renewal;
 use kube::ResourceExt;
 use kube::api::{ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
+use ostler_config::NodeClass;
 use ostler_kube_client::{MACHINE, condition, created_at, is_label_value, label_value, taint};
 use ostler_model::kube::{ARCH, EFA, HOSTNAME, INSTANCE_TYPE, NODE_POOL, OS, ZONE};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, LaunchToken, Offering, OfferingId,
 };
 use ostler_provider::{LaunchSpec, OpenLaunch, ProviderError, tags};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -63,15 +64,6 @@ pub(crate) struct Template {
     /// Set by [`allow_alternatives`], not by the user.
     #[serde(default)]
     alternatives: Vec<String>,
-}
-
-/// The object with the cloud's own settings: images, networks, roles.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct NodeClass {
-    pub group: String,
-    pub kind: String,
-    pub name: String,
 }
 
 impl Template {

@@ -1,6 +1,5 @@
 //! What Karpenter has written into the status of a node class.
 
-use crate::claim;
 use kube::api::{Api, DynamicObject};
 use kube::discovery;
 use ostler_catalogue::NodeClass;
@@ -12,7 +11,7 @@ use std::collections::BTreeSet;
 
 /// `reference` is the `node_class` of a template. A class that cannot be read can still be used, so that is no error.
 pub async fn read_node_class(connection: &Connection, reference: &Value) -> Option<NodeClass> {
-    let class = claim::NodeClass::deserialize(reference).ok()?;
+    let class = ostler_config::NodeClass::deserialize(reference).ok()?;
     Some(of_status(&read(connection.client().ok()?, &class).await?.data["status"]))
 }
 
@@ -24,14 +23,14 @@ pub(crate) struct Version {
 }
 
 /// `None` if the class cannot be read.
-pub(crate) async fn version(client: &kube::Client, class: &claim::NodeClass) -> Option<Version> {
+pub(crate) async fn version(client: &kube::Client, class: &ostler_config::NodeClass) -> Option<Version> {
     let object = read(client.clone(), class).await?;
     let lists = object.data["status"].as_object().into_iter().flat_map(|status| status.values());
     let ids = lists.flat_map(items).filter_map(|one| one["id"].as_str().map(str::to_owned));
     Some(Version { generation: object.metadata.generation, ids: ids.collect() })
 }
 
-pub async fn read(client: kube::Client, class: &claim::NodeClass) -> Option<DynamicObject> {
+pub async fn read(client: kube::Client, class: &ostler_config::NodeClass) -> Option<DynamicObject> {
     let (kind, _) = discovery::group(&client, &class.group).await.ok()?.recommended_kind(&class.kind)?;
     Api::all_with(client, &kind).get(&class.name).await.ok()
 }

@@ -1,17 +1,16 @@
 //! The provider contract on top of NodeClaims.
 
-use crate::claim::{
-    NodeClass, Template, claim, is_launched, is_waiting, kind, machine, open_launch, unlisted_on_azure,
-};
+use crate::claim::{Template, claim, is_launched, is_waiting, kind, machine, open_launch, unlisted_on_azure};
 use crate::converted::ConvertedPools;
 use crate::launch::{Outcome, follow, scope};
 use async_trait::async_trait;
 use kube::api::{Api, DynamicObject};
 use kube::{ResourceExt, discovery};
+use ostler_config::{NodeClaimsConfig, NodeClass};
 use ostler_kube_client::{
     Cause, Connection, KubeError, Machines, Permission, age, condition, is_label_value, object_name, require,
 };
-use ostler_model::{CloudId, CloudInstance, FailureClass, LaunchToken, Millis, OfferingId, counted};
+use ostler_model::{Access, CloudId, CloudInstance, FailureClass, LaunchToken, Millis, OfferingId, counted};
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, OpenLaunch, Problem, Provider, ProviderError, ServedPool,
 };
@@ -24,17 +23,9 @@ const GIVE_UP_AFTER: Millis = Millis::secs(240);
 const ABANDONED_AFTER: Millis = Millis::secs(360);
 /// Karpenter normally launches a claim within seconds.
 const WARN_AFTER: Millis = Millis::secs(60);
-
-/// How to reach Karpenter.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NodeClaimsConfig {
-    /// Tells the claims of several Ostlers in one cluster apart.
-    pub site: String,
-    /// The cluster in which Karpenter runs.
-    pub connection: Connection,
-    /// How long one call waits for Karpenter to launch a machine. The call is repeated.
-    pub patience: Duration,
-}
+/// How long one call waits for Karpenter to launch a machine. It is shorter than the default of `deadlines.launch`, and
+/// the call is repeated.
+const PATIENCE: Duration = Duration::from_secs(45);
 
 /// Nodes that Karpenter launches.
 pub struct NodeClaimsProvider {
@@ -42,6 +33,7 @@ pub struct NodeClaimsProvider {
     client: kube::Client,
     claims: Machines,
     converted: ConvertedPools,
+    patience: Duration,
     give_up_after: Millis,
 }
 
@@ -56,22 +48,29 @@ impl NodeClaimsProvider {
     ///
     /// # Errors
     /// `OSTLER-P620` if the site is invalid, `OSTLER-P621` if there is no way to connect.
-    pub fn open(config: NodeClaimsConfig) -> Result<Self, ProviderError> {
+    pub fn open(config: NodeClaimsConfig, access: Access) -> Result<Self, ProviderError> {
         if !is_label_value(&config.site) {
             let message = format!("`site` {:?} is not valid as the value of a label", config.site);
             return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P620", message));
         }
-        let client = config.connection.client();
+        let client = Connection::new(&config.connection, access).client();
         let client =
             client.map_err(|error| ProviderError::new(error.cause.class(), "OSTLER-P621", error.message))?;
         let claims = Machines::new(client.clone(), kind(), None, &config.site);
         Ok(Self {
-            converted: ConvertedPools::new(config.connection.access),
+            converted: ConvertedPools::new(access),
             config,
             client,
             claims,
+            patience: PATIENCE,
             give_up_after: GIVE_UP_AFTER,
         })
+    }
+
+    /// Sets how long one call waits for Karpenter to launch a machine.
+    #[must_use]
+    pub fn with_patience(self, patience: Duration) -> Self {
+        Self { patience, ..self }
     }
 
     /// Sets how long Karpenter may take to launch a claim before Ostler deletes it and refuses the launch.
@@ -165,7 +164,7 @@ impl Provider for NodeClaimsProvider {
         Capabilities {
             joins_by_itself: true,
             chooses_victims: false,
-            answers_within: Millis(self.config.patience.as_millis() as u64 + 10_000),
+            answers_within: Millis(self.patience.as_millis() as u64 + 10_000),
             appears_within: Millis(0),
             // Karpenter drains the node before it ends the machine.
             gone_within: Millis::secs(600),
@@ -230,7 +229,7 @@ impl Provider for NodeClaimsProvider {
             let message = format!("NodeClaim {name} exists already, and is not Ostler's; delete it");
             return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P624", message));
         }
-        match follow(&self.claims, &name, self.config.patience).await.map_err(failed)? {
+        match follow(&self.claims, &name, self.patience).await.map_err(failed)? {
             Outcome::Launched => Ok(CloudId::new(name)),
             Outcome::Refused(class, reason) => {
                 let message = format!("pool {}: Karpenter cannot launch a machine: {reason}", spec.pool);

@@ -7,9 +7,10 @@ use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{Api, ApiResource, DynamicObject};
+use ostler_config::PodsConfig;
 use ostler_kube_client::{Connection, KubeError, Machines, Permission, is_label_value, object_name, require};
 use ostler_model::{
-    CloudId, CloudInstance, FailureClass, LaunchToken, Millis, OfferingId, WorkloadId, counted,
+    Access, CloudId, CloudInstance, FailureClass, LaunchToken, Millis, OfferingId, WorkloadId, counted,
 };
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool};
 use parking_lot::Mutex;
@@ -21,19 +22,6 @@ use std::fmt;
 const KEPT: Millis = Millis::secs(3600);
 /// Ended pods to delete with one listing.
 const DELETED_MAX: usize = 20;
-
-/// Where the pods are.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PodsConfig {
-    /// Tells the pods of several Ostlers in one namespace apart.
-    pub site: String,
-    /// How to reach the cluster.
-    pub connection: Connection,
-    /// `None`: that of the kubeconfig's context, or of Ostler's own pod.
-    pub namespace: Option<String>,
-    /// A pod that has not started after this time is in trouble, and its pool refuses launches.
-    pub start_timeout: Millis,
-}
 
 /// Machines that are pods of one namespace.
 pub struct PodsProvider {
@@ -64,15 +52,16 @@ impl PodsProvider {
     ///
     /// # Errors
     /// `OSTLER-P601` if the site is invalid, `OSTLER-P602` if there is no way to connect.
-    pub fn open(config: PodsConfig) -> Result<Self, ProviderError> {
+    pub fn open(config: PodsConfig, access: Access) -> Result<Self, ProviderError> {
         if !is_label_value(&config.site) {
             let message = format!("`site` {:?} is not valid as the value of a label", config.site);
             return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P601", message));
         }
         let unusable =
             |error: KubeError| ProviderError::new(error.cause.class(), "OSTLER-P602", error.message);
-        let found = config.connection.config().map_err(unusable)?;
-        let client = config.connection.client().map_err(unusable)?;
+        let connection = Connection::new(&config.connection, access);
+        let found = connection.config().map_err(unusable)?;
+        let client = connection.client().map_err(unusable)?;
         let namespace = config.namespace.clone().unwrap_or(found.default_namespace);
         let kind = ApiResource::erase::<Pod>(&());
         let pods = Machines::new(client.clone(), kind.clone(), Some(&namespace), &config.site);

@@ -1,6 +1,7 @@
 //! From a pool's template to the pod of one launch. Pure.
 
 use kube::api::{ApiResource, DynamicObject, ObjectMeta};
+use ostler_config::PodsTemplate;
 use ostler_kube_client::{is_label_value, label_value};
 use ostler_model::kube::moves::MARKS;
 use ostler_model::{CloudId, FailureClass, LaunchToken};
@@ -16,14 +17,6 @@ const POLARS_WORKER: &str = "PC_CUBLET__instance_id";
 /// Variables whose names end like this hold secrets.
 const SECRETS: [&str; 3] = ["TOKEN", "PASSWORD", "SECRET"];
 
-/// A pool's template, as users write it.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Written {
-    deployment: Option<String>,
-    pod: Option<Value>,
-}
-
 /// Where the pods of a pool get their template from.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Source {
@@ -37,7 +30,7 @@ impl Source {
             let message = format!("pool {pool}: template: {why}");
             ProviderError::new(FailureClass::Permanent, "OSTLER-P601", message)
         };
-        let written = Written::deserialize(template).map_err(|error| invalid(&error.to_string()))?;
+        let written = PodsTemplate::deserialize(template).map_err(|error| invalid(&error.to_string()))?;
         match (written.deployment, written.pod) {
             (Some(name), None) => Ok(Self::Deployment(name)),
             (None, Some(pod)) => Ok(Self::Pod(pod)),

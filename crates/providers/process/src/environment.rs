@@ -1,8 +1,9 @@
 //! What a machine's processes get to know: pure, from the launch to an argument list and variables.
 
-use crate::config::{Command, LocalConfig, LocalTemplate};
+use ostler_config::{Command, ProcessConfig, ProcessTemplate};
 use ostler_model::{CloudId, FailureClass, LaunchToken};
 use ostler_provider::{LaunchSpec, ProviderError, variables};
+use serde::Deserialize;
 use std::collections::BTreeMap;
 
 /// Which state directory a process belongs to.
@@ -23,16 +24,16 @@ pub(crate) struct Start {
 
 /// The command of one machine. Later variables win: the provider's, the pool's, the workload's, ours.
 pub(crate) fn start(
-    config: &LocalConfig,
+    config: &ProcessConfig,
     site: &str,
     id: &CloudId,
     slot: u32,
     spec: &LaunchSpec,
     token: &LaunchToken,
 ) -> Result<Start, ProviderError> {
-    let template = LocalTemplate::from_value(spec.pool.as_str(), &spec.template)?;
-    let mut environment = config.environment.0.clone();
-    environment.extend(template.environment.0);
+    let template = template(spec)?;
+    let mut environment = config.environment.variables();
+    environment.extend(template.environment.variables());
     environment.extend(spec.environment.clone());
     environment.extend(variables::of(id, spec, token));
     environment.insert(SLOT.to_owned(), slot.to_string());
@@ -42,12 +43,31 @@ pub(crate) fn start(
     }
     let argv = match template.command.as_ref().or(config.command.as_ref()) {
         Some(Command::Shell(text)) => vec!["/bin/sh".into(), "-c".into(), text.clone()],
-        Some(Command::Argv(argv)) if !argv.is_empty() => {
+        Some(Command::Words(argv)) if !argv.is_empty() => {
             argv.iter().map(|argument| fill(argument, &environment)).collect::<Result<_, _>>()?
         }
         _ => return Err(no_command(spec)),
     };
     Ok(Start { argv, environment })
+}
+
+/// The pool's template. The configuration does not check the templates of single offerings, so they are checked here.
+fn template(spec: &LaunchSpec) -> Result<ProcessTemplate, ProviderError> {
+    if spec.template.is_null() {
+        return Ok(ProcessTemplate::default());
+    }
+    let invalid = |message: String| ProviderError::new(FailureClass::Permanent, "OSTLER-P101", message);
+    let template = ProcessTemplate::deserialize(&spec.template)
+        .map_err(|error| invalid(format!("pool {}: {error}", spec.pool)))?;
+
+    for name in template.environment.0.keys() {
+        if name.is_empty() || name.contains(['=', '\0']) {
+            return Err(invalid(format!(
+                "environment: {name:?} cannot be the name of a variable; rename it"
+            )));
+        }
+    }
+    Ok(template)
 }
 
 /// Replaces each `${NAME}` of an argument.
@@ -79,8 +99,8 @@ fn no_command(spec: &LaunchSpec) -> ProviderError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Environment;
     use expect_test::{Expect, expect};
+    use ostler_config::provider_for_test;
     use ostler_model::NodeKind;
     use serde_json::json;
 
@@ -107,8 +127,9 @@ mod tests {
     }
 
     fn started(template: serde_json::Value) -> Result<Start, ProviderError> {
-        let mut config = LocalConfig::new("/tmp", Command::Shell("usual".into()));
-        config.environment = Environment([("A".into(), "1".into()), ("B".into(), "1".into())].into());
+        let config = provider_for_test(
+            "{type: process, command: usual, state_dir: /tmp, environment: {A: '1', B: '1'}}",
+        );
         start(&config, "site", &"local-i.2".into(), 3, &spec(template), &"i.2".into())
     }
 

@@ -1,12 +1,12 @@
 //! All machines of one state directory: a synchronous core under one lock, which the provider and the janitor share.
 
-use crate::config::LocalConfig;
 use crate::environment;
 use crate::machine::Machine;
 use crate::processes::{self, Process, Table};
 use crate::record::{Dir, Leader, Record, Stage, id_of};
 use crate::spawn;
 use crate::user::User;
+use ostler_config::ProcessConfig;
 use ostler_model::{CloudId, FailureClass, LaunchToken, Timestamp};
 use ostler_provider::{LaunchSpec, Listing, ProviderError, tags};
 use parking_lot::Mutex;
@@ -50,8 +50,7 @@ fn lowest_free_slot(machines: &Machines) -> u32 {
 
 impl Host {
     /// Takes over a state directory and finds its machines again.
-    pub(crate) fn open(config: &LocalConfig) -> Result<Self, ProviderError> {
-        config.check()?;
+    pub(crate) fn open(config: &ProcessConfig) -> Result<Self, ProviderError> {
         let unusable = |error| unusable(&config.state_dir, &error);
         let dir = Dir::make(&config.state_dir).map_err(unusable)?;
         let lock = own(&dir)?;
@@ -61,7 +60,7 @@ impl Host {
         let machine = |record: Record| {
             let mut machine = Machine::new(record);
             if let Stage::Stopping { since } = machine.record.stage {
-                let left = config.stop_grace().0.saturating_sub(now().since(since).0);
+                let left = config.stop_grace.0.saturating_sub(now().since(since).0);
                 machine.kill_at = Some(Instant::now() + Duration::from_millis(left));
             }
             (machine.record.id.clone(), machine)
@@ -74,13 +73,13 @@ impl Host {
         Ok(host)
     }
 
-    pub(crate) fn list(&self, config: &LocalConfig) -> Result<Listing, ProviderError> {
+    pub(crate) fn list(&self, max_log_bytes: u64) -> Result<Listing, ProviderError> {
         let mut machines = self.machines.lock();
         self.refresh(&mut machines)?;
         let mut listing = Listing { skipped: self.odd.clone(), ..Listing::default() };
         for (id, machine) in machines.iter_mut().filter(|(_, m)| !m.record.has_ended() || !m.shown) {
             machine.shown = true;
-            if let Err(error) = spawn::bound_log(&self.dir, id, config.max_log_bytes) {
+            if let Err(error) = spawn::bound_log(&self.dir, id, max_log_bytes) {
                 tracing::debug!(machine = %id, %error, "cannot bound a log");
             }
             match tags::read(&self.site, &machine.record.tags) {
@@ -94,7 +93,7 @@ impl Host {
 
     pub(crate) fn launch(
         &self,
-        config: &LocalConfig,
+        config: &ProcessConfig,
         spec: &LaunchSpec,
         token: &LaunchToken,
     ) -> Result<CloudId, ProviderError> {
@@ -127,7 +126,7 @@ impl Host {
         Ok(id)
     }
 
-    pub(crate) fn terminate(&self, config: &LocalConfig, id: &CloudId) -> Result<(), ProviderError> {
+    pub(crate) fn terminate(&self, config: &ProcessConfig, id: &CloudId) -> Result<(), ProviderError> {
         let mut machines = self.machines.lock();
         let Some(machine) = machines.get_mut(id) else { return Ok(()) };
         if matches!(machine.record.stage, Stage::Starting | Stage::Running) {
@@ -135,7 +134,7 @@ impl Host {
             // On a full disk it ends all the same. Whoever asked for that asks again after a restart.
             self.keep(&asked);
             machine.record = asked;
-            machine.kill_at = Some(Instant::now() + Duration::from_millis(config.stop_grace().0));
+            machine.kill_at = Some(Instant::now() + Duration::from_millis(config.stop_grace.0));
             machine.shown = true; // whoever ends it knows that it is there
         }
         Ok(())

@@ -1,20 +1,24 @@
 //! The trait in front of the host: what may block runs apart from the caller's threads.
 
-use crate::config::LocalConfig;
 use crate::host::Host;
 use crate::janitor::{self, Bell};
 use async_trait::async_trait;
+use ostler_config::ProcessConfig;
 use ostler_model::{CloudId, FailureClass, LaunchToken, Millis};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, Provider, ProviderError};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+/// A quiet raylet takes days to write this much to its log.
+const MAX_LOG_BYTES: u64 = 16 << 20;
+
 /// Machines that are processes of this host, see the [crate]. A clone is the same provider. Needs a Tokio runtime.
 #[derive(Debug, Clone)]
 pub struct LocalProvider {
-    config: Arc<LocalConfig>,
+    config: Arc<ProcessConfig>,
     host: Arc<Host>,
     bell: Bell,
+    max_log_bytes: u64,
 }
 
 impl LocalProvider {
@@ -22,33 +26,35 @@ impl LocalProvider {
     /// Waits up to 2 s for another Ostler that is just leaving. Dropping it leaves all machines as they are.
     ///
     /// # Errors
-    /// `OSTLER-P101` a knob is out of range, `OSTLER-P102` the state directory cannot be used, `OSTLER-P103`
+    /// `OSTLER-P102` the state directory cannot be used, `OSTLER-P103`
     /// another Ostler uses it, `OSTLER-P109` there is no `/proc`.
-    pub fn open(config: LocalConfig) -> Result<Self, ProviderError> {
+    pub fn open(config: ProcessConfig) -> Result<Self, ProviderError> {
         let host = Arc::new(Host::open(&config)?);
         let bell = janitor::hire(&host).map_err(|error| {
             let message =
                 format!("cannot start the thread that stops machines: {error}. Raise the limit on threads");
             ProviderError::new(FailureClass::OutOfCapacity, "OSTLER-P111", message)
         })?;
-        Ok(Self { config: Arc::new(config), host, bell })
+        Ok(Self { config: Arc::new(config), host, bell, max_log_bytes: MAX_LOG_BYTES })
+    }
+
+    /// Sets the size at which a machine's log moves to `….log.old` and starts again.
+    #[must_use]
+    pub fn with_max_log_bytes(self, max_log_bytes: u64) -> Self {
+        Self { max_log_bytes, ..self }
     }
 
     /// The same machines under changed settings. `self` keeps its own, for calls that are under way. `None`: the
     /// settings name another state directory, which has to be opened.
-    ///
-    /// # Errors
-    /// `OSTLER-P101` a setting is out of range.
-    pub fn reconfigured(&self, config: LocalConfig) -> Result<Option<Self>, ProviderError> {
-        config.check()?;
+    pub fn reconfigured(&self, config: ProcessConfig) -> Option<Self> {
         let same = config.state_dir == self.config.state_dir;
-        Ok(same.then(|| Self { config: Arc::new(config), ..self.clone() }))
+        same.then(|| Self { config: Arc::new(config), ..self.clone() })
     }
 
     /// A call that is dropped by its caller still runs to its end.
     async fn run<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&Host, &LocalConfig) -> Result<T, ProviderError> + Send + 'static,
+        work: impl FnOnce(&Host, &ProcessConfig) -> Result<T, ProviderError> + Send + 'static,
     ) -> Result<T, ProviderError> {
         let (host, config) = (self.host.clone(), self.config.clone());
         let done = tokio::task::spawn_blocking(move || work(&host, &config)).await;
@@ -69,13 +75,14 @@ impl Provider for LocalProvider {
             chooses_victims: false,
             answers_within: SLACK,
             appears_within: Millis(0),
-            gone_within: Millis(self.config.stop_grace().0 + SLACK.0),
+            gone_within: Millis(self.config.stop_grace.0 + SLACK.0),
             ..Capabilities::default()
         }
     }
 
     async fn list(&self) -> Result<Listing, ProviderError> {
-        self.run(Host::list).await
+        let max_log_bytes = self.max_log_bytes;
+        self.run(move |host, _| host.list(max_log_bytes)).await
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {

@@ -1,11 +1,11 @@
 //! Lists the machines of a state directory without taking it over, so another Ostler may be using it.
 
-use crate::config::LocalConfig;
 use crate::host::{boot, unseen, unusable};
 use crate::machine::Machine;
 use crate::processes::Table;
 use crate::record::Dir;
 use async_trait::async_trait;
+use ostler_config::ProcessConfig;
 use ostler_model::{CloudId, FailureClass, LaunchToken};
 use ostler_provider::{
     Capabilities, LaunchSpec, Listing, Problem, Provider, ProviderError, ServedPool, tags,
@@ -21,11 +21,9 @@ pub struct LocalReader {
 }
 
 impl LocalReader {
-    /// # Errors
-    /// `OSTLER-P101` if a setting is out of range.
-    pub fn open(config: LocalConfig) -> Result<Self, ProviderError> {
-        config.check()?;
-        Ok(Self { state_dir: config.state_dir })
+    /// Reads nothing yet.
+    pub fn new(config: &ProcessConfig) -> Self {
+        Self { state_dir: config.state_dir.clone() }
     }
 }
 

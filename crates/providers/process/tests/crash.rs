@@ -8,9 +8,11 @@
 mod common;
 
 use common::{Place, kill, list, spec, token, until, until_empty};
+use ostler_config::{Command as MachineCommand, ProcessConfig, provider_for_test};
 use ostler_model::CloudId;
 use ostler_provider::Provider;
-use ostler_provider_process::{LocalConfig, LocalProvider};
+use ostler_provider_process::LocalProvider;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -30,8 +32,8 @@ fn instance(round: u32, n: u32) -> String {
 #[tokio::test]
 async fn victim() {
     let Ok(order) = std::env::var(VICTIM) else { return };
-    let (round, config): (u32, LocalConfig) = serde_json::from_str(&order).expect("a good order");
-    let provider = LocalProvider::open(config).expect("the directory is free");
+    let (round, settings): (u32, Value) = serde_json::from_str(&order).expect("a good order");
+    let provider = LocalProvider::open(provider_for_test(settings)).expect("the directory is free");
     let old = list(&provider).await.instances;
     eprintln!("ready");
     for n in 0..MACHINES {
@@ -44,8 +46,12 @@ async fn victim() {
     std::future::pending::<()>().await;
 }
 
-fn start_victim(round: u32, config: &LocalConfig) -> Child {
-    let order = serde_json::to_string(&(round, config)).expect("JSON");
+fn start_victim(round: u32, config: &ProcessConfig) -> Child {
+    let Some(MachineCommand::Shell(command)) = &config.command else { panic!("not a shell command") };
+    let settings = json!({
+        "type": "process", "command": command, "state_dir": config.state_dir, "environment": config.environment.variables(),
+    });
+    let order = json!([round, settings]).to_string();
     let mut victim = Command::new(std::env::current_exe().expect("this program"))
         .args(["--exact", "victim", "--nocapture"])
         .env(VICTIM, order)
@@ -68,7 +74,7 @@ fn delay(round: u32) -> Duration {
 async fn killed_at_any_moment_nothing_leaks_and_nothing_is_doubled() {
     let mut place = Place::new(COMMAND);
     let born = place.path("born");
-    place.config.environment.0.insert("BORN".into(), born.display().to_string());
+    place.config.environment.0.insert("BORN".into(), born.to_string_lossy().into());
     let mut half_done = 0;
     for round in 0..ROUNDS {
         let mut victim = start_victim(round, &place.config);

@@ -4,9 +4,10 @@ mod common;
 
 use async_trait::async_trait;
 use common::{Place, kill, list, runs, spec, start_time, token, until, until_empty, until_file};
-use ostler_model::{CloudId, CloudPhase, FailureClass};
+use ostler_config::ProcessConfig;
+use ostler_model::{CloudId, CloudPhase, FailureClass, Millis};
 use ostler_provider::{LaunchSpec, Provider, conformance};
-use ostler_provider_process::{LocalConfig, LocalProvider, LocalReader};
+use ostler_provider_process::{LocalProvider, LocalReader};
 use serde_json::json;
 use std::process::{Child, Command};
 use std::sync::{Arc, Mutex};
@@ -89,7 +90,7 @@ async fn a_machine_may_end_gracefully() {
     let mut place = Place::new("");
     let (up, bye) = (place.path("up"), place.path("bye"));
     let text = format!("trap 'echo > {bye:?}; exit' TERM; echo > {up:?}; while :; do sleep 0.05; done");
-    place.config.command = Some(ostler_provider_process::Command::Shell(text));
+    place.config.command = Some(ostler_config::Command::Shell(text));
     let provider = place.open();
     let id = launch(&provider, "i").await;
     until_file(&up).await;
@@ -101,7 +102,7 @@ async fn a_machine_may_end_gracefully() {
 #[tokio::test]
 async fn a_machine_that_does_not_end_is_ended() {
     let mut place = Place::new("trap '' TERM; echo up; while :; do sleep 0.05; done");
-    place.config.stop_grace_s = 0.3;
+    place.config.stop_grace = Millis(300);
     let provider = place.open();
     let id = launch(&provider, "i").await;
     let log = place.config.state_dir.join(format!("logs/{id}.log"));
@@ -119,8 +120,8 @@ async fn a_machine_that_does_not_end_is_ended() {
 async fn an_end_is_carried_on_after_a_restart() {
     let mut place = Place::new("trap '' TERM; echo > \"$UP\"; while :; do sleep 0.05; done");
     let up = place.path("up");
-    place.config.environment.0.insert("UP".into(), up.display().to_string());
-    place.config.stop_grace_s = 0.5;
+    place.config.environment.0.insert("UP".into(), up.to_string_lossy().into());
+    place.config.stop_grace = Millis(500);
     let provider = place.open();
     let id = launch(&provider, "i").await;
     until_file(&up).await;
@@ -276,7 +277,7 @@ async fn launches_have_a_bound_and_tokens_a_form() {
 #[tokio::test]
 async fn a_reader_lists_the_machines_of_the_owner_and_of_nobody() {
     let place = Place::new(SLEEP);
-    let reader = LocalReader::open(place.config.clone()).expect("good settings");
+    let reader = LocalReader::new(&place.config);
     let listed = async || reader.list().await.expect("a listing").instances;
     assert_eq!((listed().await, reader.check(&[]).await), (vec![], vec![]));
 
@@ -287,8 +288,8 @@ async fn a_reader_lists_the_machines_of_the_owner_and_of_nobody() {
     kill("-KILL", place.first_process().await.0);
     until("the machine to be gone", async || listed().await.is_empty()).await;
 
-    let nowhere = LocalConfig { state_dir: "/dev/null/nothing".into(), ..place.config.clone() };
-    let problems = LocalReader::open(nowhere).expect("good settings").check(&[]).await;
+    let nowhere = ProcessConfig { state_dir: "/dev/null/nothing".into(), ..place.config.clone() };
+    let problems = LocalReader::new(&nowhere).check(&[]).await;
     assert_eq!(problems[0].error.code, "OSTLER-P102");
 }
 
@@ -300,15 +301,14 @@ async fn a_directory_has_one_owner() {
     assert_eq!(error.code, "OSTLER-P103");
     drop(provider);
     place.open();
-    let config = LocalConfig::new("/proc/nothing", ostler_provider_process::Command::Shell(SLEEP.into()));
+    let config = ProcessConfig { state_dir: "/proc/nothing".into(), ..place.config.clone() };
     assert_eq!(LocalProvider::open(config).expect_err("no directory").code, "OSTLER-P102");
 }
 
 #[tokio::test]
 async fn a_log_is_found_and_bounded() {
-    let mut place = Place::new("while :; do echo 0123456789; done");
-    place.config.max_log_bytes = 10_000;
-    let provider = place.open();
+    let place = Place::new("while :; do echo 0123456789; done");
+    let provider = place.open().with_max_log_bytes(10_000);
     let id = launch(&provider, "i").await;
     let details = provider.details(&id).expect("it is known");
     let log = std::path::PathBuf::from(details.rsplit_once("log ").expect(&details).1);
@@ -350,39 +350,21 @@ async fn secrets_reach_the_process_and_no_file() {
     assert!(!format!("{provider:?}").contains("a-secret"));
 }
 
-#[test]
-fn mistakes_of_the_configuration_are_named() {
-    let good = json!({"state_dir": "/tmp/x", "command": "run"});
-    assert!(LocalConfig::from_value(good.clone()).is_ok());
-    for (key, value, word) in [
-        ("comand", json!("x"), "comand"),
-        ("stop_grace_s", json!(-1), "stop_grace_s"),
-        ("stop_grace_s", json!("soon"), "soon"),
-        ("environment", json!({"": "x"}), "environment"),
-        ("state_dir", json!(null), "null"),
-    ] {
-        let mut bad = good.clone();
-        bad[key] = value;
-        let error = LocalConfig::from_value(bad).expect_err(key);
-        assert!(error.code == "OSTLER-P101" && error.message.contains(word), "{error}");
-    }
-}
-
 #[tokio::test]
 async fn changed_settings_keep_the_machines() {
     let place = Place::new("exec sleep 600");
     let provider = place.open();
     let old = launch(&provider, "old").await;
-    let changed = LocalConfig {
-        command: Some(ostler_provider_process::Command::Shell("exec sleep 500".into())),
+    let changed = ProcessConfig {
+        command: Some(ostler_config::Command::Shell("exec sleep 500".into())),
         ..place.config.clone()
     };
-    let provider = provider.reconfigured(changed).expect("valid settings").expect("the same directory");
+    let provider = provider.reconfigured(changed).expect("the same directory");
     let new = launch(&provider, "new").await;
     let listed: Vec<_> = list(&provider).await.instances.into_iter().map(|machine| machine.id).collect();
     assert_eq!(listed, [new, old]);
-    let elsewhere = LocalConfig { state_dir: place.path("elsewhere"), ..place.config.clone() };
-    assert!(provider.reconfigured(elsewhere).expect("valid settings").is_none());
+    let elsewhere = ProcessConfig { state_dir: place.path("elsewhere"), ..place.config.clone() };
+    assert!(provider.reconfigured(elsewhere).is_none());
 }
 
 #[tokio::test]
@@ -420,7 +402,7 @@ async fn machines_run_as_another_user() {
     until_empty(&provider).await;
 
     place.config.user = Some("nobody-at-all".into());
-    let provider = provider.reconfigured(place.config.clone()).expect("valid").expect("the same directory");
+    let provider = provider.reconfigured(place.config.clone()).expect("the same directory");
     let error = provider.launch(&spec("j"), &token(&spec("j"))).await.expect_err("there is no such user");
     assert_eq!(error.code, "OSTLER-P113");
 }

@@ -6,7 +6,7 @@
 //! begin the same launch. Once the launch has succeeded, the machine's id is stored next to the log.
 
 use crate::ProviderError;
-use ostler_model::{CloudId, FailureClass, LaunchToken, Millis};
+use ostler_model::{Access, CloudId, FailureClass, LaunchToken, Millis};
 use parking_lot::Mutex;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{ErrorKind, Write};
@@ -20,6 +20,11 @@ const REMEMBERED: Duration = Duration::from_secs(7 * 24 * 3600);
 const CLEANUP: Duration = Duration::from_secs(3600);
 /// A log that is larger is emptied before the next call.
 const LOG_MAX: u64 = 1 << 20;
+
+/// Where a provider keeps its files. The logs and scripts of a read-only one stay apart from those of a live Ostler.
+pub fn own_dir(state_dir: &Path, access: Access) -> PathBuf {
+    if access.may_write() { state_dir.to_owned() } else { state_dir.join("read-only") }
+}
 
 /// The launches of one provider.
 #[derive(Debug)]

@@ -1,6 +1,7 @@
 //! The Python process: started when it is needed, and again after it has ended or hangs.
 
 use crate::map::{Answer, Complaint, refusal};
+use ostler_config::RayNodesConfig;
 use ostler_model::{Access, FailureClass};
 use ostler_provider::{ProviderError, last_line};
 use parking_lot::Mutex;
@@ -226,9 +227,9 @@ fn shebang(script: &Path) -> Option<String> {
 }
 
 impl Bridge {
-    pub(crate) fn new(config: &crate::RayNodesConfig) -> Self {
+    pub(crate) fn new(config: &RayNodesConfig, access: Access) -> Self {
         let timeout = Duration::from_millis(config.timeout.0);
-        let mut provider = config.provider.clone();
+        let mut provider = config.provider.0.clone();
         if let Some(settings) = provider.as_object_mut().filter(|settings| settings["type"] != "external") {
             // By default, clouds stop machines instead of terminating them, and start them again for another launch.
             settings.insert("cache_stopped_nodes".to_owned(), json!(false));
@@ -240,9 +241,9 @@ impl Bridge {
                 "creating": config.state_dir.join("creating.lock"),
                 "timeout": timeout.as_secs(),
             }),
-            access: config.access,
+            access,
             python: config.python.clone(),
-            environment: config.environment.clone(),
+            environment: config.environment.variables(),
             dir: config.state_dir.clone(),
             timeout,
             has_listed: AtomicBool::new(false),

@@ -4,14 +4,15 @@ use crate::map::{self, Machine};
 use crate::memory::{Memory, Tags};
 use crate::process::Bridge;
 use async_trait::async_trait;
-use ostler_install::{Host, Installer, Job, Login, Recipe, Ssh};
+use ostler_config::RayNodesConfig;
+use ostler_install::{Host, HostKeys, Installer, Job, Recipe, Ssh};
 use ostler_model::{Access, CloudId, FailureClass, InstanceId, LaunchToken, Millis};
-use ostler_provider::launches::{Attempt, Launches, complete};
+use ostler_provider::launches::{Attempt, Launches, complete, own_dir};
 use ostler_provider::{
     Capabilities, DryRun, LaunchSpec, Listing, Provider, ProviderError, ServedPool, tags, variables,
 };
 use parking_lot::Mutex;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::os::unix::fs::DirBuilderExt;
@@ -24,41 +25,13 @@ use tokio::task::JoinSet;
 /// A machine may take this long until it can be logged in to, as with Ray.
 const BOOT: Duration = Duration::from_secs(900);
 
-/// Which node provider to use, and how machines join.
-#[derive(Clone)]
-pub struct RayNodesConfig {
-    /// Tells the machines of several Ostlers apart that use the same cluster name.
-    pub site: String,
-    /// The `provider` section of a cluster file. May hold secrets.
-    pub provider: Value,
-    /// The name of the cluster, by which the node provider knows its machines.
-    pub cluster_name: String,
-    /// The Python that has Ray; `None`: the one that `ray` runs with.
-    pub python: Option<String>,
-    /// Added to Ostler's own environment.
-    pub environment: BTreeMap<String, String>,
-    /// How to log in to machines; `None`: they join by themselves.
-    pub login: Option<Login>,
-    /// Remembers launches, and keeps logs.
-    pub state_dir: PathBuf,
-    /// A call that takes longer has failed.
-    pub timeout: Millis,
-    /// A new machine is listed within this time.
-    pub appears_within: Millis,
-    /// A terminated machine has left the list within this time.
-    pub gone_within: Millis,
-    /// Also list the workers that Ray's own autoscaler launched under this cluster name.
-    pub lists_rays_workers: bool,
-    /// A read-only provider only lists and checks.
-    pub access: Access,
-}
-
 /// Machines from a node provider of Ray.
 #[derive(Clone)]
 pub struct RayNodesProvider(pub(crate) Arc<Inner>);
 
 pub(crate) struct Inner {
     pub(crate) config: RayNodesConfig,
+    lists_rays_workers: bool,
     bridge: Bridge,
     launches: Launches,
     pub(crate) memory: Memory,
@@ -68,40 +41,48 @@ pub(crate) struct Inner {
     seen: Mutex<BTreeMap<CloudId, Vec<String>>>,
 }
 
-impl fmt::Debug for RayNodesConfig {
-    /// Without what may be secret.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RayNodesConfig").field("cluster_name", &self.cluster_name).finish_non_exhaustive()
-    }
-}
-
 impl fmt::Debug for RayNodesProvider {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RayNodesProvider").field("config", &self.0.config).finish_non_exhaustive()
+        f.debug_struct("RayNodesProvider")
+            .field("cluster_name", &self.0.config.cluster_name)
+            .finish_non_exhaustive()
     }
 }
 
 impl RayNodesProvider {
     /// Prepares the state directory. Python is started by the first call.
     ///
+    /// With `lists_rays_workers`, the list includes the workers that Ray's own autoscaler launched under this cluster name.
+    ///
     /// # Errors
     /// `OSTLER-P401` or `OSTLER-P727`: the state directory cannot be used.
-    pub fn open(config: RayNodesConfig) -> Result<Self, ProviderError> {
+    pub fn open(
+        mut config: RayNodesConfig,
+        lists_rays_workers: bool,
+        access: Access,
+    ) -> Result<Self, ProviderError> {
+        config.state_dir = own_dir(&config.state_dir, access);
+
         // What node providers print may hold secrets.
         let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&config.state_dir);
         made.map_err(|error| {
             let message = format!("cannot use {}: {error}", config.state_dir.display());
             ProviderError::new(FailureClass::Permanent, "OSTLER-P401", message)
         })?;
-        let installer = config
-            .login
-            .clone()
-            .map(|login| Installer::open(Ssh::new(login), config.state_dir.join("install"), BOOT));
+
+        let joins_by_itself = config.provider.0["disable_node_updaters"] == true;
+        let installer = if joins_by_itself {
+            None
+        } else {
+            let ssh = Ssh::new(config.login.clone(), HostKeys::Any);
+            Some(Installer::open(ssh, config.state_dir.join("install"), BOOT)?)
+        };
         Ok(Self(Arc::new(Inner {
-            bridge: Bridge::new(&config),
+            lists_rays_workers,
+            bridge: Bridge::new(&config, access),
             launches: Launches::open(&config.state_dir)?,
             memory: Memory::open(config.state_dir.join("tags.json")),
-            installer: installer.transpose()?,
+            installer,
             pools: Mutex::default(),
             seen: Mutex::default(),
             config,
@@ -210,7 +191,7 @@ impl Inner {
         let (mut listing, mut seen) = (Listing::default(), BTreeMap::new());
         for machine in machines {
             let (remembered, addresses) = (self.memory.tags(&machine.id), machine.addresses());
-            let is_unknown = remembered.is_none() && self.config.lists_rays_workers;
+            let is_unknown = remembered.is_none() && self.lists_rays_workers;
             let assumed = self.tags_for_rays(&machine, || "".into()).filter(|_| is_unknown);
             let is_launched = assumed.is_none();
             match machine.read(&self.config.site, remembered.or(assumed)) {

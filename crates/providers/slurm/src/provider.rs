@@ -2,37 +2,18 @@
 
 use crate::map::{self, Job};
 use crate::slurm::{Slurm, Submitted};
-use crate::submission::{Submission, Template, submission};
+use crate::submission::{Submission, submission};
 use async_trait::async_trait;
+use ostler_config::SlurmConfig;
 use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis};
 use ostler_provider::{Capabilities, DryRun, LaunchSpec, Listing, Provider, ProviderError, now};
 use parking_lot::RwLock;
-use std::path::PathBuf;
+use std::fmt;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::Mutex;
 
-/// Which jobs are ours, and how they are submitted.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SlurmConfig {
-    /// Tells the jobs of several Ostlers apart.
-    pub site: String,
-    /// What all pools have in common.
-    pub template: Template,
-    /// Where jobs run, and where their output goes.
-    pub working_dir: PathBuf,
-    /// The cluster's `slurm.conf`, unless it is the usual one.
-    pub conf_file: Option<PathBuf>,
-    /// How long before its time limit the end of a job is announced.
-    pub end_notice: Millis,
-    /// How long one of Slurm's commands may take.
-    pub timeout: Millis,
-    /// A cancelled job has ended within this time.
-    pub gone_within: Millis,
-}
-
 /// Machines that are Slurm jobs.
-#[derive(Debug)]
 pub struct SlurmProvider {
     config: SlurmConfig,
     slurm: Slurm,
@@ -40,6 +21,13 @@ pub struct SlurmProvider {
     newest: Mutex<Option<(Instant, Arc<Queue>)>>,
     /// The same for those who cannot wait.
     known: RwLock<Arc<Queue>>,
+}
+
+impl fmt::Debug for SlurmProvider {
+    /// Without the command, which may hold secrets.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SlurmProvider").field("site", &self.config.site).finish_non_exhaustive()
+    }
 }
 
 #[derive(Debug, Default)]
@@ -140,7 +128,7 @@ impl Provider for SlurmProvider {
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
-        let submission = submission(&self.config.site, &self.config.template, spec, token)?;
+        let submission = submission(&self.config, spec, token)?;
         let job = match self.submitted(token).await? {
             Some(job) => job,
             None => {
@@ -189,7 +177,7 @@ impl Provider for SlurmProvider {
 
     async fn dry_run(&self, spec: &LaunchSpec) -> Result<DryRun, ProviderError> {
         let token = LaunchToken::of(&spec.instance, spec.attempt);
-        self.slurm.dry_run(&submission(&self.config.site, &self.config.template, spec, &token)?).await?;
+        self.slurm.dry_run(&submission(&self.config, spec, &token)?).await?;
         Ok(DryRun::Passed)
     }
 

@@ -1,45 +1,10 @@
 //! How a machine is submitted as a job. Pure.
 
 use crate::map::last_line;
+use ostler_config::{Command, SlurmConfig, SlurmTemplate};
 use ostler_model::{CloudId, FailureClass, LaunchToken, Quantity};
 use ostler_provider::{LaunchSpec, ProviderError, quote, tags, variables};
-use serde::Deserialize;
 use std::collections::BTreeMap;
-
-/// How the jobs of a pool are submitted. What a pool sets comes after what its provider sets.
-#[derive(Clone, Default, PartialEq, Eq, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct Template {
-    /// What the job runs.
-    pub command: Option<Command>,
-    /// Where it may run, the preferred partition first.
-    pub partitions: Vec<String>,
-    /// Other options of `sbatch`.
-    pub options: Vec<String>,
-    /// Variables for the job.
-    pub environment: BTreeMap<String, String>,
-}
-
-impl std::fmt::Debug for Template {
-    /// Only the names of the variables: their values may be secrets.
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let names = self.environment.keys().collect::<Vec<_>>();
-        f.debug_struct("Template")
-            .field("options", &self.options)
-            .field("environment", &names)
-            .finish_non_exhaustive()
-    }
-}
-
-/// A text for the shell, or a program with its arguments.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(untagged)]
-pub enum Command {
-    /// For `/bin/sh`.
-    Shell(String),
-    /// Without a shell.
-    Words(Vec<String>),
-}
 
 /// What `sbatch` is called with.
 pub(crate) struct Submission {
@@ -56,12 +21,13 @@ impl std::fmt::Debug for Submission {
     }
 }
 
+/// The job of one launch. What a pool sets comes after what its provider sets.
 pub(crate) fn submission(
-    site: &str,
-    general: &Template,
+    general: &SlurmConfig,
     spec: &LaunchSpec,
     token: &LaunchToken,
 ) -> Result<Submission, ProviderError> {
+    let site = &general.site;
     let tags = tags::write(site, spec, token)?;
     let own = template(spec)?;
     let command = own.command.as_ref().or(general.command.as_ref());
@@ -75,13 +41,13 @@ pub(crate) fn submission(
         "--nodes=1".to_owned(),
         "--ntasks=1".to_owned(),
     ];
-    let given: Vec<String> = general.options.iter().chain(&own.options).cloned().collect();
+    let given: Vec<String> = general.options.iter().chain(&own.options).map(ToString::to_string).collect();
     options.extend(resources(spec, &given));
     options.extend(given);
     // Without these, Ray would size its node by the whole host and not by the job.
     let mut environment = variables::for_installation(&CloudId::new(""), spec, token);
-    environment.extend(general.environment.clone());
-    environment.extend(own.environment);
+    environment.extend(general.environment.variables());
+    environment.extend(own.environment.variables());
     environment.extend(spec.environment.clone());
     // The id is known only once the job has been submitted, see `script`.
     environment.extend(variables::of(&CloudId::new(""), spec, token));
@@ -94,9 +60,9 @@ fn job_name(site: &str, token: &LaunchToken) -> String {
     format!("{token}@{site}")
 }
 
-fn template(spec: &LaunchSpec) -> Result<Template, ProviderError> {
+fn template(spec: &LaunchSpec) -> Result<SlurmTemplate, ProviderError> {
     if spec.template.is_null() {
-        return Ok(Template::default());
+        return Ok(SlurmTemplate::default());
     }
     serde_json::from_value(spec.template.clone())
         .map_err(|error| invalid(format!("pool {}: `template`: {error}", spec.pool)))
@@ -171,6 +137,7 @@ pub(crate) fn submit_error(text: &str) -> ProviderError {
 pub(crate) mod tests {
     use super::*;
     use expect_test::expect;
+    use ostler_config::provider_for_test;
     use ostler_provider::ServedPool;
     use serde_json::{Value, json};
 
@@ -185,19 +152,16 @@ pub(crate) mod tests {
         }
     }
 
-    fn general() -> Template {
-        Template {
-            command: Some(Command::Shell("work".into())),
-            partitions: vec!["a".into(), "b".into()],
-            options: vec!["--time=60".into()],
-            environment: BTreeMap::new(),
-        }
+    fn general() -> SlurmConfig {
+        provider_for_test(
+            "{type: slurm, site: here, command: work, partitions: [a, b], options: [--time=60]}",
+        )
     }
 
     #[test]
     fn a_machine_becomes_a_job() {
         let template = json!({"command": ["run", "it's"], "options": ["--time=9"]});
-        let job = submission("here", &general(), &spec(template), &"i.1".into()).expect("it is valid");
+        let job = submission(&general(), &spec(template), &"i.1".into()).expect("it is valid");
         expect![[r#"
             --job-name=i.1@here
             --comment={"ostler-attempt":"1","ostler-instance":"i","ostler-kind":"worker","ostler-pool":"p","ostler-site":"here","ostler-token":"i.1","ostler-workload":"w"}
@@ -222,7 +186,8 @@ pub(crate) mod tests {
     #[test]
     fn mistakes_of_a_template_are_named() {
         let error = |template| {
-            submission("here", &Template::default(), &spec(template), &"i.1".into()).expect_err("a mistake")
+            submission(&provider_for_test("{type: slurm}"), &spec(template), &"i.1".into())
+                .expect_err("a mistake")
         };
         let nothing =
             "pool p: there is nothing to run: set `command` in the provider or the pool [OSTLER-P801]";

@@ -9,6 +9,7 @@ use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const SCRIPT: &str = include_str!("host.sh");
@@ -43,7 +44,7 @@ pub(crate) struct State {
 }
 
 /// Hosts that are no longer `configured` but have a machine, by the records in `dir`.
-pub(crate) fn left_out(dir: &Path, configured: &[String]) -> BTreeSet<String> {
+pub(crate) fn left_out(dir: &Path, configured: &[Arc<str>]) -> BTreeSet<String> {
     let files = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let record = |file: DirEntry| serde_json::from_slice::<Record>(&std::fs::read(file.path()).ok()?).ok();
     // In records of earlier releases, the id is `TOKEN@HOST`, or only `HOST` for a worker that was taken over from Ray's autoscaler.
@@ -51,7 +52,11 @@ pub(crate) fn left_out(dir: &Path, configured: &[String]) -> BTreeSet<String> {
         let id = record.claim.id.as_str();
         record.host.unwrap_or_else(|| id.split_once('@').map_or(id, |(_, host)| host).to_owned())
     };
-    files.filter_map(record).map(host).filter(|name| !configured.contains(name)).collect()
+    files
+        .filter_map(record)
+        .map(host)
+        .filter(|name| configured.iter().all(|other| **other == **name))
+        .collect()
 }
 
 /// One host.

@@ -5,7 +5,8 @@ use crate::map::{Claim, Record};
 use crate::occupants::stops_ray;
 use crate::sharing::{Owner, ask_for_one, priority};
 use async_trait::async_trait;
-use ostler_install::{Installer, Job, Login, Recipe, Ssh};
+use ostler_config::SshConfig;
+use ostler_install::{HostKeys, Installer, Job, Recipe, Ssh};
 use ostler_model::{Access, CloudId, FailureClass, LaunchToken, Millis, NodeId, OfferingId, WorkloadId};
 use ostler_provider::launches::{Launches, complete};
 use ostler_provider::{
@@ -29,23 +30,6 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// How long a call may take: a few operations on a host, and what waits in front of them.
 const ANSWERS_WITHIN: Millis = Millis::secs(60);
 
-/// Which hosts, and how to use them.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SshConfig {
-    /// Tells the machines of several Ostlers apart that use the same hosts.
-    pub site: String,
-    /// `HOST`, `USER@HOST` or `HOST:PORT`, in the order in which they are used.
-    pub hosts: Vec<String>,
-    /// How to log in.
-    pub login: Login,
-    /// How long programs may take to stop after SIGTERM before they get SIGKILL.
-    pub stop_grace: Millis,
-    /// Remembers launches, and keeps logs.
-    pub state_dir: PathBuf,
-    /// A read-only provider changes neither the hosts nor the records of who uses them.
-    pub access: Access,
-}
-
 /// Hosts of your own.
 #[derive(Debug, Clone)]
 pub struct SshProvider(pub(crate) Arc<Inner>);
@@ -53,6 +37,8 @@ pub struct SshProvider(pub(crate) Arc<Inner>);
 #[derive(Debug)]
 pub(crate) struct Inner {
     pub(crate) config: SshConfig,
+    /// A read-only provider changes neither the hosts nor the records of who uses them.
+    access: Access,
     /// Those of the configuration, and then those that have left it and still have a machine.
     pub(crate) spots: Vec<Arc<Spot>>,
     pub(crate) installer: Arc<Installer>,
@@ -68,9 +54,9 @@ impl SshProvider {
     ///
     /// # Errors
     /// `OSTLER-P401` or `OSTLER-P727`: the state directory cannot be used. `OSTLER-P729`: a host's name is not valid.
-    pub fn open(config: SshConfig) -> Result<Self, ProviderError> {
-        let installer =
-            Installer::open(Ssh::new(config.login.clone()), config.state_dir.join("install"), BOOT)?;
+    pub fn open(config: SshConfig, access: Access) -> Result<Self, ProviderError> {
+        let ssh = Ssh::new(config.login.clone(), HostKeys::Known(config.state_dir.join("known_hosts")));
+        let installer = Installer::open(ssh, config.state_dir.join("install"), BOOT)?;
         let launches = Launches::open(&config.state_dir)?;
         let dir = config.state_dir.join("hosts");
         std::fs::create_dir_all(&dir).map_err(|error| {
@@ -81,13 +67,15 @@ impl SshProvider {
         let spots = config
             .hosts
             .iter()
-            .chain(&left_out)
-            .map(|name| Spot::open(name, &dir, config.access).map(Arc::new));
+            .map(|name| &**name)
+            .chain(left_out.iter().map(String::as_str))
+            .map(|name| Spot::open(name, &dir, access).map(Arc::new));
         let spots = spots.collect::<Result<_, _>>()?;
         let looks = Arc::new(Semaphore::new(LOOKS));
         let (installer, pools) = (Arc::new(installer), RwLock::default());
         Ok(Self(Arc::new(Inner {
             config,
+            access,
             spots,
             installer,
             launches,
@@ -122,7 +110,7 @@ impl Provider for SshProvider {
     }
 
     async fn list(&self) -> Result<Listing, ProviderError> {
-        if self.0.config.access.may_write() {
+        if self.0.access.may_write() {
             self.0.launches.forget_old();
         }
         self.0.look(Spot::is_due).await;
@@ -249,7 +237,9 @@ impl Inner {
         let pools = self.pools.read();
         let stops_ray = pools.iter().any(|pool| self.is_allowed(pool, spot) && stops_ray(&pool.template));
         let state = spot.state();
-        let is_unclaimed = state.record.is_none() && !state.taken && self.config.hosts.contains(&spot.name);
+        let is_unclaimed = state.record.is_none()
+            && !state.taken
+            && self.config.hosts.iter().any(|name| **name == spot.name);
         let worker = state.stranger(None, stops_ray).filter(|_| is_unclaimed)?;
         Some(format!(
             "host {} is not used, because {worker} runs there. Stop that, or remove the host from the configuration",

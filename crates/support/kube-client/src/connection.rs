@@ -6,6 +6,7 @@ use crate::{proxy, read_only};
 use kube::client::ClientBuilder;
 use kube::config::Kubeconfig;
 use kube::{Client, Config};
+use ostler_config::KubeConnection;
 use ostler_model::Access;
 use std::fmt::Display;
 use std::path::PathBuf;
@@ -26,6 +27,12 @@ pub struct Connection {
 }
 
 impl Connection {
+    /// The connection that the configuration describes.
+    pub fn new(settings: &KubeConnection, access: Access) -> Self {
+        let KubeConnection { kubeconfig, context } = settings.clone();
+        Self { kubeconfig, context, access }
+    }
+
     /// Reads and writes through the current context of a kubeconfig.
     pub fn read_write(kubeconfig: impl Into<PathBuf>) -> Self {
         Self { kubeconfig: Some(kubeconfig.into()), context: None, access: Access::ReadWrite }

@@ -1,8 +1,8 @@
 //! Where the GCS is and how we speak to it.
 
 use crate::auth::TokenSource;
+use ostler_config::RayTls;
 use ostler_model::Access;
-use std::path::PathBuf;
 use std::time::Duration;
 
 /// The largest state that is accepted. A node is about 1 KB in it, so this is far beyond what Ray can run; it is
@@ -16,8 +16,8 @@ pub struct Config {
     pub address: String,
     /// Where the cluster's token comes from.
     pub token: TokenSource,
-    /// Certificates, if the cluster encrypts its connections.
-    pub tls: Option<Tls>,
+    /// Certificates, if the cluster encrypts its connections. They are read anew for each connection, so that renewed ones are used.
+    pub tls: Option<RayTls>,
     /// A call that takes longer has failed, and gets a new connection the next time.
     pub call_timeout: Duration,
     /// A client that may write announces itself as the cluster's autoscaler. A read-only one leaves no trace.
@@ -33,17 +33,6 @@ pub struct Config {
     pub owner: Option<String>,
     /// Where Ray's own autoscaler serves its metrics on the head.
     pub monitor_port: u16,
-}
-
-/// Certificates of a cluster with `RAY_USE_TLS`. They are read anew for each connection, so that renewed ones are used.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Tls {
-    /// PEM file with the authorities.
-    pub ca: PathBuf,
-    /// PEM file with our own certificate.
-    pub certificate: PathBuf,
-    /// PEM file with its private key.
-    pub key: PathBuf,
 }
 
 impl Config {

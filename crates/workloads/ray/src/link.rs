@@ -2,13 +2,14 @@
 //! behind it is another one.
 
 use crate::auth::Credentials;
-use crate::config::{Config, Tls};
+use crate::config::Config;
 use crate::error::{
     denied, explain, is_connection_trouble, is_wrong_cluster, permanent, timed_out, transient,
 };
 use crate::greeting::{self, Greeting};
 use crate::proto::autoscaler::ClusterConfig;
 use crate::transport::Transport;
+use ostler_config::RayTls;
 use ostler_model::{Backoff, Millis};
 use ostler_workload::WorkloadError;
 use std::path::Path;
@@ -235,13 +236,13 @@ pub(crate) fn channel(config: &Config) -> Result<Channel, WorkloadError> {
     Ok(endpoint.connect_timeout(config.call_timeout).tcp_nodelay(true).connect_lazy())
 }
 
-fn certificates(tls: &Tls) -> Result<ClientTlsConfig, WorkloadError> {
+fn certificates(tls: &RayTls) -> Result<ClientTlsConfig, WorkloadError> {
     let read = |path: &Path| {
         std::fs::read(path)
             .map_err(|error| denied("ray.tls", format!("cannot read {}: {error}", path.display())))
     };
-    let identity = Identity::from_pem(read(&tls.certificate)?, read(&tls.key)?);
-    Ok(ClientTlsConfig::new().ca_certificate(Certificate::from_pem(read(&tls.ca)?)).identity(identity))
+    let identity = Identity::from_pem(read(&tls.cert_file)?, read(&tls.key_file)?);
+    Ok(ClientTlsConfig::new().ca_certificate(Certificate::from_pem(read(&tls.ca_file)?)).identity(identity))
 }
 
 /// An error with its cause.

@@ -1,9 +1,10 @@
 use super::cloud::{Cloud, Running};
 use async_trait::async_trait;
-use ostler_model::{CloudId, FailureClass, LaunchToken, Millis, Price};
+use ostler_config::provider_for_test;
+use ostler_model::{Access, CloudId, FailureClass, LaunchToken, Millis, Price};
 use ostler_provider::conformance::Disturbance;
 use ostler_provider::{LaunchSpec, Offer, Provider, ProviderError, ServedPool, conformance};
-use ostler_provider_aws::{AwsConfig, AwsProvider, Template};
+use ostler_provider_aws::AwsProvider;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,17 +27,10 @@ pub(crate) async fn launch(
 
 impl Cloud {
     pub(crate) fn provider(&self, site: &str) -> AwsProvider {
-        let opened = AwsProvider::open(AwsConfig {
-            access: ostler_model::Access::ReadWrite,
-            site: site.into(),
-            region: "us-west-2".into(),
-            endpoint: Some(self.url.clone()),
-            profile: None,
-            prices_file: None,
-            catalogue: Default::default(),
-            template: Template { image: Some(self.image.clone()), ..Template::default() },
-        });
-        opened.expect("a good configuration")
+        let config = provider_for_test(json!({
+            "type": "aws", "site": site, "region": "us-west-2", "endpoint": self.url, "image": self.image,
+        }));
+        AwsProvider::open(config, Access::ReadWrite).expect("a good configuration")
     }
 }
 

@@ -3,9 +3,10 @@
 use super::stand_in_group::Group;
 use axum::extract::State;
 use axum::http::StatusCode;
-use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken};
+use ostler_config::provider_for_test;
+use ostler_model::{Access, CloudId, CloudPhase, FailureClass, LaunchToken};
 use ostler_provider::{LaunchSpec, Provider, ProviderError, ServedPool};
-use ostler_provider_aws::{AwsConfig, AwsProvider, Template};
+use ostler_provider_aws::AwsProvider;
 use serde_json::json;
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -37,22 +38,14 @@ impl Place {
             }
         };
         let socket = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let endpoint = Some(format!("http://{}", socket.local_addr().expect("an address")));
+        let endpoint = format!("http://{}", socket.local_addr().expect("an address"));
         tokio::spawn(
             axum::serve(socket, axum::Router::new().fallback(answer).with_state(group.clone())).into_future(),
         );
-        let (site, region, template) = ("ours".into(), "us-west-2".into(), Template::default());
-        let provider = AwsProvider::open(AwsConfig {
-            access: ostler_model::Access::ReadWrite,
-            site,
-            region,
-            endpoint,
-            profile: None,
-            prices_file: None,
-            catalogue: Default::default(),
-            template,
-        });
-        let provider = provider.expect("a good configuration");
+        let config = provider_for_test(format!(
+            "{{type: aws, site: ours, region: us-west-2, endpoint: '{endpoint}'}}"
+        ));
+        let provider = AwsProvider::open(config, Access::ReadWrite).expect("a good configuration");
         provider.configure(&[pool()]).expect("a good pool");
         Self { group, provider }
     }

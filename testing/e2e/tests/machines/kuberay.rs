@@ -4,10 +4,10 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams, Patch, PatchParams};
 use kube::core::GroupVersionKind;
-use ostler_kube_client::Connection;
-use ostler_model::LaunchToken;
+use ostler_config::provider_for_test;
+use ostler_model::{Access, LaunchToken};
 use ostler_provider::{LaunchSpec, Provider, ServedPool};
-use ostler_provider_kuberay::{KubeRayConfig, KubeRayProvider, Marking};
+use ostler_provider_kuberay::KubeRayProvider;
 use ostler_provider_kwok::{KwokProvider, NodeSpec};
 use ostler_testkit::kube::{Controller, Lab, wait_until};
 use serde_json::{Value, json};
@@ -50,15 +50,10 @@ async fn the_operator_deletes_only_the_workers_that_are_named() {
         String::from_utf8_lossy(&done.stdout).into_owned()
     };
 
-    let connection = Connection::read_write(lab.kubeconfig());
-    let config = KubeRayConfig {
-        connection,
-        namespace: "default".into(),
-        cluster: "demo".into(),
-        give_up_after: None,
-        marking: Marking::Off,
-    };
-    let provider = KubeRayProvider::open(config).expect("a good configuration");
+    let config = provider_for_test(json!({
+        "type": "kuberay", "kubeconfig": lab.kubeconfig(), "cluster": "demo", "give_up_after": "never", "mark_busy": false,
+    }));
+    let provider = KubeRayProvider::open(config, Access::ReadWrite).expect("a good configuration");
     let pool = ServedPool { workload: "demo".into(), pool: "small".into(), template: Value::Null };
     provider.configure(std::slice::from_ref(&pool)).expect("a good pool");
     conflicts_are_retried(&lab, &provider).await;

@@ -8,11 +8,11 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, DynamicObject, ListParams};
 use kube::core::{ApiResource, GroupVersionKind};
 use kube::{Client, ResourceExt};
-use ostler_kube_client::Connection;
-use ostler_model::{CloudId, FailureClass, Labels, LaunchToken, Millis, Quantity};
+use ostler_config::provider_for_test;
+use ostler_model::{Access, CloudId, FailureClass, Labels, LaunchToken, Millis, Quantity};
 use ostler_provider::{LaunchSpec, Provider, ServedPool, conformance};
 use ostler_provider_kwok::{KwokProvider, SITE};
-use ostler_provider_nodeclaims::{NodeClaimsConfig, NodeClaimsProvider};
+use ostler_provider_nodeclaims::NodeClaimsProvider;
 use ostler_testkit::kube::{Controller, Lab, wait_until};
 use ostler_testkit::last_lines;
 use ostler_testkit::project;
@@ -69,9 +69,9 @@ impl Cluster {
     }
 
     fn provider(&self, site: &str) -> NodeClaimsProvider {
-        let connection = Connection::read_write(self.account.clone());
-        let config = NodeClaimsConfig { site: site.into(), connection, patience: Duration::from_secs(45) };
-        NodeClaimsProvider::open(config).expect("a good configuration")
+        let config =
+            provider_for_test(json!({"type": "nodeclaims", "site": site, "kubeconfig": self.account}));
+        NodeClaimsProvider::open(config, Access::ReadWrite).expect("a good configuration")
     }
 
     async fn claims(&self) -> BTreeSet<String> {
@@ -188,9 +188,7 @@ async fn nodeclaims_keep_the_contract() {
 
 async fn claims_do_not_pile_up_while_karpenter_is_down(cluster: &Cluster) {
     cluster.karpenter().kill();
-    let connection = Connection::read_write(cluster.account.clone());
-    let config = NodeClaimsConfig { site: "ours".into(), connection, patience: Duration::ZERO };
-    let provider = NodeClaimsProvider::open(config).expect("a good configuration");
+    let provider = cluster.provider("ours").with_patience(Duration::ZERO);
     let launch = async |provider: &NodeClaimsProvider, attempt| {
         let spec = LaunchSpec { attempt, ..spec("waits", "default") };
         let answer = provider.launch(&spec, &LaunchToken::of(&spec.instance, attempt)).await;

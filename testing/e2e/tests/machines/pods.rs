@@ -7,12 +7,12 @@ use k8s_openapi::api::core::v1::{ConfigMap, Pod, ServiceAccount};
 use kube::api::{Api, DynamicObject, ListParams, PostParams};
 use kube::core::{ApiResource, GroupVersionKind};
 use kube::{Client, ResourceExt};
-use ostler_kube_client::Connection;
-use ostler_model::{CloudId, FailureClass, LaunchToken, Millis};
+use ostler_config::{PodsConfig, provider_for_test};
+use ostler_model::{Access, CloudId, FailureClass, LaunchToken, Millis};
 use ostler_polars_scheduler::{Answer, Call};
 use ostler_provider::{LaunchSpec, Provider, ProviderError, ServedPool, conformance};
 use ostler_provider_kwok::{KwokProvider, NodeSpec};
-use ostler_provider_pods::{PodsConfig, PodsProvider};
+use ostler_provider_pods::PodsProvider;
 use ostler_testkit::kube::{Lab, wait_until};
 use ostler_testkit::polars::Client as Scheduler;
 use ostler_testkit::ports::free_address;
@@ -101,10 +101,11 @@ impl Cluster {
     }
 
     fn provider(&self, site: &str, start_timeout: Millis) -> PodsProvider {
-        let connection = Connection::read_write(self.account.clone());
-        let namespace = Some(self.namespace.to_owned());
-        let config = PodsConfig { site: site.into(), connection, namespace, start_timeout };
-        PodsProvider::open(config).expect("a good configuration")
+        let config = provider_for_test(json!({
+            "type": "pods", "site": site, "kubeconfig": self.account, "namespace": self.namespace,
+        }));
+        PodsProvider::open(PodsConfig { start_timeout, ..config }, Access::ReadWrite)
+            .expect("a good configuration")
     }
 }
 

@@ -1,7 +1,8 @@
 //! A Slurm of our own on loopback: a controller and four nodes, with their own keys, ports and directories.
 
-use ostler_model::Millis;
-use ostler_provider_slurm::{Command as JobCommand, SlurmConfig, SlurmProvider, Template};
+use ostler_config::provider_for_test;
+use ostler_provider_slurm::SlurmProvider;
+use serde_json::json;
 use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -107,23 +108,11 @@ impl Lab {
         logs.filter_map(|path| fs::read_to_string(path).ok()).collect()
     }
 
-    pub(crate) fn config(&self, site: &str) -> SlurmConfig {
-        SlurmConfig {
-            site: site.into(),
-            template: Template {
-                command: Some(JobCommand::Shell("exec sleep 600".into())),
-                ..Template::default()
-            },
-            working_dir: self.dir.path().into(),
-            conf_file: Some(self.conf()),
-            end_notice: Millis::secs(900),
-            timeout: Millis::secs(20),
-            gone_within: Millis::secs(10),
-        }
-    }
-
     pub(crate) fn provider(&self, site: &str) -> SlurmProvider {
-        SlurmProvider::new(self.config(site))
+        SlurmProvider::new(provider_for_test(json!({
+            "type": "slurm", "site": site, "command": "exec sleep 600", "working_dir": self.dir.path(),
+            "conf_file": self.conf(), "timeout": "20s", "gone_within": "10s",
+        })))
     }
 }
 

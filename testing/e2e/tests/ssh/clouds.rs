@@ -3,12 +3,12 @@
 use super::hosts::until;
 use super::{launch, spec};
 use async_trait::async_trait;
+use ostler_config::{RayNodesConfig, provider_for_test};
 use ostler_e2e::Hosts;
-use ostler_install::{HostKeys, Login};
 use ostler_model::{Access, CloudId, CloudPhase, FailureClass, Millis};
 use ostler_provider::conformance::Disturbance;
 use ostler_provider::{DryRun, LaunchSpec, Provider, conformance, tags};
-use ostler_provider_ray::{RayNodesConfig, RayNodesProvider};
+use ostler_provider_ray::RayNodesProvider;
 use ostler_testkit::project;
 use ostler_testkit::ray::{NEWEST, environment};
 use serde_json::{Value, json};
@@ -105,30 +105,20 @@ impl Account {
     }
 
     fn config(&self, site: &str) -> RayNodesConfig {
-        let sdks = project("testing/e2e/tests/ssh/sdks");
-        let variables = [
-            ("PYTHONPATH", sdks.as_str()),
-            ("PYTHONDONTWRITEBYTECODE", "1"),
-            ("ACCOUNT", &self.file().display().to_string()),
-        ];
-        RayNodesConfig {
-            site: site.into(),
-            provider: self.provider.clone(),
-            cluster_name: "test".into(),
-            python: Some(environment(NEWEST).join("bin/python").display().to_string()),
-            environment: variables.map(|(name, value)| (name.into(), value.into())).into(),
-            login: None,
-            state_dir: self.dir.path().join(site),
-            timeout: Millis::secs(60),
-            appears_within: Millis(0),
-            gone_within: Millis::secs(5),
-            lists_rays_workers: true,
-            access: Access::ReadWrite,
-        }
+        let mut provider = self.provider.clone();
+        provider["disable_node_updaters"] = json!(true);
+        provider_for_test(json!({
+            "type": "ray", "site": site, "provider": provider, "cluster_name": "test",
+            "python": environment(NEWEST).join("bin/python"),
+            "environment": {
+                "PYTHONPATH": project("testing/e2e/tests/ssh/sdks"), "PYTHONDONTWRITEBYTECODE": "1", "ACCOUNT": self.file(),
+            },
+            "state_dir": self.dir.path().join(site), "timeout": "60s", "appears_within": "0s", "gone_within": "5s",
+        }))
     }
 
     fn open(&self, site: &str) -> RayNodesProvider {
-        RayNodesProvider::open(self.config(site)).expect("a good configuration")
+        RayNodesProvider::open(self.config(site), true, Access::ReadWrite).expect("a good configuration")
     }
 
     fn machine(&self, instance: &str) -> LaunchSpec {
@@ -271,7 +261,7 @@ async fn a_new_ostler_sees_what_the_last_one_was_still_creating() {
     let launching = tokio::spawn(async move { launch(&old, &machine).await });
     until("the launch has reached the cloud", || account.workers() == 1).await;
     let new = RayNodesConfig { timeout: Millis::secs(2), ..account.config("ours") };
-    let new = RayNodesProvider::open(new).expect("a good configuration");
+    let new = RayNodesProvider::open(new, true, Access::ReadWrite).expect("a good configuration");
     let error = new.list().await.expect_err("the listing may be incomplete");
     assert!(error.message.contains("launch has not finished yet"), "{error}");
     account.hold_operations(false);
@@ -348,10 +338,10 @@ async fn vsphere_machines_are_known_after_an_error_and_a_restart() {
 async fn every_host_of_a_tpu_slice_joins() {
     let (account, mut hosts) = (Account::google(), Hosts::start(2, ""));
     account.with(|state| state["slice_hosts"] = json!(hosts.names()));
-    let login =
-        Login { user: None, key_file: Some(hosts.key()), proxy_command: None, host_keys: HostKeys::Any };
-    let provider = RayNodesProvider::open(RayNodesConfig { login: Some(login), ..account.config("ours") });
-    let provider = provider.expect("a good configuration");
+    let mut config = account.config("ours");
+    config.provider.0["disable_node_updaters"] = json!(false);
+    config.login.key_file = Some(hosts.key());
+    let provider = RayNodesProvider::open(config, true, Access::ReadWrite).expect("a good configuration");
     let template = json!({
         "node_config": {"acceleratorType": "v4-16"},
         "start_commands": ["echo $RAY_CLOUD_INSTANCE_ID $RAY_OVERRIDE_RESOURCES >~/joined"],
@@ -403,14 +393,17 @@ async fn a_dry_run_that_is_not_known_to_be_dry_is_skipped() {
         (Account::alibaba(), "9.0.0", "resource_client", Some("this is Ray 9.0.0")),
     ];
     for (account, version, client, skipped_because) in cases {
-        let mut config = RayNodesConfig { access: Access::ReadOnly, ..account.config("ours") };
+        let mut config = account.config("ours");
         let python = account.dir.path().join("python");
         fs::write(&python, format!("#!{}{OTHER_RAY}", config.python.expect("a Python")))
             .expect("it is written");
         fs::set_permissions(&python, fs::Permissions::from_mode(0o755)).expect("it is ours");
         config.python = Some(python.display().to_string());
-        config.environment.extend([("VERSION".into(), version.into()), ("CLIENT".into(), client.into())]);
-        let (provider, machine) = (RayNodesProvider::open(config).expect("it opens"), account.machine("one"));
+        config.environment.0.extend([("VERSION".into(), version.into()), ("CLIENT".into(), client.into())]);
+        let (provider, machine) = (
+            RayNodesProvider::open(config, true, Access::ReadOnly).expect("it opens"),
+            account.machine("one"),
+        );
 
         match (provider.dry_run(&machine).await, skipped_because) {
             (Ok(DryRun::Passed), None) => {}

@@ -2,12 +2,12 @@
 
 use super::{launch, spec};
 use async_trait::async_trait;
+use ostler_config::{SshConfig, provider_for_test};
 use ostler_e2e::Hosts;
-use ostler_install::{HostKeys, Login};
-use ostler_model::{CloudId, CloudPhase, FailureClass, Millis};
+use ostler_model::{Access, CloudId, CloudPhase, FailureClass, Millis};
 use ostler_provider::conformance::Disturbance;
 use ostler_provider::{LaunchSpec, Provider, ServedPool, conformance};
-use ostler_provider_ssh::{SshConfig, SshProvider};
+use ostler_provider_ssh::SshProvider;
 use serde_json::json;
 use std::fs;
 use std::path::Path;
@@ -32,25 +32,16 @@ impl Place {
     }
 
     pub(crate) fn open(&self, site: &str) -> SshProvider {
-        SshProvider::open(self.config(site)).expect("a good configuration")
+        SshProvider::open(self.config(site), Access::ReadWrite).expect("a good configuration")
     }
 
     pub(crate) fn config(&self, site: &str) -> SshConfig {
         let state_dir = self.dir.path().join(site);
         let hosts = self.hosts();
-        SshConfig {
-            access: ostler_model::Access::ReadWrite,
-            site: site.into(),
-            hosts: hosts.names(),
-            login: Login {
-                user: None,
-                key_file: Some(hosts.key()),
-                proxy_command: None,
-                host_keys: HostKeys::Known(state_dir.join("known_hosts")),
-            },
-            stop_grace: Millis::secs(1),
-            state_dir,
-        }
+        provider_for_test(json!({
+            "type": "ssh", "site": site, "hosts": hosts.names(), "key_file": hosts.key(), "stop_grace": "1s",
+            "state_dir": state_dir,
+        }))
     }
 }
 
@@ -108,7 +99,7 @@ pub(crate) fn pool(name: &str, template: serde_json::Value) -> ServedPool {
 #[tokio::test(flavor = "multi_thread")]
 async fn hosts_keep_the_contract() {
     let standard = SshConfig { stop_grace: Millis::secs(10), ..Place::new(0).config("ours") };
-    let standard = SshProvider::open(standard).expect("a good configuration");
+    let standard = SshProvider::open(standard, Access::ReadWrite).expect("a good configuration");
     conformance::documented("ssh", &standard.capabilities());
     conformance::suite(&Place::new(9)).await;
 }
@@ -303,7 +294,7 @@ async fn a_host_that_leaves_the_configuration_keeps_its_machine_to_the_end() {
     let place = Place::new(1);
     let id = launch(&place.open("ours"), &spec("i")).await.expect("a free host");
     let config = SshConfig { hosts: Vec::new(), ..place.config("ours") };
-    let provider = SshProvider::open(config).expect("a good configuration");
+    let provider = SshProvider::open(config, Access::ReadWrite).expect("a good configuration");
     let listed = provider.list().await.expect("a listing").instances;
     assert!(listed.len() == 1 && listed[0].id == id, "{listed:?}");
     provider.terminate(&id).await.expect("it is accepted");

@@ -3,16 +3,16 @@
 use super::occupied::{Raylet, node};
 use super::{launch, spec};
 use async_trait::async_trait;
+use ostler_config::{RayNodesConfig, provider_for_test};
 use ostler_e2e::Hosts;
-use ostler_install::{HostKeys, Login};
-use ostler_model::{CloudId, FailureClass, Millis};
+use ostler_model::{Access, CloudId, FailureClass, Millis};
 use ostler_provider::conformance::Disturbance;
 use ostler_provider::{LaunchSpec, Provider, ServedPool, conformance};
-use ostler_provider_ray::{RayNodesConfig, RayNodesProvider};
+use ostler_provider_ray::RayNodesProvider;
 use ostler_testkit::project;
 use ostler_testkit::ray::{NEWEST, environment, wait_for};
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
@@ -35,31 +35,22 @@ impl Place {
     }
 
     fn open_with(&self, site: &str, provider: Value, timeout: Millis) -> RayNodesProvider {
-        RayNodesProvider::open(self.config(site, provider, timeout)).expect("a good configuration")
+        RayNodesProvider::open(self.config(site, provider, timeout), true, Access::ReadWrite)
+            .expect("a good configuration")
     }
 
     fn config(&self, site: &str, mut provider: Value, timeout: Millis) -> RayNodesConfig {
         let hosts: Vec<_> = (1..=9).map(|n| format!("10.0.0.{n}")).collect();
         provider["file"] = json!(self.dir.path().join("nodes.json"));
         provider["hosts"] = json!(hosts);
-        let module = project("testing/e2e/tests/ssh");
-        RayNodesConfig {
-            site: site.into(),
-            provider,
-            cluster_name: "test".into(),
-            python: Some(environment(NEWEST).join("bin/python").display().to_string()),
-            environment: BTreeMap::from(
-                [("PYTHONPATH", module.as_str()), ("PYTHONDONTWRITEBYTECODE", "1")]
-                    .map(|(k, v)| (k.into(), v.into())),
-            ),
-            login: None,
-            state_dir: self.dir.path().join(site),
-            timeout,
-            appears_within: Millis(0),
-            gone_within: Millis::secs(5),
-            lists_rays_workers: true,
-            access: ostler_model::Access::ReadWrite,
-        }
+        provider["disable_node_updaters"] = json!(true);
+        let config = provider_for_test(json!({
+            "type": "ray", "site": site, "provider": provider, "cluster_name": "test",
+            "python": environment(NEWEST).join("bin/python"),
+            "environment": {"PYTHONPATH": project("testing/e2e/tests/ssh"), "PYTHONDONTWRITEBYTECODE": "1"},
+            "state_dir": self.dir.path().join(site), "appears_within": "0s", "gone_within": "5s",
+        }));
+        RayNodesConfig { timeout, ..config }
     }
 
     /// Launches a machine with this trouble, twice.
@@ -130,13 +121,13 @@ async fn workers_of_rays_autoscaler_are_listed_and_can_be_taken_over() {
 async fn machines_of_an_earlier_ostler_are_taken_over_only_if_they_show_that_they_are_idle() {
     let (place, mut hosts) = (Place::new(Value::Null), Hosts::start(4, ""));
     let open = |state: &str| {
-        let login =
-            Login { user: None, key_file: Some(hosts.key()), proxy_command: None, host_keys: HostKeys::Any };
         let mut config =
             place.config("ours", json!({"type": "external", "module": "nodes.Nodes"}), Millis::secs(60));
-        config.provider["hosts"] = json!(hosts.names());
-        (config.login, config.state_dir) = (Some(login), place.dir.path().join(state));
-        RayNodesProvider::open(config).expect("a good configuration")
+        config.provider.0["hosts"] = json!(hosts.names());
+        config.provider.0["disable_node_updaters"] = json!(false);
+        config.login.key_file = Some(hosts.key());
+        config.state_dir = place.dir.path().join(state);
+        RayNodesProvider::open(config, true, Access::ReadWrite).expect("a good configuration")
     };
     let (old, new) = (open("old"), open("new"));
     let machine =
@@ -165,14 +156,9 @@ async fn machines_of_an_earlier_ostler_are_taken_over_only_if_they_show_that_the
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_provider_keeps_the_contract() {
     let place = Place::new(Value::Null);
-    let login = Login { user: None, key_file: None, proxy_command: None, host_keys: HostKeys::Any };
-    let standard = RayNodesConfig {
-        login: Some(login),
-        appears_within: Millis::secs(30),
-        gone_within: Millis::secs(600),
-        ..place.config("ours", json!({"type": "aws"}), Millis::secs(120))
-    };
-    let standard = RayNodesProvider::open(standard).expect("a good configuration");
+    let standard =
+        provider_for_test(json!({"type": "ray", "provider": {"type": "aws"}, "state_dir": place.dir.path()}));
+    let standard = RayNodesProvider::open(standard, true, Access::ReadWrite).expect("a good configuration");
     conformance::documented("ray", &standard.capabilities());
     conformance::suite(&Place::new(json!({"node_config": {"trouble": "lost"}}))).await;
 }
@@ -231,7 +217,7 @@ fn no_machine_is_created_after_ostler_has_stopped() {
     let is_launching = || std::fs::File::open(&lock).is_ok_and(|file| file.try_lock().is_err());
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     runtime.block_on(async {
-        let provider = RayNodesProvider::open(config).expect("a good configuration");
+        let provider = RayNodesProvider::open(config, true, Access::ReadWrite).expect("a good configuration");
         let error = launch(&provider, &machine).await.expect_err("it raises");
         assert_eq!(error.class, FailureClass::Transient, "{error}");
         // The second call waits for the machine that the first one may have created.
@@ -273,8 +259,8 @@ async fn machines_come_from_aws() {
             ("AWS_ACCESS_KEY_ID", "a"),
             ("AWS_SECRET_ACCESS_KEY", "b"),
         ];
-        config.environment.extend(variables.map(|(name, value)| (name.to_owned(), value.to_owned())));
-        RayNodesProvider::open(config).expect("a good configuration")
+        config.environment.0.extend(variables.map(|(name, value)| (name.to_owned(), value.into())));
+        RayNodesProvider::open(config, true, Access::ReadWrite).expect("a good configuration")
     };
     let template = |subnets: &Value| {
         let config = json!({"ImageId": there["image"], "InstanceType": "m5.large", "SubnetIds": subnets});

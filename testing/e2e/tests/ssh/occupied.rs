@@ -2,9 +2,10 @@
 
 use super::hosts::{Place, pool, until};
 use super::{launch, spec};
-use ostler_model::{Millis, Node, NodeStatus};
+use ostler_config::SshConfig;
+use ostler_model::{Access, Millis, Node, NodeStatus};
 use ostler_provider::{LaunchSpec, Provider};
-use ostler_provider_ssh::{RayCluster, SshConfig, SshProvider};
+use ostler_provider_ssh::{RayCluster, SshProvider};
 use serde_json::json;
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
@@ -116,7 +117,7 @@ async fn workers_of_the_cluster_are_taken_over_however_their_hosts_are_written()
 
     // The host of a machine is known even if its id does not name it.
     let config = SshConfig { hosts: Vec::new(), ..place.config("ours") };
-    let provider = SshProvider::open(config).expect("a good configuration");
+    let provider = SshProvider::open(config, Access::ReadWrite).expect("a good configuration");
     let mut listed = provider.list().await.expect("a listing").instances;
     listed.sort_by(|a, b| a.address.cmp(&b.address));
     assert_eq!(listed.len(), 3);

@@ -1,26 +1,22 @@
-//! The real outside: which crate makes which kind of provider and workload.
+//! Creates the real clients of workloads and providers, and decides which of them may write.
 
 use crate::clients::connections::{Connect, Connected, Providers};
-use crate::clients::custom;
-use crate::clients::{aws, kube_machines, kuberay, kubernetes, logins, slurm};
+use crate::clients::{kubernetes, providers};
 use crate::clock::duration;
 use crate::error::DaemonError;
 use crate::run::store_writer::host_name;
 use ostler_config::{
-    Command, Configuration, Environment, PolarsConfig, Probe, ProbeKind, ProcessConfig, ProviderConfig,
-    RayAuth, RayConfig, RayTls, WorkloadConfig, WorkloadKind,
+    Command, Configuration, PolarsConfig, Probe, ProbeKind, RayAuth, RayConfig, RayTls, WorkloadConfig,
+    WorkloadKind,
 };
 use ostler_http::{Followed, TlsFiles};
 use ostler_model::{Access, ProviderId, WorkloadId};
-use ostler_provider::{Provider, ProviderError, ReadOnlyProvider};
-use ostler_provider_process as local;
+use ostler_provider::{Provider, ReadOnlyProvider};
 use ostler_workload::ReadOnlyWorkload;
 use ostler_workload_polars::{self as polars, PolarsWorkload};
-use ostler_workload_ray::{Config as RayClient, RayWorkload, Tls as RayCertificates, Token, TokenSource};
-use std::any::Any;
+use ostler_workload_ray::{Config as RayClient, RayWorkload, Token, TokenSource};
 use std::collections::BTreeMap;
-use std::error::Error;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -65,7 +61,7 @@ impl Connect for RealOutside {
             Purpose::TryLaunches => Access::ReadWrite,
         };
 
-        let provider = open(all, id, config, running, access)
+        let provider = providers::open(all, id, config, running, access)
             .map_err(|error| DaemonError::Unusable(format!("provider {id}: {error}")))?;
         Ok(if access.may_write() { provider } else { Arc::new(ReadOnlyProvider::new(provider)) })
     }
@@ -89,42 +85,6 @@ impl Connect for RealOutside {
         }
         Ok(connected)
     }
-}
-
-/// A provider, or what is wrong with its settings.
-pub(crate) type Opened = Result<Arc<dyn Provider>, Box<dyn Error>>;
-
-fn open(
-    all: &Configuration,
-    id: &ProviderId,
-    config: &ProviderConfig,
-    running: &Providers,
-    access: Access,
-) -> Opened {
-    match config {
-        ProviderConfig::Process(config) => Ok(local_provider(&local_config(config), running, access)?),
-        ProviderConfig::Exec(config) => custom::command(config, access),
-        ProviderConfig::Aws(config) => aws::provider(config, access),
-        ProviderConfig::Ray(config) => {
-            // Where machines need no proof of ownership, those of another autoscaler must stay out of sight.
-            Ok(Arc::new(logins::ray_provider(config, !all.chosen_sites.contains(id), access)?))
-        }
-        ProviderConfig::Ssh(config) => Ok(Arc::new(logins::ssh_provider(config, access)?)),
-        ProviderConfig::Webhook(config) => custom::webhook(config, access),
-        ProviderConfig::ClusterApi(config) => kube_machines::cluster_api(config, access),
-        ProviderConfig::NodeClaims(config) => kube_machines::nodeclaims(config, access),
-        ProviderConfig::Pods(config) => kube_machines::pods(config, access),
-        // It changes something only to launch and to terminate.
-        ProviderConfig::Slurm(config) => Ok(slurm::provider(config)),
-        ProviderConfig::KubeRay(config) => kuberay::provider(config, access),
-        ProviderConfig::Kwok(config) => kubernetes::kwok(id, &config.connection, access),
-        ProviderConfig::ExternalGrpc(config) => kubernetes::external(all, id, config, running, access),
-    }
-}
-
-/// Where a provider keeps its files. The logs and scripts of a read-only one stay apart from those of a live Ostler.
-pub(crate) fn own_dir(state_dir: &Path, access: Access) -> PathBuf {
-    if access.may_write() { state_dir.to_owned() } else { state_dir.join("read-only") }
 }
 
 /// What the service is told. Tokens and secret paths follow their files.
@@ -162,48 +122,6 @@ fn polars_config(config: &PolarsConfig, probe: &Probe) -> Result<polars::Config,
         max_body_bytes: config.max_body_bytes as usize,
         probe: polars::Probe { kind, interval: duration(probe.interval), timeout: duration(probe.timeout) },
     })
-}
-
-/// A state directory has one owner. If that is a running provider of ours, it goes on with the new settings.
-fn local_provider(
-    config: &local::LocalConfig,
-    running: &Providers,
-    access: Access,
-) -> Result<Arc<dyn Provider>, ProviderError> {
-    if !access.may_write() {
-        return Ok(Arc::new(local::LocalReader::open(config.clone())?));
-    }
-
-    for provider in of_type::<local::LocalProvider>(running) {
-        if let Some(provider) = provider.reconfigured(config.clone())? {
-            return Ok(Arc::new(provider));
-        }
-    }
-    Ok(Arc::new(local::LocalProvider::open(config.clone())?))
-}
-
-/// The running providers of one type.
-pub(crate) fn of_type<P: Provider>(running: &Providers) -> impl Iterator<Item = &P> {
-    running.values().filter_map(|provider| (&**provider as &dyn Any).downcast_ref())
-}
-
-pub(crate) fn variables(environment: &Environment) -> BTreeMap<String, String> {
-    environment.0.iter().map(|(name, value)| (name.clone(), value.to_string())).collect()
-}
-
-fn local_config(config: &ProcessConfig) -> local::LocalConfig {
-    let command = config.command.clone().map(|command| match command {
-        Command::Shell(text) => local::Command::Shell(text),
-        Command::Words(words) => local::Command::Argv(words),
-    });
-    local::LocalConfig {
-        command,
-        user: config.user.clone(),
-        environment: local::Environment(variables(&config.environment)),
-        stop_grace_s: config.stop_grace.0 as f64 / 1000.0,
-        max_machines: config.max_machines,
-        ..local::LocalConfig::new(config.state_dir.clone(), local::Command::Argv(Vec::new()))
-    }
 }
 
 impl RealOutside {
@@ -274,14 +192,9 @@ pub(crate) fn ray_client(
         token_source(&ray.auth).map_err(|error| DaemonError::Unusable(format!("workload {id}: {error}")))?;
     let mut environment = token.variables();
     environment.extend(ray.tls.iter().flat_map(tls_variables));
-    let tls = ray.tls.clone().map(|tls| RayCertificates {
-        ca: tls.ca_file,
-        certificate: tls.cert_file,
-        key: tls.key_file,
-    });
     let client = RayClient {
         token,
-        tls,
+        tls: ray.tls.clone(),
         access,
         call_timeout: Duration::from_millis(config.deadlines.observe.0),
         metrics_address: Some(

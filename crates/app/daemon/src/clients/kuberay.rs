@@ -1,29 +1,15 @@
-//! KubeRay: the provider, and a RayCluster as the whole configuration.
+//! A RayCluster of KubeRay as the whole configuration.
 
-use crate::clients::connect::Opened;
 use crate::clients::kubernetes::connection;
 use crate::configuration::reload::Reloads;
 use crate::error::DaemonError;
-use ostler_config::{Configuration, KubeRayConfig, KubeRayOptions, Loaded, Overrides};
-use ostler_model::Access;
-use ostler_provider_kuberay::{self as kuberay, ClusterReader, KubeRayProvider, Marking};
-use std::sync::Arc;
+use ostler_config::{Configuration, KubeRayOptions, Loaded, Overrides};
+use ostler_provider_kuberay::ClusterReader;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// Between two looks for changes. Ray's own autoscaler looks as often.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
-
-pub(crate) fn provider(config: &KubeRayConfig, access: Access) -> Opened {
-    let config = kuberay::KubeRayConfig {
-        connection: connection(&config.connection).with(access),
-        namespace: config.namespace.clone(),
-        cluster: config.cluster.clone(),
-        give_up_after: config.give_up_after.0,
-        marking: if config.mark_busy { Marking::Until(config.unmark_after.0) } else { Marking::Off },
-    };
-    Ok(Arc::new(KubeRayProvider::open(config)?))
-}
 
 /// Makes a configuration of a RayCluster.
 #[derive(Debug)]

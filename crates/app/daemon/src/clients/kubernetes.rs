@@ -1,30 +1,23 @@
 //! Kubernetes clusters, and the providers that only they have, as the configuration names them.
 
-use crate::clients::connect::{Opened, of_type};
-use crate::clients::connections::{Connected, Providers};
+use crate::clients::connections::Connected;
 use crate::clock::duration;
 use crate::commands::live::LiveProblem;
 use crate::error::DaemonError;
 use crate::run::heartbeat::Heartbeat;
-use crate::run::store_writer::{in_cluster, process_name};
+use crate::run::store_writer::process_name;
 use crate::status::standby::Standby;
 use ostler_config::{
-    ClusterStore, Configuration, ExternalGrpcConfig, KubeConnection, KubernetesConfig, LeaseConfig,
-    ProviderConfig, WorkloadConfig, WorkloadKind,
+    ClusterStore, Configuration, KubeConnection, KubernetesConfig, LeaseConfig, ProviderConfig,
+    WorkloadConfig, WorkloadKind,
 };
 use ostler_drain::{Farewell, Settings};
 use ostler_kube_client::Connection;
-use ostler_model::{Access, ProviderId};
-use ostler_provider_externalgrpc::{self as external, ExternalGrpcProvider, Tls};
-use ostler_provider_kwok::KwokProvider;
-use ostler_store::LeaderError;
-use ostler_store_kubernetes::Document;
+use ostler_model::Access;
 use ostler_workload_kubernetes::lease::{Claim, Held, Lease, Loss};
 use ostler_workload_kubernetes::{Config, KubernetesWorkload};
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::io;
-use std::path::Path;
 use std::sync::Arc;
 use std::task::Poll;
 
@@ -89,18 +82,7 @@ pub(crate) async fn check_store(all: &Configuration) -> Option<LiveProblem> {
 
 /// A read-only connection.
 pub(crate) fn connection(settings: &KubeConnection) -> Connection {
-    let KubeConnection { kubeconfig, context } = settings.clone();
-    Connection { kubeconfig, context, access: Access::ReadOnly }
-}
-
-/// Simulated nodes; the provider's name tells those of two providers in one cluster apart.
-pub(crate) fn kwok(id: &ProviderId, settings: &KubeConnection, access: Access) -> Opened {
-    Ok(Arc::new(KwokProvider::open(id.to_string(), &connection(settings).with(access))?))
-}
-
-/// Opening it is async, though it waits for nothing but a file.
-fn wait_here<T>(future: impl Future<Output = T>) -> T {
-    tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(future))
+    Connection::new(settings, Access::ReadOnly)
 }
 
 /// Waits until this Ostler leads by every Lease that the configuration names. The store is opened only then, so its
@@ -179,75 +161,4 @@ pub async fn lost(held: &[Held]) -> Loss {
         lost.unwrap_or(Poll::Pending)
     })
     .await
-}
-
-/// Machines of a server of Cluster Autoscaler's external gRPC protocol.
-pub(crate) fn external(
-    all: &Configuration,
-    id: &ProviderId,
-    config: &ExternalGrpcConfig,
-    running: &Providers,
-    access: Access,
-) -> Opened {
-    let file =
-        |path: &Path| std::fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()));
-    let identity = match (&config.cert_file, &config.key_file) {
-        (Some(certificate), Some(key)) => Some((file(certificate)?, file(key)?)),
-        _ => None,
-    };
-    let tls = config.ca_file.as_deref().map(file).transpose()?.map(|ca| Tls { ca, identity });
-    // Opening a ledger in the cluster takes it over, so a read-only provider does without it.
-    let store = all.store.kubernetes.as_ref().filter(|_| access.may_write());
-    let ledger = store.map(|store| ledger_in_cluster(id, store)).transpose()?;
-    let state_file = ledger.as_ref().map_or_else(
-        || {
-            let mut path = all.store.path.with_extension("").into_os_string();
-            path.push(format!("-{id}.json"));
-            path.into()
-        },
-        |ledger| ledger.0.place(),
-    );
-    let config = external::Config {
-        address: config.address.0.clone(),
-        tls,
-        timeout: duration(config.timeout),
-        state_file,
-        timing: external::Timing::default(),
-        access,
-    };
-    for provider in of_type::<ExternalGrpcProvider>(running) {
-        if let Some(provider) = provider.reconfigured(config.clone())? {
-            return Ok(Arc::new(provider));
-        }
-    }
-    let opened = match ledger {
-        Some(ledger) => ExternalGrpcProvider::open_with(config, Arc::new(ledger)),
-        None => wait_here(ExternalGrpcProvider::open(config)),
-    };
-    Ok(Arc::new(opened?))
-}
-
-/// What the provider must remember, beside the records.
-#[derive(Debug)]
-struct Ledger(Document);
-
-impl external::Storage for Ledger {
-    fn load(&self) -> io::Result<Option<Vec<u8>>> {
-        Ok(self.0.load().map_err(io::Error::other)?.map(String::into_bytes))
-    }
-
-    fn save(&self, bytes: &[u8]) -> io::Result<()> {
-        self.0.save(&String::from_utf8_lossy(bytes)).map_err(io::Error::other)
-    }
-}
-
-fn ledger_in_cluster(id: &ProviderId, store: &ClusterStore) -> Result<Ledger, DaemonError> {
-    let opened = in_cluster(store, 1).map_err(LeaderError::from);
-    let ledger = opened.and_then(|store| Document::open(&store, id.as_str(), &process_name()));
-    ledger.map(Ledger).map_err(|error| match error {
-        LeaderError::HeldBy { holder, .. } => {
-            DaemonError::Unusable(format!("provider {id}: {holder} uses it [OSTLER-P303]"))
-        }
-        error => error.into(),
-    })
 }

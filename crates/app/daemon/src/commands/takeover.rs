@@ -5,7 +5,6 @@
 //! gives those hosts to Ostler. Machines of a cloud are taken over only on request, at the switch from Ray's autoscaler.
 
 use crate::clients::connections::{Connections, served};
-use crate::clients::logins;
 use crate::clock::now;
 use crate::commands::inventory::Inventory;
 use crate::commands::look::observe_ray;
@@ -171,7 +170,7 @@ impl Takeover {
 pub(crate) async fn skipped_hosts(config: &Configuration, id: &ProviderId) -> Vec<String> {
     let Some(ProviderConfig::Ssh(hosts)) = config.providers.get(id) else { return Vec::new() };
     // The rest of the check reports a provider or a cluster that cannot be used.
-    let provider = logins::ssh_provider(hosts, Access::ReadOnly).ok();
+    let provider = SshProvider::open(hosts.clone(), Access::ReadOnly).ok();
     let Some(provider) = provider.filter(|provider| provider.configure(&served(config, id)).is_ok()) else {
         return Vec::new();
     };

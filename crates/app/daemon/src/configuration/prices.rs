@@ -7,7 +7,7 @@ use ostler_config::{Configuration, ProviderConfig};
 use ostler_http::Client;
 use ostler_kube_client::Connection;
 use ostler_model::kube::Cluster;
-use ostler_model::{Access, Backoff, Millis, OfferingId, ProviderId, Timestamp, WorkloadId};
+use ostler_model::{Backoff, Millis, OfferingId, ProviderId, Timestamp, WorkloadId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -216,9 +216,7 @@ async fn ask_one(provider: &ProviderConfig, subnets: &BTreeSet<String>) -> Resul
     match (provider.prices().and_then(|prices| prices.prices_url.as_ref()), provider) {
         (Some(url), _) => fetch(&url.0).await.map_err(|why| format!("{}: {why}", url.0)),
         (None, ProviderConfig::Aws(config)) => {
-            ostler_provider_aws::prices(&crate::clients::aws::config(config, Access::ReadOnly), subnets)
-                .await
-                .map_err(|error| error.message)
+            ostler_provider_aws::prices(config, subnets).await.map_err(|error| error.message)
         }
         (None, _) => Ok(Prices::default()),
     }

@@ -7,10 +7,11 @@ mod tests;
 use crate::common::convert::{Converted, Invalid, duration};
 use kube::api::{Api, DynamicObject};
 use kube::discovery;
+use ostler_config::ClusterApiConfig;
 use ostler_config::write_settings;
 use ostler_kube_client::fields::{name, text};
+use ostler_model::Access;
 use ostler_provider::ProviderError;
-use ostler_provider_cluster_api::ClusterApiConfig;
 use ostler_provider_cluster_api::place::{MACHINE_DEPLOYMENT, MACHINE_SET, OPENSHIFT, Place};
 use pool::Group;
 use serde_json::{Map, Value, json};
@@ -27,7 +28,7 @@ const HEADER: &str = "\
 /// # Errors
 /// There is no connection, no Cluster API, or no permission, or a bound is not a number.
 pub async fn objects(config: &ClusterApiConfig, selector: &str) -> Result<Vec<Value>, ProviderError> {
-    let place = Place::open(config)?;
+    let place = Place::open(config, Access::ReadOnly)?;
     let typed = |kind: &str, object: &DynamicObject| {
         let mut object = json!(object);
         (object["apiVersion"], object["kind"]) = (format!("{}/", config.api_group).into(), kind.into());

@@ -1,6 +1,6 @@
 use super::*;
 use expect_test::expect;
-use ostler_kube_client::Connection;
+use ostler_config::KubeConnection;
 use std::path::Path;
 
 fn group(kind: &str, (min, max): (u32, u32), mut object: Value, api_group: &str) -> Value {
@@ -19,7 +19,7 @@ fn convert(api_group: &str, objects: &[Value]) -> String {
 fn config(api_group: &str) -> ClusterApiConfig {
     ClusterApiConfig {
         site: String::new(),
-        connection: Connection::read_write("management.kubeconfig"),
+        connection: KubeConnection { kubeconfig: Some("management.kubeconfig".into()), context: None },
         namespace: Some("clusters".into()),
         cluster: Some("prod".into()),
         api_group: api_group.into(),

@@ -2,8 +2,7 @@
 
 use super::api::{AutoScaling, Description, Specification};
 use super::managed::NodeGroup;
-use crate::AwsConfig;
-use crate::api::{AUTO_SCALING, Api, EC2, EKS, Parameters};
+use crate::api::{AUTO_SCALING, Api, EC2, EKS, Location, Parameters};
 use crate::login::Sources;
 use crate::map::{Page, Set};
 use ostler_model::Access;
@@ -82,19 +81,9 @@ struct Data {
 #[allow(clippy::missing_errors_doc, reason = "it is said once for all")]
 impl Account {
     pub fn open(region: &str, access: Access) -> Result<Self, ProviderError> {
-        let config = AwsConfig {
-            site: String::new(),
-            region: region.to_owned(),
-            endpoint: None,
-            profile: None,
-            prices_file: None,
-            catalogue: Default::default(),
-            template: Default::default(),
-            access,
-        };
-
+        let location = Location { region, endpoint: None, profile: None };
         let sources = Sources::new(None);
-        let api = |service| Api::new(service, &config, &sources);
+        let api = |service| Api::new(service, location, &sources, access);
         Ok(Self { ec2: api(EC2)?, scaling: AutoScaling(api(AUTO_SCALING)?), eks: api(EKS)? })
     }
 

@@ -1,18 +1,20 @@
 //! A provider with a directory for its machines.
 
 use async_trait::async_trait;
-use ostler_model::{CloudId, LaunchToken, Millis, NodeKind};
+use ostler_config::provider_for_test;
+use ostler_model::{Access, CloudId, LaunchToken, Millis, NodeKind};
 use ostler_provider::conformance::Disturbance;
 use ostler_provider::{LaunchSpec, Provider, ProviderError, conformance};
-use ostler_provider_exec::{Backend, CommandConfig, ExecConfig, ExecProvider, TokenSource, WebhookConfig};
-use serde_json::json;
+use ostler_provider_exec::ExecProvider;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 pub(crate) struct Place {
     pub(crate) dir: tempfile::TempDir,
-    backend: Backend,
+    /// The provider's section, without the settings that [`Self::open_with`] adds.
+    settings: Value,
     /// The file that tells the script of [`Self::disturbable`] how to misbehave.
     pub(crate) disturbance: Option<PathBuf>,
 }
@@ -23,12 +25,10 @@ impl Place {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let machines = dir.path().join("machines");
         std::fs::create_dir_all(&machines).expect("a directory");
-        let backend = Backend::Command(CommandConfig {
-            argv: vec![program.into()],
-            working_dir: dir.path().into(),
-            environment: BTreeMap::from([("MACHINES".into(), machines.display().to_string())]),
+        let settings = json!({
+            "type": "exec", "command": [program.into()], "working_dir": dir.path(), "environment": {"MACHINES": machines},
         });
-        Self { dir, backend, disturbance: None }
+        Self { dir, settings, disturbance: None }
     }
 
     /// A script of our own.
@@ -37,8 +37,7 @@ impl Place {
         let script = place.dir.path().join("script.sh");
         std::fs::write(&script, format!("#!/bin/sh\n{text}\n")).expect("it is written");
         std::fs::set_permissions(&script, PermissionsExt::from_mode(0o755)).expect("it is executable");
-        let Backend::Command(command) = &mut place.backend else { unreachable!("it is a command") };
-        command.argv = vec![script.display().to_string()];
+        place.settings["command"] = json!([script]);
         place
     }
 
@@ -60,8 +59,7 @@ impl Place {
     pub(crate) fn webhook(url: String) -> Self {
         let mut place = Self::command("");
         std::fs::write(place.token_file(), "a-secret\n").expect("it is written");
-        let token = TokenSource::File(place.token_file());
-        place.backend = Backend::Webhook(WebhookConfig { url, token, ca_file: None });
+        place.settings = json!({"type": "webhook", "url": url, "token_file": place.token_file()});
         place
     }
 
@@ -74,15 +72,19 @@ impl Place {
     }
 
     pub(crate) fn open_with(&self, site: &str, timeout: Millis) -> ExecProvider {
-        ExecProvider::open(ExecConfig {
-            site: site.into(),
-            backend: self.backend.clone(),
-            state_dir: self.dir.path().join(site),
-            timeout,
-            appears_within: Millis(0),
-            gone_within: Millis::secs(5),
-        })
-        .expect("a good configuration")
+        let mut settings = self.settings.clone();
+        settings["site"] = json!(site);
+        settings["state_dir"] = json!(self.dir.path().join(site));
+        settings["timeout"] = json!(format!("{}ms", timeout.0));
+        settings["appears_within"] = json!("0s");
+        settings["gone_within"] = json!("5s");
+
+        let opened = if settings["type"] == "webhook" {
+            ExecProvider::webhook(&provider_for_test(settings), Access::ReadWrite)
+        } else {
+            ExecProvider::command(&provider_for_test(settings), Access::ReadWrite)
+        };
+        opened.expect("a good configuration")
     }
 
     pub(crate) fn calls(&self) -> String {

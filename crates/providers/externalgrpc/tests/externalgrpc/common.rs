@@ -1,6 +1,7 @@
 //! A cloud, a ledger, and a provider between them.
 
-use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, NodeKind};
+use ostler_config::provider_for_test;
+use ostler_model::{Access, CloudId, CloudPhase, FailureClass, LaunchToken, NodeKind};
 use ostler_provider::{LaunchSpec, Listing, Provider, ProviderError, ServedPool};
 use ostler_provider_externalgrpc::double::{Cloud, Fleet};
 use ostler_provider_externalgrpc::{Config, ExternalGrpcProvider, Timing};
@@ -76,8 +77,10 @@ pub(crate) fn serving(provider: ExternalGrpcProvider) -> ExternalGrpcProvider {
 }
 
 pub(crate) fn config(address: &str, dir: &tempfile::TempDir) -> Config {
-    let mut config = Config::new(address, dir.path().join("state/ledger.json"));
-    config.timeout = ms(2_000);
+    let settings = provider_for_test(format!("{{type: externalgrpc, address: '{address}', timeout: 2s}}"));
+    let state_file = dir.path().join("state/ledger.json");
+    let mut config =
+        Config::new(settings, state_file, Access::ReadWrite).expect("there are no files to read");
     config.timing = Timing {
         poll: ms(20),
         patience: ms(8_000),

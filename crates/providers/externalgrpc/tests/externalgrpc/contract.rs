@@ -2,6 +2,7 @@
 
 use crate::common::{Place, spec};
 use async_trait::async_trait;
+use ostler_config::{ExternalGrpcConfig, provider_for_test};
 use ostler_model::CloudId;
 use ostler_provider::{LaunchSpec, Provider, conformance};
 use ostler_provider_externalgrpc::double::{Fault, Fleet};
@@ -57,8 +58,8 @@ async fn keeps_the_contract() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_page_of_providers_is_up_to_date() {
     let place = Place::new(Fleet::default()).await;
-    let default = ostler_provider_externalgrpc::Config::new("localhost:1", "/no/file");
-    let appears_within = ostler_model::Millis(default.timeout.as_millis() as u64);
+    let default: ExternalGrpcConfig = provider_for_test("{type: externalgrpc, address: 'localhost:1'}");
+    let appears_within = default.timeout;
     let can = ostler_provider::Capabilities { appears_within, ..place.open().await.capabilities() };
     conformance::documented("externalgrpc", &can);
 }

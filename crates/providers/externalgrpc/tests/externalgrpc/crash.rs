@@ -2,7 +2,7 @@
 //! way is asked again in the next life, and in the end there is what was asked for, once.
 
 use crate::common::{Place, listed, ms, serving, try_launch, until};
-use ostler_model::FailureClass;
+use ostler_model::{FailureClass, Millis};
 use ostler_provider::{Provider, ProviderError};
 use ostler_provider_externalgrpc::double::{Fault, Fleet};
 use ostler_provider_externalgrpc::{ExternalGrpcProvider, FileStorage, Storage};
@@ -50,7 +50,7 @@ struct Lives {
 impl Lives {
     async fn begin(death: Death) -> Self {
         let mut place = Place::new(Fleet::default()).await;
-        place.config.timeout = ms(500);
+        place.config.settings.timeout = Millis(500);
         place.config.timing.patience = ms(2_000);
         place.config.timing.settle = ms(1_000);
         place.config.timing.give_up_after = ms(10_000);

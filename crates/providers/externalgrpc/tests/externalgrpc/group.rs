@@ -2,7 +2,7 @@
 //! had.
 
 use crate::common::{PATIENCE, Place, launch, launch_all, listed, listing, ms, spec, try_launch, until};
-use ostler_model::{CloudPhase, FailureClass, LaunchToken};
+use ostler_model::{CloudPhase, FailureClass, LaunchToken, Millis};
 use ostler_provider::Provider;
 use ostler_provider_externalgrpc::double::{Fault, Fleet};
 use std::time::Instant;
@@ -146,7 +146,7 @@ async fn an_end_whose_answer_was_lost_is_not_asked_again() {
 #[tokio::test]
 async fn what_is_heard_late_is_not_asked_for_twice() {
     let mut place = Place::new(Fleet { notices: ms(60_000), ..Fleet::default() }).await;
-    place.config.timeout = ms(300);
+    place.config.settings.timeout = Millis(300);
     place.config.timing.settle = ms(20_000);
     for call in ["NodeGroupIncreaseSize", "NodeGroupDeleteNodes"] {
         place.cloud.world(|world| world.fault(call, &[Fault::Late(ms(900))]));
@@ -162,7 +162,7 @@ async fn what_is_heard_late_is_not_asked_for_twice() {
 #[tokio::test]
 async fn what_is_taken_back_late_is_taken_back_once() {
     let mut place = Place::new(Fleet { dry: true, ..Fleet::default() }).await;
-    place.config.timeout = ms(300);
+    place.config.settings.timeout = Millis(300);
     place.config.timing.settle = ms(20_000);
     place.config.timing.give_up_after = ms(4_000);
     place.cloud.world(|world| world.fault("NodeGroupDecreaseTargetSize", &[Fault::Late(ms(900))]));
@@ -281,7 +281,7 @@ async fn launches_at_once_share_their_calls() {
 #[tokio::test]
 async fn a_new_attempt_takes_the_place_of_the_one_before() {
     let mut place = Place::new(Fleet { dry: true, ..Fleet::default() }).await;
-    place.config.timeout = ms(500);
+    place.config.settings.timeout = Millis(500);
     place.config.timing.patience = ms(0);
     let provider = place.open().await;
     for attempt in 1..=3 {
@@ -333,7 +333,7 @@ async fn a_refused_size_refuses_the_launch_by_its_class() {
 async fn a_size_whose_answer_was_lost_or_is_shown_late_is_not_asked_for_twice() {
     let lag = ms(300);
     let mut place = Place::new(Fleet { lag, appears: ms(700), ..Fleet::default() }).await;
-    place.config.timeout = ms(300);
+    place.config.settings.timeout = Millis(300);
     place.config.timing.settle = ms(20_000);
     place.cloud.world(|world| world.fault("NodeGroupIncreaseSize", &[Fault::LostAnswer]));
     let provider = place.open().await;

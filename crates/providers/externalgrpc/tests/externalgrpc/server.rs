@@ -1,7 +1,7 @@
 //! Servers that are none, that say too much, or odd things; and TLS.
 
 use crate::common::{PATIENCE, Place, config, launch, listed, ms, pool, serving, spec, try_launch};
-use ostler_model::{FailureClass, LaunchToken};
+use ostler_model::{FailureClass, LaunchToken, Millis};
 use ostler_provider::{LaunchSpec, Provider, ServedPool};
 use ostler_provider_externalgrpc::double::{Cloud, Fault, Fleet};
 use ostler_provider_externalgrpc::{Config, ExternalGrpcProvider, Tls};
@@ -37,7 +37,7 @@ async fn a_server_that_is_none_is_said_in_time() {
     let (silent, two) = talker(b"").await;
     for address in [garbage, silent, "127.0.0.1:1".to_owned()] {
         let mut config = config(&address, &dir);
-        config.timeout = ms(300);
+        config.settings.timeout = Millis(300);
         let provider = open(config).await;
         let began = Instant::now();
         let listed = provider.list().await.expect_err("no server");
@@ -74,7 +74,7 @@ async fn a_server_that_hangs_costs_one_deadline() {
 async fn too_much_is_refused() {
     let mut place = Place::new(Fleet::default().with(&["a"])).await;
     // Size is what counts here, not the speed of an unoptimized build.
-    place.config.timeout = ms(60_000);
+    place.config.settings.timeout = Millis(60_000);
     let provider = place.open().await;
     let fill = |n: usize, width: usize| {
         place.fleet(|fleet| {
@@ -164,11 +164,7 @@ type Spoil = Box<dyn Fn(&mut Config)>;
 async fn mistakes_of_the_configuration_are_named() {
     let dir = tempfile::tempdir().expect("a directory");
     let good = || config("cloud:8086", &dir);
-    let bad: [(&str, Spoil); 6] = [
-        ("HOST:PORT", Box::new(|c| c.address = "cloud".into())),
-        ("HOST:PORT", Box::new(|c| c.address = "http://cloud:1".into())),
-        ("HOST:PORT", Box::new(|c| c.address = "cloud:99999".into())),
-        ("timeout", Box::new(|c| c.timeout = Duration::ZERO)),
+    let bad: [(&str, Spoil); 2] = [
         ("ca_file", Box::new(|c| c.tls = Some(Tls { ca: b"secret".to_vec(), identity: None }))),
         (
             "key_file",

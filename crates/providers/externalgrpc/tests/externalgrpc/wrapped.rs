@@ -11,7 +11,7 @@ use tonic::Code;
 #[tokio::test]
 async fn a_slow_increase_is_not_repeated_even_after_a_restart() {
     let mut place = Place::new(Fleet::default()).await;
-    place.config.timeout = ms(500);
+    place.config.settings.timeout = Millis(500);
     place.config.timing.increase_within = PATIENCE;
     place.cloud.world(|world| world.fault("NodeGroupIncreaseSize", &[Fault::Late(ms(3_000))]));
 

@@ -1,9 +1,11 @@
 //! A place for machines that leaves nothing behind.
 #![allow(dead_code, unreachable_pub, reason = "each test file uses its part")]
 
+use ostler_config::{ProcessConfig, provider_for_test};
 use ostler_model::{LaunchToken, NodeKind};
 use ostler_provider::{LaunchSpec, Listing, Provider};
-use ostler_provider_process::{Command, LocalConfig, LocalProvider};
+use ostler_provider_process::LocalProvider;
+use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -15,14 +17,16 @@ pub const PATIENCE: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub struct Place {
     pub dir: tempfile::TempDir,
-    pub config: LocalConfig,
+    pub config: ProcessConfig,
 }
 
 impl Place {
     /// Machines there run this text.
     pub fn new(command: &str) -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let config = LocalConfig::new(dir.path().join("state"), Command::Shell(command.into()));
+        let config = provider_for_test(
+            json!({"type": "process", "command": command, "state_dir": dir.path().join("state")}),
+        );
         Self { dir, config }
     }
 

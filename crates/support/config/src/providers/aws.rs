@@ -9,7 +9,9 @@ use crate::reader::value::{Environment, choices};
 use crate::reader::yaml::Value;
 use crate::requirements::PriceConfig;
 use ostler_model::ProviderId;
+use serde::{Deserialize, Deserializer};
 use serde_json::{Value as Json, json};
+use std::fmt;
 use std::path::Path;
 
 settings! {
@@ -30,16 +32,21 @@ settings! {
     }
 
     /// How a pool launches its instances. What you set here replaces what the provider sets.
+    #[derive(Default, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
     struct AwsTemplate("workloads.NAME.pools.POOL.template (provider type: aws)") {
         /// Name of an Auto Scaling group that launches the instances, with its own settings in place of all others here.
         auto_scaling_group: Option<String> = ("Ostler launches them itself");
         /// Also use the group while it does not protect new instances from scale-in. Managed node groups of EKS never need to.
         allow_unprotected: bool = false;
         /// How Ostler launches them itself.
+        #[serde(flatten)]
         launch: AwsLaunch = flat;
     }
 
     /// How instances are launched.
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
     struct AwsLaunch("workloads.NAME.pools.POOL.template (instances)") {
         /// Id of the AMI. Required, unless `launch_template` is set.
         image: Option<String> = ("the launch template's");
@@ -56,17 +63,37 @@ settings! {
         /// Environment variables for `user_data`.
         environment: Environment = ("none");
         /// More parameters of `RunInstances`, by the names in AWS's API reference: `{KeyName: ops, SecurityGroupId: [sg-1]}`.
+        #[serde(deserialize_with = "section")]
         parameters: Option<Json> = ("none");
     }
 }
 
+impl AwsLaunch {
+    /// The entries of `parameters`.
+    pub fn parameters(&self) -> impl Iterator<Item = (&String, &Json)> {
+        self.parameters.iter().filter_map(Json::as_object).flatten()
+    }
+}
+
+/// Deserializes a JSON object, and refuses other values.
+fn section<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::Error> {
+    Ok(Some(Json::Object(Deserialize::deserialize(deserializer)?)))
+}
+
 /// How an instance is paid for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum CapacityType {
     /// At the full price, for as long as it is needed.
     OnDemand,
     /// Cheaper, until AWS needs it.
     Spot,
+}
+
+impl fmt::Display for CapacityType {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if *self == Self::Spot { "spot" } else { "on-demand" })
+    }
 }
 
 choices! {

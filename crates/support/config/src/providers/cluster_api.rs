@@ -4,6 +4,7 @@ use super::interface::{MachineTraits, PoolTemplate, ProviderSettings};
 use crate::kubernetes::KubeConnection;
 use crate::reader::settings::settings;
 use ostler_model::ProviderId;
+use serde::Deserialize;
 use std::path::Path;
 
 settings! {
@@ -22,6 +23,8 @@ settings! {
     }
 
     /// Which machines belong to the pool. Without any setting, it is the MachineDeployment with the pool's name.
+    #[derive(Default, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
     struct ClusterApiTemplate("workloads.NAME.pools.POOL.template (provider type: cluster-api)") {
         /// The name of a MachineDeployment.
         machine_deployment: Option<String> = ("the pool's name");

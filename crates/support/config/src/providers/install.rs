@@ -1,6 +1,7 @@
 //! How the providers `ssh` and `ray` log in to a machine and make it a worker.
 
 use crate::reader::settings::settings;
+use serde::Deserialize;
 use serde_json::Value as Json;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -8,6 +9,7 @@ use std::sync::Arc;
 
 settings! {
     /// How to log in.
+    #[derive(Default, Hash)]
     struct LoginConfig("providers.NAME (login)") {
         /// The user to log in as.
         user: Option<String> = ("as `ssh` does");
@@ -18,6 +20,8 @@ settings! {
     }
 
     /// What to do on a new machine, in this order.
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
     struct InstallTemplate("workloads.NAME.pools.POOL.template (installation)") {
         /// Files and directories to copy from this host, by their path on the machine: `{REMOTE: LOCAL}`.
         file_mounts: BTreeMap<Arc<str>, Arc<str>> = ("none");

@@ -18,20 +18,20 @@ mod slurm;
 pub(crate) mod ssh;
 mod webhook;
 
-pub use aws::{AwsConfig, AwsLaunch, CapacityType};
-pub use cluster_api::ClusterApiConfig;
+pub use aws::{AwsConfig, AwsLaunch, AwsTemplate, CapacityType};
+pub use cluster_api::{ClusterApiConfig, ClusterApiTemplate};
 pub use custom::{CallsConfig, Url};
 pub use exec::ExecConfig;
 pub use external_grpc::ExternalGrpcConfig;
-pub use install::LoginConfig;
+pub use install::{InstallTemplate, LoginConfig};
 pub use interface::MachineTraits;
 pub use kuberay::KubeRayConfig;
 pub use kwok::KwokConfig;
-pub use nodeclaims::NodeClaimsConfig;
-pub use pods::PodsConfig;
+pub use nodeclaims::{NodeClaimsConfig, NodeClass};
+pub use pods::{PodsConfig, PodsTemplate};
 pub use process::{ProcessConfig, ProcessTemplate};
 pub use ray::{Hidden, RayNodesConfig};
-pub use slurm::SlurmConfig;
+pub use slurm::{SlurmConfig, SlurmTemplate};
 pub use ssh::SshConfig;
 pub use webhook::WebhookConfig;
 
@@ -71,6 +71,7 @@ one_of! {
 settings! {
     /// How often Ostler calls a provider, whatever its type. If the provider answers that this is too often, Ostler slows down
     /// by itself.
+    #[derive(Default)]
     struct CallLimits("providers.NAME") {
         /// Maximum number of calls per second. Further calls wait.
         max_calls_per_second: Option<u32> [1..=10_000] = ("no limit");
@@ -132,11 +133,4 @@ pub(crate) fn check_template(provider: Option<&ProviderConfig>, pool: &PoolTempl
     settings.check_template(pool);
     let template = pool.template.node.map_or(Json::Null, |node| node.to_json());
     launch_hash(&settings.launch_hash_input(template))
-}
-
-#[allow(clippy::derivable_impls, reason = "`settings!` writes the derives")]
-impl Default for CallLimits {
-    fn default() -> Self {
-        Self { max_calls_per_second: None, max_concurrent_calls: None, deadline: None }
-    }
 }

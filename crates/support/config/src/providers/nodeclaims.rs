@@ -6,6 +6,7 @@ use crate::reader::settings::settings;
 use crate::requirements::PriceConfig;
 use ostler_model::kube::Taint;
 use ostler_model::{Labels, ProviderId};
+use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use std::path::Path;
 
@@ -56,6 +57,8 @@ settings! {
     }
 
     /// Refers to a node class, such as `{group: karpenter.k8s.aws, kind: EC2NodeClass, name: default}`.
+    #[derive(PartialOrd, Ord, Deserialize, Serialize)]
+    #[serde(deny_unknown_fields)]
     struct NodeClass("workloads.NAME.pools.POOL.template.node_class (provider type: nodeclaims)") {
         /// Its API group.
         group: String = required;

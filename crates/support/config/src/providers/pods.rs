@@ -6,6 +6,7 @@ use crate::reader::diagnostic::Code;
 use crate::reader::settings::settings;
 use crate::service::DAY;
 use ostler_model::{Millis, ProviderId};
+use serde::Deserialize;
 use serde_json::Value as Json;
 use std::path::Path;
 
@@ -23,6 +24,8 @@ settings! {
     }
 
     /// Where the pods of a pool come from. Set one of the two.
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
     struct PodsTemplate("workloads.NAME.pools.POOL.template (provider type: pods)") {
         /// Use the pod template of this Deployment. Keep the Deployment itself at 0 replicas.
         deployment: Option<String> = ("`pod` is set");

@@ -6,6 +6,7 @@ use crate::reader::settings::settings;
 use crate::reader::value::{Command, Environment};
 use crate::service::DAY;
 use ostler_model::{Millis, ProviderId};
+use serde::Deserialize;
 use serde_json::{Value as Json, json};
 use std::path::{Path, PathBuf};
 
@@ -30,6 +31,8 @@ settings! {
     }
 
     /// Settings of a pool whose provider has `type: process`. In a Ray cluster file they belong in `node_config`.
+    #[derive(Default, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
     struct ProcessTemplate("workloads.NAME.pools.POOL.template (provider type: process)") {
         /// The command that starts a machine of this pool.
         command: Option<Command> = ("the provider's");

@@ -8,6 +8,7 @@ use crate::reader::settings::settings;
 use crate::reader::value::{Command, Environment};
 use crate::service::DAY;
 use ostler_model::{Millis, ProviderId};
+use serde::Deserialize;
 use serde_json::{Value as Json, json};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -40,6 +41,8 @@ settings! {
     }
 
     /// Settings of a pool whose provider has `type: slurm`.
+    #[derive(Default, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
     struct SlurmTemplate("workloads.NAME.pools.POOL.template (provider type: slurm)") {
         /// What a job of this pool runs.
         command: Option<Command> = ("the provider's");

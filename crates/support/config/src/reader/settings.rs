@@ -19,6 +19,8 @@
 //! - `flat`: the settings of another struct, written in this section as well.
 //!
 //! A setting of a workload that most users need ends with `, common`. The reference page begins with those.
+//!
+//! `#[derive(…)]` and `#[serde(…)]` may follow a doc comment. A pool's template needs them, since its provider gets it as JSON.
 
 use crate::reader::cursor::Cursor;
 use crate::reader::value::Value;
@@ -100,16 +102,21 @@ impl Section {
 macro_rules! settings {
     ($(
         $(#[doc = $about:literal])+
+        $(#[derive($($derived:ident),+)])?
+        $(#[serde($($for_struct:tt)+)])?
         struct $struct:ident($title:literal) {$(
             $(#[doc = $doc:literal])+
+            $(#[serde($($for_field:tt)+)])?
             $name:ident: $type:ty $([$range:expr])? = $default:tt $(, $mark:ident)?;
         )*}
     )+) => {$(
         $(#[doc = $about])+
-        #[derive(Debug, Clone, PartialEq, Eq)]
+        #[derive(Debug, Clone, PartialEq, Eq $($(, $derived)+)?)]
+        $(#[serde($($for_struct)+)])?
         #[allow(dead_code, unreachable_pub, reason = "some settings are only checked, some structs only used here")]
         pub struct $struct {$(
             $(#[doc = $doc])+
+            $(#[serde($($for_field)+)])?
             pub $name: $type,
         )*}
         $crate::reader::settings::settings! {
@@ -203,6 +210,17 @@ macro_rules! one_of {
                 match self { $(Self::$variant(settings) => settings,)+ }
             }
         }
+
+        $(impl TryFrom<$enum> for $type {
+            type Error = $enum;
+
+            fn try_from(section: $enum) -> Result<Self, $enum> {
+                match section {
+                    $enum::$variant(settings) => Ok(settings),
+                    other => Err(other),
+                }
+            }
+        })+
     };
     (
         $(#[doc = $about:literal])+

@@ -9,6 +9,7 @@ use crate::reader::settings::{Range, Section, Settings};
 use crate::reader::slips::variable_hint;
 use crate::reader::yaml;
 use ostler_model::{Labels, Millis, Price, Resources};
+use serde::Deserialize;
 use serde_json::{Value as Json, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -265,8 +266,16 @@ impl std::str::FromStr for OrNever {
 }
 
 /// Environment variables. Their values may be secrets, so `Debug` shows only the names.
-#[derive(Clone, PartialEq, Eq, Default)]
+#[derive(Clone, PartialEq, Eq, Default, Deserialize)]
+#[serde(transparent)]
 pub struct Environment(pub BTreeMap<String, Arc<str>>);
+
+impl Environment {
+    /// The names and values, in the form that launches and commands take.
+    pub fn variables(&self) -> BTreeMap<String, String> {
+        self.0.iter().map(|(name, value)| (name.clone(), value.to_string())).collect()
+    }
+}
 
 impl fmt::Debug for Environment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -402,7 +411,8 @@ pub(crate) fn valid_name(name: &str) -> String {
 }
 
 /// How a process is started.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(untagged)]
 pub enum Command {
     /// One text for `/bin/sh -c`.
     Shell(String),

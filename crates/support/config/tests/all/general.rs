@@ -185,3 +185,26 @@ fn instances_need_an_image_and_a_script() {
             3 errors"#]],
     );
 }
+
+/// Providers rely on these checks, and do not repeat them.
+#[test]
+fn invalid_settings_never_reach_a_provider() {
+    for (provider, setting) in [
+        ("{type: process, comand: x}", "comand"),
+        ("{type: process, stop_grace: 2d}", "stop_grace"),
+        ("{type: process, stop_grace: soon}", "stop_grace"),
+        ("{type: process, environment: {'A=B': x}}", "environment"),
+        ("{type: exec, command: []}", "command"),
+        ("{type: externalgrpc, address: cloud}", "address"),
+        ("{type: externalgrpc, address: 'http://cloud:1'}", "address"),
+        ("{type: externalgrpc, address: 'cloud:99999'}", "address"),
+        ("{type: externalgrpc, address: 'cloud:1', timeout: 0s}", "timeout"),
+    ] {
+        let text = format!("workloads: {{}}\nproviders: {{p: {provider}}}");
+        let read = |_: &std::path::Path| Err(String::new());
+        let loaded =
+            ostler_config::load(&text, "ostler.yaml".as_ref(), &|_| None, &read, &Default::default());
+        let errors = loaded.expect_err(provider).to_string();
+        assert!(errors.contains(&format!("`providers.p.{setting}`")), "{errors}");
+    }
+}

@@ -4,10 +4,10 @@ use super::{PATIENCE, spec};
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams, PostParams};
 use kube::core::{ApiResource, GroupVersionKind};
 use kube::{Client, ResourceExt};
-use ostler_kube_client::Connection;
-use ostler_model::LaunchToken;
+use ostler_config::provider_for_test;
+use ostler_model::{Access, LaunchToken};
 use ostler_provider::{LaunchSpec, Provider, ServedPool};
-use ostler_provider_cluster_api::{ClusterApiConfig, ClusterApiProvider};
+use ostler_provider_cluster_api::ClusterApiProvider;
 use ostler_testkit::kube::{Lab, wait_until};
 use serde_json::{Value, json};
 use std::process::Command;
@@ -115,14 +115,11 @@ async fn machine_sets_of_openshift_are_found_and_scaled() {
     assert!(text.contains("web-a:") && text.contains("batch-a:") && !text.contains("web-b"), "{text}");
     assert!(text.contains("resources: {cpu: 4, memory: \"16384Mi\"}"), "{text}");
 
-    let provider = ClusterApiProvider::open(ClusterApiConfig {
-        site: "ours".into(),
-        connection: Connection::read_write(lab.kubeconfig()),
-        namespace: Some(NAMESPACE.into()),
-        cluster: Some("prod".into()),
-        api_group: GROUP.into(),
-    });
-    let provider = provider.expect("a good configuration");
+    let config = provider_for_test(json!({
+        "type": "cluster-api", "site": "ours", "kubeconfig": lab.kubeconfig(), "namespace": NAMESPACE, "cluster": "prod",
+        "api_group": GROUP,
+    }));
+    let provider = ClusterApiProvider::open(config, Access::ReadWrite).expect("a good configuration");
     let template = json!({"selector": "tier=web"});
     let pool = ServedPool { workload: "prod".into(), pool: "web".into(), template: template.clone() };
     provider.configure(std::slice::from_ref(&pool)).expect("a good pool");

@@ -3,9 +3,11 @@
 use kube::api::{Api, DynamicObject, ListParams, Patch, PatchParams};
 use kube::core::{ApiResource, GroupVersionKind};
 use kube::{Client, ResourceExt};
-use ostler_kube_client::{Connection, age};
+use ostler_config::provider_for_test;
+use ostler_kube_client::age;
+use ostler_model::Access;
 use ostler_provider::ServedPool;
-use ostler_provider_cluster_api::{ClusterApiConfig, ClusterApiProvider};
+use ostler_provider_cluster_api::ClusterApiProvider;
 use ostler_provider_kwok::{Behaviour, KwokProvider, NodeSpec};
 use ostler_testkit::kube::{Controller, Lab, wait_until};
 use ostler_testkit::last_lines;
@@ -159,14 +161,10 @@ impl Cluster {
     }
 
     pub(super) fn provider(&self, pools: &[&str]) -> ClusterApiProvider {
-        let provider = ClusterApiProvider::open(ClusterApiConfig {
-            site: "ours".into(),
-            connection: Connection::read_write(self.account.clone()),
-            namespace: Some(self.namespace.into()),
-            cluster: Some("prod".into()),
-            api_group: "cluster.x-k8s.io".into(),
-        });
-        let provider = provider.expect("a good configuration");
+        let config = provider_for_test(json!({
+            "type": "cluster-api", "site": "ours", "kubeconfig": self.account, "namespace": self.namespace, "cluster": "prod",
+        }));
+        let provider = ClusterApiProvider::open(config, Access::ReadWrite).expect("a good configuration");
         ostler_provider::Provider::configure(
             &provider,
             &pools.iter().map(|name| pool(name)).collect::<Vec<_>>(),
