@@ -1,19 +1,12 @@
-//! Repeats a launch until its outcome is known.
-//!
-//! A record counts toward the maximums until its launch is reported as failed. So a launch that the provider
-//! may still carry out is repeated, and in the end cancelled, before anything is reported.
+//! Makes the calls of a launch, and waits between them, as [`LaunchRetry`] decides.
 
 use crate::clients::calls::Calls;
 use crate::clock::duration;
-use ostler_model::{Backoff, Failure, FailureClass, LaunchToken, Millis};
+use ostler_engine::{LaunchRetry, RetryStep};
+use ostler_model::{Failure, FailureClass, LaunchToken, Millis};
 use ostler_provider::{LaunchSpec, OpenLaunch};
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
-
-/// Every launch is tried this often, because its answer may have been lost.
-const CALLS_MIN: u32 = 4;
-/// Groups of replicas give the place of a launch to another one after ten seconds without a call.
-const AGAIN: Backoff = Backoff { first: Millis(500), most: Millis::secs(4) };
 
 /// `provider` follows reloads, and returns `None` once this Ostler must not launch any more. An open launch
 /// is cancelled after `limit`.
@@ -25,28 +18,24 @@ pub(super) async fn until_decided(
 ) -> Result<(), Failure> {
     let launch = OpenLaunch::of(spec, token);
     let begun = Instant::now();
-    let mut calls = 0;
+    let mut retry = LaunchRetry::new(limit);
 
     while let Some(current) = provider() {
         let Err(failure) = current.launch(spec, token).await else { return Ok(()) };
-        calls += 1;
+        let elapsed = Millis(u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX));
 
-        let may_pass = matches!(failure.class, FailureClass::Transient | FailureClass::Throttled);
-        let is_open = current.may_be_open(&launch);
-        let is_awaited = is_open && begun.elapsed() < duration(limit);
-        if may_pass && (calls < CALLS_MIN || is_awaited) {
-            sleep(AGAIN.pause(calls)).await;
-            continue;
+        match retry.next(failure.class, elapsed, current.may_be_open(&launch)) {
+            RetryStep::Wait(wait) => sleep(duration(wait)).await,
+            RetryStep::Cancel => {
+                if let Some(current) = provider()
+                    && let Err(failure) = current.cancel(&launch).await
+                {
+                    tracing::warn!(%token, %failure, "cannot cancel a launch, so its machine may still appear");
+                }
+                return Err(failure);
+            }
+            RetryStep::Report => return Err(failure),
         }
-
-        if may_pass
-            && is_open
-            && let Some(current) = provider()
-            && let Err(failure) = current.cancel(&launch).await
-        {
-            tracing::warn!(%token, %failure, "cannot cancel a launch, so its machine may still appear");
-        }
-        return Err(failure);
     }
 
     let message = format!("this Ostler no longer launches machines in pool {} [OSTLER-D006]", spec.pool);
@@ -60,7 +49,7 @@ pub(super) async fn until_cancellable(
     is_unneeded: impl Fn() -> bool,
 ) -> Arc<Calls> {
     loop {
-        sleep(duration(AGAIN.most)).await;
+        sleep(duration(LaunchRetry::LONGEST_WAIT)).await;
         if is_unneeded()
             && let Some(current) = provider().filter(|current| current.lists_as_open(launch))
         {
