@@ -1,11 +1,12 @@
 //! Prices that change while a scenario plays. They reach the engine in the same way as in the daemon.
 
 use crate::world::{Site, World};
-use ostler_catalogue::{Live, Prices};
+use ostler_catalogue::Prices;
 use ostler_config::WorkloadConfig;
 use ostler_config::scenario::{Quotes, Scenario};
+use ostler_effective_config::EffectiveConfig;
 use ostler_kube_sim::random::Random;
-use ostler_model::{Offering, OfferingId, ProviderId};
+use ostler_model::{Offering, ProviderId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What providers answer, and what has come of it.
@@ -14,7 +15,7 @@ pub(crate) struct Market {
     /// The workloads that have pools with `requirements`, at the last prices.
     workloads: Vec<WorkloadConfig>,
     tables: BTreeMap<ProviderId, Prices>,
-    live: BTreeMap<ProviderId, Live>,
+    effective: EffectiveConfig,
     random: Random,
 }
 
@@ -25,7 +26,7 @@ impl Market {
         Self {
             workloads: workloads.cloned().collect(),
             tables: BTreeMap::new(),
-            live: BTreeMap::new(),
+            effective: EffectiveConfig::default(),
             random: Random::stream(scenario.seed, "prices"),
         }
     }
@@ -42,7 +43,7 @@ impl World {
             }
             let most = u64::from(quotes.wander) * 10;
             let answer = table.with_spot_scaled(|| market.random.between(1000 - most, 1000 + most));
-            market.live.entry(provider).or_default().update(Ok(answer), self.now);
+            market.effective.live.entry(provider).or_default().update(Ok(answer), self.now);
         }
         self.expand_offerings()
     }
@@ -50,15 +51,14 @@ impl World {
     /// Lets the offerings follow what the apps select. Returns whether the configuration has changed.
     pub(crate) fn follow_selectors(&mut self) -> bool {
         let mut has_changed = false;
-        for workload in &mut self.market.workloads {
+        for workload in &self.market.workloads {
             let Some(cluster) = self.sites.get(&workload.id).and_then(|site| site.cluster.kube()) else {
                 continue;
             };
 
             let specs = cluster.apps.values().filter(|app| app.replicas > 0).map(|app| &app.spec);
             let selected = workload.expansion.selected_by(specs, &cluster.device_classes);
-            has_changed |= selected != workload.expansion.selected;
-            workload.expansion.selected = selected;
+            has_changed |= self.market.effective.set_selected(&workload.id, selected);
         }
         has_changed && self.expand_offerings()
     }
@@ -66,11 +66,11 @@ impl World {
     fn expand_offerings(&mut self) -> bool {
         for workload in &mut self.market.workloads {
             let Some(site) = self.sites.get_mut(&workload.id) else { continue };
-            let recorded =
-                site.records.values().filter(|one| !one.state().name().is_final()).map(|one| one.offering());
-            let in_use = recorded.chain(site.machines.iter().map(|machine| &machine.pool));
-            let keep: BTreeSet<OfferingId> = in_use.chain(workload.expansion.chosen()).cloned().collect();
-            *workload = workload.expanded(&self.market.live, &keep);
+            let effective = &mut self.market.effective;
+            effective.keep_offerings(workload, site.records.values(), site.machines.iter());
+            let previous = workload.clone();
+            effective.expand(workload, Some(&previous));
+
             site.take_offerings(workload);
             self.mistakes.configure(&workload.id, site);
             site.configured();

@@ -2,13 +2,12 @@
 //! asked too often is asked more slowly, and no other is.
 
 use crate::clock::duration;
-use crate::configuration::restrictions::Restrictions;
 use crate::run::sources::within;
 use ostler_config::{CallLimits, Deadlines};
+use ostler_effective_config::{LatestListing, Restrictions};
 use ostler_model::{CloudId, Failure, FailureClass, InstanceId, LaunchToken, Millis};
 use ostler_provider::{Capabilities, LaunchSpec, Listing, OpenLaunch, Provider, ProviderError};
 use parking_lot::Mutex;
-use std::collections::BTreeSet;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -37,10 +36,7 @@ pub(crate) struct Calls {
 #[derive(Debug, Default)]
 struct Said {
     warnings: Vec<String>,
-    restrictions: Restrictions,
-    open_launches: BTreeSet<OpenLaunch>,
-    /// A later listing has failed.
-    is_outdated: bool,
+    listing: LatestListing,
 }
 
 #[derive(Debug)]
@@ -88,18 +84,15 @@ impl Calls {
         self.reserve();
         let listing = self.call(self.deadlines.list, self.provider.list()).await;
         let mut said = self.said.lock();
-        said.is_outdated = listing.is_err();
+        if listing.is_err() {
+            said.listing.mark_outdated();
+        }
         let listing = listing?;
 
         for warning in listing.warnings.iter().filter(|warning| !said.warnings.contains(warning)) {
             tracing::warn!("{warning}");
         }
-        *said = Said {
-            warnings: listing.warnings.clone(),
-            restrictions: Restrictions::of(&listing),
-            open_launches: listing.open_launches.iter().cloned().collect(),
-            is_outdated: false,
-        };
+        *said = Said { warnings: listing.warnings.clone(), listing: LatestListing::of(&listing) };
         drop(said);
         Ok(listing)
     }
@@ -110,7 +103,7 @@ impl Calls {
     }
 
     pub(crate) fn restrictions(&self) -> Restrictions {
-        self.said.lock().restrictions.clone()
+        self.said.lock().listing.restrictions().clone()
     }
 
     pub(crate) async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, Failure> {
@@ -118,15 +111,14 @@ impl Calls {
         self.call(self.deadlines.launch, self.provider.launch(spec, token)).await
     }
 
-    /// Whether a machine may still come of a launch. A provider that cannot be listed does not rule it out.
+    /// See [`LatestListing::may_be_open`].
     pub(crate) fn may_be_open(&self, launch: &OpenLaunch) -> bool {
-        let said = self.said.lock();
-        said.is_outdated || said.open_launches.contains(launch)
+        self.said.lock().listing.may_be_open(launch)
     }
 
-    /// Only a provider that lists a launch as open can cancel it.
+    /// See [`LatestListing::lists_as_open`].
     pub(crate) fn lists_as_open(&self, launch: &OpenLaunch) -> bool {
-        self.said.lock().open_launches.contains(launch)
+        self.said.lock().listing.lists_as_open(launch)
     }
 
     pub(crate) async fn cancel(&self, launch: &OpenLaunch) -> Result<(), Failure> {

@@ -8,15 +8,15 @@ pub(crate) use launch::LaunchContext;
 use crate::clients::calls::Calls;
 use crate::clients::kubernetes::wants_other_leases;
 use crate::clock::now;
-use crate::configuration::offers::{Answers, Known, complete};
-use crate::configuration::prices::{self, Market};
+use crate::configuration::prices;
 use crate::error::DaemonError;
 use crate::handover::ClusterAutoscalers;
 use ostler_config::{Configuration, OfferingConfig, ProviderConfig, WorkloadKind};
 use ostler_console::Wording;
+use ostler_effective_config::{EffectiveConfig, OfferAnswers};
 use ostler_engine::Source;
-use ostler_lifecycle::State;
-use ostler_model::{Millis, Node, OfferingId, ProviderId, Timestamp, WorkloadId};
+use ostler_lifecycle::{Instance, State};
+use ostler_model::{CloudInstance, Millis, Node, OfferingId, ProviderId, Timestamp, WorkloadId};
 use ostler_planner::{Plan, Reason, Step, Vocabulary};
 use ostler_provider::{Listing, OpenLaunch, Provider, ServedPool};
 use ostler_workload::Workload;
@@ -25,9 +25,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::Arc;
 use tokio::sync::Notify;
-
-/// No cluster has more schedulers, but each pod can name any.
-const SCHEDULERS_MAX: usize = 64;
 
 /// Providers by name.
 pub type Providers = BTreeMap<ProviderId, Arc<dyn Provider>>;
@@ -85,10 +82,7 @@ struct Parts {
     written: Option<Arc<Configuration>>,
     /// With the offers of the providers.
     config: Option<Arc<Configuration>>,
-    offers: Known,
-    market: Market,
-    /// The schedulers that pods name, in the workload that takes any.
-    schedulers: BTreeSet<Arc<str>>,
+    effective: EffectiveConfig,
     /// Machines have come or gone since the providers were last asked for their offers.
     machines_changed: bool,
     providers: Providers,
@@ -177,8 +171,8 @@ impl Connections {
         let pokes: BTreeMap<Source, Arc<Notify>> = sources.map(poke).collect();
         let calls = calls(&config, &providers, &parts.calls);
         if let Some(old) = &old {
-            parts.offers.reconfigure(old, &config);
-            parts.market.reconfigure(old, &config);
+            parts.effective.offers.reconfigure(old, &config);
+            prices::reconfigure(&mut parts.effective.live, old, &config);
             self.reloaded.notify_one();
             self.prices_reloaded.notify_one();
         }
@@ -189,25 +183,31 @@ impl Connections {
     }
 
     /// Providers know what machines have and cost. True: that changes the configuration.
-    pub(crate) fn learned(&self, answers: Answers) -> bool {
+    pub(crate) fn learned(&self, answers: OfferAnswers) -> bool {
         let mut parts = self.parts.lock();
-        let before = parts.offers.offers.clone();
-        parts.offers.update(answers);
-        parts.offers.offers != before && parts.complete()
+        parts.effective.offers.update(answers) && parts.complete()
     }
 
     /// Sources of prices have answered. True: that changes the configuration.
     pub(crate) fn priced(&self, answers: prices::Answers) -> bool {
         let (mut parts, has_news) = (self.parts.lock(), !answers.is_empty());
-        parts.market.update(answers);
+        prices::update(&mut parts.effective.live, answers);
         has_news && parts.complete()
     }
 
-    /// These pools of a workload have machines or launches. True: that changes the configuration.
-    pub(crate) fn in_use(&self, workload: &WorkloadId, pools: BTreeSet<OfferingId>) -> bool {
+    /// Keeps the offerings of these records and machines configured. True: that changes the configuration.
+    pub(crate) fn keep_offerings<'a>(
+        &self,
+        workload: &WorkloadId,
+        records: impl Iterator<Item = &'a Instance>,
+        machines: impl Iterator<Item = &'a CloudInstance>,
+    ) -> bool {
         let mut parts = self.parts.lock();
         let config = parts.config.clone();
-        config.is_some_and(|config| parts.market.set_in_use(&config, workload, pools)) && parts.complete()
+        let current =
+            config.iter().flat_map(|config| &config.workloads).find(|current| current.id == *workload);
+        current.is_some_and(|current| parts.effective.keep_offerings(current, records, machines))
+            && parts.complete()
     }
 
     /// True: what the pods of this cluster select changes the configuration.
@@ -216,19 +216,14 @@ impl Connections {
         let config = parts.config.clone();
         let Some(config) = config else { return false };
 
-        let mut has_changed = parts.market.follow_selectors(&config, workload, cluster) && parts.complete();
-        if takes_any_scheduler(&config, workload) {
-            let all: BTreeSet<&Arc<str>> = cluster.specs.iter().map(|spec| &spec.scheduler).collect();
-            let named: BTreeSet<Arc<str>> = all.into_iter().take(SCHEDULERS_MAX).cloned().collect();
-            if !named.is_subset(&parts.schedulers) {
-                (parts.schedulers, has_changed) = (named, true);
-            }
-        }
-        has_changed
+        let has_new_offerings =
+            parts.effective.follow_selectors(&config, workload, cluster) && parts.complete();
+        let has_new_scheduler = parts.effective.follow_schedulers(&config, workload, cluster);
+        has_new_offerings || has_new_scheduler
     }
 
     pub(crate) fn live_prices(&self) -> BTreeMap<ProviderId, ostler_catalogue::Live> {
-        self.parts.lock().market.live.clone()
+        self.parts.lock().effective.live.clone()
     }
 
     /// What a pool's machines cost may depend on which ones it has.
@@ -397,18 +392,16 @@ impl Connections {
         let providers = providers.chain(self.cluster_autoscalers.warnings());
         let workloads = parts.workloads.values().flat_map(|connected| connected.workload.warnings());
         let expansions = parts.config.iter().flat_map(|config| &config.workloads).map(|one| &one.expansion);
-        let sources =
-            parts.market.problems(now()).map(|(provider, problem)| format!("Provider {provider}: {problem}"));
+        let sources = prices::problems(&parts.effective.live, now())
+            .map(|(provider, problem)| format!("Provider {provider}: {problem}"));
         let prices = sources.chain(expansions.flat_map(|expansion| expansion.problems.clone()));
-        configuration.chain(parts.offers.warnings()).chain(prices).chain(providers).chain(workloads).collect()
+        configuration
+            .chain(parts.effective.offers.warnings())
+            .chain(prices)
+            .chain(providers)
+            .chain(workloads)
+            .collect()
     }
-}
-
-fn takes_any_scheduler(config: &Configuration, workload: &WorkloadId) -> bool {
-    config
-        .following
-        .as_ref()
-        .is_some_and(|following| following.workload == *workload && following.takes_any_scheduler)
 }
 
 /// How each provider is called. One that stays as it was keeps its pace.
@@ -459,7 +452,7 @@ impl Parts {
     /// Adds what the providers know to the written configuration. Returns whether its pools have changed.
     fn complete(&mut self) -> bool {
         let Some(written) = &self.written else { return false };
-        let config = complete(self.market.expand(written, self.config.as_deref()), &self.offers.offers);
+        let config = self.effective.configuration(written, self.config.as_deref());
         let before = self.config.iter().flat_map(|config| &config.workloads).map(|one| &one.offerings);
         let has_changed = before.ne(config.workloads.iter().map(|one| &one.offerings));
         self.config = Some(Arc::new(config));

@@ -5,4 +5,3 @@ pub(crate) mod node_pools;
 pub(crate) mod offers;
 pub(crate) mod prices;
 pub(crate) mod reload;
-pub(crate) mod restrictions;

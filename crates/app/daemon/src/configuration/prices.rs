@@ -1,13 +1,13 @@
-//! Live prices and node classes for pools with `requirements`, and which of their offerings must stay.
+//! Fetches live prices and node classes for pools with `requirements`.
 
 use crate::clients::connections::Connections;
 use crate::clock::now;
 use ostler_catalogue::{Live, NodeClass, Prices};
 use ostler_config::{Configuration, ProviderConfig};
+use ostler_effective_config::EffectiveConfig;
 use ostler_http::Client;
 use ostler_kube_client::Connection;
-use ostler_model::kube::Cluster;
-use ostler_model::{Backoff, Millis, OfferingId, ProviderId, Timestamp, WorkloadId};
+use ostler_model::{Backoff, Millis, ProviderId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -26,6 +26,7 @@ const BYTES_MAX: u64 = 64 << 20;
 /// Karpenter's Service also leads to replicas that stand by, and these have no prices.
 const ATTEMPTS: u32 = 6;
 
+pub(crate) type LivePrices = BTreeMap<ProviderId, Live>;
 pub(crate) type Answers = BTreeMap<ProviderId, Answer>;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,111 +50,45 @@ impl Answer {
     }
 }
 
-/// What decides the offerings, apart from the configuration.
-#[derive(Debug, Default)]
-pub(crate) struct Market {
-    pub(crate) live: BTreeMap<ProviderId, Live>,
-    selected: BTreeMap<WorkloadId, ostler_config::Selected>,
-    /// The offerings that have machines or launches.
-    in_use: BTreeMap<WorkloadId, BTreeSet<OfferingId>>,
+/// Takes in what the sources have answered.
+pub(crate) fn update(live: &mut LivePrices, answers: Answers) {
+    for (provider, answer) in answers {
+        let live = live.entry(provider).or_default();
+        match answer {
+            Answer::NodeClasses { read, .. } => live.node_classes.extend(read),
+            Answer::Prices(prices) => live.update(prices, now()),
+        }
+    }
 }
 
-impl Market {
-    /// The configuration at the present prices. What `before` has chosen stays for now, because a plan under way may launch it.
-    pub(crate) fn expand(&self, written: &Configuration, before: Option<&Configuration>) -> Configuration {
-        // No plan is made before the records have been read.
-        let before = before.filter(|_| !self.in_use.is_empty());
-        let mut config = written.clone();
-        for workload in config.workloads.iter_mut().filter(|one| one.expansion.pools().next().is_some()) {
-            let earlier = before.iter().flat_map(|all| &all.workloads).filter(|one| one.id == workload.id);
-            let chosen = earlier.flat_map(|one| one.expansion.chosen());
-            let keep = self.in_use.get(&workload.id).into_iter().flatten().chain(chosen).cloned().collect();
-            workload.expansion.selected = self.selected.get(&workload.id).cloned().unwrap_or_default();
-            *workload = workload.expanded(&self.live, &keep);
-        }
-        config
+/// Forgets the prices of sources that the new configuration does not have.
+pub(crate) fn reconfigure(live: &mut LivePrices, old: &Configuration, new: &Configuration) {
+    let origin = |config: &Configuration, id: &ProviderId| match sources(config).get(id)? {
+        // Another address usually leads to the same prices, and these are better than none until it answers.
+        ProviderConfig::Aws(aws) => Some(aws.region.clone()),
+        other => has_prices(other).then(String::new),
+    };
+    live.retain(|id, _| origin(old, id) == origin(new, id));
+
+    // The next plan must already know which images and zones a new node class has.
+    if let Some(following) = &new.following {
+        live.entry(following.provider.clone())
+            .or_default()
+            .node_classes
+            .extend(following.node_classes.clone());
     }
+}
 
-    pub(crate) fn update(&mut self, answers: Answers) {
-        for (provider, answer) in answers {
-            let live = self.live.entry(provider).or_default();
-            match answer {
-                Answer::NodeClasses { read, .. } => live.node_classes.extend(read),
-                Answer::Prices(prices) => live.update(prices, now()),
-            }
-        }
-    }
-
-    /// Takes in which pools have machines. Returns whether that calls for an offering that the configuration lacks.
-    pub(crate) fn set_in_use(
-        &mut self,
-        config: &Configuration,
-        id: &WorkloadId,
-        offerings: BTreeSet<OfferingId>,
-    ) -> bool {
-        let known = self.in_use.entry(id.clone()).or_default();
-        let mut expansions = config.workloads.iter().filter(|one| one.id == *id).map(|one| &one.expansion);
-        let is_lacking = expansions.next().is_some_and(|expansion| {
-            offerings
-                .difference(known)
-                .any(|offering| expansion.may_offer(offering) && !expansion.offerings.contains_key(offering))
-        });
-        *known = offerings;
-        is_lacking
-    }
-
-    /// Takes in what the pods select, and the zones of the cluster. Returns whether that has changed.
-    pub(crate) fn follow_selectors(
-        &mut self,
-        config: &Configuration,
-        id: &WorkloadId,
-        cluster: &Cluster,
-    ) -> bool {
-        let Some(workload) = config.workloads.iter().find(|one| one.id == *id) else { return false };
-
-        let pending = cluster
-            .pods
-            .iter()
-            .filter(|pod| pod.waits())
-            .filter_map(|pod| cluster.specs.get(pod.spec as usize));
-        let mut selected =
-            workload.expansion.selected_by(pending.chain(&cluster.specs), &cluster.device_classes);
-        selected.zones = ostler_planner::known_zones(cluster).into_iter().map(str::to_owned).collect();
-        self.selected.insert(id.clone(), selected.clone()).unwrap_or_default() != selected
-    }
-
-    /// Forgets the prices of sources that the new configuration does not have.
-    pub(crate) fn reconfigure(&mut self, old: &Configuration, new: &Configuration) {
-        let origin = |config: &Configuration, id: &ProviderId| match sources(config).get(id)? {
-            // Another address usually leads to the same prices, and these are better than none until it answers.
-            ProviderConfig::Aws(aws) => Some(aws.region.clone()),
-            other => has_prices(other).then(String::new),
+/// What is wrong with the sources, and how old their prices are.
+pub(crate) fn problems(live: &LivePrices, now: Timestamp) -> impl Iterator<Item = (&ProviderId, String)> {
+    live.iter().filter_map(move |(provider, live)| {
+        let problem = live.problem.as_ref()?.replace(char::is_control, " ");
+        let meanwhile = match live.at {
+            Some(at) => format!("The last good prices are {} old", Millis::secs(now.since(at).0 / 1000)),
+            None => "There have been no live prices yet, so the built-in ones and your own apply".to_owned(),
         };
-        self.live.retain(|id, _| origin(old, id) == origin(new, id));
-
-        // The next plan must already know which images and zones a new node class has.
-        if let Some(following) = &new.following {
-            self.live
-                .entry(following.provider.clone())
-                .or_default()
-                .node_classes
-                .extend(following.node_classes.clone());
-        }
-    }
-
-    /// What is wrong with the sources, and how old their prices are.
-    pub(crate) fn problems(&self, now: Timestamp) -> impl Iterator<Item = (&ProviderId, String)> {
-        self.live.iter().filter_map(move |(provider, live)| {
-            let problem = live.problem.as_ref()?.replace(char::is_control, " ");
-            let meanwhile = match live.at {
-                Some(at) => format!("The last good prices are {} old", Millis::secs(now.since(at).0 / 1000)),
-                None => {
-                    "There have been no live prices yet, so the built-in ones and your own apply".to_owned()
-                }
-            };
-            Some((provider, format!("cannot refresh its prices: {problem}. {meanwhile} [OSTLER-D025]")))
-        })
-    }
+        Some((provider, format!("cannot refresh its prices: {problem}. {meanwhile} [OSTLER-D025]")))
+    })
 }
 
 /// The providers that have pools with `requirements`, and can be asked for prices or node classes.
@@ -243,12 +178,12 @@ async fn fetch(url: &str) -> Result<Prices, String> {
 
 /// The configuration at the prices that its sources give now, and what is wrong with each source.
 pub async fn at_live_prices(config: &Configuration) -> (Configuration, BTreeMap<ProviderId, String>) {
-    let mut market = Market::default();
+    let mut effective = EffectiveConfig::default();
     for question in QUESTIONS {
-        market.update(ask(config, question, |_| true).await);
+        update(&mut effective.live, ask(config, question, |_| true).await);
     }
-    let problems = market.problems(now()).map(|(provider, problem)| (provider.clone(), problem));
-    (market.expand(config, None), problems.collect())
+    let problems = problems(&effective.live, now()).map(|(provider, problem)| (provider.clone(), problem));
+    (effective.configuration(config, None), problems.collect())
 }
 
 /// When a source is asked again.

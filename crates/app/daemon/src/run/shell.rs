@@ -5,7 +5,6 @@ use crate::clients::kubernetes::Claims;
 use crate::clock::{now, until};
 use crate::configuration::offers;
 use crate::configuration::reload::{self, Reloads};
-use crate::configuration::restrictions::Restrictions;
 use crate::error::DaemonError;
 use crate::handover::Handovers;
 use crate::run::executor::Executor;
@@ -21,12 +20,13 @@ use crate::status::archive::{Saver, Scene};
 use crate::status::status_store::StatusStore;
 use crate::status::words;
 use ostler_config::Configuration;
+use ostler_effective_config::Restrictions;
 use ostler_engine::{Alarm, Engine, Input, Output};
 use ostler_lifecycle::{Effect, Instance, StateName};
 use ostler_model::{Millis, Observed, OfferingId, Timestamp, WorkloadId};
 use ostler_planner::{Plan, Snapshot};
 use ostler_store::{Store, Term};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -303,15 +303,9 @@ impl Shell {
         for workload in config.workloads.iter().map(|workload| &workload.id) {
             let loaded =
                 loaded.filter(|(id, _)| *id == workload).into_iter().flat_map(|(_, records)| records);
-            let records =
-                self.engine.records(workload).chain(loaded).filter(|one| !one.state().name().is_final());
-            let machines = listed
-                .iter()
-                .chain(self.engine.listed_machines())
-                .filter(|machine| machine.workload == *workload);
-            let pools: BTreeSet<&OfferingId> =
-                records.map(Instance::offering).chain(machines.map(|one| &one.pool)).collect();
-            has_changed |= self.connections.in_use(workload, pools.into_iter().cloned().collect());
+            let records = self.engine.records(workload).chain(loaded);
+            let machines = listed.iter().chain(self.engine.listed_machines());
+            has_changed |= self.connections.keep_offerings(workload, records, machines);
         }
         if has_changed {
             self.give(Input::Configured(self.connections.setups()));

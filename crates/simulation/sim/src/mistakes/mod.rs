@@ -9,9 +9,11 @@ use crate::cluster::AnyCluster;
 use crate::simulation::Simulation;
 use crate::world::{Site, World};
 use ostler_config::scenario::{Cloud, Event, Found, Mistake, MistakeKind, Scenario};
+use ostler_effective_config::apply_capabilities;
 use ostler_model::whereabouts::Vantage;
 use ostler_model::{ClusterMark, InstanceId, Millis, ProviderId, ScaleRequest, Timestamp, WorkloadId};
 use ostler_planner::{Action, HeldMachine};
+use ostler_provider::Capabilities;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An operator who has corrected a mistake reads `ostler status` again after this time.
@@ -115,17 +117,18 @@ impl Mistakes {
 
     /// Puts into a workload's settings what the daemon derives from its providers and its host.
     pub(crate) fn configure(&self, id: &WorkloadId, site: &mut Site) {
-        let (offerings, policy) = (&site.setup.offerings, &mut site.setup.policy);
         let with = |has: fn(&Cloud) -> bool| {
             self.clouds.iter().filter(move |(_, cloud)| has(cloud)).map(|(id, _)| id)
         };
-        if policy.ray().is_some() && with(|cloud| cloud.sets_up).next().is_some() {
-            let joining = offerings
-                .iter()
-                .filter(|offering| with(|cloud| !cloud.sets_up).any(|id| *id == offering.pool.provider));
-            (policy.install, policy.joining_pools) =
-                (true, joining.map(|offering| offering.id.clone()).collect());
+        if site.setup.policy.ray().is_some() && with(|cloud| cloud.sets_up).next().is_some() {
+            let of_cloud =
+                |cloud: &Cloud| Capabilities { joins_by_itself: !cloud.sets_up, ..Capabilities::default() };
+            let capabilities = self.clouds.iter().map(|(id, cloud)| (id.clone(), of_cloud(cloud)));
+            site.setup.policy.install = true;
+            apply_capabilities(&mut site.setup, &capabilities.collect());
         }
+
+        let policy = &mut site.setup.policy;
         policy.ownership.shared.extend(with(|cloud| cloud.groups).cloned());
         let of_the_other = |own: ClusterMark| ClusterMark::of(&format!("another cluster than {own}"));
         policy.ownership.mark =

@@ -1,6 +1,6 @@
 use super::*;
 use crate::clients::connect::RealOutside;
-use ostler_model::kube::{ARCH, KubeNode, NODE_POOL, ZONE, node_labels};
+use ostler_model::kube::{ARCH, Cluster, KubeNode, NODE_POOL, ZONE, node_labels};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;

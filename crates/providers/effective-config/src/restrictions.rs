@@ -1,19 +1,20 @@
 //! How providers overrule the configuration of their pools. The planner must know that before it plans a launch.
 
 use ostler_config::{Configuration, Following};
-use ostler_model::{Labels, Offering};
+use ostler_engine::Setup;
+use ostler_model::{Labels, Offering, WorkloadPolicy};
 use ostler_provider::{Listing, Minimums, Suspended, WithheldLabels};
 
 /// See the fields of [`Listing`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Restrictions {
+pub struct Restrictions {
     minimums: Minimums,
-    pub(crate) suspended: Suspended,
+    suspended: Suspended,
     withheld_labels: WithheldLabels,
 }
 
 impl Restrictions {
-    pub(crate) fn of(listing: &Listing) -> Self {
+    pub fn of(listing: &Listing) -> Self {
         Self {
             minimums: listing.minimums.clone(),
             suspended: listing.suspended.clone(),
@@ -22,7 +23,7 @@ impl Restrictions {
     }
 
     /// The provider learns only with its next listing that a new pool is still Karpenter's. A shadow plans for all pools.
-    pub(crate) fn of_followed(config: &Configuration) -> Self {
+    pub fn of_followed(config: &Configuration) -> Self {
         let is_live = |following: &&Following| config.access_to(&following.provider).may_write();
         let Some(following) = config.following.as_ref().filter(is_live) else { return Self::default() };
 
@@ -31,20 +32,31 @@ impl Restrictions {
         Self { suspended: pools.collect(), ..Self::default() }
     }
 
-    pub(crate) fn merged(mut self, other: Self) -> Self {
+    #[must_use]
+    pub fn merged(mut self, other: Self) -> Self {
         self.minimums.extend(other.minimums);
         self.suspended.extend(other.suspended);
         self.withheld_labels.extend(other.withheld_labels);
         self
     }
 
-    /// The offering as its provider will treat it. Its launch hash stays, so that no node becomes outdated.
-    pub(crate) fn applied_to(&self, configured: &Offering) -> Offering {
-        let workload = &configured.pool.workload;
-        let pool = (workload.clone(), configured.pool.name.clone());
-        let mut offering = configured.clone();
+    /// Changes a workload to how its providers will treat it. Launch hashes stay, so that no node becomes outdated.
+    pub fn apply(&self, setup: &mut Setup) {
+        if let WorkloadPolicy::Kubernetes(policy) = &mut setup.policy.workload {
+            for (_, pool) in self.suspended.iter().filter(|(workload, _)| *workload == setup.workload) {
+                policy.pools.entry(pool.into()).or_default().is_suspended = true;
+            }
+        }
+        for offering in &mut setup.offerings {
+            self.restrict(offering);
+        }
+    }
 
-        if let Some(&minimum) = self.minimums.get(&(workload.clone(), configured.id.clone())) {
+    fn restrict(&self, offering: &mut Offering) {
+        let workload = offering.pool.workload.clone();
+        let pool = (workload.clone(), offering.pool.name.clone());
+
+        if let Some(&minimum) = self.minimums.get(&(workload, offering.id.clone())) {
             offering.min = offering.min.max(minimum);
         }
         if self.suspended.contains(&pool) {
@@ -52,9 +64,8 @@ impl Restrictions {
             offering.pool_mut().min = 0;
         }
         if let Some(labels) = self.withheld_labels.get(&pool) {
-            withhold(&mut offering, labels);
+            withhold(offering, labels);
         }
-        offering
     }
 }
 
