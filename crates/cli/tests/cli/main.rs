@@ -17,6 +17,7 @@ mod japanese;
 mod journal;
 mod kuberay;
 mod kubernetes;
+mod launch_hashes;
 mod leaks;
 mod newcomers;
 mod offerings;
