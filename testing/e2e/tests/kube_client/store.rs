@@ -6,9 +6,10 @@ use kube::api::{Api, Patch, PatchParams};
 use ostler_kube_client::Connection;
 use ostler_model::{InstanceId, Millis, Timestamp};
 use ostler_store::conformance::{self, Death, JOURNAL_ENTRIES};
-use ostler_store::{Commit, CommitError, JournalQuery, LeaderError, Store, Term};
-use ostler_store_kubernetes::{Document, KubernetesStore};
+use ostler_store::{Commit, CommitError, JournalQuery, LeaderError, Pages, Store, Term};
+use ostler_store_kubernetes::{ClusterPages, Document, KubernetesStore};
 use ostler_testkit::project;
+use ostler_wire::archive::Archive;
 use serde_json::json;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
@@ -49,6 +50,7 @@ async fn config_maps_of_format_1_open_whole() {
         ("e7f56f0", "released", [("kubernetes", 14, 3), ("polars", 9, 3), ("ray", 5, 2)], 38),
         ("3c758af8", "third", [("kubernetes", 13, 5), ("polars", 5, 2), ("ray", 5, 1)], 34),
         ("12921a78", "fifth", [("kubernetes", 10, 5), ("polars", 6, 2), ("ray", 7, 1)], 35),
+        ("40a5c944", "sixth", [("kubernetes", 23, 5), ("polars", 12, 3), ("ray", 10, 3)], 64),
     ] {
         let samples = project("crates/support/wire/tests/format_1");
         world.lab.create(format!("{samples}/{release}/configmaps.json").as_ref());
@@ -64,6 +66,13 @@ async fn config_maps_of_format_1_open_whole() {
         let journal = store.journal(&JournalQuery { limit: 1000, ..JournalQuery::default() });
         assert_eq!(journal.expect("it can be read").len(), entries, "{release}");
     }
+
+    // Release 0.6.0 is the first with an archive. It had replaced one node.
+    let mut pages = ClusterPages::open(&connection(&world), "default", "sixth").expect("it opens");
+    let pages = std::array::from_fn(|number| pages.read(number).expect("a page"));
+    let archive = Archive::from_pages(pages, Timestamp(0)).expect("it can be read");
+    assert_eq!(archive.containing("web-", archive.head.since).count(), 1);
+    assert!(archive.head.days.iter().any(|day| day.pool == "web" && day.cost > 0 && day.evictions == 1));
 }
 
 /// A text that looks random, in which nothing repeats.

@@ -91,12 +91,17 @@ fn a_newer_or_damaged_head_is_refused() {
     assert!(error(b"something else".to_vec()).contains("cannot be read"));
 }
 
-/// A live Ostler wrote this file after it had replaced a node.
+/// Live runs wrote these files after they had replaced a node.
 #[test]
-fn the_stored_sample_opens() {
+fn the_stored_samples_open() {
+    sample_opens("additions", "large", "small");
+    sample_opens("40a5c944", "web", "web/small");
+}
+
+fn sample_opens(name: &str, old_pool: &str, new_offering: &str) {
     let folder = tempfile::tempdir().expect("a folder");
     let mut file = FilePages(folder.path().join("copy"));
-    std::fs::copy("tests/format_1/additions/store.archive", &file.0).expect("a copy");
+    std::fs::copy(format!("tests/format_1/{name}/store.archive"), &file.0).expect("a copy");
     let pages = std::array::from_fn(|number| file.read(number).expect("a page"));
     let archive = Archive::from_pages(pages, START).expect("it opens");
 
@@ -106,9 +111,10 @@ fn the_stored_sample_opens() {
     };
     assert_eq!(
         (nodes[0].outcome, replacements[0].offering.as_str(), saving.0),
-        (NodeOutcome::Removed, "small", 600_000)
+        (NodeOutcome::Removed, new_offering, 600_000)
     );
     assert!(nodes[0].pods[0].evicted_at.is_some() && nodes[0].pods[0].owner.is_some());
-    assert!(archive.head.days.iter().any(|day| day.pool == "large" && day.cost > 0 && day.evictions == 1));
-    assert_eq!(archive.head.rates["prod"].pools["small"].0, 200_000);
+    assert!(archive.head.days.iter().any(|day| day.pool == old_pool && day.cost > 0 && day.evictions == 1));
+    let new_pool = new_offering.split('/').next().expect("a pool");
+    assert_eq!(archive.head.rates[&found[0].workload].pools[new_pool].0, 200_000);
 }

@@ -3,6 +3,7 @@
 use ostler_model::kube::{Cluster, Eviction, Pod, PodSpec};
 use ostler_model::{Millis, Timestamp, WorkloadState};
 use ostler_wire::changes::{Autoscaler, Differ, Frame, Header, Kind, Reader, Writer};
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
@@ -132,6 +133,33 @@ fn format_3_opens_whole() {
 
     assert!(reader.header.cluster.id.starts_with("session_") && !reader.is_cut_off());
     assert!(frames.iter().flat_map(|frame| &frame.busy.set).any(|&(_, is_busy)| is_busy));
+}
+
+/// Release 0.6.0 wrote these with `ostler run --record`, so they also have its policy, its pools and their nodes.
+#[test]
+fn recordings_of_a_running_autoscaler_open_whole() {
+    for (kind, pools, launched) in [(Kind::Kubernetes, 6, 4), (Kind::Ray, 2, 1), (Kind::Polars, 2, 2)] {
+        let name = kind.name();
+        let bytes = std::fs::read(format!("tests/format_3/40a5c944/{name}.changes")).expect("a sample");
+        let (frames, is_cut_off) = read(&bytes);
+        assert!(frames[0].is_whole && !is_cut_off, "{name}");
+        assert_eq!(frames[0].policy.as_ref().map(Kind::of), Some(kind));
+
+        let mut offerings = BTreeSet::new();
+        let mut nodes = BTreeSet::new();
+        for frame in &frames {
+            offerings.extend(frame.pools.set.iter().map(|(offering, _)| offering));
+            nodes.extend(frame.members.set.iter().map(|(node, _)| node));
+        }
+        assert_eq!((offerings.len(), nodes.len()), (pools, launched), "{name}");
+
+        let has_work = |frame: &Frame| match kind {
+            Kind::Kubernetes => !frame.pods.set.is_empty(),
+            Kind::Ray => frame.demand.as_ref().is_some_and(|demand| !demand.tasks.is_empty()),
+            Kind::Polars => frame.target == Some(2),
+        };
+        assert!(frames.iter().any(has_work), "{name}");
+    }
 }
 
 /// `ostler record` wrote this beside a mock of a cluster with one NodePool.

@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 const WORKLOADS: [&str; 3] = ["kubernetes", "polars", "ray"];
-const RELEASES: [&str; 5] = [".", "784708c", "e7f56f0", "3c758af8", "12921a78"];
-const LIVE_RUNS: [&str; 4] = ["784708c", "e7f56f0", "3c758af8", "12921a78"];
+const RELEASES: [&str; 6] = [".", "784708c", "e7f56f0", "3c758af8", "12921a78", "40a5c944"];
+const LIVE_RUNS: [&str; 5] = ["784708c", "e7f56f0", "3c758af8", "12921a78", "40a5c944"];
 
 fn file(name: &str) -> PathBuf {
     Path::new("tests/format_1").join(name)
@@ -83,6 +83,18 @@ fn timers_back_offs_and_overrides_keep_their_effect() {
     }
 }
 
+/// Release 0.6.0 had a node that cost 0.11 an hour, where one for 0.10 would do.
+#[test]
+fn what_a_node_has_overspent_still_counts() {
+    let overspent =
+        |report: &Report| Vec::from_iter(report.instances.iter().filter_map(|node| node.overspend));
+    let Recording { snapshot, plan: recorded, .. } = recording("40a5c944/kubernetes");
+    let expected = overspent(&recorded.expect("a plan").report);
+
+    assert!(matches!(expected[..], [overspend] if overspend.since < snapshot.now), "{expected:?}");
+    assert_eq!(overspent(&plan(&snapshot).report), expected);
+}
+
 #[test]
 fn the_pools_that_kubernetes_remembered_are_still_known() {
     for (release, pool, price) in [
@@ -90,6 +102,7 @@ fn the_pools_that_kubernetes_remembered_are_still_known() {
         ("e7f56f0", "general", 200_000),
         ("3c758af8", "general/m6i.large-on-demand-us-east-1a", 96_000),
         ("12921a78", "general/m6i.large-on-demand-us-east-1a", 96_000),
+        ("40a5c944", "general/m6i.large-on-demand-us-east-1a", 96_000),
     ] {
         let known = recording(&format!("{release}/kubernetes")).snapshot.memory.known_offerings;
         assert_eq!(
@@ -121,16 +134,17 @@ fn a_pool_that_is_renamed_with_the_upgrade_still_counts() {
 
 #[test]
 fn the_history_opens_with_its_numbers_and_pictures() {
-    history_opens("784708c", r#""ready":8"#);
-    history_opens("e7f56f0", r#""ready":6"#);
+    history_opens("784708c", r#""ready":8"#, r#""price":700000"#);
+    history_opens("e7f56f0", r#""ready":6"#, r#""price":700000"#);
+    history_opens("40a5c944", r#""ready":7"#, r#""price":706000"#);
 }
 
-fn history_opens(release: &str, ready: &str) {
+fn history_opens(release: &str, ready: &str, price: &str) {
     let (_directory, path) = copy(&format!("{release}/store.history"));
     let history = History::open(Some(&path)).expect("it opens");
     let moments = history.numbers(HISTORY_KEPT, Millis(1)).expect("it can be read");
     let [(at, numbers)] = &moments[..] else { panic!("one moment: {moments:?}") };
-    assert!(numbers.contains(ready) && numbers.contains(r#""price":700000"#), "{numbers}");
+    assert!(numbers.contains(ready) && numbers.contains(price), "{numbers}");
     let picture = history.picture(*at).expect("it can be read").expect("a picture");
     assert!(picture.starts_with(b"\x1f\x8b"), "the page expects gzip");
 }

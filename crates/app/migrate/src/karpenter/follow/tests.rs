@@ -265,6 +265,20 @@ fn the_stored_settings_of_format_1_open() {
     );
 }
 
+/// Release 0.6.0 wrote this file when it had taken over two of three NodePools, and had seen one of them change.
+#[test]
+fn the_settings_that_a_release_stored_open_whole() {
+    let stored = include_str!("../../../tests/format_1/40a5c944/nodepools.json");
+    let memory = Memory::read(stored).unwrap();
+    assert_eq!(memory.text(), stored);
+
+    let all = Follower::new(file(""), memory).configuration().unwrap();
+    for (name, cpus) in [("default", 1000), ("general", 100)] {
+        assert_eq!(pool(&all.workloads[0], name).pool.limits.get("cpu"), Quantity::units(cpus));
+    }
+    assert_eq!(all.following.unwrap().with_karpenter, BTreeSet::from(["batch".to_owned()]));
+}
+
 /// A stopped NodePool with these saved budgets, as the CRD of Karpenter 1.16 returns it.
 fn stopped_with_default_reasons(instance_type: &str, saved_budgets: &Value) -> Value {
     let mut pool = node_pool("general", instance_type);
