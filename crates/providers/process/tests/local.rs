@@ -87,7 +87,7 @@ async fn living_machines_have_different_slots_also_after_a_restart() {
 
 #[tokio::test]
 async fn a_machine_may_end_gracefully() {
-    let mut place = Place::new("");
+    let mut place = Place::new(SLEEP);
     let (up, bye) = (place.path("up"), place.path("bye"));
     let text = format!("trap 'echo > {bye:?}; exit' TERM; echo > {up:?}; while :; do sleep 0.05; done");
     place.config.command = Some(ostler_config::Command::Shell(text));
