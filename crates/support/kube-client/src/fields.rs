@@ -94,4 +94,61 @@ mod tests {
         assert!(seconds("30").expect_err("two readings").contains("`30s` or `30m`"));
         assert!(["", "h", "30d", "1h30", "-1h", "Never"].iter().all(|text| seconds(text).is_err()));
     }
+
+    #[test]
+    fn durations_that_converters_accept() {
+        for (text, expected) in [
+            ("0", 0),
+            ("0s", 0),
+            ("0h0m0s", 0),
+            ("1h30m", 5400),
+            ("30m1h", 5400),
+            ("1.5h", 5400),
+            (".5m", 30),
+            ("5.s", 5),
+            ("010m", 600),
+            ("720h0m0s", 2_592_000),
+            ("1ms", 1),
+            ("0.0001ms", 1),
+            ("1500ms", 2),
+            ("500ms500ms", 1),
+            ("2m0.5s", 121),
+            ("2562047h47m16s", 9_223_372_036),
+            ("1000000000000h", 3_600_000_000_000_000),
+            ("99999999999999999999999999h", u64::MAX),
+        ] {
+            assert_eq!(seconds(text), Ok(expected), "{text}");
+        }
+        for text in ["Never", "00", "1d", "1H", "1h 30m", "1.2.3s", ".s", "1e3s", "-0s", "1min", " 1s"] {
+            assert!(seconds(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn quantities_that_converters_accept() {
+        for (text, expected) in [
+            ("0", 0.0),
+            ("-0", 0.0),
+            ("0m", 0.0),
+            ("+4", 4.0),
+            ("1.14", 1.14),
+            (".5", 0.5),
+            ("5.", 5.0),
+            ("500m", 0.5),
+            ("1e3", 1e3),
+            ("1E3", 1e3),
+            ("12e-3", 0.012),
+            ("1e3k", 1e6),
+            ("0.5Gi", 536_870_912.0),
+            ("2G", 2e9),
+            ("34359738369", 34_359_738_369.0),
+            ("1Ei", 1_152_921_504_606_846_976.0),
+            ("100E", 1e20),
+        ] {
+            assert_eq!(quantity("cpu", text), Ok(expected), "{text}");
+        }
+        for text in ["Gi", "1e", "1K", "1gi", "1GiB", "1 Gi", "1,5", "0x1", "-1m", "1.2.3"] {
+            assert!(quantity("cpu", text).is_err(), "{text}");
+        }
+    }
 }
