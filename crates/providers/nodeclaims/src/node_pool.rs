@@ -8,7 +8,8 @@ use crate::claim::DO_NOT_DISRUPT;
 use budgets::{BUDGETS, BUDGETS_AT_HANDOVER};
 use kube::api::{Api, ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
-use ostler_kube_client::fields::{quantity, text};
+use ostler_kube_client::fields::text;
+use ostler_model::kube::quantity::quantity;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 

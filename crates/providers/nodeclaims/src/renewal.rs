@@ -3,8 +3,8 @@
 use crate::node_class::Version;
 use kube::ResourceExt;
 use kube::api::DynamicObject;
-use ostler_kube_client::fields::seconds;
 use ostler_kube_client::{Condition, condition, created_at};
+use ostler_model::kube::duration;
 use ostler_model::{Millis, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,7 +27,7 @@ pub fn is_of_the_cloud(drift: &Condition) -> bool {
 
 /// When Karpenter deletes the claim, whatever protects it. A claim's `expireAfter` cannot be changed.
 pub fn expires_at(claim: &DynamicObject) -> Option<Timestamp> {
-    Some(created_at(claim)? + Millis::secs(seconds(claim.data["spec"]["expireAfter"].as_str()?).ok()?))
+    Some(created_at(claim)? + duration::millis(claim.data["spec"]["expireAfter"].as_str()?)?)
 }
 
 /// The renewal begins in the last tenth of a claim's life, or in its last hour, but not in its first half.

@@ -3,7 +3,7 @@
 use super::account::{Account, PATIENCE};
 use kube::ResourceExt;
 use kube::api::DynamicObject;
-use ostler_kube_client::fields::quantity;
+use ostler_model::kube::quantity::quantity;
 use ostler_model::kube::{CAPACITY_TYPE, INSTANCE_TYPE};
 use ostler_model::{Labels, Resources};
 use ostler_testkit::kube::wait_until;

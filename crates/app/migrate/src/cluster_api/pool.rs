@@ -1,8 +1,9 @@
 //! One MachineDeployment or MachineSet as a pool.
 
-use crate::common::convert::{Invalid, duration, number, percent, taint_text};
-use ostler_kube_client::fields::{name, quantity, seconds, text};
+use crate::common::convert::{Invalid, duration, number, percent, seconds, taint_text};
+use ostler_kube_client::fields::{name, text};
 use ostler_kube_client::taint;
+use ostler_model::kube::quantity::quantity;
 use ostler_model::kube::{ARCH, OS, ZONE};
 use ostler_provider_cluster_api::place::MACHINE_SET;
 use serde_json::{Map, Value, json};

@@ -1,6 +1,7 @@
 //! What the converters of `ostler init` share: their results, and how they write values.
 
 use ostler_kube_client::fields::{name, text};
+use ostler_model::kube::duration;
 use serde_json::Value;
 
 /// A configuration that was made from Kubernetes objects.
@@ -57,6 +58,27 @@ pub fn number(text: &str) -> Value {
     text.parse::<u64>().map_or_else(|_| text.into(), Value::from)
 }
 
+/// Reads a duration as Go writes it, such as `1h30m`, and rounds it up to seconds.
+///
+/// # Errors
+/// It is invalid or ambiguous. The text continues a sentence that begins with the name of the field.
+pub fn seconds(text: &str) -> Result<u64, String> {
+    if let Some(nanos) = duration::nanos(text) {
+        return Ok(u64::try_from(nanos.div_ceil(1_000_000_000)).unwrap_or(u64::MAX));
+    }
+
+    let unit = text.trim_matches(|c: char| c.is_ascii_digit() || c == '.');
+    Err(match unit {
+        "" if !text.is_empty() => {
+            format!("is `{text}`, which may mean `{text}s` or `{text}m`; write the unit")
+        }
+        "M" => {
+            format!("is `{text}`, which may mean minutes or months; write `m` for minutes, or `h` for hours")
+        }
+        _ => format!("is `{text}`, which is not a duration such as `30s`, `10m` or `720h`"),
+    })
+}
+
 /// Reads a share such as `0.5`, and rounds it down to percent.
 ///
 /// # Errors
@@ -74,4 +96,91 @@ pub fn duration(seconds: u64) -> Value {
     let (size, unit) =
         units.into_iter().find(|(size, _)| seconds > 0 && seconds.is_multiple_of(*size)).unwrap_or((1, "s"));
     format!("{}{unit}", seconds / size).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ostler_model::kube::quantity::quantity;
+
+    #[test]
+    fn ambiguous_values_are_refused_with_both_readings() {
+        assert_eq!(
+            [quantity("cpu", "1k"), quantity("memory", "1.5Mi"), quantity("memory", "0")],
+            [Ok(1e3), Ok(1_572_864.0), Ok(0.0)]
+        );
+        for (text, one, other) in
+            [("16", "16 bytes", "16Gi"), ("500m", "0.5 bytes", "500Mi"), ("16GB", "`16G`", "`16Gi`")]
+        {
+            let error = quantity("memory", text).expect_err(text);
+            assert!(error.contains(one) && error.contains(other), "{error}");
+        }
+        assert!(["", "-1", "NaN", "inf", "4 cores"].iter().all(|text| quantity("cpu", text).is_err()));
+
+        assert_eq!(
+            ["1h30m", "0s", "0", "1.5h", "720h0m0s"].map(seconds),
+            [5400, 0, 0, 5400, 2_592_000].map(Ok)
+        );
+        assert!(seconds("5M").expect_err("two readings").contains("minutes or months"));
+        assert!(seconds("30").expect_err("two readings").contains("`30s` or `30m`"));
+        assert!(["", "h", "30d", "1h30", "-1h", "Never"].iter().all(|text| seconds(text).is_err()));
+    }
+
+    #[test]
+    fn durations_that_converters_accept() {
+        for (text, expected) in [
+            ("0", 0),
+            ("0s", 0),
+            ("0h0m0s", 0),
+            ("1h30m", 5400),
+            ("30m1h", 5400),
+            ("1.5h", 5400),
+            ("1.1h", 3960),
+            (".5m", 30),
+            ("5.s", 5),
+            ("010m", 600),
+            ("720h0m0s", 2_592_000),
+            ("1ms", 1),
+            ("0.0001ms", 1),
+            ("1500ms", 2),
+            ("500ms500ms", 1),
+            ("2m0.5s", 121),
+            ("2562047h47m16s", 9_223_372_036),
+            ("1000000000000h", 3_600_000_000_000_000),
+            ("99999999999999999999999999h", u64::MAX),
+        ] {
+            assert_eq!(seconds(text), Ok(expected), "{text}");
+        }
+        for text in ["Never", "00", "1d", "1H", "1h 30m", "1.2.3s", ".s", "1e3s", "-0s", "1min", " 1s"] {
+            assert!(seconds(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn quantities_that_converters_accept() {
+        for (text, expected) in [
+            ("0", 0.0),
+            ("-0", 0.0),
+            ("0m", 0.0),
+            ("+4", 4.0),
+            ("1.14", 1.14),
+            (".5", 0.5),
+            ("5.", 5.0),
+            ("500m", 0.5),
+            ("1e3", 1e3),
+            ("1E3", 1e3),
+            ("12e-3", 0.012),
+            ("1e3k", 1e6),
+            ("0.5Gi", 536_870_912.0),
+            ("2G", 2e9),
+            ("34359738369", 34_359_738_369.0),
+            ("1Ei", 1_152_921_504_606_846_976.0),
+            ("100E", 1e20),
+        ] {
+            assert_eq!(quantity("cpu", text), Ok(expected), "{text}");
+        }
+        for text in ["Gi", "1e", "1K", "1gi", "1GiB", "1 Gi", "1,5", "0x1", "-1m", "1.2.3"] {
+            assert!(quantity("cpu", text).is_err(), "{text}");
+        }
+    }
 }

@@ -8,6 +8,7 @@ mod budget;
 mod cost;
 mod counts;
 pub mod deletion_costs;
+pub mod duration;
 mod handover;
 mod labels;
 pub mod moves;

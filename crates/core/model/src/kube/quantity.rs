@@ -39,6 +39,38 @@ pub fn suffix(text: &str) -> Option<i128> {
     scale(text).map(|scale| scaled("1", "", scale))
 }
 
+/// Reads an amount of a resource that a person has written, such as `4`, `500m` or `16Gi`, in whole units.
+///
+/// # Errors
+/// It is invalid or ambiguous. The text continues a sentence that begins with the name of the field.
+pub fn quantity(resource: &str, text: &str) -> Result<f64, String> {
+    const MIB: f64 = 1024.0 * 1024.0;
+    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
+    let unit = &text[digits.len()..];
+    let factor = suffix(unit).map(in_units);
+    let amount = nanos(digits).ok().filter(|&nanos| nanos >= 0).map(in_units);
+    let is_bytes = matches!(resource, "memory" | "ephemeral-storage");
+    match (amount, factor, unit.strip_suffix('B').filter(|prefix| matches!(*prefix, "M" | "G" | "T"))) {
+        (Some(amount), Some(factor), _) if is_bytes && amount > 0.0 && amount * factor < MIB => {
+            let meant = if unit == "m" { "Mi" } else { "Gi" };
+            let bytes = amount * factor;
+            Err(format!(
+                "is `{text}`, which is {bytes} bytes in Kubernetes, but may mean {digits}{meant}; write the unit"
+            ))
+        }
+        (Some(amount), Some(factor), _) => Ok(amount * factor),
+        (Some(_), None, Some(prefix)) => Err(format!(
+            "is `{text}`, which may mean `{digits}{prefix}` (powers of 1000) or `{digits}{prefix}i` (powers of 1024); write one of them"
+        )),
+        _ => Err(format!("is `{text}`, which is not a quantity such as `4`, `500m` or `16Gi`")),
+    }
+}
+
+fn in_units(nanos: i128) -> f64 {
+    // A float holds a large whole number exactly, but not a billion times that number.
+    if nanos % NANO == 0 { (nanos / NANO) as f64 } else { nanos as f64 / NANO as f64 }
+}
+
 /// How a suffix scales: by a power of two or of ten.
 #[derive(Clone, Copy)]
 enum Scale {

@@ -7,13 +7,12 @@ use super::names::{
     CONSUMES, DISRUPTION_WINDOW, DO_NOT_DISRUPT, EVICT_DAEMON, NO_SCALE_UP, SAFE_TO_EVICT, SAFE_VOLUMES,
     SCALE_UP_DELAY,
 };
-use super::quantity::duration;
 use super::requests::effective;
 use super::{Release, annotation, created, name_of, namespace_of, time, typed};
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use ostler_model::kube::moves::LEAVE_BY;
-use ostler_model::kube::{Eviction, Owner, PodSpec, Window};
+use ostler_model::kube::{Eviction, Owner, PodSpec, Window, duration};
 use ostler_model::{Millis, NodeId, Timestamp};
 use ostler_workload::PodNews;
 use serde_json::Value;
@@ -94,7 +93,7 @@ pub fn pod(object: Value, release: Release) -> Result<Option<PodFacts>, String> 
     let started = status.as_ref().and_then(|status| time(status.start_time.as_ref()));
     let nominated = status.as_ref().and_then(|status| status.nominated_node_name.as_deref());
     let nominated = nominated.filter(|node| !node.is_empty()).map(NodeId::from);
-    let delay = annotation(&metadata, SCALE_UP_DELAY).and_then(duration);
+    let delay = annotation(&metadata, SCALE_UP_DELAY).and_then(duration::millis);
     let claims = claims(&spec, &name);
     let owner = owner(&metadata, node.as_ref());
     let mut conditions = status.iter().flat_map(|status| status.conditions.iter().flatten());
@@ -268,7 +267,7 @@ fn eviction(meta: &ObjectMeta, spec: &core::PodSpec, started: Timestamp) -> Evic
         only_empty_dir: !lost.is_empty() && lost.iter().all(|volume| volume.host_path.is_none()),
         is_exempt_from_budget: false,
         safe,
-        not_before: keep.and_then(duration).map(|span| started + span),
+        not_before: keep.and_then(duration::millis).map(|span| started + span),
         window: annotation(meta, DISRUPTION_WINDOW)
             .map(|text| Arc::new(Window::parse(text).unwrap_or_default())),
         // Evicting one pod of a group would usually restart all of them.

@@ -1,9 +1,9 @@
-//! Kubernetes' lists of amounts and Go's lengths of time, as integers.
+//! Kubernetes' lists of amounts, as integers.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as Written;
 use ostler_model::kube::quantity::NANO;
 pub(crate) use ostler_model::kube::quantity::nanos;
-use ostler_model::{Millis, Quantity, Resources};
+use ostler_model::{Quantity, Resources};
 use std::collections::BTreeMap;
 
 /// Amounts by name, in billionths, so that sums are exact before they are rounded.
@@ -59,34 +59,6 @@ fn is_counted(name: &str) -> bool {
     }
 }
 
-/// A length of time as Go writes it (`600s`, `1h30m`, `1.5h`); `None` if it is none, or below zero.
-pub(crate) fn duration(text: &str) -> Option<Millis> {
-    if text == "0" {
-        return Some(Millis(0));
-    }
-    let (mut rest, mut sum) = (text.strip_prefix('+').unwrap_or(text), 0i128);
-    if rest.is_empty() {
-        return None;
-    }
-    while !rest.is_empty() {
-        let end = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-        let (number, after) = rest.split_at(end);
-        let unit = after.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(after.len());
-        let (unit, after) = after.split_at(unit);
-        let millis: i128 = match unit {
-            "h" => 3_600_000,
-            "m" => 60_000,
-            "s" => 1000,
-            "ms" => 1,
-            "us" | "µs" | "μs" | "ns" => 0,
-            _ => return None,
-        };
-        sum = sum.saturating_add(nanos(number).ok()?.saturating_mul(millis) / NANO);
-        rest = after;
-    }
-    u64::try_from(sum).ok().map(Millis)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -120,23 +92,5 @@ mod tests {
             "attachable-volumes-aws-ebs 25, cpu 0.001, hugepages-2Mi 1024, kubernetes.io/batch 1, memory 1, \
              nvidia.com/gpu 2"
         );
-    }
-
-    #[test]
-    fn lengths_of_time() {
-        let cases = [
-            ("600s", 600_000),
-            ("1h30m", 5_400_000),
-            ("1.5h", 5_400_000),
-            ("10ms", 10),
-            ("0", 0),
-            ("2m0.5s", 120_500),
-        ];
-        for (text, millis) in cases {
-            assert_eq!(duration(text), Some(Millis(millis)), "{text}");
-        }
-        for text in ["", "5", "true", "-5s", "5d", "s", "5s5"] {
-            assert_eq!(duration(text), None, "{text}");
-        }
     }
 }

@@ -3,8 +3,9 @@
 use super::settings::{Reader, percent, set, time};
 use crate::common::convert::{number, taint_text};
 use ostler_catalogue::{Capacity, Catalogue, DISK, Kubelet, Label, MachineType, Shape, ec2_type};
-use ostler_kube_client::fields::{quantity, text};
+use ostler_kube_client::fields::text;
 use ostler_kube_client::taint;
+use ostler_model::kube::quantity::quantity;
 use ostler_model::kube::{ARCH, NEURON_CORE, OS, POD_ENI, ZONE};
 use ostler_provider_aws::{Group, Hardware, NodeGroup};
 use serde_json::{Map, Value, json};

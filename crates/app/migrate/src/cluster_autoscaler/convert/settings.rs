@@ -1,8 +1,7 @@
 //! Flags as settings of the workload.
 
 use crate::cluster_autoscaler::flags::Flags;
-use crate::common::convert::duration;
-use ostler_kube_client::fields::seconds;
+use crate::common::convert::{duration, seconds};
 use serde_json::{Value, json};
 
 /// An error continues a sentence that begins with the name of the flag. `null` leaves the setting out.

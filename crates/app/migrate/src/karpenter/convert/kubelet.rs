@@ -2,7 +2,8 @@
 
 use crate::common::convert::number;
 use ostler_catalogue::{DISK, Kubelet, Reserved, Threshold};
-use ostler_kube_client::fields::{quantity, text};
+use ostler_kube_client::fields::text;
+use ostler_model::kube::quantity::quantity;
 use serde_json::Value;
 
 /// What changes a node's allocatable resources. Soft eviction thresholds do not.

@@ -15,7 +15,7 @@ mod types;
 pub(crate) use pool::{NODES_MAX, is_of_cloud};
 pub use types::InstanceTypes;
 
-use crate::common::convert::{Converted, Invalid};
+use crate::common::convert::{Converted, Invalid, seconds};
 use crate::common::survey::Survey;
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ListParams};
@@ -212,11 +212,7 @@ impl<'a> Source<'a> {
 
     fn seconds(&self, field: &str, value: &Value) -> Result<Option<u64>, Invalid> {
         let given = Some(value).filter(|value| !value.is_null());
-        given
-            .map(|value| {
-                ostler_kube_client::fields::seconds(&text(value)).map_err(|why| self.invalid(field, &why))
-            })
-            .transpose()
+        given.map(|value| seconds(&text(value)).map_err(|why| self.invalid(field, &why))).transpose()
     }
 
     /// Refuses what is no NodePool of today's Karpenter, and notes the fields that Ostler does not know.

@@ -3,7 +3,8 @@
 use super::Source;
 use super::kubelet::{Converted, convert};
 use ostler_catalogue::{DISK, Kubelet};
-use ostler_kube_client::fields::{name, quantity, text};
+use ostler_kube_client::fields::{name, text};
+use ostler_model::kube::quantity::quantity;
 use serde_json::{Map, Value, json};
 
 const GIB: f64 = (1 << 30) as f64;

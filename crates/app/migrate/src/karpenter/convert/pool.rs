@@ -7,10 +7,11 @@ use crate::common::convert::{Invalid, duration, number, taint_text};
 use ostler_catalogue::{
     AWS, CAPACITY_TYPE, Operator, PricedType, Requirement, allow, describes_type, listed,
 };
-use ostler_kube_client::fields::{name, quantity, text};
+use ostler_kube_client::fields::{name, text};
 use ostler_kube_client::{label_value, taint};
 use ostler_model::kube::CONVERTED_FROM;
 use ostler_model::kube::NODE_POOL;
+use ostler_model::kube::quantity::quantity;
 use ostler_model::kube::{ARCH, OS, ZONE};
 use ostler_provider_nodeclaims::claim::{DO_NOT_DISRUPT, is_set_by_karpenter};
 use ostler_provider_nodeclaims::node_pool;
