@@ -8,9 +8,9 @@ use crate::out::Out;
 use crate::run::{runtime, signalled, trouble};
 use clap::{ArgGroup, Args};
 use ostler_kube_client::Connection;
-use ostler_migrate::cluster_autoscaler::handover as cluster_autoscaler;
-use ostler_migrate::common::handover::{Halt, Ostler, Outcome, Shadow, failed, section};
-use ostler_migrate::karpenter::handover::in_place::{GiveBack, Released, TakeOver};
+use ostler_migrate::common::handover::{Halt, Ostler, Shadow, section};
+use ostler_migrate::in_place::{Direction, Prepared, Request, remove_leftovers};
+use ostler_migrate::karpenter::handover::in_place::Released;
 use ostler_migrate::karpenter::handover::{Handover, Names, WAY_BACK};
 use ostler_model::Access;
 use std::collections::BTreeMap;
@@ -71,6 +71,18 @@ impl HandoverArgs {
         self.node_pools.iter().cloned().collect()
     }
 
+    fn direction(&self) -> Direction {
+        if self.from_karpenter {
+            Direction::FromKarpenter
+        } else if self.to_karpenter {
+            Direction::ToKarpenter
+        } else if self.from_cluster_autoscaler {
+            Direction::FromClusterAutoscaler
+        } else {
+            Direction::ToClusterAutoscaler
+        }
+    }
+
     fn shadow(&self) -> Shadow {
         let api = ApiArgs { api: self.api.api.clone(), token_file: self.api.token_file.clone() };
         let Connection { kubeconfig, context, .. } = self.connection();
@@ -91,7 +103,7 @@ pub(crate) fn handover(args: HandoverArgs, out: &mut Out) -> Result<Exit, Troubl
     }
 
     runtime()?.block_on(async {
-        let prepared = match Prepared::of(&args).await {
+        let prepared = match prepare(&args).await {
             Ok(prepared) => prepared,
             Err(halt) => return halted(halt, "Nothing was changed", out),
         };
@@ -117,92 +129,29 @@ pub(crate) fn handover(args: HandoverArgs, out: &mut Out) -> Result<Exit, Troubl
         out.flush()?;
 
         if let Some(released) = released {
-            remove_leftovers(&args.connection(), &released).await;
+            remove_leftovers(&args.connection(), &released, &say).await;
         }
         Ok(if outcome.problems.is_empty() { Exit::Done } else { Exit::No })
     })
 }
 
-/// A handover that keeps the nodes, before its first change.
-enum Prepared {
-    FromKarpenter(TakeOver),
-    ToKarpenter(GiveBack),
-    FromClusterAutoscaler(cluster_autoscaler::Handover),
-    ToClusterAutoscaler(cluster_autoscaler::Handover),
-}
-
-impl Prepared {
-    async fn of(args: &HandoverArgs) -> Result<Self, Halt> {
-        let ostler = Ostler::of(&args.connection().client()?, args.timeout);
-        if args.from_karpenter || args.from_cluster_autoscaler {
-            say("waiting for Ostler to answer");
-            let ostler = ostler.or_shadow(args.dry_run.then(|| args.shadow()));
-            return if args.from_karpenter {
-                TakeOver::prepare(ostler, &args.names(), args.timeout).await.map(Self::FromKarpenter)
-            } else {
-                cluster_autoscaler::Handover::prepare_takeover(ostler).await.map(Self::FromClusterAutoscaler)
-            };
-        }
-
-        // Ostler may still change something while it stops, so the cluster is read again afterwards.
-        let way_back = Self::way_back(args, ostler.clone()).await?;
-        let keeps_running = matches!(&way_back, Self::ToKarpenter(handover) if !handover.ends_ostler());
-        if args.dry_run || keeps_running {
-            return Ok(way_back);
-        }
-        say("waiting for Ostler to stop");
-        ostler.until_stopped().await?;
-        Self::way_back(args, ostler).await
+async fn prepare(args: &HandoverArgs) -> Result<Prepared, Halt> {
+    let mut ostler = Ostler::of(&args.connection().client()?, args.timeout);
+    if args.dry_run && (args.from_karpenter || args.from_cluster_autoscaler) {
+        ostler = ostler.or_shadow(Some(args.shadow()));
     }
 
-    async fn way_back(args: &HandoverArgs, ostler: Ostler) -> Result<Self, Halt> {
-        if args.to_karpenter {
-            GiveBack::prepare(ostler, &args.names()).await.map(Self::ToKarpenter)
-        } else {
-            cluster_autoscaler::Handover::prepare_way_back(ostler).await.map(Self::ToClusterAutoscaler)
-        }
-    }
-
-    async fn preview(&self) -> Vec<String> {
-        match self {
-            Self::FromKarpenter(handover) => handover.preview().await,
-            Self::ToKarpenter(handover) => handover.preview(),
-            Self::FromClusterAutoscaler(handover) | Self::ToClusterAutoscaler(handover) => {
-                handover.preview.clone()
-            }
-        }
-    }
-
-    async fn carry_out(self, timeout: Duration) -> Result<(Outcome, Option<Released>), Halt> {
-        Ok(match self {
-            Self::FromKarpenter(handover) => (handover.carry_out().await?, None),
-            Self::FromClusterAutoscaler(handover) => (handover.take_over(timeout).await?, None),
-            Self::ToClusterAutoscaler(handover) => (handover.give_back().await?, Some(Released::All)),
-            Self::ToKarpenter(handover) => {
-                let (outcome, released) = handover.carry_out().await?;
-                (outcome, Some(released))
-            }
-        })
-    }
+    let request = Request {
+        direction: args.direction(),
+        node_pools: args.names(),
+        is_dry_run: args.dry_run,
+        timeout: args.timeout,
+    };
+    Prepared::new(&request, ostler, &say).await
 }
 
 fn problems(title: &str, problems: &BTreeMap<String, String>) -> Vec<String> {
     section(title, problems.iter().map(|(what, why)| format!("{what}: {why}")))
-}
-
-/// The old autoscaler works without this, so a failure is only a warning.
-async fn remove_leftovers(connection: &Connection, released: &Released) {
-    let is_released = |node: &str| match released {
-        Released::All => true,
-        Released::Only(nodes) => nodes.contains(node),
-    };
-    let removed = async {
-        let removed = ostler_workload_kubernetes::remove_leftovers(&connection.client()?, is_released).await;
-        removed.map_err(failed("remove Ostler's taints and deletion costs"))
-    };
-    if let Err(error) = removed.await {
-        say(&format!("warning: {error}. To try again, repeat the command"));
-    }
 }
 
 fn halted(halt: Halt, advice: &str, out: &mut Out) -> Result<Exit, Trouble> {
@@ -224,7 +173,7 @@ fn replace_nodes(args: &HandoverArgs, out: &mut Out) -> Result<Exit, Trouble> {
         let outcome = outcome.map_err(|error| trouble(format!("{error} [OSTLER-P622]")))?;
 
         if to_karpenter && !keep_nodes && !outcome.is_partial && outcome.stopped.is_none() {
-            remove_leftovers(&connection, &Released::All).await;
+            remove_leftovers(&connection, &Released::All, &say).await;
         }
         Ok::<_, Trouble>(outcome)
     })?;

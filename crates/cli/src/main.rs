@@ -8,7 +8,6 @@ mod api;
 mod args;
 mod check;
 mod configuration;
-mod conversion;
 mod demo;
 mod difference;
 mod down;

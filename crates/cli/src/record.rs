@@ -2,7 +2,6 @@
 
 use crate::args::Format;
 use crate::configuration::{self, Source};
-use crate::conversion;
 use crate::exit::{Exit, Trouble};
 use crate::files;
 use crate::init::{ConnectionArgs, connection_of};
@@ -11,6 +10,7 @@ use crate::run::{runtime, signalled, start_log, trouble};
 use clap::Args;
 use ostler_config::Overrides;
 use ostler_kube_client::Connection;
+use ostler_migrate::estimate;
 use ostler_wire::changes::{Conversion, EXTENSION};
 use std::fs::File;
 use std::io::Read;
@@ -100,7 +100,7 @@ pub(crate) fn record(args: &RecordArgs, out: &mut Out) -> Result<Exit, Trouble> 
 
 async fn keep_converting(connection: Connection, sender: watch::Sender<Option<Conversion>>) {
     loop {
-        if let Some(conversion) = conversion::read(&connection, |text| tracing::warn!("{text}")).await {
+        if let Some(conversion) = estimate::read(&connection, |text| tracing::warn!("{text}")).await {
             sender.send_replace(Some(conversion));
         }
         tokio::time::sleep(CONVERT_EVERY).await;

@@ -9,7 +9,6 @@ mod wording;
 
 use crate::args::{Format, FormatArgs};
 use crate::configuration::{self, Source};
-use crate::conversion::{self, Converted};
 use crate::exit::{Exit, Trouble, say};
 use crate::init::{ConnectionArgs, connection_of, read_prices, warn};
 use crate::out::Out;
@@ -21,6 +20,7 @@ use ostler_catalogue::{Live, Prices};
 use ostler_config::{Configuration, Overrides, WorkloadConfig};
 use ostler_daemon::Pricing;
 use ostler_kube_client::Connection;
+use ostler_migrate::estimate::{self, Converted};
 use ostler_savings::{Question, Savings, Size};
 use ostler_wire::changes::Autoscaler;
 use serde::Serialize;
@@ -147,7 +147,7 @@ fn convert(
     has_own_prices: bool,
 ) -> Result<Option<Autoscaler>, Trouble> {
     let warn = |text: &str| say(&format!("warning: {text}"));
-    let Some(conversion) = runtime()?.block_on(conversion::read(connection, warn)) else { return Ok(None) };
+    let Some(conversion) = runtime()?.block_on(estimate::read(connection, warn)) else { return Ok(None) };
 
     let nodes = Vec::from_iter(&question.cluster.nodes);
     let converted = Converted::of(&conversion, &nodes, question.cluster.specs.iter(), has_own_prices);
@@ -288,6 +288,6 @@ fn show(
         ),
     ];
     out.lines(hints.into_iter().filter_map(|(applies, hint)| applies.then_some(hint)))?;
-    out.lines(converted_from.map(conversion::basis))?;
+    out.lines(converted_from.map(wording::basis))?;
     out.lines(savings.now.price.map(|_| COMMITMENTS))
 }

@@ -4,13 +4,13 @@ use super::comparison::Comparison;
 use super::{SavingsArgs, page, priced};
 use crate::args::Format;
 use crate::configuration::{self, Source};
-use crate::conversion::{self, Converted};
 use crate::exit::{Exit, Trouble};
 use crate::histories::{self, Passes};
 use crate::out::Out;
 use ostler_catalogue::{Prices, Source as PriceSource};
 use ostler_config::{Overrides, WorkloadConfig};
 use ostler_daemon::Pricing;
+use ostler_migrate::estimate::{self, Converted};
 use ostler_model::kube::KubeNode;
 use ostler_model::{Offering, Policy};
 use ostler_sim::recorded::{History, PriceList, Trial, default_policy};
@@ -147,7 +147,7 @@ impl Settings {
         let overrides = Overrides { check_only: true, look_only: true, ..Overrides::default() };
         let file = configuration::load(source, &overrides)?;
         let mut configuration =
-            conversion::with_node_pools(file, history.conversion.as_ref()).map_err(|why| {
+            estimate::with_node_pools(file, history.conversion.as_ref()).map_err(|why| {
                 let why = why.replace(char::is_control, " ");
                 Trouble::Usage(format!(
                     "cannot give {} the recorded NodePools: {why}",

@@ -1,12 +1,12 @@
 //! The words of a comparison, which the terminal and the page share.
 
 use super::comparison::{Addition, Comparison, Row};
-use crate::conversion;
 use crate::out::Out;
 use crate::table::table;
 use ostler_model::{Millis, Timestamp};
 use ostler_savings::{GUESSED_SPOT_PRICES, difference};
 use ostler_sim::recorded::Outcome;
+use ostler_wire::changes::Autoscaler;
 use ostler_wire::changes::Kind;
 use std::io;
 
@@ -180,7 +180,7 @@ impl Comparison {
         if !self.has_settings {
             lines.push("The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. -f uses the pools and settings of a file.".to_owned());
         }
-        lines.extend(self.converted_from.map(|from| conversion::basis(from).to_owned()));
+        lines.extend(self.converted_from.map(|from| basis(from).to_owned()));
         if self.kind == Kind::Kubernetes && self.actual.cost.is_some() {
             lines.push(super::COMMITMENTS.to_owned());
             lines.push(
@@ -249,4 +249,16 @@ pub(super) fn span(span: Millis) -> String {
         _ => ((seconds / 86_400, "days"), (seconds / 3600 % 24, "h")),
     };
     if rest == 0 { format!("{large} {unit}") } else { format!("{large} {unit} {rest} {smaller}") }
+}
+
+/// What the first line of an estimate is based on.
+pub(crate) const fn basis(from: Autoscaler) -> &'static str {
+    match from {
+        Autoscaler::Karpenter => {
+            "The first line uses the settings that Ostler converts from your NodePools. -f uses those of a file."
+        }
+        Autoscaler::ClusterAutoscaler => {
+            "The first line uses the settings that Ostler converts from Cluster Autoscaler. -f uses those of a file."
+        }
+    }
 }

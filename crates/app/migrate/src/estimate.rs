@@ -1,13 +1,13 @@
 //! The configuration that a switch from the cluster's autoscaler would install, for `ostler savings` and `ostler record`.
 
+use crate::cluster_autoscaler::convert as cluster_autoscaler;
+use crate::common::survey::Survey;
+use crate::karpenter::convert as karpenter;
 use ostler_catalogue::{Live, NodeClass};
 use ostler_config::{
     Configuration, NodePoolSettings, Overrides, WorkloadConfig, load_manifests, write_settings,
 };
 use ostler_kube_client::{Cause, Connection};
-use ostler_migrate::cluster_autoscaler::convert as cluster_autoscaler;
-use ostler_migrate::common::survey::Survey;
-use ostler_migrate::karpenter::convert as karpenter;
 use ostler_model::kube::{DeviceClasses, KubeNode, NODE_POOL, PodSpec, ZONE};
 use ostler_model::{Offering, Policy, Price};
 use ostler_wire::changes::{Autoscaler, Conversion};
@@ -24,7 +24,7 @@ const GROUPS_WITHIN: Duration = Duration::from_secs(30);
 /// Converts the NodePools, or else Cluster Autoscaler's flags and groups. `warn` hears why that has failed.
 ///
 /// The pods are not surveyed, because an estimate follows every scheduler anyway.
-pub(crate) async fn read(connection: &Connection, warn: impl Fn(&str)) -> Option<Conversion> {
+pub async fn read(connection: &Connection, warn: impl Fn(&str)) -> Option<Conversion> {
     let either = async {
         let of_karpenter = from_karpenter(connection).await;
         if matches!(of_karpenter, Ok(Some(_))) {
@@ -91,10 +91,7 @@ fn without_pools(mut workload: Value) -> String {
 }
 
 /// Gives a file that follows NodePools those of a recording. Any other file is returned as it is.
-pub(crate) fn with_node_pools(
-    file: Configuration,
-    recorded: Option<&Conversion>,
-) -> Result<Configuration, String> {
+pub fn with_node_pools(file: Configuration, recorded: Option<&Conversion>) -> Result<Configuration, String> {
     let Some(following) = &file.following else { return Ok(file) };
     let conversion = recorded
         .filter(|conversion| conversion.from == Autoscaler::Karpenter)
@@ -109,18 +106,18 @@ pub(crate) fn with_node_pools(
 
 /// A conversion, applied to the nodes and pods of its cluster.
 #[derive(Debug)]
-pub(crate) struct Converted {
-    pub(crate) from: Autoscaler,
-    pub(crate) policy: Policy,
+pub struct Converted {
+    pub from: Autoscaler,
+    pub policy: Policy,
     /// Without any, pools are found from the labels of the nodes.
-    pub(crate) offerings: Vec<Offering>,
+    pub offerings: Vec<Offering>,
 }
 
 impl Converted {
     /// `None` if the autoscaler has none of the nodes. With `has_own_prices`, the offerings get no built-in ones.
     ///
     /// The text may be from a recording, so it can name no file or variable, and no source of prices is asked.
-    pub(crate) fn of<'c>(
+    pub fn of<'c>(
         conversion: &Conversion,
         nodes: &[&KubeNode],
         specs: impl Iterator<Item = &'c PodSpec> + Clone,
@@ -157,18 +154,6 @@ impl Converted {
             offerings.iter_mut().for_each(|offering| offering.price = Price::ZERO);
         }
         Ok(Some(Self { from: conversion.from, policy, offerings }))
-    }
-}
-
-/// What the first line of an estimate is based on.
-pub(crate) const fn basis(from: Autoscaler) -> &'static str {
-    match from {
-        Autoscaler::Karpenter => {
-            "The first line uses the settings that Ostler converts from your NodePools. -f uses those of a file."
-        }
-        Autoscaler::ClusterAutoscaler => {
-            "The first line uses the settings that Ostler converts from Cluster Autoscaler. -f uses those of a file."
-        }
     }
 }
 
