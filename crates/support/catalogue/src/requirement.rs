@@ -57,8 +57,16 @@ impl Operator {
 
 impl Requirement {
     pub fn new(key: &str, operator: Operator, values: impl IntoIterator<Item = impl Into<String>>) -> Self {
-        let key = ALIASES.iter().find(|(old, _)| *old == key).map_or(key, |(_, new)| new);
-        Self { key: key.to_owned(), operator, values: values.into_iter().map(Into::into).collect() }
+        Self {
+            key: Self::current_key(key).to_owned(),
+            operator,
+            values: values.into_iter().map(Into::into).collect(),
+        }
+    }
+
+    /// The newer name of a deprecated label, or else the key itself.
+    pub fn current_key(key: &str) -> &str {
+        ALIASES.iter().find(|(old, _)| *old == key).map_or(key, |(_, new)| new)
     }
 
     /// What its operator needs as values, if it has something else.

@@ -45,7 +45,8 @@ impl Facts {
 }
 
 impl PodFacts {
-    pub(crate) fn for_a_drain(&self, surge: Option<Surge>) -> DrainPod {
+    /// `surge` is what the pod's Deployment allows, if the pod asks for its successor to start first.
+    pub fn for_a_drain(&self, surge: Option<Surge>) -> DrainPod {
         let mut pod = described(self, self.created_at);
         pod.eviction.surge = surge;
         DrainPod {

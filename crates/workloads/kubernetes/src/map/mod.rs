@@ -52,6 +52,7 @@ pub use policy::{
 };
 pub use provisioning::{RequestFacts, request};
 pub use release::Release;
+pub use selector::node_selector;
 pub use shared::Shared;
 pub use volume::{
     ClaimFacts, ClassFacts, CsiFacts, VolumeFacts, class, csi_node, persistent_volume, volume_claim,

@@ -31,7 +31,7 @@ fn label_requirement(requirement: meta::LabelSelectorRequirement) -> Result<Labe
 }
 
 /// A node selector. What is not known in it is carried, and named beside it.
-pub(super) fn node_selector(selector: core::NodeSelector, odd: &mut Option<String>) -> NodeSelector {
+pub fn node_selector(selector: core::NodeSelector, odd: &mut Option<String>) -> NodeSelector {
     NodeSelector(selector.node_selector_terms.into_iter().map(|term| node_term(term, odd)).collect())
 }
 

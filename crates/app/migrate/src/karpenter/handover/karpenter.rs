@@ -3,20 +3,24 @@
 //! Their state, limits, taints, labels and requirements count. The sizes of their instance types are not known here.
 
 use super::old::Old;
-use super::pods::full_name;
+use super::pods::{facts, full_name};
 use super::switch::{self, Names, is_unnoticed, is_unready};
 use crate::karpenter::convert::{is_of_cloud, requirement};
-use k8s_openapi::api::core::v1::{
-    NodeSelector, NodeSelectorTerm, PersistentVolume, PersistentVolumeClaim, Pod, PodSpec, Toleration,
-};
+use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
+use kube::Client;
 use kube::api::Api;
-use kube::{Client, ResourceExt};
 use ostler_catalogue::{Operator, Requirement, allow, listed};
 use ostler_kube_client::KubeError;
 use ostler_kube_client::fields::{name, text};
 use ostler_model::kube::quantity::quantity;
-use ostler_model::kube::{HOSTNAME, HandoverVerdict, NODE_POOL, ZONE, is_zone_label};
-use serde_json::{Value, json};
+use ostler_model::kube::{
+    Field, HOSTNAME, HandoverVerdict, NODE_POOL, NodeOperator, NodeRequirement, NodeSelector,
+    NodeSelectorTerm, PodSpec, Taint, TaintEffect, ZONE, is_zone_label,
+};
+use ostler_scaling::kubernetes::scheduler::fit::node_affinity::{Place, term_holds};
+use ostler_scaling::kubernetes::scheduler::fit::taints::first_untolerated;
+use ostler_workload_kubernetes::map::{self, PodFacts};
+use serde_json::Value;
 use std::time::Duration;
 
 pub(super) async fn judge(
@@ -35,10 +39,11 @@ pub(super) async fn judge(
     }
 
     for pod in &old.pods {
-        let Some(spec) = &pod.spec else { continue };
-        let volumes = volume_places(client, pod, spec).await;
+        // A pod that cannot be read has already kept its node.
+        let Ok(Some(facts)) = facts(pod) else { continue };
+        let volumes = volume_places(client, &facts).await;
         let why_not =
-            |pool: &Value| Some(format!("NodePool {} {}", name(pool), why_not(pool, spec, &volumes)?));
+            |pool: &Value| Some(format!("NodePool {} {}", name(pool), why_not(pool, &facts.spec, &volumes)?));
         if let Some(reasons) = pools.0.iter().map(why_not).collect::<Option<Vec<_>>>() {
             let why =
                 format!("pod {} would get no node from Karpenter: {}", full_name(pod), reasons.join("; "));
@@ -53,15 +58,17 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// Where the pod's volumes can be attached, as far as they can be read.
-pub(super) async fn volume_places(client: &Client, pod: &Pod, spec: &PodSpec) -> Vec<NodeSelector> {
-    let claims: Api<PersistentVolumeClaim> =
-        Api::namespaced(client.clone(), &pod.namespace().unwrap_or_default());
+pub(super) async fn volume_places(client: &Client, pod: &PodFacts) -> Vec<NodeSelector> {
+    let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &pod.spec.namespace);
     let volumes: Api<PersistentVolume> = Api::all(client.clone());
     let mut places = Vec::new();
-    for source in spec.volumes.iter().flatten().filter_map(|volume| volume.persistent_volume_claim.as_ref()) {
-        let claim = claims.get(&source.claim_name).await.ok();
+    for claim in pod.claims.iter().filter(|claim| claim.made_with_pod.is_none()) {
+        let claim = claims.get(&claim.name).await.ok();
         let Some(name) = claim.and_then(|claim| claim.spec?.volume_name) else { continue };
-        places.extend(volumes.get(&name).await.ok().and_then(|volume| volume.spec?.node_affinity?.required));
+        let volume = volumes.get(&name).await.ok();
+        if let Some(required) = volume.and_then(|volume| volume.spec?.node_affinity?.required) {
+            places.push(map::node_selector(required, &mut None));
+        }
     }
     places
 }
@@ -82,23 +89,20 @@ fn why_not(pool: &Value, pod: &PodSpec, volumes: &[NodeSelector]) -> Option<Stri
 
 /// Why the nodes of the NodePool do not suit such a pod.
 pub(super) fn mismatch(pool: &Value, pod: &PodSpec, volumes: &[NodeSelector]) -> Option<String> {
-    let repels = |taint: &&Value| {
-        taint["effect"] != "PreferNoSchedule"
-            && !pod.tolerations.iter().flatten().any(|one| tolerates(one, taint))
-    };
-    if let Some(taint) = items(&pool["spec"]["template"]["spec"]["taints"]).find(repels) {
-        return Some(format!("has the taint {}", text(&taint["key"])));
+    if let Some(taint) = first_untolerated(&taints(pool), pod) {
+        return Some(format!("has the taint {}", taint.key));
     }
-    let lacks = |(key, value): &(&String, &String)| {
-        !can_meet(pool, &json!({"key": key, "operator": "In", "values": [value]}))
-    };
-    if let Some((key, value)) = pod.node_selector.iter().flatten().find(lacks) {
-        return Some(format!("has no nodes with the label {key}={value}"));
+    for (key, value) in pod.node_selector.iter() {
+        let rule = NodeRequirement {
+            field: Field::Label(key.clone()),
+            operator: NodeOperator::In,
+            values: vec![value.clone()],
+        };
+        if !can_meet(pool, &rule) {
+            return Some(format!("has no nodes with the label {key}={value}"));
+        }
     }
-    let affinity = pod.affinity.as_ref().and_then(|affinity| affinity.node_affinity.as_ref());
-    let affinity =
-        affinity.and_then(|nodes| nodes.required_during_scheduling_ignored_during_execution.as_ref());
-    if affinity.is_some_and(|selector| !can_match(pool, selector)) {
+    if pod.node_affinity.as_ref().is_some_and(|selector| !can_match(pool, selector)) {
         return Some("does not match its node affinity".to_owned());
     }
     (!volumes.iter().all(|selector| can_match(pool, selector)))
@@ -116,51 +120,71 @@ fn used_up(pool: &Value) -> Option<&str> {
     })
 }
 
-fn tolerates(toleration: &Toleration, taint: &Value) -> bool {
-    let covers = |own: &Option<String>, field: &str| {
-        own.as_deref().is_none_or(|own| own.is_empty() || taint[field] == own)
+fn taints(pool: &Value) -> Vec<Taint> {
+    let read = |taint: &Value| Taint {
+        key: text(&taint["key"]).into(),
+        value: taint["value"].as_str().unwrap_or_default().into(),
+        effect: TaintEffect::parse(&text(&taint["effect"])).unwrap_or(TaintEffect::NoSchedule),
     };
-    let needs_value = matches!(toleration.operator.as_deref(), None | Some("" | "Equal"));
-    let has_value =
-        toleration.value.as_deref().unwrap_or_default() == taint["value"].as_str().unwrap_or_default();
-    covers(&toleration.key, "key") && covers(&toleration.effect, "effect") && (has_value || !needs_value)
+    items(&pool["spec"]["template"]["spec"]["taints"]).map(read).collect()
 }
 
+/// A NodePool stands for many nodes, so each requirement of a term is tested by itself.
 fn can_match(pool: &Value, selector: &NodeSelector) -> bool {
-    selector.node_selector_terms.iter().any(|term: &NodeSelectorTerm| {
-        let names_a_node = term.match_fields.iter().flatten().any(|rule| rule.operator == "In");
-        !names_a_node && term.match_expressions.iter().flatten().all(|rule| can_meet(pool, &json!(rule)))
+    selector.0.iter().any(|term| {
+        !term.requirements.is_empty() && term.requirements.iter().all(|rule| can_meet(pool, rule))
     })
 }
 
 /// Whether a new node of the NodePool could meet a requirement of a pod or a volume.
-fn can_meet(pool: &Value, rule: &Value) -> bool {
-    let Some(mut rule) = requirement::of(rule) else { return false };
-    if is_zone_label(&rule.key) {
-        ZONE.clone_into(&mut rule.key);
-    }
-    let (template, key) = (&pool["spec"]["template"], rule.key.as_str());
+fn can_meet(pool: &Value, rule: &NodeRequirement) -> bool {
+    let term = NodeSelectorTerm { requirements: vec![rule.clone()] };
+    let holds_with = |value: Option<&str>| term_holds(&term, &NewNode { value });
+    let Field::Label(key) = &rule.field else { return holds_with(None) };
+    let key = if is_zone_label(key) { ZONE } else { Requirement::current_key(key) };
+
+    let template = &pool["spec"]["template"];
     let own: Vec<Requirement> =
         items(&template["spec"]["requirements"]).filter_map(requirement::of).collect();
     let fixed =
         if key == NODE_POOL { Some(name(pool)) } else { template["metadata"]["labels"][key].as_str() };
     if let Some(values) = fixed.map(|value| vec![value]).or_else(|| listed(&own, key)) {
-        return values.iter().any(|value| allow(std::slice::from_ref(&rule), key, value));
+        return values.into_iter().any(|value| holds_with(Some(value)));
     }
+
+    // The NodePool does not list the values, so Karpenter may choose one for the pod.
     let may_have =
         is_of_cloud(key) || own.iter().any(|one| one.key == key && one.operator != Operator::DoesNotExist);
     match rule.operator {
-        Operator::NotIn | Operator::DoesNotExist => true,
-        Operator::In => {
+        NodeOperator::In => {
             may_have && key != HOSTNAME && rule.values.iter().any(|value| allow(&own, key, value))
         }
-        _ => may_have,
+        NodeOperator::Exists | NodeOperator::Gt | NodeOperator::Lt => may_have,
+        NodeOperator::NotIn | NodeOperator::DoesNotExist | NodeOperator::Unknown => holds_with(None),
+    }
+}
+
+/// A node that is not launched yet, as one requirement sees it.
+struct NewNode<'a> {
+    /// The value of the label that the requirement tests.
+    value: Option<&'a str>,
+}
+
+impl Place for NewNode<'_> {
+    fn label(&self, _: &str) -> Option<&str> {
+        self.value
+    }
+
+    /// No selector names a node that does not exist yet.
+    fn name(&self) -> Option<&str> {
+        Some("")
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     fn pool() -> Value {
         json!({"metadata": {"name": "general", "generation": 3}, "spec": {"limits": {"cpu": "8"}, "template": {
@@ -171,7 +195,8 @@ mod tests {
 
     fn reason(pool: &Value, mut pod: Value, volumes: &[NodeSelector]) -> Option<String> {
         pod["containers"] = json!([]);
-        why_not(pool, &serde_json::from_value(pod).expect("a pod"), volumes)
+        let pod = map::pod(json!({"metadata": {"name": "web"}, "spec": pod}), map::Release::NEWEST);
+        why_not(pool, &pod.expect("a valid pod").expect("a running pod").spec, volumes)
     }
 
     #[test]
@@ -194,7 +219,8 @@ mod tests {
         let reaches = |zone: &str| {
             let rule = json!({"key": "topology.ebs.csi.aws.com/zone", "operator": "In", "values": [zone]});
             let volume = serde_json::from_value(json!({"nodeSelectorTerms": [{"matchExpressions": [rule]}]}));
-            reason(&pool(), json!({}), &[volume.expect("a selector")]).is_none()
+            reason(&pool(), json!({}), &[map::node_selector(volume.expect("a selector"), &mut None)])
+                .is_none()
         };
         assert!(reaches("a") && !reaches("c"));
     }
@@ -208,5 +234,31 @@ mod tests {
         assert_eq!(reason(&pool, tolerant.clone(), &[]), None);
         pool["status"]["resources"] = json!({"cpu": "8"});
         assert_eq!(reason(&pool, tolerant, &[]).as_deref(), Some("is at its limit of cpu"));
+    }
+
+    #[test]
+    fn tolerations_and_affinities_mean_what_they_mean_to_the_scheduler() {
+        let matches = |term: Value| {
+            let required =
+                json!({"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}});
+            reason(&pool(), json!({"affinity": {"nodeAffinity": required}}), &[]).is_none()
+        };
+        let rule = |key: &str, operator: &str, value: &str| json!([{"key": key, "operator": operator, "values": [value]}]);
+        assert!(matches(json!({"matchExpressions": rule(ZONE, "NotIn", "a")})));
+        assert!(matches(json!({"matchExpressions": rule("tier", "NotIn", "db")})));
+        assert!(matches(json!({"matchExpressions": rule("beta.kubernetes.io/arch", "In", "arm64")})));
+        assert!(matches(json!({"matchFields": rule("metadata.name", "NotIn", "old")})));
+        assert!(!matches(json!({"matchFields": rule("metadata.name", "In", "old")})));
+        assert!(!matches(json!({"matchExpressions": rule("team", "NotIn", "blue")})));
+        assert!(!matches(json!({})), "an empty term matches no node");
+
+        let mut pool = pool();
+        pool["spec"]["template"]["spec"]["taints"] =
+            json!([{"key": "sla", "value": "900", "effect": "NoSchedule"}]);
+        let tolerates_above = |bound: &str| {
+            reason(&pool, json!({"tolerations": [{"key": "sla", "operator": "Gt", "value": bound}]}), &[])
+                .is_none()
+        };
+        assert!(tolerates_above("800") && !tolerates_above("950"));
     }
 }

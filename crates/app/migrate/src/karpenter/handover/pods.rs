@@ -8,6 +8,8 @@ use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use kube::core::GroupVersionKind;
 use kube::{Client, ResourceExt};
 use ostler_kube_client::KubeError;
+use ostler_workload_kubernetes::map::{self, PodFacts, Release};
+use serde_json::json;
 use std::collections::BTreeSet;
 
 pub(super) const ALIVE: &str = "status.phase!=Succeeded,status.phase!=Failed";
@@ -22,14 +24,25 @@ pub(super) struct Replicas {
 pub(super) async fn on_node(client: &Client, node: &str) -> Result<Vec<Pod>, KubeError> {
     let here = ListParams::default().fields(&format!("spec.nodeName={node},{ALIVE}"));
     let mut pods: Vec<Pod> = Api::all(client.clone()).list(&here).await.map_err(failed("list pods"))?.items;
-    pods.retain(is_movable);
+    pods.retain(must_move);
     Ok(pods)
 }
 
-/// Whether it would need another node if its own went.
-pub(super) fn is_movable(pod: &Pod) -> bool {
-    let is_of_node = controller(pod).is_some_and(|owner| matches!(&*owner.kind, "DaemonSet" | "Node"));
-    !is_leaving(pod) && !is_of_node
+/// Whether it would need another node if its own were removed. A pod that cannot be read counts, so that it is not overlooked.
+pub(super) fn must_move(pod: &Pod) -> bool {
+    match facts(pod) {
+        // An annotation can make a pod look like a mirror pod, but a real one is owned by its node.
+        Ok(Some(facts)) => {
+            facts.for_a_drain(None).pod.is_movable() || controller(pod).is_none() && !is_leaving(pod)
+        }
+        Ok(None) => false,
+        Err(_) => true,
+    }
+}
+
+/// The pod as the daemon reads it, or `None` if it has ended. Versions of Kubernetes differ in nothing that is used here.
+pub(super) fn facts(pod: &Pod) -> Result<Option<PodFacts>, String> {
+    map::pod(json!(pod), Release::NEWEST)
 }
 
 /// All pods that have not ended, and have the same controller as one of these.

@@ -2,7 +2,7 @@
 
 use crate::common::handover::{Stranded, short_section, stranded_pods};
 use crate::karpenter::handover::karpenter::{mismatch, volume_places};
-use crate::karpenter::handover::pods::{ALIVE, controller, controller_name, full_name, is_movable};
+use crate::karpenter::handover::pods::{ALIVE, controller, controller_name, facts, full_name, must_move};
 use crate::karpenter::handover::switch::Names;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
@@ -38,9 +38,9 @@ pub(super) async fn preview(
 
     let mut contested = Vec::new();
     for pod in &pods {
-        let Some(spec) = &pod.spec else { continue };
-        let volumes = volume_places(client, pod, spec).await;
-        let suits = |pool: &&Value| mismatch(pool, spec, &volumes).is_none();
+        let Ok(Some(facts)) = facts(pod) else { continue };
+        let volumes = volume_places(client, &facts).await;
+        let suits = |pool: &&Value| mismatch(pool, &facts.spec, &volumes).is_none();
 
         let Some(theirs) = karpenters.iter().copied().find(suits) else { continue };
         if unserved.remove(full_name(pod).as_str()) {
@@ -70,7 +70,8 @@ async fn examples(client: &Client, names: &BTreeSet<&str>) -> Result<Vec<Pod>, k
     for_each_object(&Api::all(client.clone()), ListParams::default().fields(ALIVE), |pod: Pod| {
         if names.contains(full_name(&pod).as_str()) {
             named.push(pod);
-        } else if is_movable(&pod) && seen.insert(owner(&pod)) {
+        } else if !seen.contains(&owner(&pod)) && must_move(&pod) {
+            seen.insert(owner(&pod));
             others.push(pod);
         }
     })
