@@ -61,7 +61,7 @@ pub(crate) const CONSUMES: &[&str] = &[
     "cluster-autoscaler.kubernetes.io/consume-provisioning-request",
 ];
 /// `true`: the node stays.
-pub(crate) const SCALE_DOWN_DISABLED: &[&str] =
+pub const SCALE_DOWN_DISABLED: &[&str] =
     &["ostler.dev/scale-down-disabled", "cluster-autoscaler.kubernetes.io/scale-down-disabled"];
 
 /// Taints by which another autoscaler says that it is removing the node.

@@ -1,22 +1,37 @@
 //! Reasons to leave a node alone that do not depend on the new autoscaler.
+//!
+//! A pod must pass [the gate](ostler_model::kube::Pod::eviction_blocker), as in any drain by choice, and also the further
+//! conditions of a handover.
 
 use super::Handover;
 use super::old::Old;
-use super::pods::{self, Replicas, controller, controller_name, full_name, is_ostler};
+use super::pods::{self, Replicas, controller, controller_name, full_name, is_leaving, is_ostler};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::DynamicObject;
 use kube::{Client, ResourceExt};
-use ostler_kube_client::KubeError;
+use ostler_drain::{DrainPod, Settings};
 use ostler_kube_client::fields::name;
-use ostler_model::kube::CONVERTED_FROM;
-use ostler_model::kube::NODE_POOL;
+use ostler_kube_client::{KubeError, now};
+use ostler_model::Motive;
+use ostler_model::kube::moves::Surge;
+use ostler_model::kube::{CONVERTED_FROM, DrainRules, NODE_POOL};
 use ostler_provider_nodeclaims::claim::DO_NOT_DISRUPT;
 use ostler_provider_nodeclaims::node_pool;
+use ostler_workload_kubernetes::map::SCALE_DOWN_DISABLED;
 use serde_json::Value;
 
-/// The prefixes of the annotations `do-not-disrupt` and `safe-to-evict`.
+/// The prefixes of the annotations that restrict evictions.
 const PREFIXES: [&str; 3] = ["ostler.dev", "karpenter.sh", "cluster-autoscaler.kubernetes.io"];
 pub(super) const OUR_HOLD: &str = "ostler.dev/do-not-disrupt";
+
+/// Nobody forces a handover, and it cannot ask a Ray worker to leave. So it disturbs no more than a drain that saves money.
+pub(super) const MOTIVE: Motive = Motive::Saving;
+
+/// Ostler's default rules, except that pods with local storage move. They do under Karpenter, and in a converted configuration.
+pub(super) fn drain_settings() -> Settings {
+    let defaults = Settings::default();
+    Settings { rules: DrainRules { evict_local_storage: true, ..defaults.rules }, ..defaults }
+}
 
 pub(super) async fn of_node(
     client: &Client,
@@ -25,16 +40,25 @@ pub(super) async fn of_node(
     claim: &DynamicObject,
     pools: &[Value],
 ) -> Result<Option<String>, KubeError> {
-    let why = annotated(options, old)
-        .or_else(|| of_pods(options, &old.pods))
-        .or_else(|| of_pool(options, claim, pools).filter(|_| !old.pods.is_empty()));
-    if why.is_some() { Ok(why) } else { of_controllers(client, &old.pods).await }
+    if let Some(why) = annotated(options, old) {
+        return Ok(Some(why));
+    }
+    if let Err(why) = evictable(client, options, &old.pods).await {
+        return Ok(Some(why));
+    }
+    if !old.pods.is_empty()
+        && let Some(why) = of_pool(options, claim, pools)
+    {
+        return Ok(Some(why));
+    }
+    of_controllers(client, &old.pods).await
 }
 
 fn annotated(options: &Handover, old: &Old) -> Option<String> {
     // Ostler's nodes all have Karpenter's annotation, which only keeps Karpenter away.
-    let mut holds = [OUR_HOLD, "cluster-autoscaler.kubernetes.io/scale-down-disabled"]
+    let mut holds = [OUR_HOLD]
         .into_iter()
+        .chain(SCALE_DOWN_DISABLED.iter().copied())
         .chain((!options.is_back).then_some(DO_NOT_DISRUPT));
     let annotations = old.node.as_ref()?.annotations();
     let key = holds.find(|key| annotations.get(*key).is_some_and(|value| value == "true"))?;
@@ -54,39 +78,80 @@ fn of_pool(options: &Handover, claim: &DynamicObject, pools: &[Value]) -> Option
     })
 }
 
-/// The first pod that an eviction would lose, or that must not be evicted.
-pub(super) fn of_pods(options: &Handover, pods: &[Pod]) -> Option<String> {
-    pods.iter().find_map(|pod| Some(format!("pod {} {}", full_name(pod), must_stay(pod, options.is_back)?)))
+/// The pods as a drain sees them, if all of them may be evicted. The error names the first one that must stay.
+pub(super) async fn evictable(
+    client: &Client,
+    options: &Handover,
+    pods: &[Pod],
+) -> Result<Vec<DrainPod>, String> {
+    let mut evictable = Vec::new();
+    for pod in pods {
+        evictable.extend(evictable_pod(client, pod, options.is_back).await?);
+    }
+    Ok(evictable)
 }
 
-fn must_stay(pod: &Pod, is_back: bool) -> Option<&'static str> {
+/// `None` if the pod has ended.
+async fn evictable_pod(client: &Client, pod: &Pod, is_back: bool) -> Result<Option<DrainPod>, String> {
     // Ostler's annotation on its own pods keeps it from evicting itself. Here, another replica does its work meanwhile.
-    let applies = |key: &String| is_back || key != OUR_HOLD || !is_ostler(pod);
-    let has = |name: &str, is_it: fn(&str) -> bool| {
-        let keys = PREFIXES.iter().map(|prefix| format!("{prefix}/{name}")).filter(applies);
-        keys.filter_map(|key| pod.annotations().get(&key)).any(|value| is_it(value))
-    };
-    let spec = pod.spec.as_ref()?;
-    match controller(pod) {
-        _ if has("do-not-disrupt", |value| value != "false")
-            || has("safe-to-evict", |value| value != "true")
-            || has("disruption-window", |_| true) =>
-        {
-            Some("has an annotation that restricts evictions")
-        }
-        None => Some("has no controller that would create it again"),
-        Some(owner) if owner.kind == "Job" => Some("belongs to a Job that has not finished"),
-        _ if spec.restart_policy.as_deref().is_some_and(|policy| policy != "Always") => {
-            Some("runs only once, because its restartPolicy is not Always")
-        }
-        _ if spec.scheduling_group.is_some() && !has("safe-to-evict", |value| value == "true") => {
-            Some("belongs to a PodGroup, whose other pods would probably restart with it")
-        }
-        _ if !is_back && pod.annotations().contains_key("ostler.dev/no-scale-up") => {
-            Some("would get no node, because it has the annotation ostler.dev/no-scale-up")
-        }
-        _ => None,
+    let mut pod = pod.clone();
+    if !is_back && is_ostler(&pod) {
+        pod.annotations_mut().remove(OUR_HOLD);
     }
+    let name = full_name(&pod);
+    let facts = pods::facts(&pod).map_err(|why| format!("pod {name} cannot be read: {why}"))?;
+    let Some(facts) = facts else { return Ok(None) };
+
+    // A handover starts no successor ahead, so a pod that asks for one moves only if it has other replicas.
+    let mut surge = None;
+    if facts.surge.is_some() && facts.is_ready {
+        let has_others = pods::replicas(client, &pod).await.is_some_and(|replicas| replicas.wanted > 1);
+        surge = (!has_others).then_some(Surge::Impossible);
+    }
+    let mapped = facts.for_a_drain(surge);
+
+    if !is_leaving(&pod)
+        && let Some(why) = further_condition(&pod, &mapped, is_back)
+    {
+        return Err(format!("pod {name} {why}"));
+    }
+    match drain_settings().objection(&mapped, MOTIVE, false, now()) {
+        None => Ok(Some(mapped)),
+        Some(_) if mapped.spec.group.is_some() && mapped.pod.eviction.on_completion => {
+            Err(format!("pod {name} belongs to a PodGroup, whose other pods would probably restart with it"))
+        }
+        Some(why) => Err(why),
+    }
+}
+
+/// Why a handover leaves a pod alone even if the gate allows its eviction.
+fn further_condition(pod: &Pod, mapped: &DrainPod, is_back: bool) -> Option<&'static str> {
+    // The annotations of all autoscalers count, and so does a time limit or a window that would allow an eviction now.
+    let restricts = |(key, value): (&String, &String)| match key.split_once('/') {
+        Some((prefix, name)) if PREFIXES.contains(&prefix) => match name {
+            "do-not-disrupt" => value != "false",
+            "safe-to-evict" => value != "true",
+            name => name == "disruption-window",
+        },
+        _ => false,
+    };
+    if pod.annotations().iter().any(restricts) {
+        return Some("has an annotation that restricts evictions");
+    }
+
+    // A handover waits for each pod's replacement, so `safe-to-evict` does not help a pod that may get none.
+    let Some(owner) = controller(pod) else { return Some("has no controller that would create it again") };
+    if owner.kind == "Job" {
+        return Some("belongs to a Job that has not finished");
+    }
+    if mapped.pod.eviction.runs_once {
+        return Some("runs only once, because its restartPolicy is not Always");
+    }
+
+    if !is_back && pod.annotations().contains_key("ostler.dev/no-scale-up") {
+        return Some("would get no node, because it has the annotation ostler.dev/no-scale-up");
+    }
+    None
 }
 
 /// The first pod that would not be back, to judge by the other pods of its controller.
@@ -110,36 +175,4 @@ async fn of_controllers(client: &Client, pods: &[Pod]) -> Result<Option<String>,
         }
     }
     Ok(None)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    fn pod(mut metadata: Value, mut spec: Value) -> Pod {
-        let owner = json!({"apiVersion": "example.com/v1", "kind": "Workflow", "name": "w", "uid": "w", "controller": true});
-        (metadata["ownerReferences"], spec["containers"]) = (json!([owner]), json!([]));
-        serde_json::from_value(json!({"metadata": metadata, "spec": spec})).expect("a pod")
-    }
-
-    #[test]
-    fn pods_that_would_not_come_back_as_they_were_stay() {
-        let stays = |spec| must_stay(&pod(json!({}), spec), false).is_some();
-        assert!(stays(json!({"restartPolicy": "Never"})) && stays(json!({"restartPolicy": "OnFailure"})));
-        assert!(stays(json!({"schedulingGroup": {"podGroupName": "g"}})));
-        assert!(!stays(json!({"restartPolicy": "Always"})));
-    }
-
-    #[test]
-    fn only_ostlers_own_pods_move_despite_its_annotation() {
-        let named = |name: &str| {
-            pod(
-                json!({"labels": {"app.kubernetes.io/name": name}, "annotations": {(OUR_HOLD): "true"}}),
-                json!({}),
-            )
-        };
-        assert_eq!(must_stay(&named("ostler"), false), None);
-        assert!(must_stay(&named("ostler"), true).is_some() && must_stay(&named("db"), false).is_some());
-    }
 }

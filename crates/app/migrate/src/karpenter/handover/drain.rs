@@ -24,7 +24,7 @@ pub(super) async fn drain(client: &Client, options: &Handover, batch: &[Old]) ->
     for node in batch.iter().filter_map(Old::name) {
         moving.extend(pods::on_node(client, &node).await?);
     }
-    if let Some(why) = blocker::of_pods(options, &moving) {
+    if let Err(why) = blocker::evictable(client, options, &moving).await {
         return Ok(Drain::Refused(why));
     }
     let before = pods::siblings(client, &moving).await?;

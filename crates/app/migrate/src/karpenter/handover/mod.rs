@@ -13,6 +13,8 @@ mod pods;
 mod stop;
 mod successor;
 mod switch;
+#[cfg(test)]
+mod tests;
 
 pub use switch::Names;
 
