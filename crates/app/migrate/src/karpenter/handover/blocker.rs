@@ -166,7 +166,10 @@ async fn of_controllers(client: &Client, pods: &[Pod]) -> Result<Option<String>,
             )));
         }
         if is_ostler(pod)
-            && !pods::has_stand_in(pod, &pods::siblings(client, std::slice::from_ref(pod)).await?)
+            && !pods::has_stand_in(
+                pod,
+                &pods::in_namespaces(client, &pod.namespace().into_iter().collect()).await?,
+            )
         {
             return Ok(Some(format!(
                 "pod {} is the only Ostler that is ready, so nobody would launch a node for it. Run two replicas, or move it yourself",

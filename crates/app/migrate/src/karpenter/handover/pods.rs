@@ -22,10 +22,15 @@ pub(super) struct Replicas {
 
 /// The pods that must move if the node goes.
 pub(super) async fn on_node(client: &Client, node: &str) -> Result<Vec<Pod>, KubeError> {
-    let here = ListParams::default().fields(&format!("spec.nodeName={node},{ALIVE}"));
-    let mut pods: Vec<Pod> = Api::all(client.clone()).list(&here).await.map_err(failed("list pods"))?.items;
+    let mut pods = all_on_node(client, node).await?;
     pods.retain(must_move);
     Ok(pods)
+}
+
+/// All pods of the node that have not ended.
+pub(super) async fn all_on_node(client: &Client, node: &str) -> Result<Vec<Pod>, KubeError> {
+    let here = ListParams::default().fields(&format!("spec.nodeName={node},{ALIVE}"));
+    Ok(Api::all(client.clone()).list(&here).await.map_err(failed("list pods"))?.items)
 }
 
 /// Whether it would need another node if its own were removed. A pod that cannot be read counts, so that it is not overlooked.
@@ -45,15 +50,15 @@ pub(super) fn facts(pod: &Pod) -> Result<Option<PodFacts>, String> {
     map::pod(json!(pod), Release::NEWEST)
 }
 
-/// All pods that have not ended, and have the same controller as one of these.
-pub(super) async fn siblings(client: &Client, pods: &[Pod]) -> Result<Vec<Pod>, KubeError> {
+/// All pods of these namespaces that have not ended.
+pub(super) async fn in_namespaces(
+    client: &Client,
+    namespaces: &BTreeSet<String>,
+) -> Result<Vec<Pod>, KubeError> {
     let mut found = Vec::new();
-    for namespace in pods.iter().filter_map(ResourceExt::namespace).collect::<BTreeSet<_>>() {
-        let all = Api::<Pod>::namespaced(client.clone(), &namespace)
-            .list(&ListParams::default().fields(ALIVE))
-            .await;
-        let all = all.map_err(failed("list pods"))?.into_iter();
-        found.extend(all.filter(|one| pods.iter().any(|pod| are_siblings(pod, one))));
+    for namespace in namespaces {
+        let pods = Api::<Pod>::namespaced(client.clone(), namespace);
+        found.extend(pods.list(&ListParams::default().fields(ALIVE)).await.map_err(failed("list pods"))?);
     }
     Ok(found)
 }

@@ -237,3 +237,90 @@ async fn a_protected_pod_that_arrives_before_the_cordon_stops_the_drain() {
         "refused: pod shop/head cannot be evicted: it must run to completion []"
     );
 }
+
+async fn drained(pods: &[Value], after_eviction: fn(&mut Vec<Value>)) -> String {
+    let cluster = Cluster { pods: pods.to_vec(), after_eviction: Some(after_eviction), ..Cluster::default() };
+    Fixture::new(cluster, false).await.drain().await
+}
+
+fn keep_replacement_unready(pods: &mut [Value]) {
+    pods.last_mut().expect("a replacement")["status"] = json!({});
+}
+
+#[tokio::test]
+async fn a_protected_pod_that_arrives_after_the_last_eviction_keeps_the_node() {
+    let outcome = drained(&[plain("web", DEPLOYMENT)], |pods| pods.push(plain("head", "RayCluster"))).await;
+    assert_eq!(outcome, r#"refused: pod shop/head cannot be evicted: it must run to completion ["web"]"#);
+}
+
+#[tokio::test]
+async fn a_pod_that_becomes_protected_is_not_evicted() {
+    let worker = pod(
+        "worker",
+        "RayCluster",
+        json!({"annotations": {"ostler.dev/worker": "idle"}}),
+        json!({"priority": 9}),
+    );
+    let outcome = drained(&[worker, plain("web", DEPLOYMENT)], |pods| {
+        pods[0]["metadata"]["annotations"]["ostler.dev/worker"] = "busy".into();
+    })
+    .await;
+    assert!(
+        outcome.starts_with("refused: pod shop/worker cannot be evicted") && outcome.ends_with(r#" ["web"]"#),
+        "{outcome}"
+    );
+}
+
+#[tokio::test]
+async fn an_ordinary_pod_that_arrives_is_moved_too() {
+    let outcome = drained(&[plain("web", DEPLOYMENT)], |pods| {
+        if pods.len() == 1 {
+            pods.push(plain("late", DEPLOYMENT));
+        }
+    })
+    .await;
+    assert_eq!(outcome, r#"done ["web", "late"]"#);
+}
+
+#[tokio::test]
+async fn the_last_ready_replica_waits_for_another() {
+    let outcome = drained(&[plain("web-1", DEPLOYMENT), plain("web-2", DEPLOYMENT)], |pods| {
+        keep_replacement_unready(pods)
+    })
+    .await;
+    assert!(
+        outcome.starts_with("failed: pod shop/web-1-new of ReplicaSet shop/web-abc is not ready in time")
+            && outcome.ends_with(r#" ["web-1"]"#),
+        "{outcome}"
+    );
+}
+
+#[tokio::test]
+async fn ostlers_own_pods_leave_one_after_another() {
+    let outcome = drained(&[ostler("ostler-1"), ostler("ostler-2")], |_| {}).await;
+    assert_eq!(outcome, r#"done ["ostler-1", "ostler-2"]"#);
+}
+
+#[tokio::test]
+async fn the_only_ostler_is_not_evicted() {
+    let outcome = drained(&[ostler("ostler-1")], |_| {}).await;
+    assert!(outcome.ends_with("it is the only Ostler that is ready []"), "{outcome}");
+}
+
+#[tokio::test]
+async fn a_disruption_budget_keeps_the_node() {
+    let outcome = drained(&[plain("budgeted", DEPLOYMENT), plain("web", DEPLOYMENT)], |_| {}).await;
+    assert_eq!(
+        outcome,
+        r#"refused: pod shop/budgeted did not leave in time; see its disruption budget ["web"]"#
+    );
+}
+
+#[tokio::test]
+async fn an_evicted_pod_that_never_stops_keeps_the_node() {
+    let stuck = |pods: &mut Vec<Value>| {
+        pods.push(pod("web", DEPLOYMENT, json!({"deletionTimestamp": "2020-01-01T00:00:00Z"}), json!({})));
+    };
+    let outcome = drained(&[plain("web", DEPLOYMENT)], stuck).await;
+    assert!(outcome.starts_with("refused: pod shop/web did not leave in time"), "{outcome}");
+}
