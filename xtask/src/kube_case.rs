@@ -1,8 +1,8 @@
 //! Cases of kube-scheduler's filters, as `tools/kube-oracle` writes them: one world a line, in Kubernetes' own objects,
 //! which are read as the watch of a real cluster reads them.
 
-use ostler_model::Timestamp;
 use ostler_model::kube::{Cluster, Filter, KubePolicy};
+use ostler_model::{SpecIx, Timestamp};
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
 use ostler_workload_kubernetes::map::{self, Facts, Named, Release};
@@ -129,9 +129,9 @@ fn off(case: &Value) -> Result<BTreeSet<Filter>, String> {
 }
 
 /// What a probe asks for, by place in the specs.
-fn spec_of(cluster: &Cluster, probe: &Value) -> Option<u32> {
+fn spec_of(cluster: &Cluster, probe: &Value) -> Option<SpecIx> {
     let is = |pod: &&ostler_model::kube::Pod| {
-        let spec = &cluster.specs[pod.spec as usize];
+        let spec = &cluster.specs[pod.spec];
         *pod.name == *name(probe) && *spec.namespace == *namespace(probe)
     };
     cluster.pods.iter().find(is).map(|pod| pod.spec)

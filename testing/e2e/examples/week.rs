@@ -15,7 +15,7 @@ use ostler_model::kube::{
     ARCH, Budget, Daemon, HOSTNAME, INSTANCE_TYPE, KubeNode, LabelSelector, OS, Owner, PODS, Pod, PodSpec,
     Spread, ZONE,
 };
-use ostler_model::{Millis, NodeId, Quantity, Resources, Timestamp};
+use ostler_model::{Millis, NodeId, Quantity, Resources, SpecIx, Timestamp};
 use ostler_testkit::goals::judge;
 use ostler_wire::changes::{Frame, Header, Kind, Writer};
 use std::collections::BTreeMap;
@@ -34,7 +34,7 @@ const REPLICAS: f64 = 2850.0;
 const NEW_PODS_A_DAY: u64 = 10_000;
 /// The specs are those of the services, then these of Jobs, and then that of the DaemonSet.
 const JOB_MILLICORES: [i64; 3] = [500, 1000, 2000];
-const DAEMON_SPEC: u32 = (SERVICES + JOB_MILLICORES.len()) as u32;
+const DAEMON_SPEC: SpecIx = SpecIx((SERVICES + JOB_MILLICORES.len()) as u32);
 
 const GOAL_DISK_MB: f64 = 100.0;
 const GOAL_SECONDS: f64 = 300.0;
@@ -266,7 +266,7 @@ impl Generated {
 
     fn add_job(&mut self, number: u64) {
         let spec = SERVICES as u64 + self.random.between(0, JOB_MILLICORES.len() as u64 - 1);
-        let pod = self.start_pod(spec as u32, "Job", &format!("job-{number}"));
+        let pod = self.start_pod(SpecIx(spec as u32), "Job", &format!("job-{number}"));
         self.jobs.insert((self.now + self.random.between(120, 1800), pod.uid.clone()), pod);
     }
 
@@ -286,11 +286,12 @@ impl Generated {
     }
 
     fn add_replica(&mut self, service: usize) {
-        let pod = self.start_pod(service as u32, "ReplicaSet", &format!("service-{service}-5d8f7b6c9d"));
+        let pod =
+            self.start_pod(SpecIx(service as u32), "ReplicaSet", &format!("service-{service}-5d8f7b6c9d"));
         self.services[service].push(pod);
     }
 
-    fn pod(&mut self, spec: u32, kind: &str, owner: &str) -> Pod {
+    fn pod(&mut self, spec: SpecIx, kind: &str, owner: &str) -> Pod {
         self.pods_made += 1;
         let mut owners_id = Random::stream(1, owner);
         let mut pod = Pod {
@@ -311,7 +312,7 @@ impl Generated {
     }
 
     /// It is pending for a second, unless it is one of the first.
-    fn start_pod(&mut self, spec: u32, kind: &str, owner: &str) -> Pod {
+    fn start_pod(&mut self, spec: SpecIx, kind: &str, owner: &str) -> Pod {
         let mut pod = self.pod(spec, kind, owner);
         let waits = u64::from(self.now > 0);
         if waits > 0 {
@@ -320,7 +321,7 @@ impl Generated {
 
         let (node, requested) =
             self.nodes.iter_mut().min_by_key(|(_, requested)| *requested).expect("there are nodes");
-        *requested += self.specs[spec as usize].requests.cpus();
+        *requested += self.specs[spec].requests.cpus();
         pod.node = Some(node.id.clone());
         self.frame(waits).pods.set.push((pod.uid.clone(), pod.clone()));
         pod
@@ -330,7 +331,7 @@ impl Generated {
         if let Some((_, requested)) =
             self.nodes.iter_mut().find(|(node, _)| pod.node.as_ref() == Some(&node.id))
         {
-            *requested -= self.specs[pod.spec as usize].requests.cpus();
+            *requested -= self.specs[pod.spec].requests.cpus();
         }
         self.frame(stops_in).pods.gone.push(pod.uid.clone());
         if stops_in > 0 {

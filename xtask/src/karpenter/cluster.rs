@@ -4,7 +4,7 @@ use super::peer::Answer;
 use ostler_generators::manifests::{Case, NODES_MAX, Offering};
 use ostler_kube_sim::{ClosedNodes, nodes, schedule};
 use ostler_model::kube::{Cluster, Daemon, KubePolicy, Owner, Pod, PodSpec};
-use ostler_model::{Pool, PoolKind, Price, Timestamp};
+use ostler_model::{Pool, PoolKind, Price, SpecIx, Timestamp};
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::kubernetes::decide;
 use ostler_scaling::kubernetes::problem::{Machine, OfferingOption, Problem};
@@ -39,7 +39,7 @@ impl<'c> Seen<'c> {
         }
         let demand = manifests.demand()?;
         for ((_, name), spec) in demand.daemons {
-            seen.cluster.daemons.push(Daemon { name, spec: seen.cluster.specs.len() as u32 });
+            seen.cluster.daemons.push(Daemon { name, spec: SpecIx::from(seen.cluster.specs.len()) });
             seen.cluster.specs.push(spec);
         }
         for workload in &demand.workloads {
@@ -76,7 +76,7 @@ impl<'c> Seen<'c> {
             self.cluster.pods.push(Pod {
                 uid: name.clone(),
                 name,
-                spec: self.cluster.specs.len() as u32 - 1,
+                spec: SpecIx::from(self.cluster.specs.len() - 1),
                 node: None,
                 nominated: None,
                 created_at: NOW,
@@ -113,7 +113,7 @@ impl<'c> Seen<'c> {
     /// Only one pod can run of an app that must both join and avoid its own kind. Karpenter sometimes plans more.
     pub(super) fn impossible_pods(&self) -> impl Iterator<Item = String> {
         let is_contradictory = |pod: &&Pod| {
-            let spec = &self.cluster.specs[pod.spec as usize];
+            let spec = &self.cluster.specs[pod.spec];
             spec.affinity.iter().any(|term| spec.anti_affinity.contains(term))
         };
         let further = self.cluster.pods.iter().filter(|pod| pod.waits() && !pod.name.ends_with("-0"));

@@ -7,7 +7,7 @@ use ostler_model::kube::{
     Cluster, HOSTNAME, KubeNode, LabelSelector, Owner, PODS, Pod, PodSpec, Spread, Taint, TaintEffect,
     Toleration,
 };
-use ostler_model::{Labels, Price, Quantity, Resources, Timestamp};
+use ostler_model::{Labels, Price, Quantity, Resources, SpecIx, Timestamp};
 use ostler_scaling::kubernetes::problem::OfferingOption;
 use serde::Deserialize;
 
@@ -264,7 +264,7 @@ fn pods(file: &File) -> Result<Vec<Pod>, String> {
         pods.push(Pod {
             uid: name.clone(),
             name,
-            spec: app as u32,
+            spec: SpecIx::from(app),
             node,
             nominated: None,
             created_at: Timestamp(0),

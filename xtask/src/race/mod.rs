@@ -12,7 +12,7 @@ mod verify;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use ostler_model::Millis;
+use ostler_model::{Millis, SpecIx};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -56,7 +56,7 @@ pub(crate) struct Plan {
     /// For growth: no nodes that hold the pods of the new ones cost less, in millionths.
     pub(crate) bound: u64,
     /// Apps, and the value of each pod like theirs that proves the bound, in millionths of millionths.
-    pub(crate) proof: Vec<(u32, u64)>,
+    pub(crate) proof: Vec<(SpecIx, u64)>,
     /// By type: the most value that a node is said to hold.
     pub(crate) ceilings: Vec<u64>,
 }

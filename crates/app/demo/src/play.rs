@@ -344,7 +344,7 @@ fn subtract_requests(status: &mut WorkloadStatus) {
     for NodeStatusLine { node, .. } in &mut status.nodes {
         node.available = node.total.clone();
         for pod in status.pods.iter().filter(|pod| pod.node.as_ref() == Some(&node.id)) {
-            let Some(spec) = status.pod_specs.get(pod.spec as usize) else { continue };
+            let Some(spec) = status.pod_specs.get(pod.spec.index()) else { continue };
             for (name, left) in node.available.0.iter_mut() {
                 let taken = if &**name == "pods" {
                     Quantity::ten_thousandths(10_000)

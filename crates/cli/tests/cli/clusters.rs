@@ -5,7 +5,7 @@ use ostler_config::scenario::load_scenario;
 use ostler_model::kube::{
     Cluster, HOSTNAME, INSTANCE_TYPE, KubeNode, NODE_POOL, Owner, PODS, Pod, PodSpec, ZONE,
 };
-use ostler_model::{Millis, Observed, Quantity, Timestamp, WorkloadState};
+use ostler_model::{Millis, Observed, Quantity, SpecIx, Timestamp, WorkloadState};
 use ostler_planner::{Memory, Snapshot};
 use ostler_sim::kube::App;
 use ostler_wire::changes::{Conversion, Differ, Frame, Header, Identity, Kind, Writer};
@@ -75,11 +75,11 @@ impl Kube {
         self.0.pods.last_mut().expect("it was just added")
     }
 
-    pub(crate) fn spec(&mut self, spec: PodSpec) -> u32 {
+    pub(crate) fn spec(&mut self, spec: PodSpec) -> SpecIx {
         if !self.0.specs.contains(&spec) {
             self.0.specs.push(spec.clone());
         }
-        self.0.specs.iter().position(|known| *known == spec).expect("it is there") as u32
+        SpecIx::find(&self.0.specs, |known| *known == spec).expect("it is there")
     }
 
     pub(crate) fn state(&self) -> WorkloadState {

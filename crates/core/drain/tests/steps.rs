@@ -4,7 +4,7 @@ use ostler_drain::{
     Answer, App, Cluster, Drain, DrainPod, Evictor, Marks, Replica, Roster, Settings, Step, survey,
 };
 use ostler_model::kube::{Budget, Eviction, LabelSelector, Owner, Pod, PodSpec, Toleration};
-use ostler_model::{EndCause, Millis, Motive, Timestamp};
+use ostler_model::{EndCause, Millis, Motive, SpecIx, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -46,7 +46,7 @@ fn pod(name: &str) -> DrainPod {
     let pod = Pod {
         name: name.into(),
         uid: name.into(),
-        spec: 0,
+        spec: SpecIx(0),
         node: Some("n".into()),
         nominated: None,
         created_at: Timestamp(0),

@@ -2,18 +2,25 @@
 
 use alloc::vec::Vec;
 use core::ops::{Index, IndexMut};
+use serde::{Deserialize, Serialize};
 
 macro_rules! indices {
-    ($($(#[$doc:meta])* $name:ident;)*) => {$(
+    ($($(#[$doc:meta])* $name:ident($number:ty);)*) => {$(
         $(#[$doc])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-        pub struct $name(pub usize);
+        pub struct $name(pub $number);
 
         impl $name {
+            /// The position as a number, for lookups that may fail.
+            #[inline]
+            pub const fn index(self) -> usize {
+                self.0 as usize
+            }
+
             /// Every position in a list of this length.
             #[inline]
             pub fn all(length: usize) -> impl DoubleEndedIterator<Item = Self> + Clone {
-                (0..length).map(Self)
+                (0..length).map(Self::from)
             }
 
             /// The items of a list, each with its position.
@@ -24,21 +31,21 @@ macro_rules! indices {
 
             /// The position of the first item that matches.
             pub fn find<T>(items: &[T], matches: impl FnMut(&T) -> bool) -> Option<Self> {
-                items.iter().position(matches).map(Self)
+                items.iter().position(matches).map(Self::from)
             }
         }
 
         impl From<usize> for $name {
             #[inline]
             fn from(position: usize) -> Self {
-                Self(position)
+                Self(position as $number)
             }
         }
 
         impl From<$name> for usize {
             #[inline]
             fn from(index: $name) -> Self {
-                index.0
+                index.index()
             }
         }
 
@@ -51,26 +58,31 @@ macro_rules! indices {
 
             #[inline]
             fn index(&self, index: $name) -> &T {
-                &self[index.0]
+                &self[index.index()]
             }
         }
 
         impl<T> IndexMut<$name> for $list {
             #[inline]
             fn index_mut(&mut self, index: $name) -> &mut T {
-                &mut self[index.0]
+                &mut self[index.index()]
             }
         }
     };
 }
 
 indices! {
-    /// The position of an offering in a snapshot or a packing problem. Former offerings follow the configured ones.
-    OfferingIx;
+    /// The position of an offering in a snapshot or in the input of a decision. Former offerings follow the configured ones.
+    OfferingIx(usize);
     /// The position of a pool in [`Pools`](crate::Pools).
-    PoolIx;
+    PoolIx(usize);
     /// The position of a disruption among those in progress.
-    ChangeIx;
+    ChangeIx(usize);
+    /// The position of a pod spec in [`Cluster::specs`](crate::kube::Cluster::specs). Each pod has one, so it is kept
+    /// small. Recordings store it as a number, beside the list that it refers to.
+    #[derive(Serialize, Deserialize)]
+    #[serde(transparent)]
+    SpecIx(u32);
 }
 
 /// Like [`Enumerate`](core::iter::Enumerate), with a typed position.

@@ -10,8 +10,8 @@ use ostler_lifecycle::{Event, Instance};
 use ostler_model::kube::{Cluster, Eviction, KubeNode, Owner, PODS, Pod, PodSpec};
 use ostler_model::{
     CloudInstance, CloudPhase, EffectOutcome, EffectReport, Failure, FailureClass, LaunchCause, Millis, Node,
-    NodeKind, NodeStatus, Observed, Offering, Policy, Pool, Quantity, RayPolicy, Resources, Shape, Task,
-    Timestamp, WorkloadPolicy, WorkloadState,
+    NodeKind, NodeStatus, Observed, Offering, Policy, Pool, Quantity, RayPolicy, Resources, Shape, SpecIx,
+    Task, Timestamp, WorkloadPolicy, WorkloadState,
 };
 use ostler_planner::{Memory, Snapshot, plan};
 use std::process::ExitCode;
@@ -124,7 +124,7 @@ fn with_pods(count: usize) -> Snapshot {
     let pod = |n: usize| Pod {
         name: format!("pod-{n}").into(),
         uid: format!("uid-{n}").into(),
-        spec: (n % SHAPES) as u32,
+        spec: SpecIx::from(n % SHAPES),
         node: (n < 5 * count).then(|| format!("n-{}", n / 5).into()),
         nominated: None,
         created_at: NOW - Millis::secs(30),

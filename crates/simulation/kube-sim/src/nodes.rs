@@ -4,7 +4,7 @@ use crate::scheduler::{ClosedNodes, Profile, Scheduler};
 use ostler_model::kube::{
     Cluster, Daemon, Eviction, HOSTNAME, KubeNode, KubePolicy, Owner, Pod, node_labels,
 };
-use ostler_model::{NodeId, Offering, Timestamp};
+use ostler_model::{NodeId, Offering, SpecIx, Timestamp};
 use ostler_scaling::kubernetes::scheduler::ledger::NodeIx;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -43,10 +43,10 @@ pub fn start(cluster: &mut Cluster, policy: &KubePolicy, nodes: &[usize], now: T
         return;
     }
     let mut daemons: Vec<&Daemon> = cluster.daemons.iter().collect();
-    daemons.sort_by_key(|daemon| (Reverse(cluster.specs[daemon.spec as usize].priority), &daemon.name));
+    daemons.sort_by_key(|daemon| (Reverse(cluster.specs[daemon.spec].priority), &daemon.name));
     let ids: BTreeSet<&NodeId> = nodes.iter().map(|&node| &cluster.nodes[node].id).collect();
     let bound = cluster.pods.iter().filter_map(|pod| Some((pod.node.as_ref()?, pod.spec)));
-    let running: BTreeSet<(&NodeId, u32)> = bound.filter(|(node, _)| ids.contains(node)).collect();
+    let running: BTreeSet<(&NodeId, SpecIx)> = bound.filter(|(node, _)| ids.contains(node)).collect();
     let mut scheduler = Scheduler::new(cluster, policy, Profile::default(), &ClosedNodes::new());
     let mut pods = Vec::new();
     for &node in nodes {

@@ -32,7 +32,7 @@ fn round(cluster: &Cluster, policy: &KubePolicy, closed: &ClosedNodes) -> Vec<(u
     }
     // Pods of one priority are served by age, and these were created in the order in which Ostler evicts.
     queue.sort_by_cached_key(|&pod| {
-        let spec = &cluster.specs[cluster.pods[pod].spec as usize];
+        let spec = &cluster.specs[cluster.pods[pod].spec.index()];
         (Reverse(spec.priority), spec.eviction_order())
     });
     let mut scheduler = Scheduler::new(cluster, policy, Profile::default(), closed);

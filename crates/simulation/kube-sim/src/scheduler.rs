@@ -3,8 +3,8 @@
 use crate::random::Random;
 use crate::scoring;
 use crate::spreading::Spreading;
-use ostler_model::NodeId;
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, Pod, TaintEffect};
+use ostler_model::{NodeId, SpecIx};
 use ostler_scaling::kubernetes::scheduler::ledger::{Ledger, NodeIx};
 use std::collections::BTreeMap;
 
@@ -75,7 +75,7 @@ impl<'c> Scheduler<'c> {
     }
 
     /// Places the pod of a DaemonSet, if it belongs on the node and fits there.
-    pub fn place_daemon(&mut self, spec: u32, node: NodeIx) -> bool {
+    pub fn place_daemon(&mut self, spec: SpecIx, node: NodeIx) -> bool {
         let fits = self.ledger.wants_daemon(spec, node) && self.ledger.fits(spec, node);
         if fits {
             self.put(spec, node);
@@ -84,7 +84,7 @@ impl<'c> Scheduler<'c> {
     }
 
     /// Would so many equal pods all find a place?
-    pub fn has_room_for_gang(&mut self, spec: u32, count: usize) -> bool {
+    pub fn has_room_for_gang(&mut self, spec: SpecIx, count: usize) -> bool {
         let (ledger, open) = (&mut self.ledger, &self.open);
         let mark = ledger.mark();
         let fits =
@@ -96,13 +96,13 @@ impl<'c> Scheduler<'c> {
     /// The ways to free the resources for a pod that fits nowhere, those with the fewest victims first.
     pub fn preemptions(&mut self, pod: &Pod) -> Vec<Preemption> {
         let (cluster, ledger) = (self.cluster, &self.ledger);
-        let (spec, asked) = (&cluster.specs[pod.spec as usize], ledger.request(pod.spec));
+        let (spec, asked) = (&cluster.specs[pod.spec], ledger.request(pod.spec));
         if spec.never_preempts || cluster.specs.iter().all(|other| other.priority >= spec.priority) {
             return Vec::new();
         }
         let residents = self.residents.get_or_insert_with(|| residents(cluster, ledger));
         let is_lower =
-            |&&other: &&usize| cluster.specs[cluster.pods[other].spec as usize].priority < spec.priority;
+            |&&other: &&usize| cluster.specs[cluster.pods[other].spec.index()].priority < spec.priority;
         let on_node = |&node: &NodeIx| {
             let (mut free, mut victims) = (ledger.free(node).to_vec(), Vec::new());
             let mut lower = residents[node.0 as usize].iter().filter(is_lower);
@@ -141,7 +141,7 @@ impl<'c> Scheduler<'c> {
     }
 
     /// In a large cluster the search stops when it has found enough nodes, and continues there for the next pod.
-    fn feasible(&mut self, spec: u32, may_use: impl Fn(&KubeNode) -> bool) -> Vec<NodeIx> {
+    fn feasible(&mut self, spec: SpecIx, may_use: impl Fn(&KubeNode) -> bool) -> Vec<NodeIx> {
         let count = self.open.len();
         let percent =
             if self.profile.scores_all_nodes { 100 } else { 50_usize.saturating_sub(count / 125).max(5) };
@@ -162,7 +162,7 @@ impl<'c> Scheduler<'c> {
     /// Adds up the score plug-ins with their default weights. The pod's name decides between equal nodes.
     fn best(&mut self, pod: &Pod, nodes: &[NodeIx]) -> Option<NodeIx> {
         let (cluster, ledger) = (self.cluster, &self.ledger);
-        let spec = &cluster.specs[pod.spec as usize];
+        let spec = &cluster.specs[pod.spec];
         let taints = scoring::taints(spec, nodes.iter().map(|node| &self.soft_taints[node.0 as usize][..]));
         let affinity = scoring::node_affinity(spec, nodes.iter().map(|node| &cluster.nodes[node.0 as usize]));
         let spread = self.spreading.get_or_insert_with(|| Spreading::of(cluster, ledger)).scores(pod, nodes);
@@ -174,7 +174,7 @@ impl<'c> Scheduler<'c> {
         (0..nodes.len()).max_by_key(score).map(|n| nodes[n])
     }
 
-    fn put(&mut self, spec: u32, node: NodeIx) {
+    fn put(&mut self, spec: SpecIx, node: NodeIx) {
         self.ledger.place(spec, node);
         if let Some(spreading) = &mut self.spreading {
             spreading.add(spec, node);

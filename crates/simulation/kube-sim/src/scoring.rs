@@ -1,11 +1,12 @@
 //! The score plug-ins of kube-scheduler's default profile that judge a node by itself. Each gives from 0 to 100 points.
 
+use ostler_model::SpecIx;
 use ostler_model::kube::{KubeNode, PodSpec, TaintEffect, Toleration};
 use ostler_scaling::kubernetes::scheduler::fit::node_affinity::term_holds;
 use ostler_scaling::kubernetes::scheduler::ledger::{Ledger, NodeIx};
 
 /// The sum of `NodeResourcesFit` and `NodeResourcesBalancedAllocation`, over CPU and memory.
-pub(crate) fn resources(ledger: &Ledger<'_>, spec: u32, node: NodeIx, most_allocated: bool) -> i64 {
+pub(crate) fn resources(ledger: &Ledger<'_>, spec: SpecIx, node: NodeIx, most_allocated: bool) -> i64 {
     let (has, free, ask) = (ledger.capacity(node), ledger.free(node), ledger.request(spec));
     let used = |c: usize, more: i64| ((has[c] - free[c] + more) as f64 / has[c].max(1) as f64).min(1.0);
     let (before, after) = ([0, 1].map(|c| used(c, 0)), [0, 1].map(|c| used(c, ask[c])));

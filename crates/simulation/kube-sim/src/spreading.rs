@@ -1,5 +1,6 @@
 //! The score plug-in `PodTopologySpread`: the fewer replicas in a node's domains, the better.
 
+use ostler_model::SpecIx;
 use ostler_model::kube::{Cluster, HOSTNAME, Pod, Spread, ZONE};
 use ostler_scaling::kubernetes::scheduler::ledger::{Ledger, NodeIx};
 use std::collections::BTreeMap;
@@ -15,7 +16,7 @@ pub(crate) struct Spreading<'c> {
     hosts: Vec<Vec<NodeIx>>,
     /// For each topology, the domain of each node. A domain has the number of its first node.
     domains: BTreeMap<&'c str, Vec<Option<usize>>>,
-    constraints: BTreeMap<(u32, bool), Vec<Constraint<'c>>>,
+    constraints: BTreeMap<(SpecIx, bool), Vec<Constraint<'c>>>,
 }
 
 #[derive(Debug)]
@@ -23,24 +24,24 @@ struct Constraint<'c> {
     topology: &'c str,
     max_skew: u32,
     /// The specs whose pods it counts.
-    counted: Vec<u32>,
+    counted: Vec<SpecIx>,
 }
 
 impl<'c> Spreading<'c> {
     pub(crate) fn of(cluster: &'c Cluster, ledger: &Ledger<'_>) -> Self {
         let mut hosts = vec![Vec::new(); cluster.specs.len()];
         for node in ledger.nodes() {
-            ledger.pods_on(node).for_each(|(spec, _)| hosts[spec as usize].push(node));
+            ledger.pods_on(node).for_each(|(spec, _)| hosts[spec].push(node));
         }
         Self { cluster, hosts, domains: BTreeMap::new(), constraints: BTreeMap::new() }
     }
 
-    pub(crate) fn add(&mut self, spec: u32, node: NodeIx) {
-        self.hosts[spec as usize].push(node);
+    pub(crate) fn add(&mut self, spec: SpecIx, node: NodeIx) {
+        self.hosts[spec].push(node);
     }
 
-    pub(crate) fn remove(&mut self, spec: u32, node: NodeIx) {
-        let hosts = &mut self.hosts[spec as usize];
+    pub(crate) fn remove(&mut self, spec: SpecIx, node: NodeIx) {
+        let hosts = &mut self.hosts[spec];
         if let Some(at) = hosts.iter().position(|&host| host == node) {
             hosts.swap_remove(at);
         }
@@ -49,7 +50,7 @@ impl<'c> Spreading<'c> {
     /// From 0 to 100 points for each of the nodes.
     pub(crate) fn scores(&mut self, pod: &Pod, nodes: &[NodeIx]) -> Vec<i64> {
         let cluster = self.cluster;
-        let spec = &cluster.specs[pod.spec as usize];
+        let spec = &cluster.specs[pod.spec];
         let by_default = spec.spread.is_empty()
             && spec.soft_spread.is_empty()
             && pod.owner.as_ref().is_some_and(|owner| &*owner.kind != "Job");
@@ -67,7 +68,7 @@ impl<'c> Spreading<'c> {
         for one in constraints {
             let domains = &self.domains[one.topology];
             let mut replicas = vec![0_u32; domains.len()];
-            let hosts = one.counted.iter().flat_map(|&spec| &self.hosts[spec as usize]);
+            let hosts = one.counted.iter().flat_map(|&spec| &self.hosts[spec]);
             hosts.filter_map(|host| domains[host.0 as usize]).for_each(|domain| replicas[domain] += 1);
             let found: Vec<Option<usize>> = judged.iter().map(|&n| domains[nodes[n].0 as usize]).collect();
             let weight = (distinct(&found, domains.len()) as f64 + 2.0).ln();
@@ -88,15 +89,15 @@ impl<'c> Spreading<'c> {
     }
 }
 
-fn constraints_of(cluster: &Cluster, number: u32, by_default: bool) -> Vec<Constraint<'_>> {
+fn constraints_of(cluster: &Cluster, number: SpecIx, by_default: bool) -> Vec<Constraint<'_>> {
     if by_default {
         return DEFAULTS
             .map(|(topology, max_skew)| Constraint { topology, max_skew, counted: vec![number] })
             .into();
     }
-    let spec = &cluster.specs[number as usize];
+    let spec = &cluster.specs[number];
     let counted = |rule: &Spread| {
-        let selected = (0..).zip(&cluster.specs).filter(|(_, other)| {
+        let selected = SpecIx::enumerate(&cluster.specs).filter(|(_, other)| {
             other.namespace == spec.namespace
                 && rule.selector.as_ref().is_some_and(|selector| selector.matches(&other.labels))
         });

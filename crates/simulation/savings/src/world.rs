@@ -9,7 +9,7 @@ use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::kube::{Cluster, KubeNode, Pod, PodSpec, Share, ZoneLabels};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, InstanceId, Millis, Node, NodeId, NodeKind, NodeStatus, Observed,
-    Offering, Price, Resources, WorkloadPolicy, WorkloadState,
+    Offering, Price, Resources, SpecIx, WorkloadPolicy, WorkloadState,
 };
 use ostler_planner::{Memory, Report, Snapshot};
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,8 +70,7 @@ impl World {
         keep_conditions(state, fleet);
         use_real_daemon_requests(state);
         if let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
-            kube.schedulers
-                .extend(state.pods.iter().map(|pod| state.specs[pod.spec as usize].scheduler.clone()));
+            kube.schedulers.extend(state.pods.iter().map(|pod| state.specs[pod.spec].scheduler.clone()));
         }
         let snapshot = Snapshot {
             now,
@@ -222,8 +221,7 @@ impl World {
         let preempted = schedule(cluster, policy, closed);
         self.moved.extend(preempted.into_iter().map(|pod| cluster.pods[pod].uid.clone()));
         // No node is kept or launched for an expendable pod, so it may wait for ever.
-        let needs_a_node =
-            |pod: &&Pod| pod.waits() && !policy.is_expendable(&cluster.specs[pod.spec as usize]);
+        let needs_a_node = |pod: &&Pod| pod.waits() && !policy.is_expendable(&cluster.specs[pod.spec]);
         self.pending = cluster.pods.iter().filter(needs_a_node).count();
     }
 
@@ -287,7 +285,7 @@ impl Member {
 pub(crate) fn requests(cluster: &Cluster, members: &BTreeMap<NodeId, Member>) -> impl Iterator<Item = Usage> {
     let counts =
         |pod: &&Pod| pod.is_movable() && pod.node.as_ref().is_some_and(|node| members.contains_key(node));
-    cluster.pods.iter().filter(counts).map(|pod| Usage::of(&cluster.specs[pod.spec as usize].requests))
+    cluster.pods.iter().filter(counts).map(|pod| Usage::of(&cluster.specs[pod.spec].requests))
 }
 
 /// Pods keep their class of machine. A node that somebody has cordoned stays, since no autoscaler decides about it. Nodes
@@ -310,10 +308,10 @@ fn keep_conditions(cluster: &mut Cluster, fleet: &Fleet) {
         let Some(class) = offering.labels.get(CLASS) else { continue };
 
         pod.spec = *copies.entry((pod.spec, class)).or_insert_with(|| {
-            let mut spec = cluster.specs[pod.spec as usize].clone();
+            let mut spec = cluster.specs[pod.spec].clone();
             keep_class(&mut spec, offering);
             cluster.specs.push(spec);
-            cluster.specs.len() as u32 - 1
+            SpecIx::from(cluster.specs.len() - 1)
         });
     }
 }
@@ -324,13 +322,13 @@ fn use_real_daemon_requests(cluster: &mut Cluster) {
         let Some((namespace, name)) = daemon.name.split_once('/') else { continue };
         let is_its =
             |pod: &&Pod| pod.is_of_node() && pod.owner.as_ref().is_some_and(|owner| *owner.name == *name);
-        let specs = cluster.pods.iter().filter(is_its).map(|pod| &cluster.specs[pod.spec as usize]);
+        let specs = cluster.pods.iter().filter(is_its).map(|pod| &cluster.specs[pod.spec]);
         let largest = specs.filter(|spec| *spec.namespace == *namespace).map(|spec| &spec.requests).max();
 
-        let template = &cluster.specs[daemon.spec as usize];
+        let template = &cluster.specs[daemon.spec];
         if let Some(requests) = largest.filter(|requests| **requests != template.requests) {
             let real = PodSpec { requests: requests.clone(), ..template.clone() };
-            daemon.spec = cluster.specs.len() as u32;
+            daemon.spec = SpecIx::from(cluster.specs.len());
             cluster.specs.push(real);
         }
     }

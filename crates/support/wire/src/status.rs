@@ -2,7 +2,8 @@
 
 use ostler_model::kube::{Cluster, Pod, PodSpec};
 use ostler_model::{
-    Demand, Failure, InstanceId, Node, NodeId, OfferingId, ProviderId, Resources, Timestamp, WorkloadId,
+    Demand, Failure, InstanceId, Node, NodeId, OfferingId, ProviderId, Resources, SpecIx, Timestamp,
+    WorkloadId,
 };
 use ostler_planner::Report;
 use serde::{Deserialize, Serialize};
@@ -99,7 +100,7 @@ pub struct PodStatusLine {
     /// Namespace and name.
     pub name: String,
     /// Pods with the same number are the same to the scheduler; [`ostler_planner::DemandReport::index`] names it.
-    pub spec: u32,
+    pub spec: SpecIx,
     /// When it was created.
     pub created_at: Timestamp,
     /// Where it runs; `None` while it is pending.
@@ -146,7 +147,7 @@ impl WorkloadStatus {
         let coming = plan.into_iter().flat_map(|pods| &pods.bring_nodes);
         let pools: BTreeMap<&str, &OfferingId> = coming.map(|(uid, pool)| (uid.as_str(), pool)).collect();
         let line = |pod: &Pod| {
-            let namespace = cluster.specs.get(pod.spec as usize).map_or("", |spec| &*spec.namespace);
+            let namespace = cluster.spec(pod.spec).map_or("", |spec| &*spec.namespace);
             PodStatusLine {
                 name: format!("{namespace}/{}", pod.name),
                 spec: pod.spec,

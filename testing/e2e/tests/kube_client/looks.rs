@@ -51,7 +51,7 @@ async fn everything_is_seen() {
 
     let find = |name: &str| {
         let pod = seen.pods.iter().find(|pod| &*pod.name == name).unwrap_or_else(|| panic!("pod {name}"));
-        (pod, &seen.specs[pod.spec as usize])
+        (pod, &seen.specs[pod.spec])
     };
     let (odd, spec) = find("see-odd-amounts");
     assert_eq!(odd.node, None);
@@ -84,10 +84,7 @@ async fn everything_is_seen() {
     assert_eq!(seen.namespaces["see-space"].get("team").map(|team| &**team), Some("a"));
     let headroom =
         seen.headroom.iter().find(|headroom| &*headroom.name == "default/see-good").expect("the buffer");
-    assert_eq!(
-        (headroom.count, seen.specs[headroom.spec as usize].requests.get("cpu")),
-        (2, Quantity::units(3))
-    );
+    assert_eq!((headroom.count, seen.specs[headroom.spec].requests.get("cpu")), (2, Quantity::units(3)));
     let skipped: Vec<_> = state.skipped.iter().filter(|text| text.contains("see-")).collect();
     assert_eq!(skipped.len(), 1, "{skipped:?}");
     assert!(

@@ -4,7 +4,7 @@ use super::cluster::{Look, Name, name_of, node_of};
 use super::random::{NODES_MAX, POOL, World};
 use kube::ResourceExt;
 use ostler_model::kube::{Cluster, HOSTNAME, KubeNode, KubePolicy};
-use ostler_model::{Pool, PoolKind, Price, Timestamp};
+use ostler_model::{Pool, PoolKind, Price, SpecIx, Timestamp};
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::kubernetes::decide;
@@ -113,7 +113,7 @@ fn named(problem: &Problem<'_>, decision: &Decision) -> Answer {
     let cluster = problem.cluster;
     let name = |n: usize| {
         let pod = &cluster.pods[n];
-        (cluster.specs[pod.spec as usize].namespace.to_string(), pod.name.to_string())
+        (cluster.specs[pod.spec].namespace.to_string(), pod.name.to_string())
     };
     let mut answer = Answer::default();
     for launch in &decision.launches {
@@ -127,7 +127,7 @@ fn named(problem: &Problem<'_>, decision: &Decision) -> Answer {
         let before = answer.placed.insert(name(*pod), at);
         assert_eq!(before, None, "a pod has one place");
     }
-    let why: BTreeMap<u32, Vec<Unfit>> = decision
+    let why: BTreeMap<SpecIx, Vec<Unfit>> = decision
         .unplaced
         .iter()
         .map(|one| (one.spec, one.why.iter().map(|(_, unfit)| unfit.clone()).collect()))

@@ -108,7 +108,7 @@ fn pending(
         reasons.push(because(Reason::PodIgnored { why: why.clone() }));
         return tr!(language, "pending, and Ostler launches no node for it", "Pending。ノードは起動しない");
     }
-    if let Some(left) = report.unplaced.iter().find(|left| left.index == pod.spec as usize) {
+    if let Some(left) = report.unplaced.iter().find(|left| left.index == pod.spec.index()) {
         reasons.push(because(Reason::Infeasible { why: left.why.clone() }).of_demand(
             Some(left),
             WORDS,

@@ -249,7 +249,7 @@ fn name(node: &Node, of: &WorkloadStatus) -> String {
 /// The resource that is used most, and how much of it.
 fn busiest<'n>(node: &'n Node, pods: &[&PodStatusLine], of: &WorkloadStatus) -> (&'n str, u16) {
     let requested = |name: &str| -> Quantity {
-        let each = pods.iter().filter_map(|pod| of.pod_specs.get(pod.spec as usize));
+        let each = pods.iter().filter_map(|pod| of.pod_specs.get(pod.spec.index()));
         Quantity::ten_thousandths(each.map(|spec| spec.requests.get(name).as_ten_thousandths()).sum())
     };
     let used = |name: &str, total: Quantity| match of.kind.as_str() {
@@ -273,7 +273,7 @@ pub(super) fn share(part: Quantity, whole: Quantity) -> u16 {
 }
 
 fn part(pod: &PodStatusLine, of: &WorkloadStatus, resource: &str, total: Quantity) -> Part {
-    let spec = of.pod_specs.get(pod.spec as usize);
+    let spec = of.pod_specs.get(pod.spec.index());
     Part {
         name: pod.name.clone(),
         share: spec.map_or(0, |spec| share(spec.requests.get(resource), total)),

@@ -4,7 +4,7 @@ use super::machines::{limiting, share};
 use crate::language::{Language, Text};
 use crate::view::demand_views;
 use ostler_lifecycle::StateName;
-use ostler_model::{Resources, Timestamp};
+use ostler_model::{Resources, SpecIx, Timestamp};
 use ostler_planner::{DemandReport, Vocabulary};
 use ostler_wire::{PodStatusLine, WorkloadStatus};
 use serde::Serialize;
@@ -137,16 +137,16 @@ fn pods(workload: &WorkloadStatus) -> Vec<Waiting> {
     let words = Vocabulary::Kubernetes;
     let judge = Judge::of(workload);
     let mut groups: BTreeMap<(Verdict, String, Option<&str>, bool), Waiting> = BTreeMap::new();
-    let mut texts: HashMap<u32, (String, Option<u16>)> = HashMap::new();
+    let mut texts: HashMap<SpecIx, (String, Option<u16>)> = HashMap::new();
     for pod in workload.pods.iter().filter(|pod| pod.node.is_none()) {
         let (what, share) = texts.entry(pod.spec).or_insert_with(|| {
-            let spec = workload.pod_specs.get(pod.spec as usize);
+            let spec = workload.pod_specs.get(pod.spec.index());
             let mut requests = spec.map(|spec| spec.requests.clone()).unwrap_or_default();
             requests.0.remove("pods");
             (words.resources(&requests), judge.smallest_share(&requests))
         });
         let verdict = judge.verdict(pod);
-        let placeholder = workload.pod_specs.get(pod.spec as usize).is_some_and(|spec| spec.priority < 0);
+        let placeholder = workload.pod_specs.get(pod.spec.index()).is_some_and(|spec| spec.priority < 0);
         let is_larger = share.is_some_and(|share| share > 1000);
         let verdict = if verdict == Verdict::NoRoom && is_larger { Verdict::Impossible } else { verdict };
         let pool = pod.new_node_in.as_ref().map(ostler_model::OfferingId::as_str);
@@ -194,7 +194,7 @@ impl<'s> Judge<'s> {
     }
 
     fn verdict(&self, pod: &PodStatusLine) -> Verdict {
-        match self.unplaced.get(&(pod.spec as usize)) {
+        match self.unplaced.get(&(pod.spec.index())) {
             _ if self.planned_at.is_none_or(|at| at <= pod.created_at) => Verdict::New,
             _ if self.ignored.contains_key(pod.name.as_str()) => Verdict::Ignored,
             Some(one) if one.impossible => Verdict::Impossible,
@@ -205,7 +205,7 @@ impl<'s> Judge<'s> {
     }
 
     fn why(&self, pod: &PodStatusLine) -> Vec<Text> {
-        match (self.ignored.get(pod.name.as_str()), self.unplaced.get(&(pod.spec as usize))) {
+        match (self.ignored.get(pod.name.as_str()), self.unplaced.get(&(pod.spec.index()))) {
             (Some(why), _) => vec![Text::new(|_| (*why).to_owned())],
             (None, Some(one)) => unfits(one, Vocabulary::Kubernetes),
             (None, None) => Vec::new(),

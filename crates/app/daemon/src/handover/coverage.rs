@@ -4,7 +4,7 @@ use super::{WORDS, cluster_autoscaler, cluster_of};
 use ostler_config::Configuration;
 use ostler_migrate::common::handover::{Coverage, Stranded};
 use ostler_model::kube::{CONVERTED_FROM, NODE_POOL, Pod, Takeover};
-use ostler_model::{NodeId, Offering, WorkloadPolicy};
+use ostler_model::{NodeId, Offering, SpecIx, WorkloadPolicy};
 use ostler_planner::{Reason, Report, Snapshot};
 use ostler_scaling::decision::Unfit;
 use std::collections::{BTreeMap, BTreeSet};
@@ -72,7 +72,7 @@ pub(super) fn stranded(mut copy: Snapshot, takeover: &Takeover) -> Vec<Stranded>
     let Some(cluster) = cluster_of(&mut copy) else { return Vec::new() };
     cluster.nodes.iter_mut().for_each(|node| node.unschedulable = true);
 
-    let mut kinds: BTreeMap<u32, Stranded> = BTreeMap::new();
+    let mut kinds: BTreeMap<SpecIx, Stranded> = BTreeMap::new();
     let is_concerned =
         |pod: &Pod| pod.is_movable() && pod.node.as_ref().map_or(pod.waits(), |node| nodes.contains(node));
     for pod in cluster.pods.iter_mut().filter(|pod| is_concerned(pod)) {
@@ -82,7 +82,7 @@ pub(super) fn stranded(mut copy: Snapshot, takeover: &Takeover) -> Vec<Stranded>
         }
 
         (pod.node, pod.created_at) = (None, now);
-        let namespace = cluster.specs.get(pod.spec as usize).map_or("", |spec| &spec.namespace);
+        let namespace = cluster.specs.get(pod.spec.index()).map_or("", |spec| &spec.namespace);
         kinds.insert(
             pod.spec,
             Stranded { pod: format!("{namespace}/{}", pod.name), alike: 0, why: String::new() },
@@ -112,7 +112,7 @@ fn managed_nodes(snapshot: &Snapshot, takeover: &Takeover) -> BTreeSet<NodeId> {
     own.chain(taken.map(|node| &node.id)).cloned().collect()
 }
 
-fn why_stranded(report: &Report, spec: u32, pod: &str) -> Option<String> {
+fn why_stranded(report: &Report, spec: SpecIx, pod: &str) -> Option<String> {
     let mut ignored = report.pods.iter().flat_map(|pods| &pods.ignored);
     if let Some((_, why)) = ignored.find(|(name, _)| name == pod) {
         return Some(why.clone());
@@ -130,7 +130,7 @@ fn why_stranded(report: &Report, spec: u32, pod: &str) -> Option<String> {
                 | Unfit::AwaitsRetry
         )
     };
-    let left = report.unplaced.iter().find(|left| left.index == spec as usize)?;
+    let left = report.unplaced.iter().find(|left| left.index == spec.index())?;
     let is_hopeless = !left.why.iter().any(|(_, unfit)| is_temporary(unfit));
     is_hopeless.then(|| Reason::Infeasible { why: left.why.clone() }.text(WORDS, report.at))
 }

@@ -149,7 +149,7 @@ fn verdict(snapshot: &Snapshot, question: &HandoverQuestion) -> HandoverVerdict 
     let why_unplaced = |(name, pod): &(String, Pod)| {
         let ignored = report.pods.iter().flat_map(|pods| &pods.ignored).find(|(ignored, _)| ignored == name);
         let why = ignored.map(|(_, why)| why.clone()).or_else(|| {
-            let left = report.unplaced.iter().find(|left| left.index == pod.spec as usize)?;
+            let left = report.unplaced.iter().find(|left| left.index == pod.spec.index())?;
             Some(Reason::Infeasible { why: left.why.clone() }.text(WORDS, report.at))
         })?;
         Some(format!("pod {name} would get no node from Ostler: {why}").chars().take(REASON_MAX).collect())
@@ -183,7 +183,7 @@ fn evict(cluster: &mut Cluster, question: &HandoverQuestion, now: Timestamp) -> 
     for pod in cluster.pods.iter_mut().filter(|pod| pod.is_movable()) {
         if pod.node.take_if(|node| question.nodes.contains(node)).is_some() {
             pod.created_at = now;
-            let namespace = cluster.specs.get(pod.spec as usize).map_or("", |spec| &spec.namespace);
+            let namespace = cluster.specs.get(pod.spec.index()).map_or("", |spec| &spec.namespace);
             evicted.push((format!("{namespace}/{}", pod.name), pod.clone()));
         }
     }

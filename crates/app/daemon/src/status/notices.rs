@@ -27,7 +27,7 @@ pub(crate) fn pods(state: &WorkloadState, report: &Report) -> Vec<PodNotice> {
     }
     for left in &report.unplaced {
         let text = Reason::Infeasible { why: left.why.clone() }.text(WORDS, report.at);
-        let like = waiting.clone().filter(|pod| pod.spec as usize == left.index && pod.ignored.is_none());
+        let like = waiting.clone().filter(|pod| pod.spec.index() == left.index && pod.ignored.is_none());
         let told = like.take(LIKE.min(usize::try_from(left.count).unwrap_or(LIKE)));
         notices.extend(told.filter_map(|pod| notice(cluster, pod, PodNews::NotTriggerScaleUp, text.clone())));
     }
@@ -35,7 +35,7 @@ pub(crate) fn pods(state: &WorkloadState, report: &Report) -> Vec<PodNotice> {
 }
 
 fn notice(cluster: &Cluster, pod: &Pod, news: PodNews, text: String) -> Option<PodNotice> {
-    let namespace = cluster.specs.get(pod.spec as usize)?.namespace.clone();
+    let namespace = cluster.spec(pod.spec)?.namespace.clone();
     Some(PodNotice { namespace, name: pod.name.clone(), uid: pod.uid.clone(), news, text })
 }
 

@@ -41,8 +41,7 @@ fn end<'s, 'w>((step, event, from): (&'s Step, &'s Event, &'w State)) -> Option<
 
 /// Nodes with pods that neither belong to them, nor are leaving, nor may be lost.
 fn loaded<'c>(cluster: &'c Cluster, policy: &KubePolicy) -> BTreeSet<&'c NodeId> {
-    let expendable =
-        |pod: &Pod| cluster.specs.get(pod.spec as usize).is_some_and(|spec| policy.is_expendable(spec));
+    let expendable = |pod: &Pod| cluster.spec(pod.spec).is_some_and(|spec| policy.is_expendable(spec));
     let pods = cluster.pods.iter().filter(|pod| pod.is_movable() && !expendable(pod));
     pods.filter_map(|pod| pod.node.as_ref()).collect()
 }

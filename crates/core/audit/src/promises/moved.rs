@@ -42,7 +42,7 @@ fn broken(
     moved: &BTreeMap<&NodeId, DrainRules>,
 ) -> Option<String> {
     let node = pod.node.as_ref()?;
-    let expendable = cluster.specs.get(pod.spec as usize).is_some_and(|spec| policy.is_expendable(spec));
+    let expendable = cluster.spec(pod.spec).is_some_and(|spec| policy.is_expendable(spec));
     if pod.is_of_node() || pod.terminating || expendable {
         return None;
     }

@@ -64,7 +64,7 @@ fn would_lose_work(policy: &KubePolicy, cluster: &Cluster, pod: &Pod) -> bool {
         return worker.is_stateful;
     }
 
-    let is_expendable = cluster.specs.get(pod.spec as usize).is_some_and(|spec| policy.is_expendable(spec));
+    let is_expendable = cluster.spec(pod.spec).is_some_and(|spec| policy.is_expendable(spec));
     let is_batch =
         pod.owner.as_ref().is_some_and(|owner| owner.kind.ends_with("Job") || &*owner.kind == "RayCluster");
     policy.drain.let_jobs_finish && !is_expendable && (pod.eviction.runs_once || is_batch)

@@ -11,7 +11,7 @@ use ostler_model::kube::{Cluster, Eviction, Pod, PodSpec};
 use ostler_model::{
     CloudInstance, CloudPhase, Demand, EndCause, Failure, FailureClass, Floor, LaunchCause, Node, NodeKind,
     NodeStatus, Observed, Policy, PoolKind, Price, Quantity, RayPolicy, Resources, ScaleRequest, Shape,
-    Target, Task, Timestamp, Totals, WorkloadPolicy, WorkloadState,
+    SpecIx, Target, Task, Timestamp, Totals, WorkloadPolicy, WorkloadState,
 };
 use ostler_planner::{Memory, Plan, Reason, Snapshot, Step, plan};
 use std::sync::Arc;
@@ -350,7 +350,7 @@ fn with_pod(snapshot: &mut Snapshot) {
     let pod = Pod {
         name: "db-0".into(),
         uid: "u".into(),
-        spec: 0,
+        spec: SpecIx(0),
         node: Some("busy".into()),
         nominated: None,
         created_at: Timestamp(1),

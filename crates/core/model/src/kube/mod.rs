@@ -46,6 +46,7 @@ pub use selector::{
 pub use zones::{ZoneLabels, is_zone_label};
 
 use crate::id::NodeId;
+use crate::index::SpecIx;
 use crate::label::Labels;
 use crate::time::{Millis, Timestamp};
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -124,6 +125,12 @@ pub struct Cluster {
 }
 
 impl Cluster {
+    /// The spec at this position. A damaged recording can name one that does not exist.
+    #[inline]
+    pub fn spec(&self, spec: SpecIx) -> Option<&PodSpec> {
+        self.specs.get(spec.index())
+    }
+
     /// How much of a resource the node has, including withheld devices.
     pub fn installed(&self, node: &KubeNode, resource: &str) -> crate::Quantity {
         let withheld = self.withheld_devices.get(&node.id).map(|devices| devices.get(resource));
@@ -169,7 +176,7 @@ pub struct Daemon {
     /// Namespace and name, for people.
     pub name: Arc<str>,
     /// Its pods, by place in [`Cluster::specs`]; with the tolerations that the DaemonSet controller adds.
-    pub spec: u32,
+    pub spec: SpecIx,
 }
 
 /// A PodGroup, which pods name in [`PodSpec::group`].
@@ -209,6 +216,6 @@ pub struct Headroom {
     /// Namespace and name, for people.
     pub name: Arc<str>,
     /// What would have room, by place in [`Cluster::specs`].
-    pub spec: u32,
+    pub spec: SpecIx,
     pub count: u32,
 }

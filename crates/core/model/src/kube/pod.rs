@@ -4,6 +4,7 @@ use super::moves::{Surge, Worker};
 use super::selector::{LabelSelector, NodeSelector, NodeSelectorTerm};
 use crate::calendar::Window;
 use crate::id::NodeId;
+use crate::index::SpecIx;
 use crate::label::Labels;
 use crate::quantity::{Quantity, Resources};
 use crate::time::{Millis, Timestamp};
@@ -204,7 +205,7 @@ pub struct Pod {
     /// Its unique id.
     pub uid: Arc<str>,
     /// Its spec, by place in [`super::Cluster::specs`].
-    pub spec: u32,
+    pub spec: SpecIx,
     /// The node that it is bound to.
     pub node: Option<NodeId>,
     /// Where the scheduler will place it once preempted pods are gone (`status.nominatedNodeName`).

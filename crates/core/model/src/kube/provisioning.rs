@@ -1,5 +1,6 @@
 //! ProvisioningRequests: room for a group of pods that do not exist yet, for all of them or for none.
 
+use crate::index::SpecIx;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
@@ -12,7 +13,7 @@ pub struct ProvisioningRequest {
     /// What it needs now.
     pub stage: RequestStage,
     /// The pods that are still to come: a place in [`super::Cluster::specs`], and how many.
-    pub pod_sets: Vec<(u32, u32)>,
+    pub pod_sets: Vec<(SpecIx, u32)>,
 }
 
 /// What a request needs.

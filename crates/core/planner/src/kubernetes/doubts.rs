@@ -10,7 +10,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, PodSpec, ZoneLabels};
-use ostler_model::{LaunchCause, NodeId, Offering, OfferingId, Resources};
+use ostler_model::{LaunchCause, NodeId, Offering, OfferingId, Resources, SpecIx};
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::kubernetes::problem::{Decision, Problem};
 use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
@@ -92,8 +92,8 @@ struct Waiting<'a> {
 }
 
 impl<'a> Waiting<'a> {
-    fn new(policy: &'a KubePolicy, cluster: &Cluster, pods: impl IntoIterator<Item = u32>) -> Self {
-        let spec = |spec: u32| cluster.specs.get(spec as usize).cloned();
+    fn new(policy: &'a KubePolicy, cluster: &Cluster, pods: impl IntoIterator<Item = SpecIx>) -> Self {
+        let spec = |spec: SpecIx| cluster.spec(spec).cloned();
         let mut specs: Vec<PodSpec> = cluster.daemons.iter().filter_map(|daemon| spec(daemon.spec)).collect();
         let daemons = specs.len();
         specs.extend(pods.into_iter().filter_map(spec));
@@ -110,24 +110,24 @@ impl<'a> Waiting<'a> {
     }
 
     /// The pods of which one would fit on this node beside those of the DaemonSets.
-    fn fitting(&self, node: &KubeNode) -> Vec<usize> {
+    fn fitting(&self, node: &KubeNode) -> Vec<SpecIx> {
         let alone = Cluster::default();
         let mut ledger = Ledger::with(&alone, self.policy, &self.specs);
         let place = ledger.add_node(node);
-        let is_allowed = |spec: &usize| ledger.static_fit(*spec as u32, place);
+        let is_allowed = |spec: &SpecIx| ledger.static_fit(*spec, place);
 
         let mut taken = Resources::default();
-        for daemon in (0..self.daemons).filter(is_allowed) {
+        for daemon in SpecIx::all(self.daemons).filter(is_allowed) {
             taken.add(&self.specs[daemon].requests);
         }
-        let has_room = |spec: &usize| {
+        let has_room = |spec: &SpecIx| {
             let mut requests = self.specs[*spec].requests.iter();
             requests.all(|(name, asked)| asked <= node.allocatable.get(name).saturating_sub(taken.get(name)))
         };
         // Volumes and topology keys count too. But the target of an affinity is not in this empty cluster.
-        let fits_alone =
-            |spec: &usize| !self.specs[*spec].affinity.is_empty() || ledger.fits(*spec as u32, place);
-        (self.daemons..self.specs.len()).filter(is_allowed).filter(fits_alone).filter(has_room).collect()
+        let fits_alone = |spec: &SpecIx| !self.specs[*spec].affinity.is_empty() || ledger.fits(*spec, place);
+        let pods = SpecIx::all(self.specs.len()).skip(self.daemons);
+        pods.filter(is_allowed).filter(fits_alone).filter(has_room).collect()
     }
 }
 

@@ -7,7 +7,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::kube::{Cluster, KubePolicy, PODS, Pod, PodSpec};
-use ostler_model::{Millis, Resources, Timestamp};
+use ostler_model::{Millis, Resources, SpecIx, Timestamp};
 use ostler_scaling::kubernetes::problem::Decision;
 
 /// An observation takes a moment, in which further pods may be created.
@@ -57,10 +57,10 @@ fn follow(
         return Vec::new();
     };
     let is_work = |pod: &&Pod| pod.is_movable() && (pod.node.is_some() || pod.ignored.is_none());
-    let mut counts: BTreeMap<u32, u64> = BTreeMap::new();
+    let mut counts: BTreeMap<SpecIx, u64> = BTreeMap::new();
     cluster.pods.iter().filter(is_work).for_each(|pod| *counts.entry(pod.spec).or_default() += 1);
-    let shape = |&spec: &u32| Some((spec, shape(draft, policy, cluster.specs.get(spec as usize)?)?));
-    let shapes: BTreeMap<u32, PodSpec> = counts.keys().filter_map(shape).collect();
+    let shape = |&spec: &SpecIx| Some((spec, shape(draft, policy, cluster.spec(spec)?)?));
+    let shapes: BTreeMap<SpecIx, PodSpec> = counts.keys().filter_map(shape).collect();
     let mut demand = Resources::default();
     shapes.iter().for_each(|(spec, shape)| demand.add(&times(&shape.requests, counts[spec])));
     let boot = boot_time(draft);
@@ -93,11 +93,11 @@ fn shape(draft: &Draft<'_>, policy: &KubePolicy, spec: &PodSpec) -> Option<PodSp
 /// The last pods that were created until this time, as many as make up the amounts.
 fn newest<'c>(
     pods: impl Iterator<Item = &'c Pod>,
-    shapes: &BTreeMap<u32, PodSpec>,
+    shapes: &BTreeMap<SpecIx, PodSpec>,
     until: Timestamp,
     amounts: &Resources,
 ) -> Vec<(PodSpec, u64)> {
-    let mut groups: BTreeMap<(Reverse<Timestamp>, u32), u64> = BTreeMap::new();
+    let mut groups: BTreeMap<(Reverse<Timestamp>, SpecIx), u64> = BTreeMap::new();
     for pod in pods.filter(|pod| pod.created_at <= until) {
         *groups.entry((Reverse(pod.created_at), pod.spec)).or_default() += 1;
     }

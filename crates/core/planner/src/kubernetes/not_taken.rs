@@ -121,7 +121,7 @@ fn is_like(offering: &Offering, before: &Offering) -> bool {
 
 fn running(cluster: &Cluster, offerings: &BTreeMap<NodeId, OfferingId>, spec: &PodSpec, by: &str) -> u32 {
     let is_it = |pod: &&Pod| {
-        cluster.specs.get(pod.spec as usize) == Some(spec)
+        cluster.spec(pod.spec) == Some(spec)
             && pod.node.as_ref().is_some_and(|node| &*place(offerings, node) == by)
     };
     u32::try_from(cluster.pods.iter().filter(is_it).count()).unwrap_or(u32::MAX)
@@ -148,7 +148,7 @@ pub(super) fn notice(
             && node.ready
             && pod.nominated.is_none()
             && now.since(possible_since) >= problem.policy.pending_hold;
-        let Some(spec) = cluster.specs.get(pod.spec as usize).filter(|_| waits) else { continue };
+        let Some(spec) = cluster.spec(pod.spec).filter(|_| waits) else { continue };
         let offerings = offerings.get_or_insert_with(|| self::offerings(draft));
         let by = place(offerings, &node.id);
         if draft.memory.kube.not_taken.iter().any(|one| one.spec == *spec && one.by == by) {
@@ -199,7 +199,7 @@ fn complete_since<'c>(
 /// Warns as long as such pods are pending.
 pub(super) fn warn(draft: &mut Draft<'_>, cluster: &Cluster) {
     for one in draft.memory.kube.not_taken.clone() {
-        let is_it = |pod: &&Pod| pod.waits() && cluster.specs.get(pod.spec as usize) == Some(&one.spec);
+        let is_it = |pod: &&Pod| pod.waits() && cluster.spec(pod.spec) == Some(&one.spec);
         let Some(pod) = cluster.pods.iter().filter(is_it).min_by(|a, b| a.name.cmp(&b.name)) else {
             continue;
         };

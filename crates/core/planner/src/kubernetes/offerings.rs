@@ -6,7 +6,7 @@ use crate::supply::generations;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, PodSpec, ZoneLabels};
-use ostler_model::{NodeId, Offering, OfferingId, Pool, Price};
+use ostler_model::{NodeId, Offering, OfferingId, Pool, Price, SpecIx};
 use ostler_scaling::kubernetes::problem::OfferingOption;
 use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
 
@@ -36,12 +36,12 @@ pub(crate) fn could_take_pods_of(
     node: &NodeId,
 ) -> BTreeSet<OfferingId> {
     let pods = cluster.pods.iter().filter(|pod| pod.is_movable() && pod.node.as_ref() == Some(node));
-    let specs: Vec<PodSpec> = pods.filter_map(|pod| cluster.specs.get(pod.spec as usize)).cloned().collect();
+    let specs: Vec<PodSpec> = pods.filter_map(|pod| cluster.spec(pod.spec)).cloned().collect();
     let (options, alone) = (options(draft, cluster), Cluster::default());
     let mut ledger = Ledger::with(&alone, policy, &specs);
     let nodes: Vec<_> =
         options.iter().map(|option| (ledger.add_node(&option.template), &option.id)).collect();
-    let takes_one = |node| (0..specs.len() as u32).any(|spec| ledger.static_fit(spec, node));
+    let takes_one = |node| SpecIx::all(specs.len()).any(|spec| ledger.static_fit(spec, node));
     nodes.into_iter().filter(|&(node, _)| takes_one(node)).map(|(_, offering)| offering.clone()).collect()
 }
 

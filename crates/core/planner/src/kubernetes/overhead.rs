@@ -2,19 +2,19 @@
 
 use alloc::collections::BTreeMap;
 use ostler_model::kube::{Cluster, Pod, PodSpec};
-use ostler_model::{NodeId, Quantity, Resources};
+use ostler_model::{NodeId, Quantity, Resources, SpecIx};
 
 /// By node.
 pub(super) struct Overhead(BTreeMap<NodeId, Resources>);
 
 impl Overhead {
     pub(super) fn of(cluster: &Cluster) -> Self {
-        let templates: BTreeMap<&str, u32> =
+        let templates: BTreeMap<&str, SpecIx> =
             cluster.daemons.iter().map(|daemon| (&*daemon.name, daemon.spec)).collect();
-        let mut known: BTreeMap<(u32, Option<u32>), Resources> = BTreeMap::new();
+        let mut known: BTreeMap<(SpecIx, Option<SpecIx>), Resources> = BTreeMap::new();
         let mut all: BTreeMap<NodeId, Resources> = BTreeMap::new();
         for pod in cluster.pods.iter().filter(|pod| pod.is_of_node()) {
-            let (Some(node), Some(spec)) = (&pod.node, cluster.specs.get(pod.spec as usize)) else {
+            let (Some(node), Some(spec)) = (&pod.node, cluster.spec(pod.spec)) else {
                 continue;
             };
             let template = template(&templates, pod, spec);
@@ -22,7 +22,7 @@ impl Overhead {
                 continue;
             }
             let more = known.entry((pod.spec, template)).or_insert_with(|| {
-                let expected = template.and_then(|template| cluster.specs.get(template as usize));
+                let expected = template.and_then(|template| cluster.spec(template));
                 beyond(spec, expected)
             });
             all.entry(node.clone()).or_default().add(more);
@@ -42,7 +42,7 @@ impl Overhead {
 }
 
 /// The spec of the DaemonSet's pods; none for a static pod.
-fn template(templates: &BTreeMap<&str, u32>, pod: &Pod, spec: &PodSpec) -> Option<u32> {
+fn template(templates: &BTreeMap<&str, SpecIx>, pod: &Pod, spec: &PodSpec) -> Option<SpecIx> {
     let owner = pod.owner.as_ref().filter(|owner| &*owner.kind == "DaemonSet")?;
     let name = alloc::format!("{}/{}", spec.namespace, owner.name);
     templates.get(name.as_str()).or_else(|| templates.get(&*owner.name)).copied()
@@ -71,7 +71,7 @@ mod tests {
         let pod = |kind: &str, spec: u32| Pod {
             name: kind.into(),
             uid: kind.into(),
-            spec,
+            spec: SpecIx(spec),
             node: Some("n".into()),
             nominated: None,
             created_at: ostler_model::Timestamp(0),
@@ -83,7 +83,7 @@ mod tests {
         let cluster = Cluster {
             specs: alloc::vec![spec(1), spec(3)],
             pods: alloc::vec![pod("DaemonSet", 1), pod("Node", 0), pod("ReplicaSet", 1)],
-            daemons: alloc::vec![Daemon { name: "agent".into(), spec: 0 }],
+            daemons: alloc::vec![Daemon { name: "agent".into(), spec: SpecIx(0) }],
             ..Cluster::default()
         };
         // 0.3 instead of 0.1, and a static pod.

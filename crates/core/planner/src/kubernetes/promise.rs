@@ -44,7 +44,7 @@ impl<'a> Promises<'a> {
 fn is_awaited(draft: &Draft<'_>, resource: &str) -> bool {
     let Some((_, cluster)) = draft.snapshot.kubernetes() else { return true };
     let pending = cluster.pods.iter().filter(|pod| pod.waits());
-    let mut specs = pending.filter_map(|pod| cluster.specs.get(pod.spec as usize));
+    let mut specs = pending.filter_map(|pod| cluster.spec(pod.spec));
     let is_optional = [POD_ENI, NEURON_CORE, WINDOWS_ADDRESS].contains(&resource)
         || cluster.device_classes.contains_key(resource);
     !is_optional || specs.any(|spec| !spec.requests.get(resource).is_zero())

@@ -4,6 +4,7 @@ use super::problem::Question;
 use crate::draft::{Draft, Serial};
 use alloc::collections::{BTreeMap, BTreeSet};
 use ostler_lifecycle::StateName;
+use ostler_model::SpecIx;
 use ostler_model::kube::Cluster;
 use ostler_scaling::kubernetes::problem::{Decision, Place};
 
@@ -13,11 +14,11 @@ pub(super) enum Tie<'c> {
     /// The namespace and the name of a PodGroup.
     Group(&'c str, &'c str),
     /// The pods of this spec have a topology spread or an affinity.
-    Spec(u32),
+    Spec(SpecIx),
 }
 
-pub(super) fn tie(cluster: &Cluster, spec: u32) -> Option<Tie<'_>> {
-    let pod = cluster.specs.get(spec as usize)?;
+pub(super) fn tie(cluster: &Cluster, spec: SpecIx) -> Option<Tie<'_>> {
+    let pod = cluster.spec(spec)?;
     let group = pod.group.as_ref().map(|group| Tie::Group(&pod.namespace, group));
     group.or((!pod.spread.is_empty() || !pod.affinity.is_empty()).then_some(Tie::Spec(spec)))
 }

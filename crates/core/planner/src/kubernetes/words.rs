@@ -13,7 +13,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, Pod};
-use ostler_model::{LaunchCause, NodeId, Offering};
+use ostler_model::{LaunchCause, NodeId, Offering, SpecIx};
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::fleet::MachineIx;
 use ostler_scaling::fleet::Stage;
@@ -61,8 +61,8 @@ pub(super) fn report(draft: &mut Draft<'_>, question: &Question<'_>, decision: &
         draft.note(Subject::Demand(demand.clone()), Severity::Warning, reason);
         draft.report.unplaced.push(DemandReport {
             kind: LaunchCause::Demand,
-            key: observed_specs.get(left.spec as usize).map(DemandKey::of_pods).unwrap_or_default(),
-            index: left.spec as usize,
+            key: observed_specs.get(left.spec.index()).map(DemandKey::of_pods).unwrap_or_default(),
+            index: left.spec.index(),
             demand,
             count: left.count,
             impossible: false,
@@ -142,7 +142,7 @@ fn why_ignored(problem: &Problem<'_>, pod: &Pod) -> Option<String> {
     if pod.is_of_node() {
         return Some("it belongs to a DaemonSet, so it waits for room on its own node".to_string());
     }
-    let (policy, spec) = (problem.policy, problem.cluster.specs.get(pod.spec as usize)?);
+    let (policy, spec) = (problem.policy, problem.cluster.spec(pod.spec)?);
     if policy.is_expendable(spec) {
         let (own, bound) = (spec.priority, policy.expendable_below);
         return Some(format!("its priority {own} is below `expendable_below: {bound}`"));
@@ -152,8 +152,8 @@ fn why_ignored(problem: &Problem<'_>, pod: &Pod) -> Option<String> {
 }
 
 /// The first pending pod of each spec, as an example.
-fn first_pods(cluster: &Cluster) -> BTreeMap<u32, &Pod> {
-    let mut first: BTreeMap<u32, &Pod> = BTreeMap::new();
+fn first_pods(cluster: &Cluster) -> BTreeMap<SpecIx, &Pod> {
+    let mut first: BTreeMap<SpecIx, &Pod> = BTreeMap::new();
     for pod in cluster.pods.iter().filter(|pod| pod.waits()) {
         let known = first.entry(pod.spec).or_insert(pod);
         if pod.name < known.name {
@@ -164,8 +164,8 @@ fn first_pods(cluster: &Cluster) -> BTreeMap<u32, &Pod> {
 }
 
 /// `pods like shop/web-0 {cpu: 2, memory: 4Gi}`.
-fn demand_words(cluster: &Cluster, spec: u32, first: &BTreeMap<u32, &Pod>) -> String {
-    let Some(asked) = cluster.specs.get(spec as usize) else { return format!("pods of spec {spec}") };
+fn demand_words(cluster: &Cluster, spec: SpecIx, first: &BTreeMap<SpecIx, &Pod>) -> String {
+    let Some(asked) = cluster.spec(spec) else { return format!("pods of spec {}", spec.index()) };
     let requests = asked.requests.iter().filter(|(name, _)| &***name != ostler_model::kube::PODS);
     let requests: ostler_model::Resources = requests.map(|(name, amount)| (name.clone(), amount)).collect();
     let requests = Vocabulary::Kubernetes.resources(&requests);
@@ -176,7 +176,7 @@ fn demand_words(cluster: &Cluster, spec: u32, first: &BTreeMap<u32, &Pod>) -> St
 }
 
 fn pod_name(cluster: &Cluster, pod: &Pod) -> String {
-    let namespace = cluster.specs.get(pod.spec as usize).map_or("", |spec| &*spec.namespace);
+    let namespace = cluster.spec(pod.spec).map_or("", |spec| &*spec.namespace);
     format!("{namespace}/{}", pod.name)
 }
 

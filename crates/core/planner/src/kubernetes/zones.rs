@@ -1,6 +1,7 @@
 //! What a cluster reveals about the zones of its region, for pools that do not name theirs.
 
 use alloc::collections::BTreeSet;
+use ostler_model::SpecIx;
 use ostler_model::kube::{
     Cluster, Field, KubeNode, NodeRequirement, PodSpec, VolumeNeed, ZONE, is_zone_label,
 };
@@ -20,10 +21,10 @@ pub(crate) fn zone_of(node: &KubeNode) -> Option<&str> {
 }
 
 /// The specs of the pods that wait for a node, each with its number.
-pub(crate) fn pending_specs(cluster: &Cluster) -> impl Iterator<Item = (u32, &PodSpec)> {
+pub(crate) fn pending_specs(cluster: &Cluster) -> impl Iterator<Item = (SpecIx, &PodSpec)> {
     let pending = cluster.pods.iter().filter(|pod| pod.waits() && pod.ignored.is_none() && !pod.is_of_node());
-    let numbers: BTreeSet<u32> = pending.map(|pod| pod.spec).collect();
-    numbers.into_iter().filter_map(|number| Some((number, cluster.specs.get(number as usize)?)))
+    let numbers: BTreeSet<SpecIx> = pending.map(|pod| pod.spec).collect();
+    numbers.into_iter().filter_map(|number| Some((number, cluster.spec(number)?)))
 }
 
 pub(crate) fn depends_on_zone(spec: &PodSpec) -> bool {

@@ -140,7 +140,7 @@ fn counts(cluster: &Cluster) -> Vec<u64> {
 
     let mut counts = alloc::vec![0_u64; cluster.specs.len()];
     for (spec, count) in pods.map(|spec| (spec, 1)).chain(spare).chain(requested) {
-        if let Some(all) = counts.get_mut(spec as usize) {
+        if let Some(all) = counts.get_mut(spec.index()) {
             *all += u64::from(count);
         }
     }

@@ -3,7 +3,7 @@
 use super::read::NOW;
 use ostler_model::kube::moves::Worker;
 use ostler_model::kube::{Cluster, Eviction, KubeNode, Owner, PODS, Pod, PodSpec};
-use ostler_model::{Millis, Node, NodeId, NodeStatus, Quantity, Resources};
+use ostler_model::{Millis, Node, NodeId, NodeStatus, Quantity, Resources, SpecIx};
 use std::sync::Arc;
 
 /// `pod NAME cpu=1 [on=NODE] [busy_worker]`
@@ -60,7 +60,7 @@ fn pod(name: String, spec: usize, on: Option<NodeId>) -> Pod {
     Pod {
         uid: name.as_str().into(),
         name: name.into(),
-        spec: u32::try_from(spec).expect("a few"),
+        spec: SpecIx::try_from(spec).expect("a few"),
         node: on,
         nominated: None,
         created_at: NOW - Millis::secs(60),

@@ -4,6 +4,7 @@
 use super::problem::Problem;
 use super::simulation::{Simulation, What};
 use crate::fleet::MachineIx;
+use ostler_model::SpecIx;
 use ostler_model::kube::{EvictionBlocker, Pod};
 
 /// A pod that is bound to a machine.
@@ -11,7 +12,7 @@ use ostler_model::kube::{EvictionBlocker, Pod};
 pub(super) struct BoundPod {
     /// Its place in the cluster's pods.
     pub(super) at: u32,
-    pub(super) spec: u32,
+    pub(super) spec: SpecIx,
     pub(super) role: Role,
     /// Why it may not be evicted, budgets aside.
     pub(super) blocker: Option<EvictionBlocker>,
@@ -83,12 +84,12 @@ impl Simulation<'_> {
     }
 
     /// What each of those pods asks for.
-    pub(super) fn specs_on(&self, machine: MachineIx) -> impl Iterator<Item = u32> + '_ {
+    pub(super) fn specs_on(&self, machine: MachineIx) -> impl Iterator<Item = SpecIx> + '_ {
         self.movable(machine).map(|pod| pod.spec)
     }
 
     /// The same for those whose eviction counts toward a PodDisruptionBudget.
-    pub(super) fn budgeted_specs_on(&self, machine: MachineIx) -> impl Iterator<Item = u32> + '_ {
+    pub(super) fn budgeted_specs_on(&self, machine: MachineIx) -> impl Iterator<Item = SpecIx> + '_ {
         self.movable(machine).filter(|pod| !pod.is_exempt_from_budget).map(|pod| pod.spec)
     }
 

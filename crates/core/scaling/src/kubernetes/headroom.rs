@@ -10,7 +10,7 @@ use crate::fleet::MachineIx;
 use crate::kubernetes::scheduler::ledger::NodeIx;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use ostler_model::PoolIx;
+use ostler_model::{PoolIx, SpecIx};
 
 /// So many orders of the claims are tried.
 const ORDERS_MAX: usize = 4;
@@ -49,7 +49,7 @@ impl Claim {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Kept {
     pub(super) node: NodeIx,
-    pub(super) spec: u32,
+    pub(super) spec: SpecIx,
     pub(super) only: Option<PoolIx>,
     source: Source,
 }
@@ -123,7 +123,7 @@ pub(super) fn lift(sim: &mut Simulation<'_>, kept: &[Kept]) -> Vec<Claim> {
     let mut counts: BTreeMap<Source, BTreeMap<_, u64>> = BTreeMap::new();
     for &Kept { node, spec, only, source } in kept {
         sim.ledger.unplace(spec, node);
-        *counts.entry(source).or_default().entry((sim.rank[spec as usize], spec, only)).or_default() += 1;
+        *counts.entry(source).or_default().entry((sim.rank[spec], spec, only)).or_default() += 1;
     }
 
     let group = |((_, spec, only), count)| PendingGroup::of_others(spec, count).only_in(only);
@@ -200,6 +200,6 @@ impl Hosts<'_> {
 }
 
 /// How many of a spec are on each of these nodes.
-fn counts(sim: &Simulation<'_>, spec: u32, nodes: &[NodeIx]) -> Vec<usize> {
+fn counts(sim: &Simulation<'_>, spec: SpecIx, nodes: &[NodeIx]) -> Vec<usize> {
     nodes.iter().map(|&node| sim.ledger.pods_on(node).filter(|&(on, _)| on == spec).count()).collect()
 }

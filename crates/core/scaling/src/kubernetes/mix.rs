@@ -18,7 +18,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::rc::Rc;
 use alloc::vec::Vec;
 use ostler_model::kube::{Expander, HOSTNAME, LabelSelector, PodSpec, ZONE};
-use ostler_model::{OfferingIx, Price};
+use ostler_model::{OfferingIx, Price, SpecIx};
 
 /// With fewer pods on a node, it matters more how they fit together than what their mean is.
 const FEWEST_PODS: u128 = 8;
@@ -71,7 +71,7 @@ impl Mix {
 }
 
 /// The mix of each spec that is part of one. `open` are the offerings that can launch a machine.
-pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> BTreeMap<u32, Rc<Mix>> {
+pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> BTreeMap<SpecIx, Rc<Mix>> {
     let problem = sim.problem;
     if !matches!(problem.policy.expander, Expander::Cost | Expander::Priority)
         || !problem.tuning.buys_for_the_mix
@@ -79,8 +79,8 @@ pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> 
         return BTreeMap::new();
     }
     // Jobs may use the machines of a mix, but they end and so do not shape it.
-    let (mut counts, mut pending) = (BTreeMap::<u32, u128>::new(), BTreeMap::<u32, u128>::new());
-    let mut pinned = BTreeMap::<u32, u128>::new();
+    let (mut counts, mut pending) = (BTreeMap::<SpecIx, u128>::new(), BTreeMap::<SpecIx, u128>::new());
+    let mut pinned = BTreeMap::<SpecIx, u128>::new();
     for pod in problem.cluster.pods.iter().filter(|pod| pod.is_movable() && pod.ignored.is_none()) {
         let count = u128::from(!problem.must_complete(pod));
         *counts.entry(pod.spec).or_default() += count;
@@ -125,7 +125,7 @@ pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> 
 }
 
 /// Many apps ask for the same amounts, so the first spec stands for all of them.
-fn merge_equal_requests(sim: &Simulation<'_>, pods: &[(u32, u128)]) -> Vec<(u32, u128)> {
+fn merge_equal_requests(sim: &Simulation<'_>, pods: &[(SpecIx, u128)]) -> Vec<(SpecIx, u128)> {
     let mut by_request = BTreeMap::new();
     for &(spec, count) in pods {
         by_request.entry(sim.ledger.request(spec)).or_insert((spec, 0)).1 += count;
@@ -149,7 +149,7 @@ struct Class<'c, 'a> {
     markets: &'c Markets,
     offerings: &'c Bits,
     /// Specs, and how many pods each has.
-    pods: &'c [(u32, u128)],
+    pods: &'c [(SpecIx, u128)],
     /// How many of them may not be evicted.
     pinned: u128,
 }
@@ -210,7 +210,7 @@ impl Class<'_, '_> {
         let tuning = self.sim.problem.tuning;
         let unfilled_percent =
             if is_base_load { tuning.base_unfilled_percent } else { tuning.peak_unfilled_percent };
-        let alone: BTreeMap<u32, u128> =
+        let alone: BTreeMap<SpecIx, u128> =
             self.pods.iter().map(|&(spec, _)| (spec, self.alone(spec))).collect();
         let bill = |offering: OfferingIx| {
             let nodes = self.load(offering).nodes(&self.probes.free[offering], true);
@@ -314,7 +314,7 @@ impl Class<'_, '_> {
     }
 
     /// The price of the cheapest machine that holds one such pod.
-    fn alone(&self, spec: u32) -> u128 {
+    fn alone(&self, spec: SpecIx) -> u128 {
         self.offerings
             .iter()
             .filter(|&offering| self.fits(spec, offering))
@@ -323,7 +323,7 @@ impl Class<'_, '_> {
             .unwrap_or(0)
     }
 
-    fn fits(&self, spec: u32, offering: OfferingIx) -> bool {
+    fn fits(&self, spec: SpecIx, offering: OfferingIx) -> bool {
         has_room(self.sim.ledger.request(spec), &self.probes.free[offering])
     }
 

@@ -7,6 +7,7 @@ use crate::kubernetes::scheduler::fit::node_affinity::term_holds;
 use crate::kubernetes::scheduler::ledger::{Ledger, NodeIx};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use ostler_model::SpecIx;
 use ostler_model::kube::{Cluster, HOSTNAME, NodeSelector, Pod, PodSpec, Preference};
 
 /// Each further term of preferred anti-affinity could cost another plan.
@@ -17,9 +18,9 @@ struct Strict<'p> {
     problem: &'p Problem<'p>,
     cluster: Cluster,
     /// For each further spec, the one with a preference less.
-    weaker: BTreeMap<u32, u32>,
+    weaker: BTreeMap<SpecIx, SpecIx>,
     /// For each real spec, the one that requires the most.
-    strictest: Vec<u32>,
+    strictest: Vec<SpecIx>,
 }
 
 /// `None` if no pod prefers anything.
@@ -60,9 +61,9 @@ impl<'p> Strict<'p> {
             weaker: BTreeMap::new(),
             strictest: Vec::new(),
         };
-        for (mut last, specs) in (0..).zip(further) {
+        for (mut last, specs) in SpecIx::enumerate(further) {
             for spec in specs {
-                let next = strict.cluster.specs.len() as u32;
+                let next = SpecIx::from(strict.cluster.specs.len());
                 strict.cluster.specs.push(spec);
                 strict.weaker.insert(next, last);
                 last = next;
@@ -77,7 +78,7 @@ impl<'p> Strict<'p> {
         let further = self.cluster.specs[real.specs.len()..].to_vec();
         let mut ledger = Ledger::with(real, self.problem.policy, &further);
 
-        let prefers = |pod: &Pod| self.strictest.get(pod.spec as usize).is_some_and(|&spec| spec != pod.spec);
+        let prefers = |pod: &Pod| self.strictest.get(pod.spec.index()).is_some_and(|&spec| spec != pod.spec);
         let pods = real
             .pods
             .iter()
@@ -112,7 +113,7 @@ impl<'p> Strict<'p> {
     fn keep_what_is_met(&mut self, ledger: &mut Ledger<'_>, pod: usize, node: NodeIx) {
         let own = self.problem.cluster.pods[pod].spec;
         let mut specs =
-            core::iter::successors(Some(self.strictest[own as usize]), |spec| self.weaker.get(spec).copied());
+            core::iter::successors(Some(self.strictest[own]), |spec| self.weaker.get(spec).copied());
         let met = specs.find(|&spec| ledger.fits(spec, node)).unwrap_or(own);
 
         let kept = &mut self.cluster.pods[pod].spec;
@@ -136,7 +137,7 @@ impl<'p> Strict<'p> {
                 pod.nominated.get_or_insert_with(|| node.id.clone());
             } else {
                 fits_nowhere.insert(pod.spec);
-                pod.spec = self.strictest[pod.spec as usize];
+                pod.spec = self.strictest[pod.spec];
             }
         }
     }
@@ -182,10 +183,12 @@ impl<'p> Strict<'p> {
     }
 
     /// The specs of headroom are numbered after those of the cluster.
-    fn real(&self, spec: u32) -> u32 {
+    fn real(&self, spec: SpecIx) -> SpecIx {
         match self.weaker.get(&spec) {
             Some(&weaker) => self.real(weaker),
-            None if spec as usize >= self.cluster.specs.len() => spec - self.weaker.len() as u32,
+            None if spec.index() >= self.cluster.specs.len() => {
+                SpecIx::from(spec.index() - self.weaker.len())
+            }
             None => spec,
         }
     }

@@ -15,7 +15,9 @@ use ostler_model::kube::{
     CLOSED_TAINTS, CORDON_TAINT, Cluster, Disruption, DrainRules, EvictionBlocker, Expander, KubeNode,
     KubePolicy, Pod, PodSpec, PoolRules, Provisioning,
 };
-use ostler_model::{ChangeIx, EndCause, Millis, Motive, OfferingId, OfferingIx, Pool, Price, Timestamp};
+use ostler_model::{
+    ChangeIx, EndCause, Millis, Motive, OfferingId, OfferingIx, Pool, Price, SpecIx, Timestamp,
+};
 use serde::{Deserialize, Serialize};
 
 pub use super::reasons::{Elsewhere, Keep};
@@ -118,7 +120,7 @@ impl<'a> Problem<'a> {
     }
 
     fn blocker_by(&self, rules: DrainRules, pod: &Pod) -> Option<EvictionBlocker> {
-        let priority = self.cluster.specs.get(pod.spec as usize).map_or(0, |spec| spec.priority);
+        let priority = self.cluster.spec(pod.spec).map_or(0, |spec| spec.priority);
         pod.eviction_blocker(&rules.for_priority(priority, self.policy.expendable_below), self.now)
     }
 
@@ -316,7 +318,7 @@ pub struct Decision {
     pub quote: Option<Quote>,
     /// For checking the bound of launches: specs, and a value in millionths of a [`Price`] for each pod of the same size
     /// that suits the same offerings.
-    pub proof: Vec<(u32, u64)>,
+    pub proof: Vec<(SpecIx, u64)>,
     /// By offering: no node holds more of that value. This is its price, unless a maximum makes the offering scarce.
     pub ceilings: Vec<u64>,
     /// Machines to drain and end, in the order in which to begin.
@@ -406,7 +408,7 @@ pub enum Place {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unplaced {
     /// What they ask for, by place in [`Cluster::specs`].
-    pub spec: u32,
+    pub spec: SpecIx,
     pub count: u64,
     /// Why no new node of each offering would do, in the order of the configuration.
     pub why: Vec<(OfferingId, Unfit)>,

@@ -7,11 +7,11 @@ use crate::binpack::{self, Ask, Batch, Choice, Group, Kind};
 use crate::supply::Supply;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use ostler_model::{LaunchCause, Millis, OfferingIx};
+use ostler_model::{LaunchCause, Millis, OfferingIx, SpecIx};
 
 pub(super) struct Purchase {
     /// Each with one of its specs. Constraints between pods are left out, which can only lower the bound.
-    groups: Vec<(u32, Group)>,
+    groups: Vec<(SpecIx, Group)>,
     kinds: Vec<Kind>,
     /// Without these machines.
     supply: Supply,
@@ -36,12 +36,13 @@ impl Purchase {
         let mut this = Self { groups: Vec::new(), kinds, supply, machines: Vec::new() };
         // Pods fit although daemons overcommit a resource, if they ask for none of it.
         this.kinds.iter_mut().flat_map(|kind| &mut kind.has).for_each(|has| *has = (*has).max(0));
-        let daemons: BTreeSet<u32> = sim.problem.cluster.daemons.iter().map(|daemon| daemon.spec).collect();
+        let daemons: BTreeSet<SpecIx> =
+            sim.problem.cluster.daemons.iter().map(|daemon| daemon.spec).collect();
         let mut known = BTreeMap::new();
         for one in opened {
             let specs = sim.ledger.pods_on(one.node).map(|(spec, _)| spec);
-            let mut specs: Vec<u32> = specs.filter(|spec| !daemons.contains(spec)).collect();
-            specs.sort_by_key(|&spec| sim.rank[spec as usize]);
+            let mut specs: Vec<SpecIx> = specs.filter(|spec| !daemons.contains(spec)).collect();
+            specs.sort_by_key(|&spec| sim.rank[spec]);
             let mut holds: BTreeMap<usize, u64> = BTreeMap::new();
             for equal in specs.chunk_by(|a, b| a == b) {
                 let (ask, mut kinds) =
@@ -59,7 +60,7 @@ impl Purchase {
     }
 
     pub(super) fn quote(self, problem: &Problem<'_>, decision: &mut Decision) {
-        let (specs, mut groups): (Vec<u32>, Vec<Group>) = self.groups.into_iter().unzip();
+        let (specs, mut groups): (Vec<SpecIx>, Vec<Group>) = self.groups.into_iter().unzip();
         let batches = self.machines;
         batches.iter().flat_map(|batch| &batch.holds).for_each(|&(g, count)| groups[g].count += count);
         let ask = Ask {

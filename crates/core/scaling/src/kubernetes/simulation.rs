@@ -10,7 +10,7 @@ use crate::supply::Supply;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::kube::PodSpec;
-use ostler_model::{LaunchCause, OfferingIx, PoolIx, Pools};
+use ostler_model::{LaunchCause, OfferingIx, PoolIx, Pools, SpecIx};
 
 /// One problem, laid out.
 pub(super) struct Simulation<'a> {
@@ -281,13 +281,13 @@ impl<'a> Simulation<'a> {
     }
 
     /// May pods of this spec be lost, and wait without bringing a node?
-    pub(super) fn is_expendable(&self, spec: u32) -> bool {
+    pub(super) fn is_expendable(&self, spec: SpecIx) -> bool {
         self.ledger.spec(spec).is_some_and(|spec| self.problem.policy.is_expendable(spec))
     }
 
     /// Do only columns and what never changes decide about this spec, and that alike for every node of a
     /// class?
-    pub(super) fn is_plain(&self, spec: u32) -> bool {
+    pub(super) fn is_plain(&self, spec: SpecIx) -> bool {
         self.ledger.is_plain(spec) && !self.ledger.goes_by_name(spec)
     }
 }
@@ -303,15 +303,15 @@ fn is_lost(problem: &Problem<'_>, machine: MachineIx) -> bool {
 /// Equal specs have equal ranks.
 fn ranks<'s>(specs: impl Iterator<Item = &'s PodSpec>) -> Vec<u32> {
     let specs: Vec<&PodSpec> = specs.collect();
-    let mut order: Vec<u32> = (0..specs.len() as u32).collect();
-    order.sort_by(|&a, &b| specs[a as usize].cmp(specs[b as usize]));
+    let mut order: Vec<SpecIx> = SpecIx::all(specs.len()).collect();
+    order.sort_by(|&a, &b| specs[a].cmp(specs[b]));
     let mut rank = alloc::vec![0; specs.len()];
     let mut next = 0;
     for (n, &spec) in order.iter().enumerate() {
-        if n > 0 && specs[order[n - 1] as usize] != specs[spec as usize] {
+        if n > 0 && specs[order[n - 1]] != specs[spec] {
             next += 1;
         }
-        rank[spec as usize] = next;
+        rank[spec] = next;
     }
     rank
 }

@@ -10,17 +10,18 @@ use crate::binpack::{self, Ask, Choice, Group};
 use crate::fleet::MachineIx;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use ostler_model::SpecIx;
 
 /// A node whose pods cannot be moved is overpriced if they are worth less than this percentage of its price.
 const OVERPRICED_BELOW_PERCENT: u64 = 60;
 
 /// The hourly worth of one pod of each spec that runs on a machine of ours, by the priority of the machine's pool.
 /// Constraints between pods are left out.
-pub(super) struct Worth(BTreeMap<i32, BTreeMap<u32, u64>>);
+pub(super) struct Worth(BTreeMap<i32, BTreeMap<SpecIx, u64>>);
 
 impl Worth {
     pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes) -> Self {
-        let mut specs: BTreeMap<i32, Vec<u32>> = BTreeMap::new();
+        let mut specs: BTreeMap<i32, Vec<SpecIx>> = BTreeMap::new();
         for machine in sim.problem.each_machine() {
             if let Some(priority) = sim.problem.priority_of(machine) {
                 specs.entry(priority).or_default().extend(sim.specs_on(machine));
@@ -39,14 +40,14 @@ impl Worth {
         sim: &mut Simulation<'_>,
         probes: &mut Probes,
         priority: i32,
-        mut specs: Vec<u32>,
-    ) -> BTreeMap<u32, u64> {
+        mut specs: Vec<SpecIx>,
+    ) -> BTreeMap<SpecIx, u64> {
         let allowed = sim
             .problem
             .each_offering()
             .filter(|&offering| sim.problem.priority(offering) >= priority)
             .collect();
-        specs.sort_unstable_by_key(|&spec| sim.rank[spec as usize]);
+        specs.sort_unstable_by_key(|&spec| sim.rank[spec]);
         let (mut groups, mut known, mut group_of) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
         for equal in specs.chunk_by(|a, b| a == b) {
             let spec = equal[0];
@@ -70,7 +71,7 @@ impl Worth {
     }
 
     /// `None` if no new machine with a price takes such a pod.
-    pub(super) fn of_pod(&self, spec: u32, priority: Option<i32>) -> Option<u64> {
+    pub(super) fn of_pod(&self, spec: SpecIx, priority: Option<i32>) -> Option<u64> {
         self.0.get(&priority?)?.get(&spec).copied().filter(|&worth| worth > 0)
     }
 

@@ -2,7 +2,7 @@
 
 use crate::pods_world::{World, bare_node, seated, world};
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, PodSpec, Taint, TaintEffect};
-use ostler_model::{NodeId, Quantity};
+use ostler_model::{NodeId, Quantity, SpecIx};
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::kubernetes::scheduler::ledger::{Ledger, NodeIx};
 use proptest::prelude::*;
@@ -64,7 +64,7 @@ fn seats() -> impl Strategy<Value = Vec<(usize, usize, u8)>> {
 fn start(seats: &[(usize, usize, u8)]) -> World {
     let mut world = world(SPECS);
     for (ix, &(spec, node, how)) in seats.iter().enumerate() {
-        let spec = (spec % world.cluster.specs.len()) as u32;
+        let spec = SpecIx::from(spec % world.cluster.specs.len());
         let node = world.cluster.nodes[node].id.clone();
         let mut pod = seated(&format!("p{ix}"), spec, Some(node.clone()));
         match how {
@@ -94,7 +94,7 @@ struct Story {
     added: Vec<usize>,
     removed: Vec<NodeIx>,
     withdrawn: Vec<u32>,
-    pods: Vec<(u32, NodeIx)>,
+    pods: Vec<(SpecIx, NodeIx)>,
 }
 
 impl Story {
@@ -103,7 +103,7 @@ impl Story {
             let nodes: Vec<NodeIx> = ledger.nodes().collect();
             match op {
                 Op::Place { spec, node, count } if !nodes.is_empty() => {
-                    let (spec, node) = (spec as u32 % specs(ledger), nodes[node % nodes.len()]);
+                    let (spec, node) = (SpecIx::from(spec % specs(ledger)), nodes[node % nodes.len()]);
                     assert!(ledger.place_many(spec, node, count));
                     self.pods.extend((0..count).map(|_| (spec, node)));
                 }
@@ -168,22 +168,22 @@ impl Story {
     }
 }
 
-fn specs(ledger: &Ledger<'_>) -> u32 {
-    (0..).find(|&spec| ledger.spec(spec).is_none()).unwrap_or(0)
+fn specs(ledger: &Ledger<'_>) -> usize {
+    (0..).find(|&spec| ledger.spec(SpecIx::from(spec)).is_none()).unwrap_or(0)
 }
 
 /// Everything that a ledger says.
-fn all(ledger: &Ledger<'_>) -> Vec<(u32, NodeIx, Result<(), Unfit>, bool)> {
+fn all(ledger: &Ledger<'_>) -> Vec<(SpecIx, NodeIx, Result<(), Unfit>, bool)> {
     let nodes = (0..ledger.len() as u32).map(NodeIx);
     let each = |node| {
-        (0..specs(ledger))
+        SpecIx::all(specs(ledger))
             .map(move |spec| (spec, node, ledger.fit(spec, node), ledger.static_fit(spec, node)))
     };
     nodes.flat_map(each).collect()
 }
 
 /// What is free on a node, and the pods on it.
-type Row = (Vec<i64>, Vec<(u32, bool)>);
+type Row = (Vec<i64>, Vec<(SpecIx, bool)>);
 
 fn rows(ledger: &Ledger<'_>) -> Vec<Row> {
     let row = |node| {
@@ -246,21 +246,22 @@ proptest! {
         turned.nodes.rotate_left(turn);
         turned.pods.reverse();
         turned.specs.reverse();
-        let last = turned.specs.len() as u32 - 1;
+        let specs = turned.specs.len();
+        let turn = |spec: SpecIx| SpecIx::from(specs - 1 - spec.index());
         for pod in &mut turned.pods {
-            pod.spec = last - pod.spec;
+            pod.spec = turn(pod.spec);
         }
         for daemon in &mut turned.daemons {
-            daemon.spec = last - daemon.spec;
+            daemon.spec = turn(daemon.spec);
         }
         let policy = KubePolicy::default();
         let (one, other) = (Ledger::new(&world.cluster, &policy), Ledger::new(&turned, &policy));
         for node in &world.cluster.nodes {
             let there = one.node(node.id.as_str()).unwrap();
             let here = other.node(node.id.as_str()).unwrap();
-            for spec in 0..=last {
-                prop_assert_eq!(one.fit(spec, there), other.fit(last - spec, here));
-                prop_assert_eq!(one.is_plain(spec), other.is_plain(last - spec));
+            for spec in SpecIx::all(specs) {
+                prop_assert_eq!(one.fit(spec, there), other.fit(turn(spec), here));
+                prop_assert_eq!(one.is_plain(spec), other.is_plain(turn(spec)));
             }
         }
     }
@@ -273,7 +274,7 @@ proptest! {
         let mut ledger = Ledger::new(&world.cluster, &KubePolicy::default());
         Story::default().tell(&mut ledger, &ops, &templates);
         for node in ledger.nodes().filter(|&node| !ledger.is_awaited(node)) {
-            for spec in (0..specs(&ledger)).filter(|&spec| ledger.is_plain(spec)) {
+            for spec in SpecIx::all(specs(&ledger)).filter(|&spec| ledger.is_plain(spec)) {
                 let columns = ledger.request(spec).iter().zip(ledger.free(node));
                 let room = columns.clone().all(|(&asked, &free)| asked == 0 || asked <= free);
                 prop_assert_eq!(ledger.fits(spec, node), ledger.static_fit(spec, node) && room);
@@ -332,21 +333,23 @@ fn what_makes_no_sense_is_contained() {
         spec
     };
     world.cluster.specs.push(negative);
-    world.cluster.pods.push(seated("nowhere", 0, Some(NodeId::new("gone"))));
-    world.cluster.pods.push(seated("nothing", 99, Some(NodeId::new("n"))));
-    world.cluster.pods.push(seated("absurd", 1, Some(NodeId::new("bare"))));
+    world.cluster.pods.push(seated("nowhere", SpecIx(0), Some(NodeId::new("gone"))));
+    world.cluster.pods.push(seated("nothing", SpecIx(99), Some(NodeId::new("n"))));
+    world.cluster.pods.push(seated("absurd", SpecIx(1), Some(NodeId::new("bare"))));
     let mut ledger = Ledger::new(&world.cluster, &KubePolicy::default());
     let n = ledger.node("n").unwrap();
     assert_eq!(ledger.free(n), [2000, 0, 110]);
-    assert!(ledger.fits(0, n));
-    assert!(matches!(ledger.fit(1, n), Err(Unfit::TooLarge { .. })), "more memory than any node has");
-    assert!(matches!(ledger.fit(99, n), Err(Unfit::CannotJudge { .. })));
-    assert!(matches!(ledger.fit(0, NodeIx(77)), Err(Unfit::CannotJudge { .. })));
-    assert!(!ledger.place(99, n) && !ledger.place(0, NodeIx(77)) && !ledger.unplace(0, n));
+    assert!(ledger.fits(SpecIx(0), n));
+    assert!(matches!(ledger.fit(SpecIx(1), n), Err(Unfit::TooLarge { .. })), "more memory than any node has");
+    assert!(matches!(ledger.fit(SpecIx(99), n), Err(Unfit::CannotJudge { .. })));
+    assert!(matches!(ledger.fit(SpecIx(0), NodeIx(77)), Err(Unfit::CannotJudge { .. })));
+    assert!(
+        !ledger.place(SpecIx(99), n) && !ledger.place(SpecIx(0), NodeIx(77)) && !ledger.unplace(SpecIx(0), n)
+    );
     assert!(!ledger.remove_node(NodeIx(77)) && !ledger.withdraw(0));
     let mark = ledger.mark();
     for _ in 0..100 {
-        ledger.place(1, n);
+        ledger.place(SpecIx(1), n);
     }
     ledger.back_to(mark);
     assert_eq!(ledger.free(n), [2000, 0, 110]);

@@ -14,7 +14,7 @@ use ostler_model::kube::{
     NodeRequirement, NodeSelector, NodeSelectorTerm, Pod, PodSpec, Protocol, Spread, Taint, TaintEffect,
     Toleration, VolumeNeed,
 };
-use ostler_model::{NodeId, Quantity, Timestamp};
+use ostler_model::{NodeId, Quantity, SpecIx, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use std::sync::Arc;
 pub(crate) struct World {
     pub(crate) cluster: Cluster,
     /// What is asked about: name and place in the specs.
-    pub(crate) asks: Vec<(String, u32)>,
+    pub(crate) asks: Vec<(String, SpecIx)>,
 }
 
 /// Reads a text; a word that is not known is a mistake in the test.
@@ -139,7 +139,8 @@ fn pod(world: &mut World, kind: &str, name: &str, words: Vec<&str>) {
     let at = world.cluster.specs.iter().position(|one| *one == spec).unwrap_or_else(|| {
         world.cluster.specs.push(spec);
         world.cluster.specs.len() - 1
-    }) as u32;
+    });
+    let at = SpecIx::from(at);
     match kind {
         "ask" => world.asks.push((name.to_owned(), at)),
         "daemon" => world.cluster.daemons.push(Daemon { name: name.into(), spec: at }),
@@ -148,7 +149,7 @@ fn pod(world: &mut World, kind: &str, name: &str, words: Vec<&str>) {
 }
 
 /// A pod on a node.
-pub(crate) fn seated(name: &str, spec: u32, node: Option<NodeId>) -> Pod {
+pub(crate) fn seated(name: &str, spec: SpecIx, node: Option<NodeId>) -> Pod {
     Pod {
         name: name.into(),
         uid: name.into(),

@@ -4,7 +4,7 @@ use super::evictions::Books;
 use super::{PodState, VirtualKube};
 use ostler_drain::{Answer, App, Drain, DrainPod, Evictor, Marks, Permits, Replica, Step, survey};
 use ostler_model::kube::{Budget, DRAIN_TAINT, Taint, TaintEffect};
-use ostler_model::{EndCause, NodeId, NodeStatus, Timestamp, WorkloadState};
+use ostler_model::{EndCause, NodeId, NodeStatus, SpecIx, Timestamp, WorkloadState};
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -173,7 +173,7 @@ impl VirtualKube {
 
     fn drain_pod(&self, now: Timestamp, name: &Arc<str>, state: &PodState) -> DrainPod {
         let spec = Arc::new(self.spec_of(state).clone());
-        let mut pod = self.pod(name, state, 0);
+        let mut pod = self.pod(name, state, SpecIx::default());
         pod.eviction.surge.take_if(|_| !state.is_available(now));
         DrainPod {
             pod,

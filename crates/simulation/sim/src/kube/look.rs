@@ -7,7 +7,7 @@ use ostler_kube_sim::nodes::daemon_pod;
 use ostler_model::kube::{
     Budget, Cluster, Daemon, Eviction, Headroom, KubeNode, LabelSelector, NodeTemplate, Owner, Pod, PodSpec,
 };
-use ostler_model::{Millis, Node, NodeId, NodeStatus, Resources, Timestamp, WorkloadState};
+use ostler_model::{Millis, Node, NodeId, NodeStatus, Resources, SpecIx, Timestamp, WorkloadState};
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -87,7 +87,7 @@ impl VirtualKube {
     }
 
     /// `spec`: its place among the specs of the cluster.
-    pub(super) fn pod(&self, name: &Arc<str>, state: &PodState, spec: u32) -> Pod {
+    pub(super) fn pod(&self, name: &Arc<str>, state: &PodState, spec: SpecIx) -> Pod {
         let app = self.apps.get(&state.app);
         let named_as_app = |kind: &str| {
             Arc::new(Owner { kind: kind.into(), name: state.app.clone(), uid: state.app.clone() })
@@ -112,13 +112,13 @@ impl VirtualKube {
     /// The part of the cluster that does not depend on the time.
     pub(super) fn pods_and_specs(&self) -> Cluster {
         let mut cluster = Cluster { namespaces: self.namespaces.clone(), ..Cluster::default() };
-        let mut specs: BTreeMap<&PodSpec, u32> = BTreeMap::new();
+        let mut specs: BTreeMap<&PodSpec, SpecIx> = BTreeMap::new();
         let mut place = |spec| {
-            let next = specs.len() as u32;
+            let next = SpecIx::from(specs.len());
             *specs.entry(spec).or_insert(next)
         };
         // The pods of an app follow each other, and comparing specs takes time.
-        let mut last: Option<(&PodSpec, u32)> = None;
+        let mut last: Option<(&PodSpec, SpecIx)> = None;
         for (name, state) in self.listed_pods() {
             let spec = self.spec_of(state);
             let known = last.filter(|(last, _)| std::ptr::eq(*last, spec));
@@ -136,7 +136,7 @@ impl VirtualKube {
             let name = format!("buffer-{n}").into();
             cluster.headroom.push(Headroom { name, spec: place(spec), count: *count });
         }
-        let mut ordered: Vec<(&PodSpec, u32)> = specs.into_iter().collect();
+        let mut ordered: Vec<(&PodSpec, SpecIx)> = specs.into_iter().collect();
         ordered.sort_by_key(|(_, n)| *n);
         cluster.specs = ordered.into_iter().map(|(spec, _)| spec.clone()).collect();
         cluster

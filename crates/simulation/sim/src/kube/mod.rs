@@ -31,7 +31,7 @@ use ostler_kube_sim::nodes::template;
 use ostler_model::kube::{Budget, KubeNode, KubePolicy, PODS, PodSpec};
 use ostler_model::{
     CloudId, CloudInstance, EndCause, Failure, FailureClass, Labels, Millis, NodeId, Offering, OfferingId,
-    Price, Resources, Timestamp, WorkloadState,
+    Price, Resources, SpecIx, Timestamp, WorkloadState,
 };
 use ostler_planner::Report;
 use ostler_scaling::kubernetes;
@@ -285,7 +285,7 @@ impl Cluster for VirtualKube {
         let Some(cluster) = new.first().and_then(|_| self.look(now).cluster) else { return Vec::new() };
         let mut ledger = Ledger::new(&cluster, &self.policy);
         let mut known = BTreeMap::new();
-        let mut could_run = |spec: u32| {
+        let mut could_run = |spec: SpecIx| {
             *known.entry(spec).or_insert_with(|| {
                 new.iter().any(|(node, has_room)| {
                     let mark = ledger.mark();
@@ -297,11 +297,11 @@ impl Cluster for VirtualKube {
             })
         };
         let waiting = cluster.pods.iter().filter(|pod| pod.node.is_none() && pod.ignored.is_none());
-        let waiting = waiting.filter(|pod| !self.policy.is_expendable(&cluster.specs[pod.spec as usize]));
+        let waiting = waiting.filter(|pod| !self.policy.is_expendable(&cluster.specs[pod.spec]));
         // A gang needs at most one new node for each of its pods.
-        let has_room_for_gang = |spec: u32| {
+        let has_room_for_gang = |spec: SpecIx| {
             let pods = waiting.clone().filter(|pod| pod.spec == spec);
-            cluster.specs[spec as usize].group.is_none()
+            cluster.specs[spec].group.is_none()
                 || self.pools.values().any(|(offering, _)| has_room(offering, pods.clone().count() as u64))
         };
         waiting

@@ -31,11 +31,9 @@ impl VirtualKube {
         self.place_daemons(&cluster, &mut scheduler);
         let mut waiting: Vec<&Pod> =
             cluster.pods.iter().filter(|pod| pod.node.is_none() && pod.ignored.is_none()).collect();
-        waiting.sort_by_key(|pod| {
-            (Reverse(cluster.specs[pod.spec as usize].priority), self.pods[&pod.name].number)
-        });
+        waiting.sort_by_key(|pod| (Reverse(cluster.specs[pod.spec].priority), self.pods[&pod.name].number));
         for pod in waiting {
-            if cluster.specs[pod.spec as usize].group.is_some() && !self.admits(&mut scheduler, pod) {
+            if cluster.specs[pod.spec].group.is_some() && !self.admits(&mut scheduler, pod) {
                 continue;
             }
             let refused = self.pods.get(&pod.name).and_then(|state| self.refuses.get(&state.app));

@@ -3,7 +3,7 @@
 use super::nodes::Member;
 use super::{PodState, VirtualKube};
 use ostler_model::kube::{NEURON_CORE, POD_ENI, PODS, WINDOWS_ADDRESS};
-use ostler_model::{NodeId, Resources, Timestamp};
+use ostler_model::{NodeId, Resources, SpecIx, Timestamp};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -119,6 +119,6 @@ impl VirtualKube {
 
     fn must_stay(&self, now: Timestamp, name: &Arc<str>, pod: &PodState) -> bool {
         let rules = self.policy.drain.for_priority(self.spec_of(pod).priority, self.policy.expendable_below);
-        self.pod(name, pod, 0).eviction_blocker(&rules, now).is_some()
+        self.pod(name, pod, SpecIx::default()).eviction_blocker(&rules, now).is_some()
     }
 }

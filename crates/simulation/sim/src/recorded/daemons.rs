@@ -1,8 +1,8 @@
 //! The DaemonSets of a recording. A LimitRange or a VerticalPodAutoscaler may give their pods other requests than their
 //! templates have, so those of the largest pod count.
 
-use ostler_model::Resources;
 use ostler_model::kube::PodSpec;
+use ostler_model::{Resources, SpecIx};
 use ostler_wire::changes::Frame;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ impl DaemonReading {
     pub(super) fn read(&mut self, frame: &Frame, specs: &[Arc<PodSpec>]) -> Option<Daemons> {
         let mut has_news = frame.daemons.is_some();
         if let Some(daemons) = &frame.daemons {
-            let spec = |number: u32| specs.get(number as usize).map(|spec| PodSpec::clone(spec));
+            let spec = |number: SpecIx| specs.get(number.index()).map(|spec| PodSpec::clone(spec));
             self.templates =
                 daemons.iter().filter_map(|one| Some((one.name.clone(), spec(one.spec)?))).collect();
         }
@@ -35,7 +35,7 @@ impl DaemonReading {
         }
         for (uid, pod) in &frame.pods.set {
             let owner = pod.owner.as_ref().filter(|owner| &*owner.kind == "DaemonSet");
-            if let Some((owner, spec)) = owner.zip(specs.get(pod.spec as usize)) {
+            if let Some((owner, spec)) = owner.zip(specs.get(pod.spec.index())) {
                 self.remember(uid, format!("{}/{}", spec.namespace, owner.name), &spec.requests);
                 has_news = true;
             }

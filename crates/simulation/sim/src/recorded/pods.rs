@@ -7,7 +7,7 @@ use super::nodes::{Hold, NodeLife, Nodes};
 use super::script::Change;
 use ostler_model::kube::moves::Surge;
 use ostler_model::kube::{Budget, Eviction, Owner, Pod, PodSpec};
-use ostler_model::{Labels, Millis, NodeId};
+use ostler_model::{Labels, Millis, NodeId, SpecIx};
 use ostler_wire::changes::Frame;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -153,7 +153,7 @@ impl PodReading {
     }
 
     fn see(&mut self, now: Moment, uid: Arc<str>, pod: Pod, nodes: &mut Nodes) {
-        let Some(spec) = self.specs.get(pod.spec as usize) else { return };
+        let Some(spec) = self.specs.get(pod.spec.index()) else { return };
         if pod.is_of_node() {
             let is_static = pod.owner.is_some_and(|owner| &*owner.kind == "Node");
             if let Some(&node) = pod.node.and_then(|node| nodes.present.get(&node)).filter(|_| is_static) {
@@ -179,7 +179,7 @@ impl PodReading {
     }
 
     fn read_others(&mut self, at: Millis, frame: Frame) {
-        let spec = |number: u32| self.specs.get(number as usize).map(|spec| PodSpec::clone(spec));
+        let spec = |number: SpecIx| self.specs.get(number.index()).map(|spec| PodSpec::clone(spec));
         if let Some(headroom) = frame.headroom {
             let headroom: Vec<_> =
                 headroom.iter().filter_map(|one| Some((spec(one.spec)?, one.count))).collect();

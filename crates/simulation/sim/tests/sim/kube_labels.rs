@@ -1,7 +1,7 @@
 //! Labels that every node has, before a pool has had a node.
 
-use ostler_model::Quantity;
 use ostler_model::kube::{Daemon, PodSpec};
+use ostler_model::{Quantity, SpecIx};
 use ostler_planner::plan;
 use ostler_sim::{Simulation, load_scenario};
 use std::path::Path;
@@ -59,7 +59,7 @@ fn a_daemon_set_that_selects_them_takes_room_on_the_first_node() {
     let cluster = Arc::make_mut(state.cluster.as_mut().expect("Kubernetes"));
     let node_selector = [("kubernetes.io/os".into(), "linux".into())].into();
     let requests = [("cpu", Quantity::units(2))].into_iter().collect();
-    cluster.daemons.push(Daemon { name: "agent".into(), spec: cluster.specs.len() as u32 });
+    cluster.daemons.push(Daemon { name: "agent".into(), spec: SpecIx::from(cluster.specs.len()) });
     cluster.specs.push(PodSpec { node_selector, requests, ..cluster.specs[0].clone() });
     assert_eq!(plan(&snapshot).report.unplaced.len(), 1, "the pod does not fit beside the DaemonSet");
 }

@@ -3,8 +3,8 @@
 use super::{Conversion, Delta, Frame, Worker};
 use ostler_model::kube::{Budget, Cluster, Daemon, Headroom, KubeNode, Pod, PodSpec};
 use ostler_model::{
-    Demand, Labels, Node, NodeId, NodeStatus, Offering, OfferingId, Policy, Quantity, Resources, Timestamp,
-    WorkloadState,
+    Demand, Labels, Node, NodeId, NodeStatus, Offering, OfferingId, Policy, Quantity, Resources, SpecIx,
+    Timestamp, WorkloadState,
 };
 use ostler_planner::Snapshot;
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ pub struct Differ {
     pools: BTreeMap<OfferingId, Offering>,
     members: BTreeMap<NodeId, OfferingId>,
     conversion: Option<Conversion>,
-    specs: BTreeMap<PodSpec, u32>,
+    specs: BTreeMap<PodSpec, SpecIx>,
     nodes: BTreeMap<NodeId, KubeNode>,
     pods: BTreeMap<Arc<str>, Pod>,
     daemons: Option<Vec<Daemon>>,
@@ -104,8 +104,8 @@ impl Differ {
     }
 
     fn compare_cluster(&mut self, cluster: &Cluster, frame: &mut Frame) {
-        let numbers: Vec<u32> = cluster.specs.iter().map(|spec| self.number(spec, frame)).collect();
-        let number = |spec: u32| numbers.get(spec as usize).copied();
+        let numbers: Vec<SpecIx> = cluster.specs.iter().map(|spec| self.number(spec, frame)).collect();
+        let number = |spec: SpecIx| numbers.get(spec.index()).copied();
 
         // The text of a reason may count down the seconds, and would then be written again and again.
         let no_text: Arc<str> = Arc::from("");
@@ -133,11 +133,11 @@ impl Differ {
     }
 
     /// The number of a spec in the recording. A new one is added to the frame.
-    fn number(&mut self, spec: &PodSpec, frame: &mut Frame) -> u32 {
+    fn number(&mut self, spec: &PodSpec, frame: &mut Frame) -> SpecIx {
         if let Some(&number) = self.specs.get(spec) {
             return number;
         }
-        let number = self.specs.len() as u32;
+        let number = SpecIx::from(self.specs.len());
         self.specs.insert(spec.clone(), number);
         frame.specs.push(spec.clone());
         number

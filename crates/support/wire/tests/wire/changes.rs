@@ -1,7 +1,7 @@
 //! Recordings of changes: what is written can be read, as far as it reached the disk.
 
 use ostler_model::kube::{Cluster, Eviction, Pod, PodSpec};
-use ostler_model::{Millis, Timestamp, WorkloadState};
+use ostler_model::{Millis, SpecIx, Timestamp, WorkloadState};
 use ostler_wire::changes::{Autoscaler, Differ, Frame, Header, Kind, Reader, Writer};
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -13,7 +13,7 @@ fn pod(number: u64) -> Pod {
     Pod {
         name: format!("web-{number}").into(),
         uid: format!("uid-{number}").into(),
-        spec: 0,
+        spec: SpecIx(0),
         node: None,
         nominated: None,
         created_at: Timestamp(0),

@@ -11,8 +11,8 @@ use super::provisioning;
 use super::specs::{Kind, Specs};
 use ostler_drain::{Settings, Survey, survey};
 use ostler_model::kube::moves::Surge;
-use ostler_model::kube::{Cluster, Daemon, Eviction, Headroom, KubeNode, Pod, PodSpec, ProvisioningRequest};
-use ostler_model::{Millis, Node, NodeId, NodeStatus, Resources, Timestamp, WorkloadState};
+use ostler_model::kube::{Cluster, Daemon, Eviction, Headroom, KubeNode, Pod, PodSpec};
+use ostler_model::{Millis, Node, NodeId, NodeStatus, Resources, SpecIx, Timestamp, WorkloadState};
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
@@ -75,7 +75,7 @@ struct Templates {
     daemons: Vec<(Arc<str>, Kind)>,
     /// Room that is to be kept free.
     headroom: Vec<Room>,
-    requests: Vec<ProvisioningRequest>,
+    requests: Vec<provisioning::OpenRequest>,
     /// What is wrong with the rest of it.
     odd: Vec<String>,
 }
@@ -107,13 +107,12 @@ impl Joiner {
             pod.eviction.surge = facts.surge_of(&origin.facts, Surge::Impossible);
         }
         exempt_from_budgets(facts, &mut pods, &origins);
-        let mut templates = self.kinds(facts, &mut origins, now);
+        let templates = self.kinds(facts, &mut origins, now);
         skipped.extend(templates.odd);
         let (specs, places) = self.specs.list();
         let place = |kind: Kind| places[kind as usize];
         pods.iter_mut().zip(&origins).for_each(|(pod, origin)| pod.spec = place(origin.kind));
-        let sets = templates.requests.iter_mut().flat_map(|request| &mut request.pod_sets);
-        sets.for_each(|(spec, _)| *spec = place(*spec));
+        let requests = templates.requests.into_iter().map(|request| request.with_specs(place)).collect();
         self.seat(facts, &pods, &origins);
         let (workers, nodes) = self.nodes(facts, idle_since, now);
         let daemon = |(name, kind)| Daemon { name, spec: place(kind) };
@@ -135,7 +134,7 @@ impl Joiner {
             daemons: templates.daemons.into_iter().map(daemon).collect(),
             budgets: facts.budgets.iter().map(|(_, budget)| budget.clone()).collect(),
             headroom: templates.headroom.into_iter().map(headroom).collect(),
-            requests: templates.requests,
+            requests,
             groups: facts.groups.iter().map(|(_, group)| group.clone()).collect(),
             conditions: broken.collect(),
             device_classes: self.specs.devices.classes(),
@@ -332,7 +331,7 @@ pub(super) fn described(pod: &PodFacts, now: Timestamp) -> Pod {
     Pod {
         name: pod.name.clone(),
         uid: pod.uid.clone(),
-        spec: 0,
+        spec: SpecIx::default(),
         node: pod.node.clone(),
         nominated: pod.nominated.clone(),
         created_at: pod.created_at,

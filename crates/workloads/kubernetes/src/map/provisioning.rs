@@ -3,11 +3,11 @@
 use super::facts::{Facts, Key, written};
 use super::pod::PodFacts;
 use super::policy::TemplateFacts;
-use super::specs::Specs;
+use super::specs::{Kind, Specs};
 use super::{created, moment, typed};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use ostler_model::kube::{Provisioning, ProvisioningRequest, RequestStage};
-use ostler_model::{Millis, Timestamp};
+use ostler_model::{Millis, SpecIx, Timestamp};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -132,13 +132,29 @@ pub(super) fn awaited(facts: &Facts, pod: &PodFacts) -> Option<Arc<str>> {
     request.booked_until.is_none().then(|| format!("it waits for ProvisioningRequest {name}").into())
 }
 
+/// A [`ProvisioningRequest`] before the list of the cluster's specs is complete.
+pub(super) struct OpenRequest {
+    uid: Arc<str>,
+    stage: RequestStage,
+    /// The pods that are still to come, and how many of each kind.
+    pub(super) pod_sets: Vec<(Kind, u32)>,
+}
+
+impl OpenRequest {
+    /// `spec_of` says where a kind of pod is in the list of specs.
+    pub(super) fn with_specs(self, spec_of: impl Fn(Kind) -> SpecIx) -> ProvisioningRequest {
+        let pod_sets = self.pod_sets.into_iter().map(|(kind, count)| (spec_of(kind), count)).collect();
+        ProvisioningRequest { uid: self.uid, stage: self.stage, pod_sets }
+    }
+}
+
 /// The requests to serve, booked ones first and then by age, with kinds in place of specs. Broken ones are named in `odd`.
 pub(super) fn open(
     facts: &Facts,
     specs: &mut Specs,
     now: Timestamp,
     odd: &mut Vec<String>,
-) -> Vec<ProvisioningRequest> {
+) -> Vec<OpenRequest> {
     let mut requests: Vec<_> = facts.requests.iter().collect();
     if requests.is_empty() {
         return Vec::new();
@@ -154,11 +170,7 @@ pub(super) fn open(
         let kind = |(like, count): (&TemplateFacts, u32)| {
             (specs.of_template(&like.spec, &like.claims, &like.devices), count)
         };
-        Some(ProvisioningRequest {
-            uid: request.uid.clone(),
-            stage,
-            pod_sets: sets.into_iter().map(kind).collect(),
-        })
+        Some(OpenRequest { uid: request.uid.clone(), stage, pod_sets: sets.into_iter().map(kind).collect() })
     };
     requests.into_iter().filter_map(serve).take(REQUESTS_MAX).collect()
 }

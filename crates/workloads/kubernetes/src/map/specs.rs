@@ -7,6 +7,7 @@ use super::devices::DeviceClaim;
 use super::facts::{Facts, Named};
 use super::pod::{Claim, PodFacts};
 use super::volume::{ClaimFacts, ClassFacts, VolumeFacts, Volumes};
+use ostler_model::SpecIx;
 use ostler_model::kube::{LabelSelector, PodSpec};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Weak};
@@ -204,11 +205,11 @@ impl Specs {
     }
 
     /// The list in its order, and the place of each kind that is wanted.
-    pub(super) fn list(&self) -> (Vec<PodSpec>, Vec<u32>) {
-        let mut places = vec![0; self.wanted.len()];
+    pub(super) fn list(&self) -> (Vec<PodSpec>, Vec<SpecIx>) {
+        let mut places = vec![SpecIx::default(); self.wanted.len()];
         let mut list = Vec::new();
         for (spec, &kind) in self.kinds.iter().filter(|(_, kind)| self.wanted[**kind as usize]) {
-            places[kind as usize] = u32::try_from(list.len()).unwrap_or(u32::MAX);
+            places[kind as usize] = SpecIx::from(list.len());
             list.push(PodSpec::clone(spec));
         }
         (list, places)

@@ -182,11 +182,7 @@ impl Scene<'_> {
 
     fn pods_on(&self, node: &NodeId) -> Vec<DisruptedPod> {
         let record = |pod: &Pod| DisruptedPod {
-            name: format!(
-                "{}/{}",
-                self.cluster.specs.get(pod.spec as usize).map_or("", |spec| &spec.namespace),
-                pod.name
-            ),
+            name: format!("{}/{}", self.cluster.spec(pod.spec).map_or("", |spec| &spec.namespace), pod.name),
             owner: pod.owner.as_ref().map(|owner| format!("{}/{}", owner.kind, owner.name)),
             evicted_at: None,
         };

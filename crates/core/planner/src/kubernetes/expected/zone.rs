@@ -12,7 +12,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, ZONE, ZoneLabels, is_zone_label};
-use ostler_model::{NodeId, Offering, OfferingId, OfferingIx};
+use ostler_model::{NodeId, Offering, OfferingId, OfferingIx, SpecIx};
 use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
 
 const REGION: &str = "topology.kubernetes.io/region";
@@ -30,7 +30,7 @@ pub(super) fn guesses(draft: &Draft<'_>, observations: &Observations<'_>) -> BTr
     let zonal = pending_specs(cluster).filter(|(_, spec)| {
         depends_on_zone(spec) && !policy.is_expendable(spec) && policy.follows_scheduler(&spec.scheduler)
     });
-    let specs: Vec<u32> = zonal.map(|(number, _)| number).collect();
+    let specs: Vec<SpecIx> = zonal.map(|(number, _)| number).collect();
     if specs.is_empty() {
         return BTreeMap::new();
     }
@@ -50,7 +50,7 @@ struct Search<'a, 'd> {
     policy: &'a KubePolicy,
     cluster: &'a Cluster,
     /// Those of the pending pods that depend on zones.
-    specs: Vec<u32>,
+    specs: Vec<SpecIx>,
     labels: ZoneLabels,
     zones: BTreeSet<&'a str>,
 }
@@ -84,7 +84,10 @@ impl<'a> Search<'a, '_> {
     }
 
     /// For each of these new nodes, the pending specs that it would take.
-    fn fitting<'o>(&self, new: impl Iterator<Item = (&'o Offering, Option<&'o str>)>) -> Vec<BTreeSet<u32>> {
+    fn fitting<'o>(
+        &self,
+        new: impl Iterator<Item = (&'o Offering, Option<&'o str>)>,
+    ) -> Vec<BTreeSet<SpecIx>> {
         let mut nodes = Vec::new();
         for (offering, zone) in new {
             let expected = Expected { zone: zone.map(Arc::from), ..self.observations.expected_of(offering) };

@@ -19,7 +19,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::kube::PodSpec;
-use ostler_model::{LaunchCause, PoolIx, Price};
+use ostler_model::{LaunchCause, PoolIx, Price, SpecIx};
 
 /// Why a machine cannot be emptied.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -70,7 +70,7 @@ enum Lift {
 }
 
 /// Room for a pod: its spec, and the pool that it needs if it is headroom.
-pub(super) type Room = (u32, Option<PoolIx>);
+pub(super) type Room = (SpecIx, Option<PoolIx>);
 
 /// Tries changes, and remembers those that were committed.
 #[derive(Clone)]
@@ -95,7 +95,7 @@ impl Mover {
     pub(super) fn of(sim: &Simulation<'_>, grown: &Grown, review: &Review<'_>, reserve: Reserve) -> Self {
         let mut replicas = alloc::vec![0; sim.rank.len()];
         let specs = sim.problem.each_machine().flat_map(|machine| sim.specs_on(machine));
-        specs.for_each(|spec| replicas[spec as usize] += 1);
+        specs.for_each(|spec| replicas[spec] += 1);
         Self {
             replicas,
             turns: eviction_turns(sim),
@@ -192,7 +192,7 @@ impl Mover {
         &mut self,
         sim: &mut Simulation<'_>,
         change: &Change,
-        spec: u32,
+        spec: SpecIx,
         count: usize,
     ) -> usize {
         let first = sim.opened.len();
@@ -231,7 +231,7 @@ impl Mover {
         sim: &mut Simulation<'_>,
         machines: &[MachineIx],
         vanish: bool,
-        pending: Option<(u32, usize)>,
+        pending: Option<(SpecIx, usize)>,
     ) -> Option<(Trial, Vec<Room>)> {
         let trial = self.begin(sim, machines, Lift::Own).ok()?;
         let Ok(rest) = self.pack_tightly(sim, machines, &trial.lifted, vanish, pending) else {
@@ -247,22 +247,22 @@ impl Mover {
         machines: &[MachineIx],
         headroom: &[Kept],
         vanish: bool,
-        pending: Option<(u32, usize)>,
+        pending: Option<(SpecIx, usize)>,
     ) -> Result<Vec<Room>, OutOfWork> {
         let claims = headroom::lift(sim, headroom);
         let spread_out = SpreadOut::of(sim, machines);
         let mut load = Vec::new();
         for &machine in machines {
             let Some(node) = sim.nodes[machine] else { continue };
-            let own: Vec<u32> = sim.specs_on(machine).collect();
+            let own: Vec<SpecIx> = sim.specs_on(machine).collect();
             vacate(sim, node, own.iter().copied(), vanish);
             load.extend(own.into_iter().map(|spec| moving_pod(sim, machine, spec)));
         }
-        load.sort_by_key(|one| Reverse((sim.ledger.request(one.spec), sim.rank[one.spec as usize])));
+        load.sort_by_key(|one| Reverse((sim.ledger.request(one.spec), sim.rank[one.spec])));
 
         let mut rest = pending.map_or_else(Vec::new, |(spec, count)| alloc::vec![(spec, None); count]);
         let specs = load.iter().map(|moving_pod| moving_pod.spec).chain(pending.map(|(spec, _)| spec));
-        let followers: BTreeSet<u32> = specs.filter(|&spec| is_follower(sim, spec)).collect();
+        let followers: BTreeSet<SpecIx> = specs.filter(|&spec| is_follower(sim, spec)).collect();
         for moving_pod in load {
             // Where these pods may go depends on the new nodes, so they are placed together with them.
             let is_leader = followers.iter().any(|&follower| sim.ledger.follows(follower, moving_pod.spec));
@@ -291,7 +291,7 @@ impl Mover {
         lift: Lift,
     ) -> Result<Trial, (MachineIx, Stuck)> {
         let lifted = self.headroom_at_stake(sim, machines, lift);
-        let mut specs: BTreeSet<u32> = lifted.iter().map(|kept| kept.spec).collect();
+        let mut specs: BTreeSet<SpecIx> = lifted.iter().map(|kept| kept.spec).collect();
         for &machine in machines {
             specs.extend(sim.specs_on(machine));
             for spec in core::mem::take(&mut specs) {
@@ -362,7 +362,7 @@ impl Mover {
         let has_spread =
             sim.specs_on(machine).any(|spec| sim.ledger.spec(spec).is_some_and(|one| !one.spread.is_empty()));
         // Replicas that must run together cannot start elsewhere while the last one waits here for one of them to be ready.
-        let is_tied = |spec: u32| self.replicas[spec as usize] > 1 && sim.ledger.follows(spec, spec);
+        let is_tied = |spec: SpecIx| self.replicas[spec] > 1 && sim.ledger.follows(spec, spec);
         let may_be_gone = sim.machine(machine).broken || !sim.specs_on(machine).any(is_tied);
 
         let moves = match self.move_pods(sim, machine, node, may_be_gone && !has_spread) {
@@ -378,10 +378,10 @@ impl Mover {
     /// The pods that are evicted at once, and those that follow: the ones beyond what their budget allows, and the last
     /// replica of an app. These wait for pods to start, which takes an unknown time, so they come in the worst order.
     fn in_waves(&self, sim: &Simulation<'_>, mut pods: Vec<BoundPod>) -> [Vec<BoundPod>; 2] {
-        let (mut of_budget, mut of_spec) = (BTreeMap::<usize, u32>::new(), BTreeMap::<u32, u32>::new());
+        let (mut of_budget, mut of_spec) = (BTreeMap::<usize, u32>::new(), BTreeMap::<SpecIx, u32>::new());
         let goes_at_once = |&BoundPod { spec, is_exempt_from_budget, .. }: &BoundPod| {
             let nth = *of_spec.entry(spec).and_modify(|count| *count += 1).or_insert(1);
-            let is_last = nth > 1 && nth == self.replicas[spec as usize];
+            let is_last = nth > 1 && nth == self.replicas[spec];
             let is_allowed = is_exempt_from_budget
                 || self.budgets.covering(spec).first().is_none_or(|&budget| {
                     let before = *of_budget.entry(budget).and_modify(|count| *count += 1).or_default();
@@ -389,11 +389,11 @@ impl Mover {
                 });
             is_allowed && !is_last
         };
-        pods.sort_by_key(|pod| self.turns[pod.spec as usize]);
+        pods.sort_by_key(|pod| self.turns[pod.spec]);
         let (mut first, mut later): (Vec<_>, Vec<_>) = pods.into_iter().partition(goes_at_once);
         // The scheduler tries a pod again when the one that it must follow has a node.
         first.sort_by_key(|pod| is_follower(sim, pod.spec));
-        later.sort_by_key(|pod| Reverse(self.turns[pod.spec as usize]));
+        later.sort_by_key(|pod| Reverse(self.turns[pod.spec]));
         [first, later]
     }
 
@@ -487,7 +487,12 @@ impl Change {
 }
 
 /// Returns how many of the pods have a place on these nodes.
-pub(super) fn place_followers(sim: &mut Simulation<'_>, nodes: &[NodeIx], spec: u32, count: usize) -> usize {
+pub(super) fn place_followers(
+    sim: &mut Simulation<'_>,
+    nodes: &[NodeIx],
+    spec: SpecIx,
+    count: usize,
+) -> usize {
     let mut served = 0;
     while let Some(&node) = nodes.iter().find(|&&node| served < count && sim.ledger.fits(spec, node)) {
         sim.ledger.place(spec, node);
@@ -496,12 +501,12 @@ pub(super) fn place_followers(sim: &mut Simulation<'_>, nodes: &[NodeIx], spec: 
     served
 }
 
-fn is_follower(sim: &Simulation<'_>, spec: u32) -> bool {
+fn is_follower(sim: &Simulation<'_>, spec: SpecIx) -> bool {
     sim.ledger.spec(spec).is_some_and(|spec| !spec.affinity.is_empty())
 }
 
 /// Takes these pods off the node. With `vanish`, the node is no domain of a topology spread any more.
-fn vacate(sim: &mut Simulation<'_>, node: NodeIx, specs: impl Iterator<Item = u32>, vanish: bool) {
+fn vacate(sim: &mut Simulation<'_>, node: NodeIx, specs: impl Iterator<Item = SpecIx>, vanish: bool) {
     for spec in specs {
         sim.ledger.unplace(spec, node);
     }
@@ -512,13 +517,13 @@ fn vacate(sim: &mut Simulation<'_>, node: NodeIx, specs: impl Iterator<Item = u3
 
 /// By spec. Those that may be evicted in any order have the same number.
 fn eviction_turns(sim: &Simulation<'_>) -> Vec<usize> {
-    let order = |spec: u32| sim.ledger.spec(spec).map(PodSpec::eviction_order);
-    let orders: Vec<_> = (0..sim.rank.len() as u32).map(order).collect();
+    let order = |spec: SpecIx| sim.ledger.spec(spec).map(PodSpec::eviction_order);
+    let orders: Vec<_> = SpecIx::all(sim.rank.len()).map(order).collect();
     let mut sorted = orders.clone();
     sorted.sort_unstable();
     orders.iter().map(|own| sorted.partition_point(|other| other < own)).collect()
 }
 
-fn moving_pod(sim: &Simulation<'_>, from: MachineIx, spec: u32) -> MovingPod {
+fn moving_pod(sim: &Simulation<'_>, from: MachineIx, spec: SpecIx) -> MovingPod {
     MovingPod { spec, from, takes_any_node: spread::must_go(sim, from) }
 }

@@ -12,6 +12,7 @@ use crate::kubernetes::scheduler::ledger::NodeIx;
 use crate::kubernetes::simulation::{Simulation, What};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use ostler_model::SpecIx;
 use ostler_model::kube::{CLOSED_TAINTS, EvictionBlocker, ZONE};
 
 /// New nodes get different ranks if one costs less than this percentage of the other.
@@ -223,7 +224,7 @@ fn emptiest(
         else {
             continue;
         };
-        let specs: Vec<u32> = sim.specs_on(machine).collect();
+        let specs: Vec<SpecIx> = sim.specs_on(machine).collect();
         if let Some(offerings) =
             specs.into_iter().filter_map(|spec| Some(probes.mix(sim, spec)?.offerings.clone())).max()
         {
@@ -265,7 +266,7 @@ fn reserved(sim: &Simulation<'_>, decision: &Decision) -> BTreeMap<MachineIx, Cl
         Place::New(..) => None,
     });
     // For each nature of pods, one of its specs and the lowest price of a machine that waits for it.
-    let mut natures: BTreeMap<u32, (u64, u32)> = BTreeMap::new();
+    let mut natures: BTreeMap<u32, (u64, SpecIx)> = BTreeMap::new();
     let has_seats: BTreeMap<MachineIx, u64> = new.clone().collect();
     for &(pod, place) in &decision.placed {
         let Place::Machine(machine) = place else { continue };
@@ -285,7 +286,7 @@ fn reserved(sim: &Simulation<'_>, decision: &Decision) -> BTreeMap<MachineIx, Cl
     let rank = |(machine, price): (MachineIx, u64)| {
         let (node, rank) = (sim.nodes[machine]?, rank_of(price));
         let is_entered =
-            |&(price, spec): &(u64, u32)| rank_of(price) < rank && sim.ledger.static_fit(spec, node);
+            |&(price, spec): &(u64, SpecIx)| rank_of(price) < rank && sim.ledger.static_fit(spec, node);
         natures.values().any(is_entered).then_some((machine, Closed::Reserved { rank }))
     };
     new.filter_map(rank).collect()

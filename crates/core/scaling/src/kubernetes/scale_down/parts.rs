@@ -9,7 +9,7 @@ use crate::kubernetes::scale_up::probe::Probes;
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use ostler_model::{EndCause, Timestamp};
+use ostler_model::{EndCause, SpecIx, Timestamp};
 
 /// What is under way in one part.
 #[derive(Clone, Default)]
@@ -98,11 +98,11 @@ impl Parts {
             }
         }
 
-        let mut specs: BTreeSet<u32> =
+        let mut specs: BTreeSet<SpecIx> =
             decision.placed.iter().map(|&(pod, _)| problem.cluster.pods[pod].spec).collect();
         for machine in problem.each_machine().filter(|&machine| sim.machine(machine).offering.is_some()) {
             for spec in sim.specs_on(machine) {
-                if self.join(self.number(sim, machine), self.offerings + spec as usize) {
+                if self.join(self.number(sim, machine), self.offerings + spec.index()) {
                     specs.insert(spec);
                 }
             }
@@ -111,7 +111,7 @@ impl Parts {
         let mut natures = BTreeMap::new();
         let mut counts = BTreeMap::new();
         for spec in specs {
-            let own = self.offerings + spec as usize;
+            let own = self.offerings + spec.index();
             match natures.insert(sim.ledger.nature(spec), own) {
                 Some(alike) => _ = self.join(own, alike),
                 None => probes.suits(sim, spec).iter().for_each(|offering| _ = self.join(own, offering.0)),
@@ -160,7 +160,7 @@ impl Parts {
     fn note_pods(&mut self, sim: &Simulation<'_>, decision: &Decision) {
         let problem = sim.problem;
         for pod in &problem.cluster.pods {
-            let Some(&number) = self.numbers.get(self.offerings + pod.spec as usize) else { continue };
+            let Some(&number) = self.numbers.get(self.offerings + pod.spec.index()) else { continue };
             let newest = &mut self.parts[number].newest_pod;
             if pod.created_at > *newest && pod.is_movable() && !problem.must_complete(pod) {
                 *newest = pod.created_at;
@@ -170,7 +170,7 @@ impl Parts {
         let mut queued = 0;
         for &(pod, place) in &decision.placed {
             let pod = &problem.cluster.pods[pod];
-            let part = &mut self.parts[self.numbers[self.offerings + pod.spec as usize]];
+            let part = &mut self.parts[self.numbers[self.offerings + pod.spec.index()]];
             match place {
                 Place::Machine(machine) if !sim.machine(machine).stage.is_coming() => {
                     queued += usize::from(

@@ -5,6 +5,7 @@ use crate::fleet::MachineIx;
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+use ostler_model::SpecIx;
 use ostler_model::kube::HOSTNAME;
 
 /// The ledger's counts of replicas that are in several domains, and are to stay so.
@@ -21,13 +22,13 @@ impl SpreadOut {
     }
 
     /// Those that need such a pod to go to a second domain.
-    pub(super) fn at_risk(&self, sim: &Simulation<'_>, spec: u32) -> Vec<u32> {
+    pub(super) fn at_risk(&self, sim: &Simulation<'_>, spec: SpecIx) -> Vec<u32> {
         let groups = sim.ledger.spreads(spec);
         groups.filter(|group| self.0.contains(group) && sim.ledger.domains(*group) == 1).collect()
     }
 }
 
-pub(super) fn is_over_hosts(sim: &Simulation<'_>, spec: u32) -> bool {
+pub(super) fn is_over_hosts(sim: &Simulation<'_>, spec: SpecIx) -> bool {
     sim.ledger.spec(spec).is_some_and(|spec| spec.spread.iter().any(|rule| &*rule.topology == HOSTNAME))
 }
 
@@ -35,8 +36,8 @@ pub(super) fn is_over_hosts(sim: &Simulation<'_>, spec: u32) -> bool {
 /// this to the pods of `set`.
 pub(super) fn pinning(sim: &Simulation<'_>, set: &[MachineIx], others: &[MachineIx]) -> Vec<MachineIx> {
     let specs = set.iter().flat_map(|&machine| sim.specs_on(machine));
-    let specs: BTreeSet<u32> = specs.filter(|&spec| is_over_hosts(sim, spec)).collect();
-    let pins = |machine: MachineIx, spec: u32| {
+    let specs: BTreeSet<SpecIx> = specs.filter(|&spec| is_over_hosts(sim, spec)).collect();
+    let pins = |machine: MachineIx, spec: SpecIx| {
         let Some(node) = sim.nodes[machine] else { return false };
         sim.ledger.static_fit(spec, node)
             && !sim.ledger.fits(spec, node)

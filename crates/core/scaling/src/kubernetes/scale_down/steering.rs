@@ -8,6 +8,7 @@ use crate::kubernetes::scheduler::ledger::NodeIx;
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use ostler_model::SpecIx;
 use ostler_model::kube::HOSTNAME;
 
 /// Each closed node takes two writes, so pods are not steered in a cluster in which Ostler has more nodes than this.
@@ -21,7 +22,7 @@ pub(super) struct Steering {
 }
 
 struct Leader {
-    spec: u32,
+    spec: SpecIx,
     /// What it requests together with the followers on its node, and with one of each kind that is pending.
     with_followers: Vec<i64>,
 }
@@ -29,8 +30,8 @@ struct Leader {
 impl Steering {
     pub(super) fn of(sim: &Simulation<'_>) -> Self {
         let problem = sim.problem;
-        let specs = (0..).zip(&problem.cluster.specs);
-        let followers: BTreeSet<u32> = specs
+        let specs = SpecIx::enumerate(&problem.cluster.specs);
+        let followers: BTreeSet<SpecIx> = specs
             .filter(|(_, spec)| spec.affinity.iter().any(|term| &*term.topology == HOSTNAME))
             .map(|(number, _)| number)
             .collect();
@@ -44,7 +45,7 @@ impl Steering {
         }
 
         let pending = problem.cluster.pods.iter().filter(|pod| pod.waits() && followers.contains(&pod.spec));
-        let pending: BTreeSet<u32> = pending.map(|pod| pod.spec).collect();
+        let pending: BTreeSet<SpecIx> = pending.map(|pod| pod.spec).collect();
         let mut steering = Self::default();
         for machine in ours() {
             let Some(node) = sim.nodes[machine] else { continue };
@@ -80,22 +81,22 @@ impl Steering {
 fn leaders_on(
     sim: &Simulation<'_>,
     machine: MachineIx,
-    followers: &BTreeSet<u32>,
-    pending: &BTreeSet<u32>,
+    followers: &BTreeSet<SpecIx>,
+    pending: &BTreeSet<SpecIx>,
 ) -> Vec<Leader> {
     // An evicted pod counts until it is gone, because its successor may not have a node yet.
     let here = sim.pods[machine].iter().filter(|pod| pod.role != Role::OfNode).map(|pod| pod.spec);
-    let followers: Vec<u32> =
+    let followers: Vec<SpecIx> =
         here.clone().filter(|spec| followers.contains(spec)).chain(pending.iter().copied()).collect();
 
-    let leader = |spec: u32| {
+    let leader = |spec: SpecIx| {
         let own = followers.iter().copied().filter(|&other| other != spec && sim.ledger.follows(other, spec));
         own.clone().next().map(|_| Leader { spec, with_followers: sum(sim, own.chain([spec])) })
     };
-    here.collect::<BTreeSet<u32>>().into_iter().filter_map(leader).collect()
+    here.collect::<BTreeSet<SpecIx>>().into_iter().filter_map(leader).collect()
 }
 
-fn sum(sim: &Simulation<'_>, specs: impl Iterator<Item = u32>) -> Vec<i64> {
+fn sum(sim: &Simulation<'_>, specs: impl Iterator<Item = SpecIx>) -> Vec<i64> {
     let mut sum = alloc::vec![0_i64; sim.ledger.resource_names().len()];
     for spec in specs {
         sum.iter_mut().zip(sim.ledger.request(spec)).for_each(|(sum, &more)| *sum = sum.saturating_add(more));

@@ -9,7 +9,7 @@ use crate::kubernetes::simulation::Simulation;
 use crate::kubernetes::worth::Worth;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::OfferingIx;
+use ostler_model::{OfferingIx, SpecIx};
 
 /// Types of one size differ by a few percent in what they leave to pods.
 const SAME_SIZE_PERCENT: i64 = 95;
@@ -45,7 +45,7 @@ struct Target<'t, 'a> {
 impl Target<'_, '_> {
     /// The worth of the machine's pods, on nodes for a load that lasts.
     fn for_pods(&mut self, worth: &Worth, machine: MachineIx) -> Option<u64> {
-        let specs: Vec<u32> = self.sim.specs_on(machine).collect();
+        let specs: Vec<SpecIx> = self.sim.specs_on(machine).collect();
         let permille =
             specs.iter().filter_map(|&spec| Some(self.probes.mix(self.sim, spec)?.lasting_permille)).max();
         Some(worth.of_machine(self.sim, machine)?.saturating_mul(permille.unwrap_or(1000)) / 1000)
@@ -54,7 +54,7 @@ impl Target<'_, '_> {
     /// The worth of the pods that would fill the machine. Without a mix, their shape is unknown, so they may need all of it.
     fn for_type(&mut self, machine: MachineIx) -> Option<u64> {
         let own = self.sim.machine(machine).offering?;
-        let specs: Vec<u32> = self.sim.specs_on(machine).collect();
+        let specs: Vec<SpecIx> = self.sim.specs_on(machine).collect();
         if specs.is_empty() {
             return None;
         }

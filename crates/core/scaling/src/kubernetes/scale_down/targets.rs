@@ -20,6 +20,7 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::rc::Rc;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
+use ostler_model::SpecIx;
 
 /// How many nodes with room are compared for a pod. kube-scheduler also stops early in a large cluster.
 const WINDOW: usize = 32;
@@ -45,7 +46,7 @@ pub(super) enum Takes {
 /// A pod that looks for a node.
 #[derive(Clone, Copy)]
 pub(super) struct MovingPod {
-    pub(super) spec: u32,
+    pub(super) spec: SpecIx,
     pub(super) from: MachineIx,
     /// It ends soon, or has to move whatever that costs.
     pub(super) takes_any_node: bool,
@@ -71,7 +72,7 @@ pub(super) struct Targets {
     sort_of: Vec<usize>,
     /// For each number, one of its specs and the targets that may still have room for it. So a pod that fits nowhere
     /// costs at most one pass over the nodes, however many of its kind there are.
-    shortlists: BTreeMap<usize, (u32, VecDeque<NodeIx>)>,
+    shortlists: BTreeMap<usize, (SpecIx, VecDeque<NodeIx>)>,
     /// How many nodes with room are compared for a pod.
     window: usize,
     work: u64,
@@ -108,7 +109,7 @@ impl Targets {
         order.sort_unstable();
         let order: Vec<NodeIx> = order.into_iter().map(|(_, node)| node).collect();
         let mut sorts: BTreeMap<(u32, &[i64]), usize> = BTreeMap::new();
-        let sort_of = |spec: u32| {
+        let sort_of = |spec: SpecIx| {
             let next = sorts.len();
             *sorts.entry((sim.ledger.nature(spec), sim.ledger.request(spec))).or_insert(next)
         };
@@ -119,7 +120,7 @@ impl Targets {
             added: Vec::new(),
             closed: BTreeMap::new(),
             steering: Rc::clone(&review.steering),
-            sort_of: (0..sim.rank.len() as u32).map(sort_of).collect(),
+            sort_of: SpecIx::all(sim.rank.len()).map(sort_of).collect(),
             shortlists: BTreeMap::new(),
             window: WINDOW,
             work: sim.problem.work,
@@ -148,9 +149,9 @@ impl Targets {
         &mut self,
         sim: &Simulation<'_>,
         reserve: &Reserve,
-        spec: u32,
+        spec: SpecIx,
     ) -> Result<(), OutOfWork> {
-        let (ledger, sort) = (&sim.ledger, self.sort_of[spec as usize]);
+        let (ledger, sort) = (&sim.ledger, self.sort_of[spec]);
         let may_take = |node: &NodeIx| {
             self.takes[node.0 as usize] != Takes::None
                 && (has_space(sim, spec, *node) || reserve.is_on(*node))
@@ -216,7 +217,7 @@ impl Targets {
                     && existing_nodes::may_take(sim, group, node)
             };
 
-            let Some((_, listed)) = self.shortlists.get(&self.sort_of[group.spec as usize]) else { continue };
+            let Some((_, listed)) = self.shortlists.get(&self.sort_of[group.spec]) else { continue };
             let mut unseen = listed.iter().copied();
             nodes.extend(unseen.by_ref().filter(suits).take(enough));
             self.spend(listed.len() - unseen.len())?;
@@ -248,7 +249,7 @@ impl Targets {
         let (ledger, spec) = (&sim.ledger, moving_pod.spec);
         let is_plain = sim.is_plain(spec);
         let at_risk = spread_out.at_risk(sim, spec);
-        let listed = self.shortlists.get(&self.sort_of[spec as usize]).into_iter().flat_map(|(_, list)| list);
+        let listed = self.shortlists.get(&self.sort_of[spec]).into_iter().flat_map(|(_, list)| list);
         // Most added nodes are soon full, which is the faster check.
         let added =
             self.added.iter().filter(|&&node| has_space(sim, spec, node) && ledger.static_fit(spec, node));
@@ -292,7 +293,7 @@ impl Targets {
         let MovingPod { spec, from, .. } = moving_pod;
         let is_other =
             |node: &&NodeIx| Some(**node) != sim.nodes[from] && self.takes[node.0 as usize] != Takes::None;
-        let (_, listed) = self.shortlists.get(&self.sort_of[spec as usize])?;
+        let (_, listed) = self.shortlists.get(&self.sort_of[spec])?;
         let listed = listed.iter().filter(is_other).take(WINDOW);
 
         let mut reason = None;
@@ -329,7 +330,7 @@ fn most_free(sim: &Simulation<'_>, reserve: &Reserve, nodes: &[NodeIx]) -> Vec<i
     most
 }
 
-fn has_space(sim: &Simulation<'_>, spec: u32, node: NodeIx) -> bool {
+fn has_space(sim: &Simulation<'_>, spec: SpecIx, node: NodeIx) -> bool {
     sim.ledger.is_there(node) && has_room(sim.ledger.request(spec), sim.ledger.free(node))
 }
 

@@ -16,7 +16,7 @@ use crate::kubernetes::simulation::{Checkpoint, Opened, Simulation};
 use crate::kubernetes::{max_share, purchase};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use ostler_model::{LaunchCause, Millis, OfferingIx, Price};
+use ostler_model::{LaunchCause, Millis, OfferingIx, Price, SpecIx};
 
 /// Times that pods are placed anew so that all of them lie evenly over the machines that are there in the end. Once is
 /// nearly always enough.
@@ -225,7 +225,7 @@ impl Attempts {
 
     fn score(&self, sim: &mut Simulation<'_>, probes: &mut Probes, left: &[PendingGroup]) -> Score {
         let missing = |pending: &Vec<PendingGroup>| {
-            let specs: BTreeSet<u32> = pending.iter().map(|group| group.spec).collect();
+            let specs: BTreeSet<SpecIx> = pending.iter().map(|group| group.spec).collect();
             left.iter().filter(|group| specs.contains(&group.spec)).map(PendingGroup::left).sum()
         };
         let prices =
@@ -258,7 +258,7 @@ impl Attempts {
 
     /// Each level in two steps, what has no place first.
     fn missed_first(&self, outcome: &Attempt) -> Vec<Vec<PendingGroup>> {
-        let missed: BTreeSet<u32> = outcome.left.iter().map(|group| group.spec).collect();
+        let missed: BTreeSet<SpecIx> = outcome.left.iter().map(|group| group.spec).collect();
         let halves = self.levels.iter().flat_map(|pending| {
             let (first, then): (Vec<PendingGroup>, Vec<PendingGroup>) =
                 pending.iter().cloned().partition(|group| missed.contains(&group.spec));
@@ -267,7 +267,7 @@ impl Attempts {
         halves.filter(|pending| !pending.is_empty()).collect()
     }
 
-    fn specs(&self) -> BTreeSet<u32> {
+    fn specs(&self) -> BTreeSet<SpecIx> {
         self.levels.iter().flatten().map(|group| group.spec).collect()
     }
 
@@ -339,12 +339,12 @@ pub(super) fn lies_evenly(sim: &mut Simulation<'_>, from: usize) -> bool {
     };
     let pods = &sim.problem.cluster.pods;
     let placed = sim.placed[from..].iter().map(|&(pod, place)| (pods[pod].spec, place));
-    let placed: BTreeSet<(u32, Place)> = placed.filter(|&(spec, _)| spreads(sim, spec)).collect();
+    let placed: BTreeSet<(SpecIx, Place)> = placed.filter(|&(spec, _)| spreads(sim, spec)).collect();
     placed
         .into_iter()
         .all(|(spec, place)| node(sim, place).is_none_or(|node| sim.ledger.still_fits(spec, node)))
 }
 
-pub(super) fn spreads(sim: &Simulation<'_>, spec: u32) -> bool {
+pub(super) fn spreads(sim: &Simulation<'_>, spec: SpecIx) -> bool {
     sim.ledger.spec(spec).is_some_and(|spec| !spec.spread.is_empty())
 }

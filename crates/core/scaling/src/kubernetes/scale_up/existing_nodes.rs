@@ -9,7 +9,7 @@ use crate::kubernetes::simulation::{Simulation, What};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::{OfferingIx, PoolIx};
+use ostler_model::{OfferingIx, PoolIx, SpecIx};
 
 /// Pods that the scheduler has nominated keep their node: others are leaving it for them.
 pub(super) fn nominated(sim: &mut Simulation<'_>, waiting: &Waiting) {
@@ -51,7 +51,7 @@ fn hardest_first(sim: &Simulation<'_>, pending: &[PendingGroup]) -> Vec<usize> {
     order.sort_by_cached_key(|&n| {
         let spec = pending[n].spec;
         let priority = sim.ledger.spec(spec).map_or(0, |spec| spec.priority);
-        (Reverse((priority, sim.ledger.request(spec).to_vec())), sim.rank[spec as usize])
+        (Reverse((priority, sim.ledger.request(spec).to_vec())), sim.rank[spec])
     });
     order
 }
@@ -132,7 +132,7 @@ pub(super) fn seek(sim: &mut Simulation<'_>, group: &mut PendingGroup, targets: 
 }
 
 /// Pods that must be together while none of them is anywhere: all go to the place of the first.
-pub(super) fn chooses_its_place(sim: &Simulation<'_>, spec: u32) -> bool {
+pub(super) fn chooses_its_place(sim: &Simulation<'_>, spec: SpecIx) -> bool {
     let group = sim.ledger.kind(spec).and_then(|kind| kind.affinity);
     group.is_some_and(|group| sim.ledger.affinity(group).is_nowhere())
 }
@@ -171,7 +171,7 @@ pub(super) struct MergedGroup {
 pub(super) fn merge_plain(sim: &Simulation<'_>, pending: &[PendingGroup]) -> Vec<MergedGroup> {
     let mut merged: BTreeMap<(Vec<i64>, u32, Option<PoolIx>), MergedGroup> = BTreeMap::new();
     let mut order: Vec<usize> = (0..pending.len()).collect();
-    order.sort_by_key(|&n| (sim.rank[pending[n].spec as usize], !pending[n].brings, n));
+    order.sort_by_key(|&n| (sim.rank[pending[n].spec.index()], !pending[n].brings, n));
     for n in order {
         let group = &pending[n];
         if group.left() == 0 || !sim.is_plain(group.spec) {
@@ -188,7 +188,7 @@ pub(super) fn merge_plain(sim: &Simulation<'_>, pending: &[PendingGroup]) -> Vec
     }
     // The order must not depend on the numbers that natures were given.
     let mut merged: Vec<MergedGroup> = merged.into_values().collect();
-    merged.sort_by_key(|merge| merge.members.first().map(|&n| (sim.rank[pending[n].spec as usize], n)));
+    merged.sort_by_key(|merge| merge.members.first().map(|&n| (sim.rank[pending[n].spec.index()], n)));
     merged
 }
 

@@ -12,10 +12,10 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::kube::Daemon;
-use ostler_model::{OfferingId, OfferingIx, Quantity};
+use ostler_model::{OfferingId, OfferingIx, Quantity, SpecIx};
 
 /// Whether specs may share an answer: plain ones that ask the same.
-type Key = (Vec<i64>, u32, Option<u32>);
+type Key = (Vec<i64>, u32, Option<SpecIx>);
 
 /// One entry for each group with pods that wait; leaving and lower pods that found none are no entry of their
 /// own.
@@ -34,16 +34,16 @@ pub(super) fn all(sim: &mut Simulation<'_>, pending: &[PendingGroup]) -> Vec<Unp
         });
         unplaced.push(Unplaced { spec: group.spec, count: group.waiting(), ..answer.clone() });
     }
-    unplaced.sort_by_key(|one| (core::cmp::Reverse(priority(sim, one.spec)), sim.rank[one.spec as usize]));
+    unplaced.sort_by_key(|one| (core::cmp::Reverse(priority(sim, one.spec)), sim.rank[one.spec]));
     unplaced
 }
 
-fn priority(sim: &Simulation<'_>, spec: u32) -> i32 {
+fn priority(sim: &Simulation<'_>, spec: SpecIx) -> i32 {
     sim.ledger.spec(spec).map_or(0, |spec| spec.priority)
 }
 
 /// What stands against one more machine of this offering: the machine itself, then whether it can be had.
-pub(super) fn why(sim: &mut Simulation<'_>, spec: u32, offering: OfferingIx) -> (OfferingId, Unfit) {
+pub(super) fn why(sim: &mut Simulation<'_>, spec: SpecIx, offering: OfferingIx) -> (OfferingId, Unfit) {
     let problem = sim.problem;
     let option = &problem.offerings[offering];
     let mark = sim.ledger.mark();
@@ -74,7 +74,7 @@ fn daemons(sim: &Simulation<'_>, node: NodeIx, resource: &str) -> String {
     let cluster = sim.problem.cluster;
     let takes = |daemon: &Daemon| {
         let runs = sim.ledger.pods_on(node).any(|(spec, _)| spec == daemon.spec);
-        let asks = cluster.specs.get(daemon.spec as usize).map(|spec| spec.requests.get(resource));
+        let asks = cluster.spec(daemon.spec).map(|spec| spec.requests.get(resource));
         asks.filter(|asks| runs && *asks > Quantity::ZERO)
     };
     let mut list: Vec<(Reverse<Quantity>, &str)> =

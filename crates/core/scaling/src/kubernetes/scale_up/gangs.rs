@@ -8,6 +8,7 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
+use ostler_model::SpecIx;
 use ostler_model::kube::PodSpec;
 
 /// Groups are left out one at a time, because that may make room for another. Each time costs a whole attempt, so after
@@ -24,8 +25,8 @@ pub(super) fn grow_whole_groups<'a>(
     finishes_drains: bool,
 ) -> (Simulation<'a>, Grown) {
     let (cluster, mut waiting) = (problem.cluster, waiting(problem));
-    let group = |spec: u32| {
-        let spec = cluster.specs.get(spec as usize)?;
+    let group = |spec: SpecIx| {
+        let spec = cluster.spec(spec)?;
         Some((&spec.namespace, spec.group.as_ref()?))
     };
     let min_counts: BTreeMap<_, _> =
@@ -51,10 +52,10 @@ pub(super) fn grow_whole_groups<'a>(
             return (sim, grown);
         }
         attempts += 1;
-        partial.sort_by_key(|left| (cluster.specs[left.spec as usize].priority, Reverse(left.count)));
+        partial.sort_by_key(|left| (cluster.specs[left.spec].priority, Reverse(left.count)));
         partial.truncate(if attempts > ONE_BY_ONE { usize::MAX } else { 1 });
         let why: BTreeMap<_, _> = partial.iter().map(|left| (group(left.spec), &left.why)).collect();
-        let mut counts: BTreeMap<u32, u64> = BTreeMap::new();
+        let mut counts: BTreeMap<SpecIx, u64> = BTreeMap::new();
         waiting.ours.retain(|&pod| {
             let spec = cluster.pods[pod as usize].spec;
             let stays = !why.contains_key(&group(spec));

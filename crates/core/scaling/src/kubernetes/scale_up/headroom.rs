@@ -12,9 +12,9 @@ use crate::kubernetes::scheduler::ledger::NodeIx;
 use crate::kubernetes::simulation::{Simulation, What};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use ostler_model::Quantity;
 use ostler_model::kube::{PODS, PodSpec, Toleration};
 use ostler_model::{LaunchCause, OfferingIx, PoolIx, PoolRef};
+use ostler_model::{Quantity, SpecIx};
 
 /// Specs that stand for the shapes of the policy's headroom in its order, and then for those of `headroom: auto`.
 pub(in crate::kubernetes) fn shapes(problem: &Problem<'_>) -> Vec<PodSpec> {
@@ -34,9 +34,9 @@ pub(in crate::kubernetes) fn shapes(problem: &Problem<'_>) -> Vec<PodSpec> {
 }
 
 /// The specs of the places of `headroom: auto`, and their numbers.
-pub(super) fn automatic(problem: &Problem<'_>) -> impl Iterator<Item = (u32, u64)> {
-    let specs = (problem.cluster.specs.len() + problem.policy.headroom.len()) as u32..;
-    specs.zip(problem.auto_headroom.iter().map(|&(_, count)| count))
+pub(super) fn automatic(problem: &Problem<'_>) -> impl Iterator<Item = (SpecIx, u64)> {
+    let first = problem.cluster.specs.len() + problem.policy.headroom.len();
+    (first..).map(SpecIx::from).zip(problem.auto_headroom.iter().map(|&(_, count)| count))
 }
 
 /// Finds the room, opens machines for what is missing, and says what cannot be had. `hopeless` are pods without a place.
@@ -84,11 +84,11 @@ fn claims(sim: &mut Simulation<'_>, probes: &mut Probes, hopeless: &[PendingGrou
 
     for (n, headroom) in problem.policy.headroom.iter().enumerate() {
         let Some(pool) = configured_pool(sim, &headroom.pool) else { continue };
-        let group = PendingGroup::of_others((cluster.specs.len() + n) as u32, headroom.count.into());
+        let group = PendingGroup::of_others(SpecIx::from(cluster.specs.len() + n), headroom.count.into());
         add(Source::Pool(n), group.only_in(Some(pool)));
     }
     for (n, headroom) in cluster.headroom.iter().enumerate() {
-        if (headroom.spec as usize) < cluster.specs.len() {
+        if (headroom.spec.index()) < cluster.specs.len() {
             add(Source::Buffer(n), PendingGroup::of_others(headroom.spec, headroom.count.into()));
         }
     }
@@ -123,7 +123,7 @@ pub(in crate::kubernetes) fn explain_headroom(
         let own = sim.pools.offerings(configured_pool(sim, &problem.policy.headroom[n].pool)?);
         let offerings: Vec<OfferingIx> =
             own.iter().copied().filter(|&n| !problem.offerings[n].gone).collect();
-        let spec = (problem.cluster.specs.len() + n) as u32;
+        let spec = SpecIx::from(problem.cluster.specs.len() + n);
         let why = offerings.into_iter().map(|offering| explain::why(sim, spec, offering)).collect();
         Some(Unplaced { spec, count: count.into(), why, remedy: None })
     };

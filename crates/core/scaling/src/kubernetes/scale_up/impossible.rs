@@ -2,15 +2,19 @@
 
 use super::probe::Probes;
 use crate::kubernetes::simulation::Simulation;
-use ostler_model::OfferingIx;
+use ostler_model::{OfferingIx, SpecIx};
 
 /// Does one of these pod sets exceed what the cluster could hold without any other pods, with every offering at its maximum? Whatever is
 /// unknown counts in favour of the request.
-pub(super) fn is_impossible(sim: &mut Simulation<'_>, probes: &mut Probes, pod_sets: &[(u32, u32)]) -> bool {
+pub(super) fn is_impossible(
+    sim: &mut Simulation<'_>,
+    probes: &mut Probes,
+    pod_sets: &[(SpecIx, u32)],
+) -> bool {
     pod_sets.iter().any(|&(spec, count)| most(sim, probes, spec).is_some_and(|most| most < i64::from(count)))
 }
 
-fn most(sim: &mut Simulation<'_>, probes: &mut Probes, spec: u32) -> Option<i64> {
+fn most(sim: &mut Simulation<'_>, probes: &mut Probes, spec: SpecIx) -> Option<i64> {
     sim.ledger.spec(spec).filter(|spec| spec.unjudged.is_none())?;
     let (problem, suits) = (sim.problem, probes.suits(sim, spec).clone());
     let fitting = |room: &[i64]| {

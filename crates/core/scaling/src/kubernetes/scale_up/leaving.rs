@@ -11,8 +11,8 @@ use crate::kubernetes::simulation::{Simulation, What};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::EndCause;
 use ostler_model::kube::Pod;
+use ostler_model::{EndCause, SpecIx};
 
 /// Chooses a node on which a pod fits.
 type Choice<'c> = dyn Fn(&Simulation<'_>, &Pod) -> Option<NodeIx> + 'c;
@@ -21,7 +21,7 @@ type Choice<'c> = dyn Fn(&Simulation<'_>, &Pod) -> Option<NodeIx> + 'c;
 #[derive(Debug, Default)]
 pub(super) struct Moved {
     /// By machine: spec and the node it goes to.
-    gone: BTreeMap<MachineIx, Vec<(u32, NodeIx)>>,
+    gone: BTreeMap<MachineIx, Vec<(SpecIx, NodeIx)>>,
     stays: Vec<MachineIx>,
 }
 
@@ -66,7 +66,7 @@ impl Moved {
             moved.gone.insert(machine, Vec::new());
             pods.extend(sim.movable(machine).map(|pod| (pod.whole(sim.problem), machine)));
         }
-        pods.sort_by_key(|(pod, _)| Reverse((sim.ledger.request(pod.spec), sim.rank[pod.spec as usize])));
+        pods.sort_by_key(|(pod, _)| Reverse((sim.ledger.request(pod.spec), sim.rank[pod.spec])));
         while !pods.is_empty() {
             let before = pods.len();
             for (pod, machine) in core::mem::take(&mut pods) {
@@ -87,7 +87,7 @@ impl Moved {
     }
 
     /// One machine after the other. Returns the specs of the pods that have no place.
-    fn in_turn(&mut self, sim: &mut Simulation<'_>, seats: &mut FreeSeats) -> Vec<u32> {
+    fn in_turn(&mut self, sim: &mut Simulation<'_>, seats: &mut FreeSeats) -> Vec<SpecIx> {
         let mut left = Vec::new();
         for machine in sim.order.clone() {
             if !sim.machine(machine).stage.is_leaving() {
@@ -98,7 +98,7 @@ impl Moved {
             // Gone to all that must lie evenly too: it soon will be.
             sim.ledger.remove_node(from);
             let mut pods: Vec<&Pod> = sim.movable(machine).map(|pod| pod.whole(sim.problem)).collect();
-            pods.sort_by_key(|pod| Reverse((sim.ledger.request(pod.spec), sim.rank[pod.spec as usize])));
+            pods.sort_by_key(|pod| Reverse((sim.ledger.request(pod.spec), sim.rank[pod.spec])));
             let mut moved = Vec::new();
             let mut without = Vec::new();
             for pod in pods {
@@ -217,7 +217,7 @@ fn as_planned(sim: &Simulation<'_>, pod: &Pod) -> Option<NodeIx> {
 
 /// A node that takes the pod, up before coming; the first by name. Those that are to go next come after the others.
 /// Of the machines that are coming, one with a seat for the pod comes first: the room of the others is meant for something else.
-fn find(sim: &Simulation<'_>, spec: u32, seats: &mut FreeSeats) -> Option<NodeIx> {
+fn find(sim: &Simulation<'_>, spec: SpecIx, seats: &mut FreeSeats) -> Option<NodeIx> {
     let order = sim.order.iter().copied();
     let of = |wanted: fn(&Machine) -> bool| {
         order.clone().filter(move |&machine| sim.takes[machine] && wanted(sim.machine(machine)))

@@ -6,7 +6,7 @@ use crate::binpack::Bits;
 use crate::kubernetes::simulation::{Checkpoint, Simulation};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use ostler_model::OfferingIx;
+use ostler_model::{OfferingIx, SpecIx};
 
 /// Could the scheduler leave one of these pods over on the machines that were opened from this one on, with no further machine
 /// to be had? It packs different pods less tightly than planned, and may lose room for one pod on each machine but the last.
@@ -14,7 +14,7 @@ pub(super) fn is_tight(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
     from: usize,
-    specs: &BTreeSet<u32>,
+    specs: &BTreeSet<SpecIx>,
 ) -> bool {
     let opened = &sim.opened[from..];
     if opened.len() < 2 || opened.iter().all(|one| sim.supply.left(one.offering) > 0) {

@@ -8,12 +8,12 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::kube::Pod;
-use ostler_model::{OfferingIx, PoolIx};
+use ostler_model::{OfferingIx, PoolIx, SpecIx};
 
 /// Equal pods that need a place.
 #[derive(Debug, Clone)]
 pub(in crate::kubernetes) struct PendingGroup {
-    pub(in crate::kubernetes) spec: u32,
+    pub(in crate::kubernetes) spec: SpecIx,
     /// Those that wait and are known, by place in the cluster's pods; the first `at` have their place.
     pods: Vec<u32>,
     at: usize,
@@ -28,7 +28,7 @@ pub(in crate::kubernetes) struct PendingGroup {
 }
 
 impl PendingGroup {
-    pub(in crate::kubernetes) const fn of_others(spec: u32, others: u64) -> Self {
+    pub(in crate::kubernetes) const fn of_others(spec: SpecIx, others: u64) -> Self {
         Self { spec, pods: Vec::new(), at: 0, others, brings: true, only: None, among: None }
     }
 
@@ -98,7 +98,7 @@ pub(in crate::kubernetes) fn waiting(problem: &Problem<'_>) -> Waiting {
 /// A pod that waits, and that we bring nodes for once it is old enough.
 fn is_ours(problem: &Problem<'_>, pod: &Pod) -> bool {
     let policy = problem.policy;
-    let spec = problem.cluster.specs.get(pod.spec as usize);
+    let spec = problem.cluster.spec(pod.spec);
     pod.ignored.is_none()
         && spec.is_some_and(|spec| !policy.is_expendable(spec) && policy.follows_scheduler(&spec.scheduler))
 }
@@ -119,7 +119,7 @@ impl Levels {
             waiting.ours.iter().copied().filter(|pod| !nominated.contains(pod)).collect();
         pods.sort_by(|&a, &b| {
             let (one, other) = (&cluster.pods[a as usize], &cluster.pods[b as usize]);
-            let key = |pod: &Pod| (sim.rank[pod.spec as usize], pod.created_at);
+            let key = |pod: &Pod| (sim.rank[pod.spec], pod.created_at);
             key(one).cmp(&key(other)).then_with(|| (&one.name, &one.uid).cmp(&(&other.name, &other.uid)))
         });
         for n in pods {
@@ -131,15 +131,15 @@ impl Levels {
     }
 
     /// So many more of this spec need a place.
-    pub(super) fn add(&mut self, sim: &Simulation<'_>, spec: u32, count: u64) {
+    pub(super) fn add(&mut self, sim: &Simulation<'_>, spec: SpecIx, count: u64) {
         self.group(sim, spec, true).others += count;
     }
 
-    fn group(&mut self, sim: &Simulation<'_>, spec: u32, brings: bool) -> &mut PendingGroup {
+    fn group(&mut self, sim: &Simulation<'_>, spec: SpecIx, brings: bool) -> &mut PendingGroup {
         let priority = sim.ledger.spec(spec).map_or(0, |spec| spec.priority);
         let level = self.0.entry(Reverse(priority)).or_default();
         level
-            .entry((sim.rank[spec as usize], brings))
+            .entry((sim.rank[spec], brings))
             .or_insert_with(|| PendingGroup { brings, ..PendingGroup::of_others(spec, 0) })
     }
 

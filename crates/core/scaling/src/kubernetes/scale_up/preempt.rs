@@ -7,6 +7,7 @@ use crate::kubernetes::simulation::Simulation;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
+use ostler_model::SpecIx;
 
 /// For each pod without a place, the node where the least important pods would have to leave. Those that
 /// leave are demand of their own priority, unless nobody brings nodes for them.
@@ -39,11 +40,11 @@ pub(super) fn lower(sim: &mut Simulation<'_>, pending: &mut [PendingGroup], leve
 fn least_priority(sim: &Simulation<'_>) -> Option<i32> {
     let cluster = sim.problem.cluster;
     let placed = cluster.pods.iter().filter(|pod| pod.node.is_some() && pod.is_movable());
-    placed.filter_map(|pod| cluster.specs.get(pod.spec as usize)).map(|spec| spec.priority).min()
+    placed.filter_map(|pod| cluster.spec(pod.spec)).map(|spec| spec.priority).min()
 }
 
 /// Specs of pods that belong to their node.
-fn of_nodes(sim: &Simulation<'_>) -> BTreeSet<u32> {
+fn of_nodes(sim: &Simulation<'_>) -> BTreeSet<SpecIx> {
     let cluster = sim.problem.cluster;
     let pods = cluster.pods.iter().filter(|pod| pod.is_of_node()).map(|pod| pod.spec);
     pods.chain(cluster.daemons.iter().map(|daemon| daemon.spec)).collect()
@@ -52,11 +53,11 @@ fn of_nodes(sim: &Simulation<'_>) -> BTreeSet<u32> {
 /// The node whose pods that have to leave are the least important, then the fewest.
 fn best(
     sim: &mut Simulation<'_>,
-    spec: u32,
+    spec: SpecIx,
     priority: i32,
-    of_nodes: &BTreeSet<u32>,
-) -> Option<(NodeIx, Vec<u32>)> {
-    let mut best: Option<((i32, usize), NodeIx, Vec<u32>)> = None;
+    of_nodes: &BTreeSet<SpecIx>,
+) -> Option<(NodeIx, Vec<SpecIx>)> {
+    let mut best: Option<((i32, usize), NodeIx, Vec<SpecIx>)> = None;
     for machine in sim.order.clone() {
         if !sim.takes[machine] || sim.machine(machine).stage.is_coming() {
             continue;
@@ -75,7 +76,7 @@ fn best(
     best.map(|(_, node, victims)| (node, victims))
 }
 
-fn priority_of(sim: &Simulation<'_>, spec: u32) -> i32 {
+fn priority_of(sim: &Simulation<'_>, spec: SpecIx) -> i32 {
     sim.ledger.spec(spec).map_or(0, |spec| spec.priority)
 }
 
@@ -83,19 +84,19 @@ fn priority_of(sim: &Simulation<'_>, spec: u32) -> i32 {
 /// important first.
 fn victims(
     sim: &mut Simulation<'_>,
-    spec: u32,
+    spec: SpecIx,
     priority: i32,
-    of_nodes: &BTreeSet<u32>,
+    of_nodes: &BTreeSet<SpecIx>,
     node: NodeIx,
-) -> Option<Vec<u32>> {
-    let lower = |&(other, terminating): &(u32, bool)| {
+) -> Option<Vec<SpecIx>> {
+    let lower = |&(other, terminating): &(SpecIx, bool)| {
         !terminating && !of_nodes.contains(&other) && priority_of(sim, other) < priority
     };
-    let mut lower: Vec<u32> = sim.ledger.pods_on(node).filter(lower).map(|(other, _)| other).collect();
+    let mut lower: Vec<SpecIx> = sim.ledger.pods_on(node).filter(lower).map(|(other, _)| other).collect();
     if lower.is_empty() {
         return None;
     }
-    lower.sort_by_key(|&other| (Reverse(priority_of(sim, other)), sim.rank[other as usize]));
+    lower.sort_by_key(|&other| (Reverse(priority_of(sim, other)), sim.rank[other]));
     let mut room = sim.ledger.free(node).to_vec();
     for &other in &lower {
         room.iter_mut().zip(sim.ledger.request(other)).for_each(|(room, ask)| *room += ask);

@@ -5,7 +5,7 @@ use super::pending::PendingGroup;
 use crate::binpack::{self, Batch, Kind};
 use crate::kubernetes::simulation::Simulation;
 use alloc::vec::Vec;
-use ostler_model::{LaunchCause, OfferingIx};
+use ostler_model::{LaunchCause, OfferingIx, SpecIx};
 
 pub(super) fn open(
     sim: &mut Simulation<'_>,
@@ -58,7 +58,7 @@ fn alternatives(batch: &Batch, kinds: &[Kind], merged: &[MergedGroup]) -> Vec<Of
 }
 
 /// The specs that the next machine of the batch gets, and how many of each.
-fn next_pods(batch: &Batch, merged: &[MergedGroup], pending: &[PendingGroup]) -> Vec<(u32, u64)> {
+fn next_pods(batch: &Batch, merged: &[MergedGroup], pending: &[PendingGroup]) -> Vec<(SpecIx, u64)> {
     let mut pods = Vec::new();
     for &(group, mut count) in &batch.holds {
         for member in merged[group].members.iter().map(|&n| &pending[n]) {

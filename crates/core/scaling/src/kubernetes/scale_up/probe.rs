@@ -7,7 +7,7 @@ use crate::kubernetes::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
-use ostler_model::OfferingIx;
+use ostler_model::{OfferingIx, SpecIx};
 
 /// What a new machine of each offering is like.
 pub(in crate::kubernetes) struct Probes {
@@ -20,14 +20,14 @@ pub(in crate::kubernetes) struct Probes {
     /// Offerings whose labels, taints and features suit a nature of pods.
     suits: BTreeMap<u32, Bits>,
     /// By spec.
-    holds: BTreeMap<u32, Bits>,
+    holds: BTreeMap<SpecIx, Bits>,
     /// By spec: the offerings whose new machine would take such a pod, whatever runs on other nodes.
-    pub(super) takes_alone: BTreeMap<u32, Bits>,
+    pub(super) takes_alone: BTreeMap<SpecIx, Bits>,
     none: Bits,
     /// Offerings that could launch a machine when the probes were made.
     open: Bits,
     /// By spec, once they are needed.
-    mixes: Option<BTreeMap<u32, Rc<Mix>>>,
+    mixes: Option<BTreeMap<SpecIx, Rc<Mix>>>,
 }
 
 impl Probes {
@@ -61,7 +61,7 @@ impl Probes {
     }
 
     /// The machines to buy for such a pod, if the scheduler mixes it with others.
-    pub(in crate::kubernetes) fn mix(&mut self, sim: &mut Simulation<'_>, spec: u32) -> Option<&Mix> {
+    pub(in crate::kubernetes) fn mix(&mut self, sim: &mut Simulation<'_>, spec: SpecIx) -> Option<&Mix> {
         if self.mixes.is_none() {
             self.mixes = Some(mix::of(sim, self, &self.open.clone()));
         }
@@ -69,13 +69,13 @@ impl Probes {
     }
 
     /// The offerings of its mix, or else all that suit it.
-    pub(in crate::kubernetes) fn preferred(&mut self, sim: &mut Simulation<'_>, spec: u32) -> Bits {
+    pub(in crate::kubernetes) fn preferred(&mut self, sim: &mut Simulation<'_>, spec: SpecIx) -> Bits {
         let offerings = self.mix(sim, spec).map(|mix| mix.offerings.clone());
         offerings.unwrap_or_else(|| self.suits(sim, spec).clone())
     }
 
     /// Offerings that suit this spec, and whose machines are large enough for it.
-    pub(in crate::kubernetes) fn holds(&mut self, sim: &mut Simulation<'_>, spec: u32) -> Bits {
+    pub(in crate::kubernetes) fn holds(&mut self, sim: &mut Simulation<'_>, spec: SpecIx) -> Bits {
         if let Some(known) = self.holds.get(&spec) {
             return known.clone();
         }
@@ -86,7 +86,7 @@ impl Probes {
     }
 
     /// Offerings that suit the nature of this spec, room or not.
-    pub(in crate::kubernetes) fn suits(&mut self, sim: &mut Simulation<'_>, spec: u32) -> &Bits {
+    pub(in crate::kubernetes) fn suits(&mut self, sim: &mut Simulation<'_>, spec: SpecIx) -> &Bits {
         if sim.ledger.spec(spec).is_none_or(|spec| spec.unjudged.is_some()) {
             return &self.none;
         }

@@ -5,10 +5,10 @@ use crate::kubernetes::problem::Remedy;
 use crate::kubernetes::simulation::Simulation;
 use alloc::vec::Vec;
 use ostler_model::kube::{PODS, PodSpec};
-use ostler_model::{OfferingIx, Quantity};
+use ostler_model::{OfferingIx, Quantity, SpecIx};
 
 /// `None` if no change is known to be enough.
-pub(super) fn smallest(sim: &mut Simulation<'_>, number: u32) -> Option<Remedy> {
+pub(super) fn smallest(sim: &mut Simulation<'_>, number: SpecIx) -> Option<Remedy> {
     let problem = sim.problem;
     // A group starts as a whole, so a node for one of its pods is not enough.
     let spec = sim.ledger.spec(number).filter(|spec| spec.group.is_none())?;
@@ -24,7 +24,7 @@ pub(super) fn smallest(sim: &mut Simulation<'_>, number: u32) -> Option<Remedy> 
     Some(Remedy { offering: problem.offerings[offering].id.clone(), obstacles })
 }
 
-fn obstacles(sim: &mut Simulation<'_>, spec: u32, offering: OfferingIx) -> Vec<Unfit> {
+fn obstacles(sim: &mut Simulation<'_>, spec: SpecIx, offering: OfferingIx) -> Vec<Unfit> {
     let option = &sim.problem.offerings[offering];
     let mark = sim.ledger.mark();
     let node = sim.ledger.add_node(&option.template);

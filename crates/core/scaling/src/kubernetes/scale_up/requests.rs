@@ -20,7 +20,7 @@ pub(super) fn serve(
     let cluster = sim.problem.cluster;
     let (mut kept, mut answers) = (Vec::new(), Vec::new());
     for (n, request) in cluster.requests.iter().enumerate() {
-        let sets = request.pod_sets.iter().filter(|(spec, _)| (*spec as usize) < cluster.specs.len());
+        let sets = request.pod_sets.iter().filter(|(spec, _)| spec.index() < cluster.specs.len());
         let groups = sets.map(|&(spec, count)| PendingGroup::of_others(spec, count.into())).collect();
         let (answer, room) =
             answer(sim, probes, seats, request.stage, Claim { source: Source::Request(n), groups });

@@ -10,6 +10,7 @@ use crate::kubernetes::simulation::{Simulation, What};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::borrow::{Borrow, BorrowMut};
+use ostler_model::SpecIx;
 use ostler_model::fingerprint;
 
 /// The seats that are not taken yet, by the hash of their pods.
@@ -27,14 +28,14 @@ impl FreeSeats {
                 .for_each(|&(key, count)| free.0.entry(key).or_default().push((node, count)));
         }
         if !waiting.spreads_keep_seats {
-            let specs = (0..sim.problem.cluster.specs.len() as u32).filter(|&spec| spreads(sim, spec));
+            let specs = SpecIx::all(sim.problem.cluster.specs.len()).filter(|&spec| spreads(sim, spec));
             specs.for_each(|spec| drop(free.0.remove(&key(sim, spec))));
         }
         free
     }
 
     /// Takes one seat that a pod of this spec still fits on, and returns its node.
-    pub(super) fn take_one(&mut self, sim: &Simulation<'_>, spec: u32) -> Option<NodeIx> {
+    pub(super) fn take_one(&mut self, sim: &Simulation<'_>, spec: SpecIx) -> Option<NodeIx> {
         let seats = self.0.get_mut(&key(sim, spec))?;
         let (node, count) = seats.iter_mut().find(|(node, _)| sim.ledger.fits(spec, *node))?;
         let node = *node;
@@ -89,7 +90,7 @@ pub(in crate::kubernetes) fn of_new_machines(sim: &Simulation<'_>) -> Vec<(Place
         (sim.machine(n).stage.is_coming() || is_awaited) && has_seats(sim, n)
     };
     let machines = sim.problem.each_machine().filter(is_new).filter_map(|n| sim.nodes[n]);
-    let daemons: BTreeSet<u32> = sim.problem.cluster.daemons.iter().map(|daemon| daemon.spec).collect();
+    let daemons: BTreeSet<SpecIx> = sim.problem.cluster.daemons.iter().map(|daemon| daemon.spec).collect();
     let mut keys = BTreeMap::new();
     let seats = |node: NodeIx| {
         let mut counts: BTreeMap<u64, u32> = BTreeMap::new();
@@ -113,7 +114,7 @@ fn has_seats(sim: &Simulation<'_>, machine: MachineIx) -> bool {
 }
 
 /// Pods that differ only in their labels share their seats, unless others look at those.
-fn key(sim: &Simulation<'_>, spec: u32) -> u64 {
+fn key(sim: &Simulation<'_>, spec: SpecIx) -> u64 {
     match sim.ledger.spec(spec) {
         Some(one) if sim.is_plain(spec) => {
             fingerprint(&(&one.requests, &one.node_selector, &one.node_affinity, &one.tolerations))

@@ -8,16 +8,17 @@ use crate::kubernetes::scale_down::keep::{Facts, Sizes};
 use crate::kubernetes::simulation::Simulation;
 use crate::kubernetes::worth::Worth;
 use alloc::collections::BTreeSet;
+use ostler_model::SpecIx;
 
 /// The machines that only their pods keep, and that waste more than a spare node for each of these places would cost.
 /// A place is a spec and a count.
 pub(super) fn dearer_machines(
     sim: &mut Simulation<'_>,
     probes: &mut Probes,
-    places: impl Iterator<Item = (u32, u64)>,
+    places: impl Iterator<Item = (SpecIx, u64)>,
 ) -> BTreeSet<MachineIx> {
     let problem = sim.problem;
-    let cost = |(spec, count): (u32, u64)| {
+    let cost = |(spec, count): (SpecIx, u64)| {
         let prices = probes.holds(sim, spec).iter().map(|offering| problem.offerings[offering].price.0).min();
         prices.unwrap_or(0).saturating_mul(count)
     };

@@ -43,7 +43,7 @@ pub(crate) fn text(world: &World, decision: &Decision) -> String {
         writeln!(out, "{count} pods to {place}").unwrap();
     }
     for unplaced in &decision.unplaced {
-        let app = &world.cluster.specs[unplaced.spec as usize].labels["app"];
+        let app = &world.cluster.specs[unplaced.spec].labels["app"];
         writeln!(out, "no place for {} of {app}", unplaced.count).unwrap();
         for (pool, why) in &unplaced.why {
             writeln!(out, "  {pool}: {}", word(why)).unwrap();

@@ -2,7 +2,7 @@
 
 use super::apply::{apply, why_not};
 use super::world::{NOW, World};
-use ostler_model::{EndCause, LaunchCause, NodeId};
+use ostler_model::{EndCause, LaunchCause, NodeId, SpecIx};
 use ostler_scaling::fleet::{MachineIx, Stage};
 use ostler_scaling::kubernetes::decide;
 use ostler_scaling::kubernetes::problem::{Decision, Machine, OfferingOption, Place};
@@ -89,7 +89,7 @@ fn places_fit(world: &World, decision: &Decision) {
     }
     let (late, early) = (apply(world, decision), apply(world, &only_up(world, decision)));
     // Where lower pods have to leave first, the judge says so too; these are looked at by their own tests.
-    let priority = |pod: usize| world.cluster.specs[world.cluster.pods[pod].spec as usize].priority;
+    let priority = |pod: usize| world.cluster.specs[world.cluster.pods[pod].spec.index()].priority;
     let bound = (0..world.cluster.pods.len()).filter(|&pod| world.cluster.pods[pod].node.is_some());
     let lowest = bound.map(priority).min().unwrap_or(i32::MAX);
     if decision.placed.iter().any(|&(pod, _)| priority(pod) > lowest) {
@@ -127,7 +127,7 @@ fn nothing_that_fits_is_left(world: &World, decision: &Decision) {
     decision.launches.iter().for_each(|launch| counts[launch.offering] += launch.count);
     let mut ledger = Ledger::new(&next.cluster, &next.policy);
     for left in &decision.unplaced {
-        let app = &world.cluster.specs[left.spec as usize].labels["app"];
+        let app = &world.cluster.specs[left.spec].labels["app"];
         for machine in next.machines.iter().filter(|machine| machine.stage == Stage::Up) {
             let at = machine.node.expect("what is up has a node");
             let node = ledger.node(next.cluster.nodes[at].id.as_str()).expect("the node is there");
@@ -249,11 +249,12 @@ fn order_does_not_matter(world: &World, decision: &Decision) {
     expected.kept.sort();
     expected.placed.sort_unstable();
     expected.moved.sort_unstable();
-    let specs = world.cluster.specs.len() as u32;
+    let specs = world.cluster.specs.len();
+    let turn = |spec: &mut SpecIx| *spec = SpecIx::from(specs - 1 - spec.index());
     let mut found = other;
-    found.unplaced.iter_mut().for_each(|one| one.spec = specs - 1 - one.spec);
+    found.unplaced.iter_mut().for_each(|one| turn(&mut one.spec));
     // The specs of headroom follow those of the cluster.
-    found.proof.iter_mut().filter(|(spec, _)| *spec < specs).for_each(|(spec, _)| *spec = specs - 1 - *spec);
+    found.proof.iter_mut().filter(|(spec, _)| spec.index() < specs).for_each(|(spec, _)| turn(spec));
     assert_eq!(found, expected);
 }
 
@@ -268,9 +269,9 @@ fn turn(world: &World) -> World {
     for machine in &mut turned.machines {
         machine.node = machine.node.map(|node| nodes - 1 - node);
     }
-    let specs = turned.cluster.specs.len() as u32;
+    let specs = turned.cluster.specs.len();
     turned.cluster.specs.reverse();
-    let turn = |spec: &mut u32| *spec = specs - 1 - *spec;
+    let turn = |spec: &mut SpecIx| *spec = SpecIx::from(specs - 1 - spec.index());
     turned.cluster.pods.iter_mut().for_each(|pod| turn(&mut pod.spec));
     turned.cluster.daemons.iter_mut().for_each(|daemon| turn(&mut daemon.spec));
     turned

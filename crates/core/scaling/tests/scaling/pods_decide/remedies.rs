@@ -1,6 +1,7 @@
 //! A pending pod gets a node once the obstacles of its remedy are gone, and a node that stays says why its pod cannot move.
 
 use super::world::World;
+use ostler_model::SpecIx;
 use ostler_model::kube::{Field, PodSpec, Toleration, VolumeNeed};
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::kubernetes::decide;
@@ -51,11 +52,11 @@ fn world(seed: u64) -> World {
     lines.push(format!("pods 1 web cpu={cpu} mem={memory}{}", some_of(dice, &wishes)));
 
     let mut world = World::of(&lines.join("\n"));
-    let mut spec = world.cluster.specs[world.cluster.pods.last().unwrap().spec as usize].clone();
+    let mut spec = world.cluster.specs[world.cluster.pods.last().unwrap().spec.index()].clone();
     if dice.below(8) == 0 {
         spec.volumes.push(VolumeNeed::Missing { what: "claim data".into() });
     }
-    world.cluster.pods.last_mut().unwrap().spec = world.cluster.specs.len() as u32;
+    world.cluster.pods.last_mut().unwrap().spec = SpecIx::from(world.cluster.specs.len());
     world.cluster.specs.push(spec);
     world
 }

@@ -15,7 +15,7 @@ use ostler_model::kube::{
     Budget, Cluster, Daemon, DrainBudget, DrainReason, Eviction, Expander, HOSTNAME, Headroom, KubePolicy,
     Owner, Pod, PoolHeadroom, ProvisioningRequest, Share, WhilePending,
 };
-use ostler_model::{ChangeIx, Millis, Pool, PoolKind, Price, Timestamp};
+use ostler_model::{ChangeIx, Millis, Pool, PoolKind, Price, SpecIx, Timestamp};
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::kubernetes::problem::{Keep, Machine, OfferingOption, Problem, Turn, WORK};
 use std::collections::BTreeSet;
@@ -152,13 +152,13 @@ impl World {
         self.machines.push(machine);
     }
 
-    fn spec(&mut self, app: &str, words: &Words<'_>) -> u32 {
+    fn spec(&mut self, app: &str, words: &Words<'_>) -> SpecIx {
         let spec = spec(app, words);
         let known = self.cluster.specs.iter().position(|other| *other == spec);
-        known.unwrap_or_else(|| {
+        SpecIx::from(known.unwrap_or_else(|| {
             self.cluster.specs.push(spec);
             self.cluster.specs.len() - 1
-        }) as u32
+        }))
     }
 
     fn pods(&mut self, count: u32, app: &str, words: &Words<'_>) {

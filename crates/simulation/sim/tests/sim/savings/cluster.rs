@@ -5,7 +5,7 @@ use ostler_kube_sim::random::Random;
 use ostler_model::kube::{
     self, ARCH, CAPACITY_TYPE, Daemon, INSTANCE_TYPE, KubeNode, NODE_POOL, Owner, Pod, PodSpec, ZONE,
 };
-use ostler_model::{Labels, Millis, Offering, Pool, Price, Quantity, Timestamp, WorkloadState};
+use ostler_model::{Labels, Millis, Offering, Pool, Price, Quantity, SpecIx, Timestamp, WorkloadState};
 use ostler_sim::kube::App;
 use ostler_sim::recorded::{History, Reading};
 use ostler_wire::changes::{Differ, Kind};
@@ -127,7 +127,7 @@ impl Cluster {
         let mut cluster = kube::Cluster::default();
         let tolerations = vec![kube::Toleration { key: None, value: None, effect: None, compare: None }];
         cluster.specs.push(PodSpec { tolerations, ..App::new("agent", 0, 0, 0).spec });
-        cluster.daemons.push(Daemon { name: "default/agent".into(), spec: 0 });
+        cluster.daemons.push(Daemon { name: "default/agent".into(), spec: SpecIx(0) });
 
         let mut pods = Vec::from_iter(self.pods.iter().filter_map(|pod| pod.at(second)));
         for (n, node) in self.nodes.iter().enumerate().filter_map(|(n, node)| Some((n, node.at(second)?))) {
@@ -135,7 +135,7 @@ impl Cluster {
             pods.extend([pod("DaemonSet", "agent", n, Some(n), 900), pod("Node", "proxy", n, Some(n), 100)]);
         }
         for (pod, spec) in pods {
-            cluster.pods.push(Pod { spec: cluster.specs.len() as u32, ..pod });
+            cluster.pods.push(Pod { spec: SpecIx::from(cluster.specs.len()), ..pod });
             cluster.specs.push(spec);
         }
         cluster
@@ -151,7 +151,7 @@ fn pod(kind: &str, app: &str, number: usize, node: Option<usize>, millicores: i6
     let pod = Pod {
         name: uid.clone(),
         uid,
-        spec: 0,
+        spec: SpecIx(0),
         node: node.map(|node| name(node).as_str().into()),
         nominated: None,
         created_at: START,

@@ -6,6 +6,7 @@ use crate::kubernetes::problem::Keep;
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use ostler_model::SpecIx;
 use ostler_model::kube::{EvictionBlocker, Pod, PodSpec};
 
 /// The PodDisruptionBudgets that cover each spec, by their place in the cluster.
@@ -26,8 +27,8 @@ impl Budgets {
         Self(cluster.specs.iter().map(covering).collect())
     }
 
-    pub(in crate::kubernetes) fn covering(&self, spec: u32) -> &[usize] {
-        self.0.get(spec as usize).map_or(&[], Vec::as_slice)
+    pub(in crate::kubernetes) fn covering(&self, spec: SpecIx) -> &[usize] {
+        self.0.get(spec.index()).map_or(&[], Vec::as_slice)
     }
 }
 
@@ -62,7 +63,7 @@ fn blockers<'f>(facts: &'f Facts<'_, '_>, machine: MachineIx) -> impl Iterator<I
     let (problem, cluster) = (facts.sim.problem, facts.sim.problem.cluster);
     facts.sim.foreign(machine).filter_map(move |bound| {
         let pod = bound.whole(problem);
-        if let Some(what) = cluster.specs.get(bound.spec as usize).and_then(|spec| spec.unjudged.clone()) {
+        if let Some(what) = cluster.spec(bound.spec).and_then(|spec| spec.unjudged.clone()) {
             return Some((pod, Keep::CannotJudge { what }));
         }
         let by = bound.blocker.or_else(|| match *facts.budgets.covering(bound.spec) {

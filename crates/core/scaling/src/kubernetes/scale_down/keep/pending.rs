@@ -7,6 +7,7 @@ use crate::kubernetes::problem::{Keep, Place};
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use ostler_model::SpecIx;
 use ostler_model::kube::Pod;
 
 /// Kinds of pods that are looked at; with more of them waiting there is little to remove.
@@ -33,7 +34,7 @@ pub(in crate::kubernetes) fn useful(
 ) -> BTreeMap<MachineIx, Keep> {
     let pods = &sim.problem.cluster.pods;
     // The youngest of each kind holds the longest.
-    let mut kinds: BTreeMap<u32, &Pod> = BTreeMap::new();
+    let mut kinds: BTreeMap<SpecIx, &Pod> = BTreeMap::new();
     for (pod, _) in placed {
         let pod = &pods[*pod];
         let known = kinds.entry(pod.spec).or_insert(pod);
@@ -41,8 +42,8 @@ pub(in crate::kubernetes) fn useful(
             *known = pod;
         }
     }
-    let mut kinds: Vec<(u32, &Pod)> = kinds.into_iter().collect();
-    kinds.sort_by_key(|(spec, _)| sim.rank[*spec as usize]);
+    let mut kinds: Vec<(SpecIx, &Pod)> = kinds.into_iter().collect();
+    kinds.sort_by_key(|(spec, _)| sim.rank[*spec]);
     kinds.truncate(KINDS);
     let holds = |machine: MachineIx| {
         let node = sim.nodes[machine].filter(|_| sim.takes[machine])?;

@@ -15,7 +15,7 @@ use crate::kubernetes::scheduler::predict::score::Score;
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use ostler_model::{LaunchCause, Millis, OfferingIx, Price};
+use ostler_model::{LaunchCause, Millis, OfferingIx, Price, SpecIx};
 
 /// A replacement, and how it was found.
 #[derive(Clone)]
@@ -39,7 +39,7 @@ pub(super) struct SearchOptions {
     /// The old machines go first, and leave their room under the limits to the new ones.
     pub(super) drain_first: bool,
     /// So many pending pods of this spec must get a place too.
-    pub(super) pending: Option<(u32, usize)>,
+    pub(super) pending: Option<(SpecIx, usize)>,
     pub(super) search: Option<Millis>,
 }
 
@@ -154,7 +154,7 @@ impl Finder<'_> {
         sim: &mut Simulation<'_>,
         replacement: &Replacement,
         old: MachineIx,
-        spec: u32,
+        spec: SpecIx,
         budget: Price,
     ) -> Option<Replacement> {
         let (offerings, site) = (&sim.problem.offerings, self.probes.topology[sim.machine(old).offering?]);

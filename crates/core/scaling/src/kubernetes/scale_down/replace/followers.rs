@@ -17,7 +17,7 @@ use crate::kubernetes::scale_up::{Grown, has_room};
 use crate::kubernetes::simulation::Simulation;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::EndCause;
+use ostler_model::{EndCause, SpecIx};
 
 /// So many of the leaders' machines are tried on their own.
 const LEADERS_MAX: usize = 8;
@@ -109,7 +109,7 @@ impl Search<'_, '_> {
     }
 
     /// The machines that have a leader of such a pod, no room for it, and no reason to stay.
-    fn too_full_for(&mut self, spec: u32, sizes: &Sizes) -> Vec<MachineIx> {
+    fn too_full_for(&mut self, spec: SpecIx, sizes: &Sizes) -> Vec<MachineIx> {
         let sim = &*self.sim;
         let is_too_full = |&machine: &MachineIx| {
             let lacks_room = |node| !has_room(sim.ledger.request(spec), sim.ledger.free(node));
@@ -132,7 +132,7 @@ impl Search<'_, '_> {
     }
 
     /// One machine of each offering that could take such a pod, in the place of this one.
-    fn swaps(&mut self, machine: MachineIx, spec: u32) -> Vec<Replacement> {
+    fn swaps(&mut self, machine: MachineIx, spec: SpecIx) -> Vec<Replacement> {
         let options = same_priority(self.sim, &[machine]);
         let offerings = self.finder.probes.holds(self.sim, spec);
         let swap = |offering| Replacement {

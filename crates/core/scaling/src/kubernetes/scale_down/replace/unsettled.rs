@@ -9,7 +9,7 @@ use crate::kubernetes::scale_down::verdict::Verdict;
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use ostler_model::{ChangeIx, EndCause, OfferingIx};
+use ostler_model::{ChangeIx, EndCause, OfferingIx, SpecIx};
 
 #[derive(Default)]
 pub(in crate::kubernetes::scale_down) struct Unsettled {
@@ -46,7 +46,7 @@ impl Unsettled {
 /// That can take hours, in which nothing moves.
 fn only_waits_for_pods_to_stop(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     let problem = sim.problem;
-    let spec = |pod: BoundPod| &problem.cluster.specs[pod.spec as usize];
+    let spec = |pod: BoundPod| &problem.cluster.specs[pod.spec];
     let is_held_up = |pod: BoundPod| {
         let mut others = sim.pods[machine].iter().copied();
         others.any(|other| {
@@ -68,7 +68,7 @@ impl Search<'_, '_> {
         let waits_for_moves = is_part_of_a_change || !self.renews_in_parallel(machine, cause);
         let moving = self.unsettled.moving.iter().filter(|_| waits_for_moves);
 
-        let specs: Vec<u32> = self.sim.specs_on(machine).collect();
+        let specs: Vec<SpecIx> = self.sim.specs_on(machine).collect();
         self.unsettled.changing.iter().chain(moving).any(|&offering| {
             record.offering == Some(offering)
                 || specs.iter().any(|&spec| self.finder.probes.suits(self.sim, spec).has(offering))

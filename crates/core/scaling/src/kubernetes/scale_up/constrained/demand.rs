@@ -11,7 +11,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::kube::{Expander, HOSTNAME};
-use ostler_model::{LaunchCause, OfferingIx};
+use ostler_model::{LaunchCause, OfferingIx, SpecIx};
 
 /// A lower tier is used up before the next: sound pools first, then by priority.
 pub(super) type Tier = (bool, Reverse<i32>);
@@ -26,7 +26,7 @@ pub(super) struct Site {
 
 /// Equal pods. It has the same place as its [`PendingGroup`].
 pub(super) struct App {
-    pub(super) spec: u32,
+    pub(super) spec: SpecIx,
     pub(super) count: u64,
     /// The offerings whose new machine would take one.
     pub(super) offerings: Bits,
@@ -192,7 +192,7 @@ impl Demand {
             let priority = sim.ledger.spec(app.spec).map_or(0, |spec| spec.priority);
             let sites = self.sites.iter().filter_map(|site| site.cheapest_for(app));
             let choice = (!app.is_spread_over_hosts(), sites.count(), app.is_plain, app.offerings.len());
-            (Reverse(priority), choice, Reverse(sim.ledger.request(app.spec)), sim.rank[app.spec as usize])
+            (Reverse(priority), choice, Reverse(sim.ledger.request(app.spec)), sim.rank[app.spec])
         });
         order
     }

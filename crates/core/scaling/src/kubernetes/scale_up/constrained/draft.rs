@@ -9,7 +9,7 @@ use crate::kubernetes::scheduler::ledger::{Mark, NodeIx};
 use crate::kubernetes::simulation::Simulation;
 use crate::supply::Supply;
 use alloc::vec::Vec;
-use ostler_model::{LaunchCause, OfferingIx};
+use ostler_model::{LaunchCause, OfferingIx, SpecIx};
 
 #[derive(Clone)]
 pub(super) struct Planned {
@@ -199,7 +199,7 @@ impl<'d> Draft<'d> {
     }
 
     /// Among offerings of one price, the preferences of the pods choose, and then the balance of the pools.
-    fn best_size(&mut self, sim: &Simulation<'_>, at: usize, pods: &[(u32, u64)], sizes: &[u64]) -> usize {
+    fn best_size(&mut self, sim: &Simulation<'_>, at: usize, pods: &[(SpecIx, u64)], sizes: &[u64]) -> usize {
         let node = &self.nodes[at];
         let own = self.offering_of(node);
         let Demand { cost, free, sites, .. } = self.demand;
@@ -251,7 +251,7 @@ impl Plan {
         sim: &mut Simulation<'_>,
         pending: &mut [PendingGroup],
         cause: LaunchCause,
-    ) -> Vec<(u32, NodeIx)> {
+    ) -> Vec<(SpecIx, NodeIx)> {
         let opened: Vec<NodeIx> = self.nodes.iter().map(|&(offering, _)| sim.open(offering, cause)).collect();
         let real = |node: NodeIx| {
             self.nodes.binary_search_by_key(&node, |(_, planned)| planned.node).map_or(node, |at| opened[at])

@@ -4,10 +4,10 @@ use super::{No, node_affinity, taints};
 use crate::decision::Unfit;
 use crate::kubernetes::scheduler::ledger::{Ledger, NodeIx, unit_of};
 use alloc::string::{String, ToString};
-use ostler_model::Quantity;
 use ostler_model::kube::{PodSpec, VolumeNeed};
+use ostler_model::{Quantity, SpecIx};
 
-pub(super) fn unfit(ledger: &Ledger<'_>, number: u32, node: NodeIx, no: No) -> Unfit {
+pub(super) fn unfit(ledger: &Ledger<'_>, number: SpecIx, node: NodeIx, no: No) -> Unfit {
     let Some(spec) = ledger.spec(number) else {
         return Unfit::CannotJudge { what: "a pod whose spec is not known".into() };
     };
@@ -48,7 +48,7 @@ fn taint(ledger: &Ledger<'_>, spec: &PodSpec, node: NodeIx) -> String {
     taint.map(ToString::to_string).unwrap_or_default()
 }
 
-fn resource(ledger: &Ledger<'_>, number: u32, node: NodeIx, column: usize) -> Unfit {
+fn resource(ledger: &Ledger<'_>, number: SpecIx, node: NodeIx, column: usize) -> Unfit {
     let [asked, has] = [ledger.request(number), ledger.capacity(node)].map(|row| amount(ledger, row, column));
     if asked > has {
         return Unfit::TooLarge { resource: name(ledger, column).into(), asked, has, declared: None };
@@ -56,7 +56,7 @@ fn resource(ledger: &Ledger<'_>, number: u32, node: NodeIx, column: usize) -> Un
     no_room(ledger, number, node, column)
 }
 
-pub(super) fn no_room(ledger: &Ledger<'_>, number: u32, node: NodeIx, column: usize) -> Unfit {
+pub(super) fn no_room(ledger: &Ledger<'_>, number: SpecIx, node: NodeIx, column: usize) -> Unfit {
     let [asked, free] = [ledger.request(number), ledger.free(node)].map(|row| amount(ledger, row, column));
     Unfit::NoRoom { resource: name(ledger, column).into(), asked, free }
 }

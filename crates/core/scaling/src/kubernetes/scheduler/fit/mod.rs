@@ -19,6 +19,7 @@ pub(in crate::kubernetes) use spread::Domains;
 use super::ledger::{Kind, Ledger, Node, NodeIx};
 use crate::decision::Unfit;
 use crate::kubernetes::problem::Elsewhere;
+use ostler_model::SpecIx;
 use ostler_model::kube::{Filter, PodSpec};
 
 /// What one judgement looks at.
@@ -26,7 +27,7 @@ use ostler_model::kube::{Filter, PodSpec};
 struct Question<'q, 'a> {
     ledger: &'q Ledger<'a>,
     spec: &'a PodSpec,
-    number: u32,
+    number: SpecIx,
     kind: &'q Kind,
     node: &'q Node<'a>,
     at: NodeIx,
@@ -63,36 +64,36 @@ type Verdict = Result<(), No>;
 impl<'a> Ledger<'a> {
     /// Does such a pod fit on the node, and if not, why? The first filter of the scheduler that says no, in the order
     /// of its profile. Costs what the pod's terms cost; allocates only to say why not.
-    pub fn fit(&self, spec: u32, node: NodeIx) -> Result<(), Unfit> {
+    pub fn fit(&self, spec: SpecIx, node: NodeIx) -> Result<(), Unfit> {
         self.judge(spec, node).map_err(|no| explain::unfit(self, spec, node, no))
     }
 
     /// [`Self::fit`] without the reason; allocates nothing.
-    pub fn fits(&self, spec: u32, node: NodeIx) -> bool {
+    pub fn fits(&self, spec: SpecIx, node: NodeIx) -> bool {
         self.judge(spec, node).is_ok()
     }
 
     /// Whether no pod that such a pod [avoids](PodSpec::avoids) is near the node.
-    pub(in crate::kubernetes) fn is_clear_of_avoided(&self, spec: u32, node: NodeIx) -> bool {
+    pub(in crate::kubernetes) fn is_clear_of_avoided(&self, spec: SpecIx, node: NodeIx) -> bool {
         !self.on(Filter::InterPodAffinity)
             || self.question(spec, node).is_ok_and(|question| affinity::avoided(&question).is_ok())
     }
 
     /// Whether such a pod would fit if it had come before the pods that it [avoids](PodSpec::avoids).
-    pub(in crate::kubernetes) fn fits_beside_avoided(&self, spec: u32, node: NodeIx) -> bool {
+    pub(in crate::kubernetes) fn fits_beside_avoided(&self, spec: SpecIx, node: NodeIx) -> bool {
         self.question(spec, node)
             .is_ok_and(|question| Question { with_avoids: false, ..question }.judge().is_ok())
     }
 
     /// Would such a pod fit, if neither spreads nor affinities counted?
-    pub(in crate::kubernetes) fn fits_alone(&self, spec: u32, node: NodeIx) -> bool {
+    pub(in crate::kubernetes) fn fits_alone(&self, spec: SpecIx, node: NodeIx) -> bool {
         matches!(self.judge(spec, node), Ok(()) | Err(No::Spread(_) | No::Affinity(_) | No::AntiAffinity(_)))
     }
 
     /// Do the other pods allow such a pod here? This does not depend on the node's type.
     pub(in crate::kubernetes) fn fits_beside_others(
         &self,
-        spec: u32,
+        spec: SpecIx,
         node: NodeIx,
         assumed: &[Domains],
     ) -> bool {
@@ -105,7 +106,11 @@ impl<'a> Ledger<'a> {
     }
 
     /// Why such a pod is refused by a node that suits it and has room.
-    pub(in crate::kubernetes) fn why_not_beside_others(&self, spec: u32, node: NodeIx) -> Option<Elsewhere> {
+    pub(in crate::kubernetes) fn why_not_beside_others(
+        &self,
+        spec: SpecIx,
+        node: NodeIx,
+    ) -> Option<Elsewhere> {
         Some(match self.judge(spec, node).err()? {
             No::Spread(_) => Elsewhere::Spread,
             No::Affinity(_) | No::AntiAffinity(_) => Elsewhere::Affinity,
@@ -119,7 +124,7 @@ impl<'a> Ledger<'a> {
     }
 
     /// Would a pod that is on the node be let in again, now that all others are where they are?
-    pub(in crate::kubernetes) fn still_fits(&mut self, spec: u32, node: NodeIx) -> bool {
+    pub(in crate::kubernetes) fn still_fits(&mut self, spec: SpecIx, node: NodeIx) -> bool {
         let mark = self.mark();
         let fits = self.unplace(spec, node) && self.fits(spec, node);
         self.back_to(mark);
@@ -128,7 +133,7 @@ impl<'a> Ledger<'a> {
 
     /// Do the node's labels, taints, cordon and features allow such a pod, whatever runs on it? Answers are kept for
     /// each kind of pod and class of nodes.
-    pub fn static_fit(&self, spec: u32, node: NodeIx) -> bool {
+    pub fn static_fit(&self, spec: SpecIx, node: NodeIx) -> bool {
         self.question(spec, node).is_ok_and(|question| {
             question.spec.unjudged.is_none()
                 && question.first_statics().is_ok()
@@ -136,7 +141,7 @@ impl<'a> Ledger<'a> {
         })
     }
 
-    fn question(&self, number: u32, at: NodeIx) -> Result<Question<'_, 'a>, No> {
+    fn question(&self, number: SpecIx, at: NodeIx) -> Result<Question<'_, 'a>, No> {
         self.checks.set(self.checks.get() + 1);
         let (Some(spec), Some(kind)) = (self.spec(number), self.kind(number)) else {
             return Err(No::UnknownSpec);
@@ -145,7 +150,7 @@ impl<'a> Ledger<'a> {
         Ok(Question { ledger: self, spec, number, kind, node, at, with_nominated: false, with_avoids: true })
     }
 
-    fn judge(&self, spec: u32, node: NodeIx) -> Verdict {
+    fn judge(&self, spec: SpecIx, node: NodeIx) -> Verdict {
         self.question(spec, node)?.judge()
     }
 }
@@ -216,7 +221,7 @@ impl<'q> Question<'q, '_> {
     }
 
     /// Kinds of pods to be taken as placed here.
-    fn nominated(&self) -> impl Iterator<Item = (u32, &'q Kind)> + use<'q, '_> {
+    fn nominated(&self) -> impl Iterator<Item = (SpecIx, &'q Kind)> + use<'q, '_> {
         let ledger = self.ledger;
         let list = if self.with_nominated { ledger.nominations() } else { &[] };
         let (at, priority) = (self.at, self.spec.priority);

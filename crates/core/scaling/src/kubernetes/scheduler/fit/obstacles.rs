@@ -5,6 +5,7 @@ use crate::decision::Unfit;
 use crate::kubernetes::scheduler::ledger::{Ledger, NodeIx};
 use alloc::string::ToString;
 use alloc::vec::Vec;
+use ostler_model::SpecIx;
 use ostler_model::kube::{Filter, VolumeNeed};
 
 /// The filters of which only the first complaint is listed.
@@ -19,7 +20,7 @@ const CHECKS: [(Filter, Check); 5] = [
 
 impl Ledger<'_> {
     /// It is empty if the pod fits. A resource that is short is always a [`Unfit::NoRoom`].
-    pub(in crate::kubernetes) fn obstacles(&self, spec: u32, node: NodeIx) -> Vec<Unfit> {
+    pub(in crate::kubernetes) fn obstacles(&self, spec: SpecIx, node: NodeIx) -> Vec<Unfit> {
         let describe = |no| explain::unfit(self, spec, node, no);
         let question = match self.question(spec, node) {
             Ok(question) => question,

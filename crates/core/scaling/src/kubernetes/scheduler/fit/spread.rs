@@ -2,6 +2,7 @@
 
 use super::{No, Question, Verdict};
 use crate::kubernetes::scheduler::ledger::NO_VALUE;
+use ostler_model::SpecIx;
 use ostler_model::kube::Spread;
 
 /// What is assumed of the domains of one rule while it is not known yet which nodes there will be.
@@ -54,8 +55,9 @@ fn holds(
 fn nominated_like(question: &Question<'_, '_>, rule: &Spread, group: u32) -> u32 {
     // A selector that holds for everything counts no pod that is there, but does count one that is added.
     let all = rule.selector.as_ref().is_some_and(|one| one.labels.is_empty() && one.requirements.is_empty());
-    let same_namespace =
-        |spec: u32| question.ledger.spec(spec).is_some_and(|spec| spec.namespace == question.spec.namespace);
+    let same_namespace = |spec: SpecIx| {
+        question.ledger.spec(spec).is_some_and(|spec| spec.namespace == question.spec.namespace)
+    };
     let like = question
         .nominated()
         .filter(|(spec, kind)| kind.in_spreads.binary_search(&group).is_ok() || all && same_namespace(*spec));

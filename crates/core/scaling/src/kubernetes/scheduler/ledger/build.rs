@@ -77,7 +77,7 @@ impl Ledger<'_> {
     fn seat_pods(&mut self) {
         let cluster = self.cluster;
         for (ix, pod) in (0..).zip(&cluster.pods) {
-            if self.kinds.len() <= pod.spec as usize {
+            if self.kinds.len() <= pod.spec.index() {
                 continue;
             }
             if let Some(node) = self.home(ix) {

@@ -5,8 +5,8 @@ use super::{counts, scope};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_model::Labels;
 use ostler_model::kube::{AffinityTerm, HostPort, LabelOperator, LabelSelector, PodSpec, Spread, VolumeNeed};
+use ostler_model::{Labels, SpecIx};
 
 /// One spec.
 #[derive(Debug, Default)]
@@ -211,26 +211,26 @@ impl<'a> Found<'a> {
                 continue;
             }
             for spec in index.candidates(selector) {
-                let one = specs[spec as usize];
+                let one = specs[spec];
                 if *one.namespace == *namespace && selector.matches(&one.labels) {
-                    self.kinds[spec as usize].in_spreads.push(group);
+                    self.kinds[spec].in_spreads.push(group);
                 }
             }
         }
         for (terms, &group) in &self.affinity_of {
             let Some(first) = terms.first().and_then(|term| term.selector.as_ref()) else { continue };
             for spec in index.candidates(first) {
-                let one = specs[spec as usize];
+                let one = specs[spec];
                 if terms.iter().all(|term| means(term, one, namespaces)) {
-                    self.kinds[spec as usize].in_affinities.push(group);
+                    self.kinds[spec].in_affinities.push(group);
                 }
             }
         }
         for (term, &group) in &self.anti_of {
             let Some(selector) = &term.selector else { continue };
             for spec in index.candidates(selector) {
-                if means(term, specs[spec as usize], namespaces) {
-                    self.kinds[spec as usize].in_antis.push(group);
+                if means(term, specs[spec], namespaces) {
+                    self.kinds[spec].in_antis.push(group);
                 }
             }
         }
@@ -257,37 +257,37 @@ fn means(term: &AffinityTerm, spec: &PodSpec, namespaces: &BTreeMap<Arc<str>, La
 
 /// Specs by label, for those labels that selectors begin with.
 struct Index<'s> {
-    by_label: BTreeMap<(&'s str, &'s str), Vec<u32>>,
-    all: u32,
+    by_label: BTreeMap<(&'s str, &'s str), Vec<SpecIx>>,
+    spec_count: usize,
 }
 
 impl<'s> Index<'s> {
     fn of<'x>(specs: &[&'s PodSpec], selectors: impl Iterator<Item = &'x LabelSelector>) -> Self {
         let keys: BTreeSet<&Arc<str>> = selectors.flat_map(keys).collect();
-        let mut by_label: BTreeMap<(&str, &str), Vec<u32>> = BTreeMap::new();
-        for (ix, spec) in (0..).zip(specs) {
+        let mut by_label: BTreeMap<(&str, &str), Vec<SpecIx>> = BTreeMap::new();
+        for (ix, spec) in SpecIx::enumerate(specs) {
             for key in &keys {
                 if let Some((key, value)) = spec.labels.get_key_value(*key) {
                     by_label.entry((key, value)).or_default().push(ix);
                 }
             }
         }
-        Self { by_label, all: specs.len() as u32 }
+        Self { by_label, spec_count: specs.len() }
     }
 
-    fn with<'i>(&'i self, key: &'i str, value: &'i str) -> &'i [u32] {
+    fn with<'i>(&'i self, key: &'i str, value: &'i str) -> &'i [SpecIx] {
         self.by_label.get(&(key, value)).map_or(&[], |list| list)
     }
 
     /// Specs among which are all that the selector means; each once.
-    fn candidates(&self, selector: &LabelSelector) -> Vec<u32> {
+    fn candidates(&self, selector: &LabelSelector) -> Vec<SpecIx> {
         let labels = selector.labels.iter().map(|(key, value)| self.with(key, value));
         if let Some(fewest) = labels.min_by_key(|list| list.len()) {
             return fewest.to_vec();
         }
         let listed = selector.requirements.iter().find(|one| one.operator == LabelOperator::In);
         listed.map_or_else(
-            || (0..self.all).collect(),
+            || SpecIx::all(self.spec_count).collect(),
             |one| {
                 let values: BTreeSet<&Arc<str>> = one.values.iter().collect();
                 values.into_iter().flat_map(|value| self.with(&one.key, value)).copied().collect()

@@ -27,8 +27,8 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use counts::{Affinities, Antis, Spreads};
-use ostler_model::NodeId;
 use ostler_model::kube::{Cluster, Filter, HOSTNAME, HostPort, KubePolicy, PodSpec};
+use ostler_model::{NodeId, SpecIx};
 use statics::Statics;
 use table::{Resources, Topology};
 
@@ -80,7 +80,7 @@ pub struct Nomination {
     /// The pod, by place in [`Cluster::pods`].
     pub pod: u32,
     /// What it asks for.
-    pub spec: u32,
+    pub spec: SpecIx,
     pub node: NodeIx,
     /// It counts; no longer once it is withdrawn.
     pub active: bool,
@@ -139,12 +139,12 @@ impl<'a> Ledger<'a> {
     }
 
     /// What a spec number stands for.
-    pub fn spec(&self, spec: u32) -> Option<&'a PodSpec> {
-        self.specs.get(spec as usize).copied()
+    pub fn spec(&self, spec: SpecIx) -> Option<&'a PodSpec> {
+        self.specs.get(spec.index()).copied()
     }
 
     /// What is on a node, in no order that means anything: what each asks for, and whether it is terminating.
-    pub fn pods_on(&self, node: NodeIx) -> impl Iterator<Item = (u32, bool)> + '_ {
+    pub fn pods_on(&self, node: NodeIx) -> impl Iterator<Item = (SpecIx, bool)> + '_ {
         let pods = self.nodes.get(node.at()).map_or(&[][..], |node| &node.pods[..]);
         pods.iter().map(|pod| (pod.spec, pod.terminating))
     }
@@ -168,9 +168,9 @@ impl<'a> Ledger<'a> {
 
     /// What a pod asks for, column by column. A column that it asks nothing of does not matter to it, even below
     /// zero.
-    pub fn request(&self, spec: u32) -> &[i64] {
+    pub fn request(&self, spec: SpecIx) -> &[i64] {
         let columns = self.resources.len();
-        let start = spec as usize * columns;
+        let start = spec.index() * columns;
         self.resources.requests.get(start..start + columns).unwrap_or(&[])
     }
 
@@ -185,17 +185,17 @@ impl<'a> Ledger<'a> {
     /// Do only resources and what never changes about a node (labels, taints, cordon, features) decide about this
     /// spec? Then it fits where [`Self::static_fit`] says yes and the columns have room, and it may be placed in binpack
     /// ([`Self::place_many`]), nodes with nominations ([`Self::is_awaited`]) apart.
-    pub fn is_plain(&self, spec: u32) -> bool {
-        self.kinds.get(spec as usize).is_some_and(|kind| kind.plain)
+    pub fn is_plain(&self, spec: SpecIx) -> bool {
+        self.kinds.get(spec.index()).is_some_and(|kind| kind.plain)
     }
 
     /// Does the spec ask for a host or node by its name? Then no node stands for another.
-    pub(in crate::kubernetes) fn goes_by_name(&self, spec: u32) -> bool {
+    pub(in crate::kubernetes) fn goes_by_name(&self, spec: SpecIx) -> bool {
         self.kind(spec).is_some_and(|kind| self.statics.goes_by_name(kind.group))
     }
 
     /// Specs of one number ask the same of a node's nature.
-    pub(in crate::kubernetes) fn nature(&self, spec: u32) -> u32 {
+    pub(in crate::kubernetes) fn nature(&self, spec: SpecIx) -> u32 {
         self.kind(spec).map_or(u32::MAX, |kind| kind.group)
     }
 
@@ -214,19 +214,18 @@ impl<'a> Ledger<'a> {
         let keys = (0..).zip(&self.topology.keys).filter(|(_, key)| &***key != HOSTNAME);
         let values = keys.map(|(key, _)| self.topology.value(node.at(), key));
         let scopes = self.spreads.scopes.iter().map(|scope| u32::from(scope.counts(node.at())));
-        let daemons =
-            self.pods_on(node).map(|(spec, _)| spec).filter(|&spec| self.kinds[spec as usize].is_counted());
-        values.chain(scopes).chain(daemons).collect()
+        let daemons = self.pods_on(node).map(|(spec, _)| spec).filter(|&spec| self.kinds[spec].is_counted());
+        values.chain(scopes).chain(daemons.map(|spec| spec.0)).collect()
     }
 
     /// Must the first of these pods run near one like the second?
-    pub(in crate::kubernetes) fn follows(&self, spec: u32, leader: u32) -> bool {
+    pub(in crate::kubernetes) fn follows(&self, spec: SpecIx, leader: SpecIx) -> bool {
         let terms = self.kind(spec).and_then(|kind| kind.affinity);
         terms.zip(self.kind(leader)).is_some_and(|(terms, leader)| leader.in_affinities.contains(&terms))
     }
 
     /// How many domains with a node each spread rule of such a pod has.
-    pub(in crate::kubernetes) fn domains_with_nodes(&self, spec: u32) -> Vec<u32> {
+    pub(in crate::kubernetes) fn domains_with_nodes(&self, spec: SpecIx) -> Vec<u32> {
         let rules = self.kind(spec).into_iter().flat_map(|kind| &kind.spread);
         rules.map(|&(group, _)| self.spread(group).1.places()).collect()
     }
@@ -242,8 +241,8 @@ impl<'a> Ledger<'a> {
         &self.nominations
     }
 
-    pub(in crate::kubernetes) fn kind(&self, spec: u32) -> Option<&Kind> {
-        self.kinds.get(spec as usize)
+    pub(in crate::kubernetes) fn kind(&self, spec: SpecIx) -> Option<&Kind> {
+        self.kinds.get(spec.index())
     }
 
     pub(in crate::kubernetes) fn at(&self, node: NodeIx) -> Option<&Node<'a>> {

@@ -6,6 +6,7 @@ use crate::kubernetes::scheduler::fit::taints;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
+use ostler_model::SpecIx;
 use ostler_model::kube::KubeNode;
 
 /// A checkpoint of a ledger, to go back to with [`Ledger::back_to`].
@@ -18,13 +19,13 @@ pub struct Mark(usize);
 pub(crate) enum Op {
     /// So many pods were put on a node.
     Placed {
-        spec: u32,
+        spec: SpecIx,
         node: NodeIx,
         count: u32,
     },
     /// The pod at this place of the node's list was taken off it.
     Unplaced {
-        spec: u32,
+        spec: SpecIx,
         node: NodeIx,
         at: u32,
     },
@@ -67,13 +68,13 @@ impl<'a> Ledger<'a> {
     }
 
     /// Puts a pod on a node, whether it fits or not; `false` if there is no such node or spec.
-    pub fn place(&mut self, spec: u32, node: NodeIx) -> bool {
+    pub fn place(&mut self, spec: SpecIx, node: NodeIx) -> bool {
         self.place_many(spec, node, 1)
     }
 
     /// Puts so many equal pods on a node.
-    pub fn place_many(&mut self, spec: u32, node: NodeIx, count: u32) -> bool {
-        if !self.is_there(node) || self.kinds.len() <= spec as usize {
+    pub fn place_many(&mut self, spec: SpecIx, node: NodeIx, count: u32) -> bool {
+        if !self.is_there(node) || self.kinds.len() <= spec.index() {
             return false;
         }
         let placed = Placed { spec, terminating: false };
@@ -84,7 +85,7 @@ impl<'a> Ledger<'a> {
     }
 
     /// Takes a pod like this off a node; `false` if there is none (one that terminates stays).
-    pub fn unplace(&mut self, spec: u32, node: NodeIx) -> bool {
+    pub fn unplace(&mut self, spec: SpecIx, node: NodeIx) -> bool {
         if !self.is_there(node) {
             return false;
         }
@@ -125,7 +126,7 @@ impl<'a> Ledger<'a> {
     }
 
     /// Would a DaemonSet with such pods have one on this node, room or not?
-    pub fn wants_daemon(&self, spec: u32, node: NodeIx) -> bool {
+    pub fn wants_daemon(&self, spec: SpecIx, node: NodeIx) -> bool {
         let (Some(kind), Some(there), Some(spec)) = (self.kind(spec), self.at(node), self.spec(spec)) else {
             return false;
         };
@@ -190,13 +191,13 @@ impl<'a> Ledger<'a> {
     }
 
     /// A pod that is bound.
-    pub(crate) fn seat(&mut self, spec: u32, node: NodeIx, terminating: bool) {
+    pub(crate) fn seat(&mut self, spec: SpecIx, node: NodeIx, terminating: bool) {
         let placed = Placed { spec, terminating };
         self.count(placed, node, 1);
         self.nodes[node.at()].pods.push(placed);
     }
 
-    fn unseat_last(&mut self, spec: u32, node: NodeIx, count: u32) {
+    fn unseat_last(&mut self, spec: SpecIx, node: NodeIx, count: u32) {
         self.count(Placed { spec, terminating: false }, node, -i64::from(count));
         let pods = &mut self.nodes[node.at()].pods;
         pods.truncate(pods.len() - count as usize);
@@ -231,12 +232,12 @@ impl<'a> Ledger<'a> {
     /// Counts `by` more of such a pod on a node, everywhere but in the node's list.
     fn count(&mut self, pod: Placed, node: NodeIx, by: i64) {
         let columns = self.resources.len();
-        let request = &self.resources.requests[pod.spec as usize * columns..][..columns];
+        let request = &self.resources.requests[pod.spec.index() * columns..][..columns];
         for (free, request) in self.free[node.at() * columns..].iter_mut().zip(request) {
             // Amounts are bounded so that no real sum wraps; if one did, going back would still be exact.
             *free = free.wrapping_sub(request.wrapping_mul(by));
         }
-        let kind = &self.kinds[pod.spec as usize];
+        let kind = &self.kinds[pod.spec];
         let there = &mut self.nodes[node.at()];
         for &port in &kind.ports {
             node::count(&mut there.ports, port, by);

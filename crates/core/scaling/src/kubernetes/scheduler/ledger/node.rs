@@ -3,6 +3,7 @@
 use crate::kubernetes::scheduler::fit::node_affinity::Place;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use ostler_model::SpecIx;
 use ostler_model::kube::{HOSTNAME, KubeNode};
 
 /// A node, with what is on it.
@@ -29,7 +30,7 @@ pub(crate) struct Node<'a> {
 /// A pod on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Placed {
-    pub(crate) spec: u32,
+    pub(crate) spec: SpecIx,
     pub(crate) terminating: bool,
 }
 

@@ -9,6 +9,7 @@ use super::ledger::{Ledger, NodeIx};
 use crate::kubernetes::simulation::Simulation;
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::cmp::Reverse;
+use ostler_model::SpecIx;
 use score::Score;
 
 /// One way in which the scheduler may behave.
@@ -30,7 +31,7 @@ pub(in crate::kubernetes) enum Order {
 /// A pod that needs a node.
 #[derive(Clone, Copy)]
 pub(in crate::kubernetes) struct PodMove {
-    pub(in crate::kubernetes) spec: u32,
+    pub(in crate::kubernetes) spec: SpecIx,
     /// Until its turn, the pod still runs on this node, and counts for the topology spread of the others.
     pub(in crate::kubernetes) from: Option<NodeIx>,
 }
@@ -77,14 +78,14 @@ pub(in crate::kubernetes) fn predict<E>(
 }
 
 /// The node that the scheduler will most likely choose. `make oracle-kube` compares this with its real choice.
-pub fn likely_node(ledger: &Ledger<'_>, spec: u32, nodes: &[Feasible]) -> Option<NodeIx> {
+pub fn likely_node(ledger: &Ledger<'_>, spec: SpecIx, nodes: &[Feasible]) -> Option<NodeIx> {
     best(ledger, spec, nodes, score::scheduler)
 }
 
 /// Of equal nodes, the first wins.
 pub(in crate::kubernetes) fn best(
     ledger: &Ledger<'_>,
-    spec: u32,
+    spec: SpecIx,
     nodes: &[Feasible],
     score: Score,
 ) -> Option<NodeIx> {

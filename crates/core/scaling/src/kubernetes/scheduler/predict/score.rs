@@ -1,10 +1,11 @@
 //! Ways to score the node for a pod that moves.
 
 use crate::kubernetes::scheduler::ledger::{Ledger, NodeIx};
+use ostler_model::SpecIx;
 use ostler_model::kube::HOSTNAME;
 
 /// How good a node is for a pod; the highest wins.
-pub(in crate::kubernetes) type Score = fn(&Ledger<'_>, u32, NodeIx) -> i64;
+pub(in crate::kubernetes) type Score = fn(&Ledger<'_>, SpecIx, NodeIx) -> i64;
 
 /// CPU and memory, in 2^-20 of the node.
 fn parts(amounts: &[i64], has: &[i64]) -> [i64; 2] {
@@ -18,7 +19,7 @@ fn part(amount: i64, has: i64) -> i64 {
 }
 
 /// The best that could happen: the room has the proportions of the pod. This is the square of the cosine between them.
-pub(in crate::kubernetes) fn tightest(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -> i64 {
+pub(in crate::kubernetes) fn tightest(ledger: &Ledger<'_>, spec: SpecIx, node: NodeIx) -> i64 {
     let has = ledger.capacity(node);
     let (ask, free) = (parts(ledger.request(spec), has), parts(ledger.free(node), has));
     let dot = |a: [i64; 2], b: [i64; 2]| i128::from(a[0] * b[0] + a[1] * b[1]);
@@ -26,7 +27,7 @@ pub(in crate::kubernetes) fn tightest(ledger: &Ledger<'_>, spec: u32, node: Node
 }
 
 /// What kube-scheduler does by default: it takes the node with the fewest replicas, and of those the emptiest.
-pub(in crate::kubernetes) fn scheduler(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -> i64 {
+pub(in crate::kubernetes) fn scheduler(ledger: &Ledger<'_>, spec: SpecIx, node: NodeIx) -> i64 {
     // Constraints of a pod's own replace the default ones, which spread it over hosts.
     let mut own = ledger.spec(spec).into_iter().flat_map(|one| one.spread.iter().chain(&one.soft_spread));
     let is_spread = own.clone().next().is_none() || own.any(|rule| &*rule.topology == HOSTNAME);
@@ -39,14 +40,14 @@ pub(in crate::kubernetes) const DEVIATIONS: [Score; 4] =
     [deviating::<1>, deviating::<2>, deviating::<3>, deviating::<4>];
 
 /// Adds or takes up to half a node. That depends only on amounts, so that the same cluster gives the same plan.
-fn deviating<const SEED: i64>(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -> i64 {
+fn deviating<const SEED: i64>(ledger: &Ledger<'_>, spec: SpecIx, node: NodeIx) -> i64 {
     let amounts = ledger.request(spec).iter().take(2).chain(ledger.free(node).iter().take(2));
     let mix = |hash: i64, &amount: &i64| (hash.rotate_left(29) ^ amount).wrapping_mul(0x5851_f42d_4c95_7f2d);
     emptiness(ledger, spec, node) + (amounts.fold(SEED, mix) >> 44)
 }
 
 /// The part of the node that stays free, with a bonus if the pod evens out CPU and memory.
-fn emptiness(ledger: &Ledger<'_>, spec: u32, node: NodeIx) -> i64 {
+fn emptiness(ledger: &Ledger<'_>, spec: SpecIx, node: NodeIx) -> i64 {
     let has = ledger.capacity(node);
     let (ask, before) = (parts(ledger.request(spec), has), parts(ledger.free(node), has));
     let after = [before[0] - ask[0], before[1] - ask[1]];
