@@ -162,6 +162,7 @@ fn option(offering: &Offering) -> Result<OfferingOption, String> {
         pool: Pool { kind: PoolKind::Listed, max: Some(NODES_MAX), ..Pool::named(offering.pool) }.into(),
         unavailable: false,
         recently_failed: false,
+        is_too_small: false,
         gone: false,
     })
 }

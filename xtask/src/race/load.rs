@@ -186,6 +186,7 @@ fn pool(kind: &Type, template: &KubeNode) -> OfferingOption {
         unavailable: false,
         gone: false,
         recently_failed: false,
+        is_too_small: false,
     }
 }
 

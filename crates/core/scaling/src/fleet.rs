@@ -31,6 +31,8 @@ pub enum Stage {
     Allocated,
     /// Being prepared.
     Installing,
+    /// Its Kubernetes node is ready, but may still get the labels and lose the taints that make it like its offering.
+    Settling,
     /// Its node is up. A Kubernetes node that is no longer ready is up too, and takes no pods.
     Up,
     /// The workload was asked to drain it.
@@ -44,7 +46,7 @@ pub enum Stage {
 impl Stage {
     /// On its way: it will be a node like any other of its offering.
     pub const fn is_coming(self) -> bool {
-        matches!(self, Self::Queued | Self::Requested | Self::Allocated | Self::Installing)
+        matches!(self, Self::Queued | Self::Requested | Self::Allocated | Self::Installing | Self::Settling)
     }
 
     /// Drains, and its node is still there.

@@ -255,6 +255,7 @@ fn option(pool: &Pool, size: Size) -> OfferingOption {
 
         unavailable: false,
         recently_failed: false,
+        is_too_small: false,
         gone: false,
     }
 }

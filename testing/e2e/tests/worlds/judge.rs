@@ -92,6 +92,7 @@ fn option(pool: &super::random::Pool) -> OfferingOption {
         .into(),
         unavailable: false,
         recently_failed: false,
+        is_too_small: false,
         gone: false,
     }
 }

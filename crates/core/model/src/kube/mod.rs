@@ -45,6 +45,7 @@ pub use selector::{
 };
 pub use zones::{ZoneLabels, is_zone_label};
 
+use crate::gate::Motive;
 use crate::id::NodeId;
 use crate::index::SpecIx;
 use crate::label::Labels;
@@ -129,6 +130,20 @@ impl Cluster {
     #[inline]
     pub fn spec(&self, spec: SpecIx) -> Option<&PodSpec> {
         self.specs.get(spec.index())
+    }
+
+    /// Why the pod may not be evicted from a node that is removed for this motive, PodDisruptionBudgets aside.
+    #[inline]
+    pub fn eviction_blocker(
+        &self,
+        pod: &Pod,
+        policy: &KubePolicy,
+        motive: Motive,
+        now: Timestamp,
+    ) -> Option<EvictionBlocker> {
+        let priority = self.spec(pod.spec).map_or(0, |spec| spec.priority);
+        let rules = policy.drain.for_motive(motive).for_priority(priority, policy.expendable_below);
+        pod.eviction_blocker(&rules, now)
     }
 
     /// How much of a resource the node has, including withheld devices.

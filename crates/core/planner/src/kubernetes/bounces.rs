@@ -9,41 +9,61 @@ use crate::memory::LastMove;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_model::kube::{Cluster, Pod};
-use ostler_model::{LaunchCause, Millis, NodeId, Price, Timestamp};
+use ostler_model::kube::{Cluster, EvictionBlocker, KubePolicy, Pod};
+use ostler_model::{LaunchCause, Millis, Motive, NodeId, Price, Timestamp};
 use ostler_scaling::fleet::{MachineIx, Stage};
 use ostler_scaling::kubernetes::problem::{Change, Decision, Place, Problem};
-use ostler_scaling::kubernetes::tuning::{BOUNCE_BACKOFF, SAME_LOAD_PERCENT};
+use ostler_scaling::kubernetes::tuning::{BOUNCE_BACKOFF, SAME_LOAD_PERCENT, Tuning};
 
 /// These bound what the store holds. With more bounced pods, all pods of the controller stay.
 const BOUNCED_PODS_MAX: usize = 20;
 const CONTROLLERS_MAX: usize = 2_000;
 
-/// Tells each machine what came of the last moves of its pods. Those of a controller that was scaled since do not count.
-pub(super) fn recall(draft: &Draft<'_>, problem: &mut Problem<'_>) {
-    let moves = &draft.memory.kube.last_moves;
-    if moves.is_empty() {
-        return;
-    }
+/// What came of the last moves of the pods on each node. Moves of a controller that was scaled since do not count.
+#[derive(Default)]
+pub(super) struct RecentMoves<'c> {
+    with_bounced_pods: BTreeSet<&'c str>,
+    moved_at: BTreeMap<&'c str, Option<Timestamp>>,
+}
 
-    let census = Census::of(problem);
-    let mut resting = BTreeSet::new();
-    let mut moved_at: BTreeMap<&str, Option<Timestamp>> = BTreeMap::new();
-    for (controller, pod) in controlled(problem.cluster) {
-        let Some(node) = pod.node.as_ref().map(NodeId::as_str) else { continue };
-        let last = moves.get(controller).filter(|last| last.replicas == census.replicas[controller]);
-
-        if last.is_some_and(|last| last.holds(pod, &census, problem.now)) {
-            resting.insert(node);
+impl<'c> RecentMoves<'c> {
+    /// `stages` are those of all machines.
+    pub(super) fn recall(
+        draft: &Draft<'_>,
+        policy: &KubePolicy,
+        cluster: &'c Cluster,
+        stages: impl Iterator<Item = Stage>,
+    ) -> Self {
+        let mut recent = Self::default();
+        let moves = &draft.memory.kube.last_moves;
+        if moves.is_empty() {
+            return recent;
         }
-        let at = last.filter(|last| census.is_at_rest && last.load == Some(census.load)).map(|last| last.at);
-        moved_at.entry(node).and_modify(|earliest| *earliest = at.min(*earliest)).or_insert(at);
+
+        let now = draft.snapshot.now;
+        let backs_off = Tuning::without(&policy.ablated_rules).backs_off_after_a_bounce;
+        let census = Census::new(now, policy, cluster, stages);
+        for (controller, pod) in controlled(cluster) {
+            let Some(node) = pod.node.as_ref().map(NodeId::as_str) else { continue };
+            let last = moves.get(controller).filter(|last| last.replicas == census.replicas[controller]);
+
+            if backs_off && last.is_some_and(|last| last.holds(pod, &census, now)) {
+                recent.with_bounced_pods.insert(node);
+            }
+            let at =
+                last.filter(|last| census.is_at_rest && last.load == Some(census.load)).map(|last| last.at);
+            recent.moved_at.entry(node).and_modify(|earliest| *earliest = at.min(*earliest)).or_insert(at);
+        }
+        recent
     }
 
-    for machine in &mut problem.machines {
-        machine.has_bounced_pods =
-            problem.tuning.backs_off_after_a_bounce && resting.contains(&*machine.name);
-        machine.apps_moved_at = moved_at.get(&*machine.name).copied().flatten();
+    pub(super) fn has_bounced_pods(&self, node: &str) -> bool {
+        self.with_bounced_pods.contains(node)
+    }
+
+    /// The earliest of the last moves of the node's apps, if each app was moved and the load has been the same since.
+    pub(super) fn apps_moved_at(&self, node: &str) -> Option<Timestamp> {
+        self.moved_at.get(node).copied().flatten()
     }
 }
 
@@ -58,7 +78,7 @@ pub(super) fn remember(
         return;
     }
 
-    let census = Census::of(problem);
+    let census = Census::from_problem(problem);
     let moves = &mut draft.memory.kube.last_moves;
     moves.retain(|_, last| last.is_recent(problem.now));
     moves.values_mut().filter(|last| !census.has_the_load_of(last)).for_each(|last| last.load = None);
@@ -121,7 +141,7 @@ fn notice_replacement(draft: &mut Draft<'_>, problem: &Problem<'_>, change: &Cha
     let old = || change.remove.iter().map(|&machine| &problem.machines[machine]);
     let new_price: Price =
         change.add.iter().map(|&(offering, count)| problem.offerings[offering].price.times(count)).sum();
-    if old().any(|machine| machine.outdated) || new_price <= old().map(|machine| machine.price).sum() {
+    if old().any(|machine| machine.needs_renewal()) || new_price <= old().map(|machine| machine.price).sum() {
         return;
     }
 
@@ -138,7 +158,7 @@ pub(super) fn notice_stall(draft: &mut Draft<'_>, problem: &Problem<'_>, nodes: 
     let has_stalled = |&machine: &MachineIx| nodes.contains(&*problem.machines[machine].name);
     let machines: Vec<MachineIx> = (0..problem.machines.len()).map(MachineIx).filter(has_stalled).collect();
 
-    begin(draft, problem, &Census::of(problem), &machines);
+    begin(draft, problem, &Census::from_problem(problem), &machines);
     nodes.iter().for_each(|node| notice_timeout(draft, node));
 }
 
@@ -211,17 +231,30 @@ struct Census<'c> {
 }
 
 impl<'c> Census<'c> {
-    fn of(problem: &Problem<'c>) -> Self {
-        let is_at_rest =
-            !problem.machines.iter().any(|one| one.stage.is_leaving() || one.stage == Stage::Ending);
+    fn new(
+        now: Timestamp,
+        policy: &KubePolicy,
+        cluster: &'c Cluster,
+        mut stages: impl Iterator<Item = Stage>,
+    ) -> Self {
+        let is_at_rest = !stages.any(|stage| stage.is_leaving() || stage == Stage::Ending);
         let mut census = Self { replicas: BTreeMap::new(), load: 0, is_at_rest };
 
-        for (controller, pod) in controlled(problem.cluster) {
+        for (controller, pod) in controlled(cluster) {
             let count = u32::from(!pod.has_successor());
             *census.replicas.entry(controller).or_default() += count;
-            census.load += if problem.must_complete(pod) { 0 } else { count };
+            if cluster.eviction_blocker(pod, policy, Motive::Saving, now)
+                != Some(EvictionBlocker::MustComplete)
+            {
+                census.load += count;
+            }
         }
         census
+    }
+
+    fn from_problem(problem: &Problem<'c>) -> Self {
+        let stages = problem.machines.iter().map(|machine| machine.stage);
+        Self::new(problem.now, problem.policy, problem.cluster, stages)
     }
 
     /// Evicted pods are missing for a while, so a lower count says nothing during a drain.

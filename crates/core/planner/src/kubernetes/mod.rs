@@ -11,11 +11,13 @@ mod expected;
 mod failed_drains;
 pub(crate) mod headroom;
 mod learn;
+mod machines;
 mod not_taken;
 mod offerings;
 mod overhead;
 mod problem;
 mod promise;
+mod remember;
 mod repair;
 mod rules;
 mod together;
@@ -55,7 +57,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     doubts::judge_new_nodes(draft, policy, cluster);
     learn::from_ready_nodes(draft, policy, cluster);
     failed_drains::review(draft, policy, cluster);
-    problem::watch_readiness(draft, cluster);
+    remember::watch_readiness(draft, cluster);
     departed::review(draft, cluster);
     if let Some(Partition { lost, nodes }) = draft.memory.kube.partition {
         draft.warn(Subject::Workload, Reason::TooManyUnready { unready: lost, nodes });
@@ -67,10 +69,7 @@ pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluste
     // A round that changes the records or the memory has outdated its own question, so another round follows.
     for revisions_left in (0..=REVISIONS_MAX).rev() {
         let seen = not_taken::avoided(draft, cluster);
-        let mut question = problem::question(draft, policy, &seen);
-        broken.renew(draft, &mut question.problem);
-        rules::reserve_room(&mut question.problem);
-        question.problem.auto_headroom.clone_from(&auto_headroom);
+        let question = problem::question(draft, policy, &seen, &broken, &auto_headroom);
 
         let may_revise = revisions_left > 0;
         if may_revise && revise_before_deciding(draft, &question, &mut stalled) {
@@ -123,7 +122,7 @@ fn report_and_carry_out(
     headroom::warn(draft, decision);
     rules::say_drained_first(draft, question, decision);
     rules::say_outdated(draft);
-    problem::remember(draft, question, decision);
+    remember::after_decision(draft, question, decision);
     if question.problem.policy.shadow {
         let mut decision = decision.clone();
         decision.launches.extend(minimum::lacking(draft, &decision.launches, &[]));

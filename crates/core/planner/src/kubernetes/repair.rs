@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy};
 use ostler_model::{EndCause, NodeId, Offering, PoolName, Resources};
-use ostler_scaling::kubernetes::problem::{Closed, Problem};
+use ostler_scaling::kubernetes::problem::Closed;
 
 /// The broken nodes, without those that have broken together with too many others.
 pub(super) struct Broken(BTreeSet<NodeId>);
@@ -123,15 +123,13 @@ fn fault(cluster: &Cluster, node: &KubeNode, had: &Resources) -> Option<Reason> 
 }
 
 impl Broken {
-    /// Marks those that have been broken for long enough.
-    pub(super) fn renew(&self, draft: &Draft<'_>, problem: &mut Problem<'_>) {
-        let (cluster, now, after) = (problem.cluster, problem.now, problem.policy.repair.after);
-        for machine in problem.machines.iter_mut().filter(|_| !self.0.is_empty()) {
-            let node = machine.node.map(|node| &cluster.nodes[node].id).filter(|node| self.0.contains(*node));
-            let since = node.and_then(|node| draft.memory.kube.nodes.get(node).broken_since);
-            machine.broken = since.is_some_and(|since| now.since(since) >= after);
-            machine.outdated |= machine.broken;
+    /// Whether the node has been broken for so long that it must be replaced.
+    pub(super) fn is_due(&self, draft: &Draft<'_>, policy: &KubePolicy, node: &NodeId) -> bool {
+        if !self.0.contains(node) {
+            return false;
         }
+        let since = draft.memory.kube.nodes.get(node).broken_since;
+        since.is_some_and(|since| draft.snapshot.now.since(since) >= policy.repair.after)
     }
 
     /// Closes them all, unless a rule keeps them.

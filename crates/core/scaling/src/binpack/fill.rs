@@ -413,7 +413,7 @@ pub(crate) fn are_alike(a: &Kind, b: &Kind) -> bool {
     let near = |(&a, &b): (&i64, &i64)| (i128::from(a) - i128::from(b)).abs() * 20 <= i128::from(a.max(b));
     a.price == b.price
         && a.priority == b.priority
-        && a.recently_failed == b.recently_failed
+        && a.is_last_resort == b.is_last_resort
         && a.room > 0
         && b.room > 0
         && a.has.iter().zip(&b.has).all(near)

@@ -52,7 +52,7 @@ pub(crate) struct Kind {
     /// The higher, the sooner (expander `priority` alone).
     pub(crate) priority: i32,
     /// Only if no other would do.
-    pub(crate) recently_failed: bool,
+    pub(crate) is_last_resort: bool,
     /// How many exist, for the balance of those that are alike.
     pub(crate) here: u64,
 }
@@ -174,7 +174,7 @@ pub(crate) fn is_worth_searching(choice: Choice, requests: u64) -> bool {
 /// Kinds of a lower tier come first.
 fn tier(ask: &Ask<'_>, kind: &Kind) -> (bool, i32) {
     let priority = if ask.choice == Choice::Priority { kind.priority.saturating_neg() } else { 0 };
-    (kind.recently_failed, priority)
+    (kind.is_last_resort, priority)
 }
 
 impl Packed {

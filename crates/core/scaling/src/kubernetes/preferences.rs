@@ -167,8 +167,11 @@ impl<'p> Strict<'p> {
     }
 
     fn forget_for_running_pods(&mut self) {
-        let going =
-            self.problem.machines.iter().filter(|machine| machine.outdated || machine.stage.is_leaving());
+        let going = self
+            .problem
+            .machines
+            .iter()
+            .filter(|machine| machine.needs_renewal() || machine.stage.is_leaving());
         let going: BTreeSet<&str> = going.map(|machine| &*machine.name).collect();
         for (pod, real) in self.cluster.pods.iter_mut().zip(&self.problem.cluster.pods) {
             // If none is outdated or leaving, a maximum is exceeded, and any node may have to go.

@@ -12,8 +12,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::kube::{
-    CLOSED_TAINTS, CORDON_TAINT, Cluster, Disruption, DrainRules, EvictionBlocker, Expander, KubeNode,
-    KubePolicy, Pod, PodSpec, PoolRules, Provisioning,
+    CLOSED_TAINTS, CORDON_TAINT, Cluster, Disruption, EvictionBlocker, Expander, KubeNode, KubePolicy, Pod,
+    PodSpec, PoolRules, Provisioning,
 };
 use ostler_model::{
     ChangeIx, EndCause, Millis, Motive, OfferingId, OfferingIx, Pool, Price, SpecIx, Timestamp,
@@ -50,6 +50,8 @@ pub struct Problem<'a> {
     pub moves: BTreeMap<Arc<str>, Arc<str>>,
     /// Pending pods have needed a new machine within the `lifetime` of the cost policy.
     pub is_growing: bool,
+    /// Ostler sets `pod-deletion-cost`, so a shrinking Deployment empties the nodes that should be removed.
+    pub sets_deletion_costs: bool,
     /// Places that `headroom: auto` keeps free, and how many of each.
     pub auto_headroom: Vec<(PodSpec, u64)>,
     /// Recent drains that budgets still count.
@@ -96,6 +98,7 @@ impl<'a> Problem<'a> {
             too_many_unready: policy.is_too_many_lost(cluster.lost_nodes(), cluster.nodes.len()),
             moves: BTreeMap::new(),
             is_growing: false,
+            sets_deletion_costs: policy.deletion_costs,
             auto_headroom: Vec::new(),
             disruptions: Vec::new(),
             work: WORK,
@@ -105,23 +108,18 @@ impl<'a> Problem<'a> {
 
     /// Why the pod may not be evicted, budgets aside.
     pub(super) fn blocker(&self, pod: &Pod) -> Option<EvictionBlocker> {
-        self.blocker_by(self.policy.drain, pod)
+        self.cluster.eviction_blocker(pod, self.policy, Motive::Saving, self.now)
     }
 
     /// The same on this machine. If that must go, its Ray workers are asked to leave. One that has not left in time is waited for.
     pub(super) fn blocker_on(&self, machine: MachineIx, pod: &Pod) -> Option<EvictionBlocker> {
-        let machine = &self.machines[machine];
-        let motive = match () {
-            () if !machine.outdated || pod.has_successor() => Motive::Saving,
-            () if machine.broken => Motive::Order,
-            () => Motive::Renewal,
+        let motive = match self.machines[machine].renewal {
+            None => Motive::Saving,
+            Some(_) if pod.has_successor() => Motive::Saving,
+            Some(EndCause::Broken) => Motive::Order,
+            Some(_) => Motive::Renewal,
         };
-        self.blocker_by(self.policy.drain.for_motive(motive), pod)
-    }
-
-    fn blocker_by(&self, rules: DrainRules, pod: &Pod) -> Option<EvictionBlocker> {
-        let priority = self.cluster.spec(pod.spec).map_or(0, |spec| spec.priority);
-        pod.eviction_blocker(&rules.for_priority(priority, self.policy.expendable_below), self.now)
+        self.cluster.eviction_blocker(pod, self.policy, motive, self.now)
     }
 
     /// Does the pod end by itself, and is it let finish?
@@ -159,14 +157,6 @@ impl<'a> Problem<'a> {
     /// The settings of the machine's pool, if it has its own.
     pub fn rules(&self, machine: MachineIx) -> Option<&'a PoolRules> {
         self.policy.rules(&self.offerings.get(self.machines[machine].offering?.0)?.id)
-    }
-
-    /// Has its node reached the maximum age of its pool? It is no older than its launch, whatever the cluster's clock says.
-    pub fn is_expired(&self, machine: MachineIx) -> bool {
-        let max_age = self.rules(machine).and_then(|rules| rules.max_age);
-        let born =
-            |node: &KubeNode| node.created_at.max(self.machines[machine].launched_at.unwrap_or_default());
-        max_age.zip(self.node(machine)).is_some_and(|(age, node)| self.now.since(born(node)) >= age)
     }
 
     /// Below which percentage the machine is underutilized.
@@ -209,13 +199,20 @@ pub struct OfferingOption {
     pub max: u32,
     /// Launch nothing of it now: the provider refused it or cannot be reached.
     pub unavailable: bool,
-    /// Its machines failed recently, or are too small for the places that are left, so other offerings come first.
+    /// Its launches or its machines have failed recently.
     pub recently_failed: bool,
+    /// Few machines are left under a maximum, and its machines are too small to spend one of those on.
+    pub is_too_small: bool,
     /// It is no longer configured. Its machines go, and none are launched.
     pub gone: bool,
 }
 
 impl OfferingOption {
+    /// Whether its nodes are launched only for pods that no other offering can take.
+    pub const fn is_last_resort(&self) -> bool {
+        self.recently_failed || self.is_too_small
+    }
+
     /// Do the labels and taints of its nodes allow such a pod?
     pub fn suits(&self, spec: &PodSpec) -> bool {
         node_affinity::allows(spec, &self.template)
@@ -237,10 +234,8 @@ pub struct Machine {
     /// What it costs.
     pub price: Price,
     pub is_spot: bool,
-    /// Made in a way that the configuration no longer asks for, too old, or broken.
-    pub outdated: bool,
-    /// It is outdated because it is broken.
-    pub broken: bool,
+    /// Why it must be replaced whatever that costs: `PoolGone`, `Broken`, `Expired` or `Outdated`.
+    pub renewal: Option<EndCause>,
     /// Why it must not be removed in any case.
     pub keep: Option<Keep>,
     /// It has been unneeded for as long as from then until now, after taking off the time in which it was needed.
@@ -266,6 +261,10 @@ pub struct Machine {
 }
 
 impl Machine {
+    pub const fn needs_renewal(&self) -> bool {
+        self.renewal.is_some()
+    }
+
     pub const fn replaces_others(&self) -> bool {
         self.new_in.is_some()
     }
@@ -289,8 +288,7 @@ impl Machine {
             node,
             price,
             is_spot: false,
-            outdated: false,
-            broken: false,
+            renewal: None,
             keep: None,
             unneeded_since: None,
             overspend: None,

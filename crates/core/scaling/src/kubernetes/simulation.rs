@@ -145,7 +145,9 @@ impl<'a> Simulation<'a> {
                         self.ledger.remove_node(node);
                     }
                 }
-                Stage::Queued | Stage::Requested | Stage::Allocated | Stage::Installing => self.stand_in(n),
+                Stage::Queued | Stage::Requested | Stage::Allocated | Stage::Installing | Stage::Settling => {
+                    self.stand_in(n)
+                }
             }
         }
     }
@@ -260,7 +262,7 @@ impl<'a> Simulation<'a> {
     /// Is a further machine of the offering allowed, and likely to come?
     pub(super) fn can_launch(&self, offering: OfferingIx) -> bool {
         let option = &self.problem.offerings[offering];
-        !option.unavailable && !option.recently_failed && self.supply.left(offering) > 0
+        !option.unavailable && !option.is_last_resort() && self.supply.left(offering) > 0
     }
 
     /// Would the offering and its pool have their minimums at these sizes?

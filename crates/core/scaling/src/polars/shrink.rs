@@ -83,7 +83,7 @@ fn victims(question: &Question, answer: &Answer) -> Vec<usize> {
 const fn progress(stage: Stage) -> u8 {
     match stage {
         Stage::Queued | Stage::Requested => 0,
-        Stage::Allocated | Stage::Installing => 1,
+        Stage::Allocated | Stage::Installing | Stage::Settling => 1,
         _ => 2,
     }
 }

@@ -148,7 +148,7 @@ pub(super) fn warmth(world: &World<'_>, machine: usize) -> (bool, u8, u64) {
     let machine = &world.problem.machines[machine];
     let idle = machine.up.as_ref().map_or(0, |up| if up.busy { 0 } else { up.idle.0 });
     let distance = match machine.stage {
-        Stage::Installing => 1,
+        Stage::Installing | Stage::Settling => 1,
         Stage::Allocated => 2,
         Stage::Requested => 3,
         Stage::Queued => 4,

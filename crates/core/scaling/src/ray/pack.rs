@@ -78,7 +78,7 @@ fn turn(world: &World<'_>, supply: &Supply, ask: &Ask) -> Vec<Batch> {
         room: supply.left_in_offering(offering),
         // Offerings that cost the same are filled one after the other.
         priority: n as i32,
-        recently_failed: false,
+        is_last_resort: false,
         here: 0,
     };
     let kinds: Vec<Kind> = offerings.iter().enumerate().map(kind).collect();

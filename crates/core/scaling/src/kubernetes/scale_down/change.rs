@@ -19,7 +19,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::kube::PodSpec;
-use ostler_model::{LaunchCause, PoolIx, Price, SpecIx};
+use ostler_model::{EndCause, LaunchCause, PoolIx, Price, SpecIx};
 
 /// Why a machine cannot be emptied.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -363,7 +363,8 @@ impl Mover {
             sim.specs_on(machine).any(|spec| sim.ledger.spec(spec).is_some_and(|one| !one.spread.is_empty()));
         // Replicas that must run together cannot start elsewhere while the last one waits here for one of them to be ready.
         let is_tied = |spec: SpecIx| self.replicas[spec] > 1 && sim.ledger.follows(spec, spec);
-        let may_be_gone = sim.machine(machine).broken || !sim.specs_on(machine).any(is_tied);
+        let may_be_gone =
+            sim.machine(machine).renewal == Some(EndCause::Broken) || !sim.specs_on(machine).any(is_tied);
 
         let moves = match self.move_pods(sim, machine, node, may_be_gone && !has_spread) {
             Err(Stuck::Pod(..)) if may_be_gone && has_spread && spread::may_vanish(sim, machine) => {

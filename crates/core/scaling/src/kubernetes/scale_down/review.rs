@@ -116,7 +116,7 @@ impl<'a> Review<'a> {
             MachineState {
                 blocker: fixed.is_none().then(|| facts.passing_blocker(machine)).flatten(),
                 verdict: fixed.map_or(Verdict::Undecided, Verdict::Fixed),
-                due: renewal_cause(sim.problem, machine),
+                due: sim.machine(machine).renewal,
                 pinned_above: None,
                 wanted: wanted.remove(&machine),
                 expects_pods: grown.promised.contains(&machine),
@@ -222,18 +222,6 @@ impl<'a> Review<'a> {
             purchase.quote(problem, decision);
         }
     }
-}
-
-/// Returns why an outdated machine must be removed.
-fn renewal_cause(problem: &Problem<'_>, machine: MachineIx) -> Option<EndCause> {
-    let record = &problem.machines[machine];
-    let offering = record.offering.filter(|_| record.outdated)?;
-    Some(match () {
-        () if problem.offerings[offering].gone => EndCause::PoolGone,
-        () if record.broken => EndCause::Broken,
-        () if problem.is_expired(machine) => EndCause::Expired,
-        () => EndCause::Outdated,
-    })
 }
 
 /// Without a price or a worth, the machine counts by its size.

@@ -49,7 +49,7 @@ pub(super) fn pinning(sim: &Simulation<'_>, set: &[MachineIx], others: &[Machine
 pub(super) fn must_go(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     let record = sim.machine(machine);
     let surplus = record.offering.is_some_and(|offering| sim.supply.exceeded(offering).is_some());
-    record.outdated || surplus || !sim.problem.node(machine).is_some_and(|node| node.ready)
+    record.needs_renewal() || surplus || !sim.problem.node(machine).is_some_and(|node| node.ready)
 }
 
 /// Does a pod on it have a hard spread over something larger than hosts?

@@ -99,7 +99,7 @@ impl Targets {
             order.push((
                 (
                     !record.replaces_others(),
-                    record.outdated,
+                    record.needs_renewal(),
                     !is_fixed,
                     Reverse(review.removal_order(sim, machine)),
                 ),
@@ -257,7 +257,7 @@ impl Targets {
         for &node in added.chain(listed) {
             // Outdated machines come last, and take only what no other does.
             let is_outdated =
-                || matches!(sim.what(node), What::Machine(machine) if sim.machine(machine).outdated);
+                || matches!(sim.what(node), What::Machine(machine) if sim.machine(machine).needs_renewal());
             if feasible.len() == self.window || !feasible.is_empty() && is_outdated() {
                 break;
             }

@@ -44,7 +44,11 @@ pub(super) fn earliest_end(sim: &Simulation<'_>, machine: MachineIx) -> Timestam
 fn time_to_settle(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, saving: Price) -> Millis {
     let problem = sim.problem;
     let unneeded = problem.unneeded_for(machine, false);
-    if !review.parts.has_new_pods(sim, machine) || !problem.consolidates(machine) {
+    // Without deletion costs, a node does not become empty by itself, so a longer wait would only cost money.
+    if !problem.sets_deletion_costs
+        || !review.parts.has_new_pods(sim, machine)
+        || !problem.consolidates(machine)
+    {
         return Millis(0);
     }
 

@@ -222,8 +222,8 @@ fn find(sim: &Simulation<'_>, spec: SpecIx, seats: &mut FreeSeats) -> Option<Nod
     let of = |wanted: fn(&Machine) -> bool| {
         order.clone().filter(move |&machine| sim.takes[machine] && wanted(sim.machine(machine)))
     };
-    let machines = of(|machine| machine.stage == Stage::Up && !machine.outdated)
-        .chain(of(|machine| machine.stage == Stage::Up && machine.outdated))
+    let machines = of(|machine| machine.stage == Stage::Up && !machine.needs_renewal())
+        .chain(of(|machine| machine.stage == Stage::Up && machine.needs_renewal()))
         .chain(of(|machine| machine.stage.is_leaving()))
         .chain(of(|machine| machine.stage.is_coming()));
     let mut nodes =

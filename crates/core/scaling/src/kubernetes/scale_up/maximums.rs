@@ -41,7 +41,7 @@ pub(super) fn ever_larger(sim: &Simulation<'_>, probes: &Probes, start: &Checkpo
     };
     let is_sound = |&offering: &OfferingIx| {
         let option = &sim.problem.offerings[offering];
-        !option.unavailable && !option.recently_failed && start.supply.left(offering) > 0
+        !option.unavailable && !option.is_last_resort() && start.supply.left(offering) > 0
     };
     let offerings = || sim.problem.each_offering().filter(is_sound);
     let largest = offerings().map(size).max().unwrap_or(0);

@@ -75,7 +75,7 @@ pub(super) fn grow_whole<'a>(problem: &'a Problem<'a>, shapes: &'a [PodSpec]) ->
         let kept = grown.stays.iter().map(|&machine| problem.machines[machine].price);
 
         let unplaced: u64 = grown.unplaced.iter().map(|left| left.count).sum();
-        let may_fail = launched.clone().any(|offering| offering.recently_failed);
+        let may_fail = launched.clone().any(|offering| offering.is_last_resort());
         let price: Price = launched.map(|offering| offering.price).chain(kept).sum();
         (grown.displaced, unplaced, may_fail, price)
     })

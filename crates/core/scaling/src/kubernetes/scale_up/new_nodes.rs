@@ -138,7 +138,7 @@ pub(in crate::kubernetes) fn kinds(sim: &Simulation<'_>, probes: &Probes) -> Vec
             sim.supply.left_in_offering(n)
         },
         priority: option.pool.priority,
-        recently_failed: option.recently_failed,
+        is_last_resort: option.is_last_resort(),
         here: sim.size_of(n),
     };
     OfferingIx::enumerate(&sim.problem.offerings).map(kind).collect()

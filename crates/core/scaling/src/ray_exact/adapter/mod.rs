@@ -109,7 +109,7 @@ const fn state(stage: Stage) -> ray::State {
         Stage::Queued => ray::State::Queued,
         Stage::Requested => ray::State::Requested,
         Stage::Allocated => ray::State::Allocated,
-        Stage::Installing => ray::State::Installing,
+        Stage::Installing | Stage::Settling => ray::State::Installing,
         Stage::Up => ray::State::Running,
         Stage::DrainRequested => ray::State::StopRequested,
         Stage::Draining | Stage::Ending => ray::State::Other,

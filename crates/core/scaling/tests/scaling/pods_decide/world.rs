@@ -15,7 +15,7 @@ use ostler_model::kube::{
     Budget, Cluster, Daemon, DrainBudget, DrainReason, Eviction, Expander, HOSTNAME, Headroom, KubePolicy,
     Owner, Pod, PoolHeadroom, ProvisioningRequest, Share, WhilePending,
 };
-use ostler_model::{ChangeIx, Millis, Pool, PoolKind, Price, SpecIx, Timestamp};
+use ostler_model::{ChangeIx, EndCause, Millis, Pool, PoolKind, Price, SpecIx, Timestamp};
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::kubernetes::problem::{Keep, Machine, OfferingOption, Problem, Turn, WORK};
 use std::collections::BTreeSet;
@@ -98,6 +98,7 @@ impl World {
             .into(),
             unavailable: words.has("closed") || words.has("gone"),
             recently_failed: words.has("doubtful"),
+            is_too_small: false,
             gone: words.has("gone"),
         });
     }
@@ -115,7 +116,11 @@ impl World {
         };
         let mut machine = Machine::new(name.into(), Some(place.into()), stage, None, option.price);
         machine.leaving_for = words.text("leaving").map(cause);
-        machine.outdated = words.has("outdated") || option.gone;
+        if option.gone {
+            machine.renewal = Some(EndCause::PoolGone);
+        } else if words.has("outdated") {
+            machine.renewal = Some(EndCause::Outdated);
+        }
         machine.new_in = words.has("replaces").then_some(ChangeIx(0));
         machine.old_in = words.has("replaced").then_some(ChangeIx(0));
         machine.keep = words.has("failed").then_some(Keep::DrainFailed);

@@ -238,7 +238,7 @@ impl Finder<'_> {
             let (option, has) = (&sim.problem.offerings[offering], &self.probes.free[offering]);
             let count = load.whole_nodes(has);
             let will_do = count <= sim.supply.left(offering).into()
-                && !(option.recently_failed || option.unavailable)
+                && !(option.is_last_resort() || option.unavailable)
                 && suits.iter().all(|suits| suits.has(offering))
                 && asks().all(|(ask, _)| ask.iter().zip(has).all(|(ask, has)| ask <= has));
             will_do.then(|| (count * u128::from(option.price.0), count, offering))

@@ -120,7 +120,7 @@ impl Search<'_, '_> {
             let (record, state) = (sim.machine(machine), &self.review.machines[machine]);
             state.verdict == Verdict::Undecided
                 && state.blocker.is_none()
-                && !record.outdated
+                && !record.needs_renewal()
                 && record.offering.is_some_and(|offering| sizes.keep(offering).is_none())
                 && self.is_candidate(machine)
         };

@@ -166,7 +166,7 @@ impl Search<'_, '_> {
                 .change
                 .add
                 .iter()
-                .all(|&(offering, _)| !sim.problem.offerings[offering].recently_failed)
+                .all(|&(offering, _)| !sim.problem.offerings[offering].is_last_resort())
         };
         let pairs = pending.iter().flat_map(|left| free.iter().map(|&machine| (machine, left.spec)));
         let mut pairs: Vec<_> = pairs.filter(|&(machine, _)| self.may_swap(machine)).collect();

@@ -172,7 +172,7 @@ impl Demand {
             let firsts = sites.iter().filter_map(|site| site.cheapest_for(app));
             for option in firsts
                 .map(|offering| &sim.problem.offerings[offering])
-                .filter(|option| !option.recently_failed)
+                .filter(|option| !option.is_last_resort())
             {
                 sim.ledger.add_node(&option.template);
             }
@@ -199,7 +199,7 @@ impl Demand {
 }
 
 pub(super) fn tier(sim: &Simulation<'_>, offering: OfferingIx) -> Tier {
-    (sim.problem.offerings[offering].recently_failed, Reverse(sim.problem.priority(offering)))
+    (sim.problem.offerings[offering].is_last_resort(), Reverse(sim.problem.priority(offering)))
 }
 
 fn sites(sim: &Simulation<'_>, probes: &Probes, cost: &[u64]) -> Vec<Site> {
