@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 /// The days of the week as users write them.
 pub const DAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 
+const MINUTE: i128 = 60_000;
 const DAY: u64 = Millis::DAY.0;
 const WEEK: u64 = 7 * DAY;
 /// The epoch was a Thursday; 0 is Monday.
@@ -59,6 +60,21 @@ impl Window {
         })
     }
 
+    /// The window in UTC that opens as long after `to` as this one opens after `from`, to the nearest minute. It does not
+    /// follow later changes of the clocks.
+    #[must_use]
+    pub fn shifted(&self, from: Timestamp, to: Timestamp) -> Self {
+        let shift = i128::from(to.0) - self.zone.clone().unwrap_or_default().clock_at(from);
+        let opening = (i128::from(self.from.0) + shift + MINUTE / 2).div_euclid(MINUTE) * MINUTE;
+        let days_later = opening.div_euclid(DAY.into());
+        Self {
+            days: self.days.iter().map(|&day| (i128::from(day) + days_later).rem_euclid(7) as u8).collect(),
+            from: Millis(opening.rem_euclid(DAY.into()) as u64),
+            lasts: self.lasts,
+            zone: None,
+        }
+    }
+
     /// What the yearly changes of the clocks do to the time at which it opens.
     pub fn clock_change(&self) -> Option<ClockChange> {
         let zone = self.zone.as_ref()?;
@@ -105,6 +121,20 @@ pub fn month(now: Timestamp) -> Range<Timestamp> {
 mod tests {
     use super::*;
     use alloc::vec::Vec;
+
+    #[test]
+    fn a_shifted_window_opens_and_closes_after_the_same_time() {
+        let from = Timestamp(1_800_000_000_000);
+        for text in ["22:00-04:00", "sat,sun 23:30-01:00", "mon 08:00-18:00 Asia/Kolkata"] {
+            for to in [Timestamp(600_000), from + Millis(3 * DAY + 60_000)] {
+                let window = Window::parse(text).expect("a window");
+                let shifted = window.shifted(from, to);
+                for later in (0..WEEK).step_by(600_000).map(Millis) {
+                    assert_eq!(shifted.contains(to + later), window.contains(from + later), "{text} {later}");
+                }
+            }
+        }
+    }
 
     #[test]
     fn a_window_may_last_past_midnight_and_into_the_next_week() {

@@ -1,6 +1,7 @@
 //! Recordings become scenarios: what happened happens again, under other names.
 
 use expect_test::{Expect, expect};
+use ostler_model::Millis;
 use ostler_planner::Snapshot;
 use ostler_sim::recorded::{History, scenario};
 use ostler_sim::{Score, Simulation, load_scenario};
@@ -67,6 +68,72 @@ timeline:
             # again: 14 served, 4 launched
         "#]],
     );
+}
+
+/// The scenario that the recording of this one becomes, if the recording was made `later` than scenarios begin.
+fn written_later(text: &str, later: Millis) -> String {
+    let (snapshots, _) = play(text);
+    let mut history =
+        History::of_passes(&snapshots.iter().collect::<Vec<_>>()).expect("the workload was seen");
+    history.start = history.start + later;
+    scenario(&[history])
+}
+
+#[test]
+fn a_schedule_opens_as_long_after_the_start_as_it_did_in_the_recording() {
+    // A scenario begins on a Monday at 13:46:40. This recording begins two days and an hour later.
+    let text = "
+end: 5min
+providers: {cloud: {}}
+workloads:
+  secret:
+    kind: polars
+    pools:
+      secret:
+        {provider: cloud, min: 1, max: 4, start_timeout: 7min,
+         schedule: {secret: {min: 3, days: [wed], from: '15:50', lasts: 8h, time_zone: Europe/Berlin}}}
+";
+    let again = written_later(text, Millis::secs(49 * 3600));
+
+    assert!(
+        again.contains("schedule: {schedule-1: {days: [mon], from: \"13:50\", lasts: 8h, min: 3}}"),
+        "{again}"
+    );
+    assert!(again.contains("start_timeout: 7min") && !again.contains("secret"), "{again}");
+    assert_eq!(play(&again).1.machines, 3);
+}
+
+#[test]
+fn the_settings_of_a_pool_with_requirements_reach_its_offerings() {
+    let text = "
+end: 5min
+providers: {cloud: {}}
+workloads:
+  secret:
+    kind: kubernetes
+    repair: {conditions: [secret=True]}
+    cost: {max_share: {secret: 50}}
+    pools:
+      secret:
+        provider: cloud
+        requirements: [{key: node.kubernetes.io/instance-type, operator: In, values: [m5.large, m5.xlarge]}]
+        min: 1
+        max: 4
+        limits: {resources: {cpu: 8}}
+        start_timeout: 7min
+        schedule: {secret: {min: 2, from: '13:50', lasts: 8h}}
+";
+    let again = written_later(text, Millis(0));
+
+    assert_eq!(again.matches("schedule-1").count(), 1, "{again}");
+    assert_eq!(
+        again.matches("start_timeout: 7min").count(),
+        again.matches("provider: provider-1").count(),
+        "{again}"
+    );
+    assert!(again.contains("# Left out: the `limits` of each pool with several offerings."), "{again}");
+    assert!(again.contains("conditions: [condition-1=True]") && !again.contains("secret"), "{again}");
+    assert_eq!(play(&again).1.machines, 2, "{again}");
 }
 
 #[test]

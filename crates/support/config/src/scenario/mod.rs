@@ -21,7 +21,7 @@ pub use events::{
 };
 pub use habits::Habits;
 pub use quotes::Quotes;
-pub use write::{write_resources, write_span, write_workload};
+pub use write::{WrittenWorkload, write_resources, write_span, write_workload};
 
 use crate::configuration::{Overrides, ProviderConfig, WorkloadConfig, WorkloadKind};
 use crate::kubernetes::{self, KubeConnection};

@@ -123,16 +123,30 @@ providers: {cloud: {}}
 workloads:
   train:
     kind: ray
+    shadow: true
     policy:
-      {scoring: ray-exact, max_workers: 9, idle_timeout: never, pending_idle_timeout: 90s, upscaling_speed: 2.5,
+      {scoring: ray-exact, not_taken_after: 9s, max_workers: 9, idle_timeout: never, pending_idle_timeout: 90s, upscaling_speed: 2.5,
        max_concurrent_launches: 3, replace_outdated: true, conserve_gpu: false, availability_recovery: 1h,
        launch_backoff: 1500ms, launch_backoff_max: 1d, drain_grace: 1min,
        timeouts: {request: 1s, request_retries: 1, allocate: 2s, install: 3s, drain_request: 4s, terminate: 5s, node_missing: 6s, warn: 7s}}
     pools:
       z: {provider: cloud, resources: {CPU: 4, memory: 16GiB, chip: 0.5}, labels: {zone: 'yes'}, min: 1, max: 3, price: 0.25, priority: -1, idle_timeout: 1h, instance_type: m5}
-      a: {provider: cloud, resources: {CPU: 1}, max: 3}
+      a: {provider: cloud, resources: {CPU: 1}, max: 3, idle_timeout: never, start_timeout: 7min,
+          schedule: {office: {min: 2, days: [mon, fri], from: '08:30', lasts: 9h, time_zone: Europe/Berlin}}}
+  tune:
+    kind: ray
+    consolidate: true
+    headroom: auto
+    max_spot_share: 50
+    limits: {resources: {CPU: 64}, per_hour: 10, per_month: 900}
+    policy: {launch_backoff: 30s}
+    pools:
+      g: {provider: cloud, resources: {CPU: 4, GPU: 1}, max: 3, price: 1, reserved: true, headroom: {count: 1, shape: {GPU: 1}}}
   web:
     kind: kubernetes
+    buy_for_preferences: true
+    repair: {devices: false, conditions: [KernelDeadlock=True], after: 1min, max_broken: 30}
+    cost: {search: 1s, per_node: 0.01, per_interruption: 0.02, per_move: 0.03, lifetime: 2h, max_share: {zone: 50}}
     expander: priority
     max_nodes: 7
     schedulers: [mine]
@@ -156,7 +170,14 @@ workloads:
        budgets: {night: {nodes: 10%, per: zone, reasons: [empty], days: [mon], from: '22:30', lasts: 8h}, day: {nodes: 1}}}
     pools:
       n: {provider: cloud, resources: {cpu: 3900m, memory: 15Gi}, labels: {a: b}, taints: ['k=v:NoSchedule'], startup_taints: ['s:NoExecute'],
-          attach_limits: {disk: 3}, headroom: {count: 2, shape: {cpu: 1}}, max: 3, price: 1}
+          attach_limits: {disk: 3}, headroom: {count: 2, shape: {cpu: 1}}, max: 3, price: 1,
+          start_timeout: 3min, schedule: {day: {min: 1}}, limits: {resources: {cpu: 8, nodes: 2}}, capacity: {cpu: 4}}
+  batch:
+    kind: kubernetes
+    scale_down: {empty: 5s, close: false, deletion_costs: false, move_cost: 1min, empty_dir: true}
+    pools:
+      b: {provider: cloud, resources: {cpu: 4}, max: 3, prepaid: true, interruption_rate: 5, boot_time: 1min, max_age: 1d,
+          drain_first: true, renewal_room: 1, rollout_taints: [rollout], scale_down: {unneeded: 1min, consolidate: false, utilization_threshold: 9}}
   queries:
     kind: polars
     max_workers: 5
@@ -166,7 +187,7 @@ workloads:
     launch_timeout: 4s
     terminate_timeout: 5s
     ready: {start_deadline: 6s, lost_after: 7s}
-    pools: {w: {provider: cloud, resources: {CPU: 2}, max: 5}}
+    pools: {w: {provider: cloud, resources: {CPU: 2}, max: 5, start_timeout: 1min, schedule: {day: {min: 2}}}}
 ";
 
 /// Policies and pools of what is written are those that were.
@@ -187,7 +208,9 @@ fn a_written_workload_reads_the_same() {
             .into_iter()
             .map(|offering| (offering, ostler_model::Millis::secs(9)))
             .collect();
-        write_workload(workload.id.as_str(), &workload.policy, &offerings)
+        let written = write_workload(workload.id.as_str(), &workload.policy, &offerings);
+        assert!(written.left_out.is_empty(), "{:?}", written.left_out);
+        written.text
     });
     let text = format!("providers: {{cloud: {{}}}}\nworkloads:\n{}", written.collect::<String>());
     let again = load(&text);

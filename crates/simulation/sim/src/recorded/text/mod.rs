@@ -44,7 +44,7 @@ pub fn scenario(histories: &[History]) -> String {
     for history in histories {
         let trial = Trial::as_recorded(history, PriceList::NONE);
         let name = draft.names.of(history.kind.name(), history.workload.as_str());
-        let (section, pools) = pools::section(&name, &trial, &mut draft);
+        let (section, pools) = pools::section(&name, &trial, start, &mut draft);
         sections += &section;
         pods::write(&trial, &mut draft);
         write_requests(history, &mut draft);

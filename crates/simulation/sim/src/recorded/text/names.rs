@@ -13,7 +13,7 @@ pub(super) struct Names {
 }
 
 /// Resources that everybody has.
-const USUAL: [&str; 9] = [
+const USUAL: [&str; 10] = [
     "CPU",
     "GPU",
     "TPU",
@@ -21,6 +21,7 @@ const USUAL: [&str; 9] = [
     "object_store_memory",
     "cpu",
     "pods",
+    "nodes",
     "ephemeral-storage",
     "nvidia.com/gpu",
 ];
@@ -78,12 +79,29 @@ impl Names {
         }
     }
 
+    /// A node condition, written as `TYPE=STATUS`.
+    fn condition(&mut self, text: &str) -> Arc<str> {
+        let (kind, status) = text.split_once('=').unwrap_or((text, "True"));
+        format!("{}={status}", self.of("condition", kind)).into()
+    }
+
     /// The names in a policy.
     pub(super) fn policy(&mut self, policy: &Policy) -> Policy {
         let mut policy = policy.clone();
         if let Some(limits) = &mut policy.limits {
             limits.resources = self.resources(&limits.resources);
         }
+        for entry in &mut policy.schedule {
+            entry.pool = self.pool(&entry.pool).into();
+            entry.name = self.of("schedule", &entry.name);
+        }
+        let start_timeouts = policy.start_timeouts.iter();
+        policy.start_timeouts =
+            start_timeouts.map(|(pool, &timeout)| (self.pool(pool).into(), timeout)).collect();
+        if let WorkloadPolicy::Ray(ray) = &mut policy.workload {
+            ray.reserved = ray.reserved.iter().map(|pool| self.pool(&pool.into()).into()).collect();
+        }
+
         let headroom: &mut [_] = match &mut policy.workload {
             WorkloadPolicy::Ray(ray) => &mut ray.headroom,
             WorkloadPolicy::Kubernetes(kube) => &mut kube.headroom,
@@ -103,6 +121,9 @@ impl Names {
                 budget.per = budget.per.take().map(|label| Arc::from(self.key(&label)));
                 budget.labels = self.labels(&budget.labels);
             }
+            let max_share = kube.cost.max_share.iter();
+            kube.cost.max_share = max_share.map(|(label, &share)| (self.key(label).into(), share)).collect();
+            kube.repair.conditions = kube.repair.conditions.iter().map(|text| self.condition(text)).collect();
             // Pods of a scenario are of the usual scheduler.
             kube.schedulers = KubePolicy::default().schedulers;
         }

@@ -5,18 +5,20 @@ use super::names::Names;
 use crate::recorded::boots::between;
 use crate::recorded::events::whole_seconds;
 use crate::recorded::trial::Trial;
+use crate::world::START;
 use ostler_config::scenario::write_workload;
 use ostler_model::kube::{ARCH, node_labels};
-use ostler_model::{Millis, Offering, OfferingId, Policy, Pool, WorkloadPolicy};
+use ostler_model::{Millis, Offering, OfferingId, Policy, Pool, Timestamp, WorkloadPolicy};
 use std::collections::BTreeMap;
 
 /// How long the simulated provider itself takes to start a machine.
 const PROVIDER_BOOTS: Millis = Millis::secs(2);
 
-/// Returns the text, and the name that each offering has in it.
+/// Returns the text, and the name that each offering has in it. The scenario begins at the recording's time `start`.
 pub(super) fn section(
     name: &str,
     trial: &Trial<'_>,
+    start: Timestamp,
     draft: &mut Draft,
 ) -> (String, BTreeMap<OfferingId, String>) {
     let is_written = |(place, pool): &(usize, &Offering)| {
@@ -49,15 +51,52 @@ pub(super) fn section(
 
     let mut policy = for_single_offerings(&trial.policy, &offerings);
     limit_the_sum(&mut policy, &offerings, draft);
-    (write_workload(name, &draft.names.policy(&policy), &pools), names)
+    shift_windows(&mut policy, start);
+    // A trial never stops its cluster, so the writer would not learn of this setting.
+    if let (WorkloadPolicy::Ray(ray), Some(setup)) = (&mut policy.workload, &trial.history.setup) {
+        ray.idle_stop = setup.policy.ray().and_then(|recorded| recorded.idle_stop);
+    }
+
+    let written = write_workload(name, &draft.names.policy(&policy), &pools);
+    draft.left_out.extend(written.left_out);
+    (written.text, names)
 }
 
-/// Offerings get the rules of their pool, and one of them its headroom.
+/// The clock of every scenario begins at [`START`], so schedules and budgets move by as much as the events do.
+fn shift_windows(policy: &mut Policy, start: Timestamp) {
+    for entry in &mut policy.schedule {
+        entry.window = entry.window.shifted(start, START);
+    }
+    if let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
+        for window in kube.budgets.iter_mut().flat_map(|budget| &mut budget.windows) {
+            *window = window.shifted(start, START);
+        }
+    }
+}
+
+/// Offerings get the settings of their pool. Only one of them gets its headroom and its schedule.
 fn for_single_offerings(policy: &Policy, pools: &[&Offering]) -> Policy {
     let offerings = || pools.iter().filter(|pool| pool.is_from_catalogue());
     let mut policy = policy.clone();
+    for offering in offerings() {
+        let timeout = policy.start_timeouts.get(offering.pool.name.as_str()).copied();
+        policy.start_timeouts.extend(timeout.map(|timeout| ((&offering.id).into(), timeout)));
+    }
+    for entry in &mut policy.schedule {
+        if let Some(offering) = offerings().find(|offering| entry.pool.selects(offering)) {
+            entry.pool = (&offering.id).into();
+        }
+    }
+
     let headroom: &mut [_] = match &mut policy.workload {
-        WorkloadPolicy::Ray(ray) => &mut ray.headroom,
+        WorkloadPolicy::Ray(ray) => {
+            for offering in offerings() {
+                if ray.reserved.contains(&offering.pool.name) {
+                    ray.reserved.insert(offering.id.as_str().into());
+                }
+            }
+            &mut ray.headroom
+        }
         WorkloadPolicy::Polars(_) => &mut [],
         WorkloadPolicy::Kubernetes(kube) => {
             for offering in offerings() {
@@ -107,11 +146,13 @@ fn renamed(offering: &Offering, names: &mut Names) -> Offering {
 
     let name = names.pool(&(&offering.id).into());
     let provider = names.of("provider", offering.pool.provider.as_str()).into();
-    let pool = Pool { name: name.as_str().into(), provider, ..Pool::clone(&offering.pool) };
+    let limits = names.resources(&offering.pool.limits);
+    let pool = Pool { name: name.as_str().into(), provider, limits, ..Pool::clone(&offering.pool) };
     let mut new = Offering {
         id: name.as_str().into(),
         pool: pool.into(),
         resources: names.resources(&offering.resources),
+        capacity: names.resources(&offering.capacity),
         labels: names.labels(&labels),
         instance_type: names.value(&offering.instance_type),
         ..offering.clone()
@@ -119,7 +160,9 @@ fn renamed(offering: &Offering, names: &mut Names) -> Offering {
     if let Some(node) = &mut new.node {
         node.taints = node.taints.iter().map(|taint| names.taint(taint)).collect();
         node.startup_taints = node.startup_taints.iter().map(|taint| names.taint(taint)).collect();
-        node.attach_limits.clear();
+        let attach_limits = node.attach_limits.iter();
+        node.attach_limits =
+            attach_limits.map(|(driver, &limit)| (names.of("driver", driver).into(), limit)).collect();
     }
     new
 }

@@ -1,0 +1,294 @@
+//! Writes the settings of a workload, apart from its pools.
+
+use super::LeftOut;
+use super::values::{add_window, price, span_or_never, without_empty, write_resources, write_span};
+use ostler_model::kube::{CostPolicy, DrainBudget, DrainRules, KubePolicy, RepairPolicy, Share};
+use ostler_model::{AutoHeadroom, PolarsPolicy, Policy, RayPolicy, Timeouts, Totals, WorkloadPolicy};
+use serde_json::{Map, Value as Json, json};
+
+/// All settings, including those at their defaults.
+pub(super) fn settings(policy: &Policy, left_out: &mut LeftOut) -> Json {
+    let Policy {
+        workload,
+        max_workers,
+        limits,
+        max_spot_share,
+        auto_headroom,
+        upscaling_speed_percent,
+        max_concurrent_launches,
+        replace_outdated,
+        availability_recovery,
+        launch_backoff,
+        launch_backoff_max,
+        drain_grace,
+        timeouts,
+        // These are written with each pool.
+        schedule: _,
+        start_timeouts: _,
+        // This follows from whether `launch_backoff` is written.
+        probes_shortages: _,
+        // The time of an installation is part of each pool's `boot`.
+        install: _,
+        joining_pools: _,
+        // These follow from the providers and from `ostler down`, and are no settings.
+        ownership: _,
+        shutdown: _,
+    } = policy;
+    let Timeouts {
+        request,
+        request_retries,
+        allocate,
+        install,
+        drain_request,
+        terminate,
+        node_missing,
+        warn,
+    } = *timeouts;
+
+    // Each kind of workload has its own names for these settings, and lacks some of them.
+    let mut settings;
+    let launches = match workload {
+        WorkloadPolicy::Ray(ray_policy) => {
+            settings = ray(ray_policy, left_out);
+            let section = &mut settings["policy"];
+            section["max_workers"] = json!(max_workers);
+            if *upscaling_speed_percent != Policy::NO_SPEED_LIMIT {
+                section["upscaling_speed"] = json!(f64::from(*upscaling_speed_percent) / 100.0);
+            }
+            section["replace_outdated"] = json!(replace_outdated);
+            section["availability_recovery"] = json!(write_span(*availability_recovery));
+            section["drain_grace"] = json!(write_span(*drain_grace));
+            section["timeouts"] = json!({
+                "request": write_span(request),
+                "request_retries": request_retries,
+                "allocate": write_span(allocate),
+                "install": write_span(install),
+                "drain_request": write_span(drain_request),
+                "terminate": write_span(terminate),
+                "node_missing": write_span(node_missing),
+                "warn": write_span(warn),
+            });
+            section
+        }
+        WorkloadPolicy::Kubernetes(kube_policy) => {
+            settings = kubernetes(kube_policy, left_out);
+            settings["max_nodes"] = json!(max_workers);
+            settings["replace_outdated"] = json!(replace_outdated);
+            settings["drain"] = json!({ "timeout": write_span(*drain_grace) });
+            settings["launch_timeout"] = json!(write_span(request));
+            settings["node_timeout"] = json!(write_span(allocate));
+            settings["terminate_timeout"] = json!(write_span(terminate));
+            &mut settings
+        }
+        WorkloadPolicy::Polars(polars_policy) => {
+            settings = polars(polars_policy, left_out);
+            settings["max_workers"] = json!(max_workers);
+            settings["launch_timeout"] = json!(write_span(request));
+            settings["terminate_timeout"] = json!(write_span(terminate));
+            settings["ready"] =
+                json!({ "start_deadline": write_span(allocate), "lost_after": write_span(node_missing) });
+            &mut settings
+        }
+    };
+    launches["max_concurrent_launches"] = json!(max_concurrent_launches);
+    launches["launch_backoff"] = json!(write_span(*launch_backoff));
+    launches["launch_backoff_max"] = json!(write_span(*launch_backoff_max));
+
+    settings["limits"] = json!(limits.as_ref().map(totals));
+    settings["max_spot_share"] = json!(max_spot_share);
+    if let Some(AutoHeadroom { used_every }) = *auto_headroom {
+        settings["headroom"] = json!({ "used_every": write_span(used_every) });
+    }
+    settings
+}
+
+fn ray(policy: &RayPolicy, left_out: &mut LeftOut) -> Json {
+    let RayPolicy {
+        scoring,
+        idle_timeout,
+        pending_idle_timeout,
+        gives_up_unneeded,
+        consolidate,
+        conserve_gpu,
+        not_taken_after,
+        hosts_per_slice,
+        idle_stop,
+        shadow,
+        // These are written with each pool.
+        reserved: _,
+        headroom: _,
+        // A simulated cluster has a head of its own.
+        head_pool: _,
+    } = policy;
+    if !hosts_per_slice.is_empty() {
+        left_out.insert("slices of several hosts; each host comes and goes by itself here");
+    }
+    if idle_stop.is_some() {
+        left_out.insert("`idle_stop`");
+    }
+
+    json!({
+        "shadow": shadow,
+        "consolidate": consolidate,
+        "policy": {
+            "scoring": scoring,
+            "idle_timeout": span_or_never(*idle_timeout),
+            "pending_idle_timeout": (!gives_up_unneeded).then(|| span_or_never(*pending_idle_timeout)),
+            "conserve_gpu": conserve_gpu,
+            "not_taken_after": write_span(*not_taken_after),
+        },
+    })
+}
+
+fn polars(policy: &PolarsPolicy, left_out: &mut LeftOut) -> Json {
+    let PolarsPolicy { blind_pools, shadow } = policy;
+    if !blind_pools.is_empty() {
+        left_out.insert("that a provider chooses by itself which machine it terminates");
+    }
+    json!({ "shadow": shadow })
+}
+
+fn kubernetes(policy: &KubePolicy, left_out: &mut LeftOut) -> Json {
+    let KubePolicy {
+        expander,
+        cost,
+        utilization_threshold_percent,
+        unneeded,
+        empty,
+        unready,
+        ok_unready,
+        max_unready_percent,
+        delay_after_add,
+        delay_after_failure,
+        new_pod_delay,
+        buy_for_preferences,
+        scale_down,
+        consolidate,
+        close,
+        deletion_costs,
+        min_saving_percent,
+        takes_small_savings,
+        move_cost,
+        while_pending,
+        pending_hold,
+        not_taken_retry,
+        node_settle,
+        budgets,
+        drain,
+        repair,
+        schedulers,
+        expendable_below,
+        filters_off,
+        shadow,
+        // These are written with each pool.
+        headroom: _,
+        pools: _,
+        // This is no setting.
+        ablated_rules: _,
+    } = policy;
+    // The motive depends on the drain, and is no setting.
+    let DrainRules { evict_local_storage, evict_empty_dir, evict_uncontrolled, let_jobs_finish, motive: _ } =
+        drain;
+    let RepairPolicy { devices, conditions, after, max_broken_percent } = repair;
+
+    let mut named_budgets = Map::new();
+    for (number, budget) in (1..).zip(budgets) {
+        named_budgets.insert(format!("budget-{number}"), drain_budget(budget, left_out));
+    }
+
+    // The default of `empty` depends on whether `unneeded` is written.
+    let defaults = KubePolicy::default();
+    let empty = empty.unwrap_or(*unneeded);
+    let implied_empty = match defaults.empty {
+        Some(default) if *unneeded == defaults.unneeded => default,
+        _ => *unneeded,
+    };
+
+    json!({
+        "shadow": shadow,
+        "expander": expander,
+        "cost": cost_policy(cost),
+        "scale_down": {
+            "enabled": scale_down,
+            "utilization_threshold": utilization_threshold_percent,
+            "unneeded": write_span(*unneeded),
+            "empty": (empty != implied_empty).then(|| write_span(empty)),
+            "close": close,
+            "unready": write_span(*unready),
+            "max_unready": max_unready_percent,
+            "ok_unready": ok_unready,
+            "delay_after_add": write_span(*delay_after_add),
+            "delay_after_failure": write_span(*delay_after_failure),
+            "consolidate": consolidate,
+            "min_saving": (!takes_small_savings).then_some(min_saving_percent),
+            "move_cost": write_span(*move_cost),
+            "while_pending": while_pending,
+            "pending_hold": write_span(*pending_hold),
+            "local_storage": evict_local_storage,
+            "empty_dir": evict_empty_dir,
+            "deletion_costs": deletion_costs,
+            "uncontrolled": evict_uncontrolled,
+            "let_jobs_finish": let_jobs_finish,
+            "budgets": named_budgets,
+        },
+        "repair": {
+            "devices": devices,
+            "conditions": conditions,
+            "after": write_span(*after),
+            "max_broken": max_broken_percent,
+        },
+        "schedulers": schedulers,
+        "filters_off": filters_off,
+        "expendable_below": expendable_below,
+        "new_pod_delay": write_span(*new_pod_delay),
+        "buy_for_preferences": buy_for_preferences,
+        "node_settle": write_span(*node_settle),
+        "not_taken_retry": write_span(*not_taken_retry),
+    })
+}
+
+fn cost_policy(cost: &CostPolicy) -> Json {
+    let CostPolicy { search, per_node, per_interruption, per_move, lifetime, max_share } = cost;
+    json!({
+        "search": write_span(*search),
+        "per_node": price(*per_node),
+        "per_interruption": price(*per_interruption),
+        "per_move": price(*per_move),
+        "lifetime": write_span(*lifetime),
+        "max_share": max_share,
+    })
+}
+
+fn drain_budget(budget: &DrainBudget, left_out: &mut LeftOut) -> Json {
+    let DrainBudget { nodes, per, reasons, windows, within, labels } = budget;
+    let nodes = match nodes {
+        Share::Count(count) => json!(count),
+        Share::Percent(percent) => json!(format!("{percent}%")),
+    };
+    let reasons: Vec<&str> = reasons.iter().map(|reason| reason.name()).collect();
+
+    let mut section = json!({
+        "nodes": nodes,
+        "per": per,
+        "labels": labels,
+        "reasons": reasons,
+        "within": within.map(write_span),
+    });
+    if let Some(window) = windows.first() {
+        add_window(&mut section, window);
+    }
+    if windows.len() > 1 {
+        left_out.insert("all windows of a budget but the first");
+    }
+    without_empty(section)
+}
+
+fn totals(limits: &Totals) -> Json {
+    let Totals { resources, per_hour, per_month, reserve } = limits;
+    without_empty(json!({
+        "resources": write_resources(resources),
+        "per_hour": per_hour.map(price),
+        "per_month": per_month.map(price),
+        "reserve": write_span(*reserve),
+    }))
+}
