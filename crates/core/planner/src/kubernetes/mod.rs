@@ -1,6 +1,6 @@
 //! The nodes of a Kubernetes cluster: asks `scaling::kubernetes` which there should be, and turns its answer into events.
 //!
-//! [`scale`] lists the steps, and `ARCHITECTURE.md` explains them.
+//! [`scale`] lists the steps, and `docs/internals/kubernetes-planner.md` explains them.
 
 mod answer;
 mod bounces;
