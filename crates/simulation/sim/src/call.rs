@@ -1,8 +1,10 @@
 //! Calls of Ostler to the world outside, and what the world does about them.
 
 use crate::cluster::AnyCluster;
+use crate::launch::Launch;
 use crate::world::{World, named_all, named_id, split};
 use ostler_catalogue::{CAPACITY_TYPE, quota_scope};
+use ostler_effective_config::LatestListing;
 use ostler_engine::{Caveats, Source};
 use ostler_lifecycle::{Act, Effect, Instance};
 use ostler_model::{
@@ -11,7 +13,7 @@ use ostler_model::{
 };
 use ostler_planner::Plan;
 use ostler_provider::fake::{Answer, FakeCloud};
-use ostler_provider::{LaunchSpec, ProviderError};
+use ostler_provider::{LaunchSpec, Listing, ProviderError};
 use ostler_store::{Commit, CommitError, Records, StoreError};
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,8 +28,10 @@ pub(crate) enum Call {
     Commit(Box<Commit>, Arc<Plan>),
     /// To a provider or a workload; the time is that at which the look began, by Ostler's clock.
     Look(Source, Timestamp),
-    /// To a provider or a workload; how often this one was tried before.
-    Act(WorkloadId, Effect, u32),
+    /// To a provider or a workload; a launch carries its retry state.
+    Act(WorkloadId, Effect, Option<Box<Launch>>),
+    /// To a provider, with what the engine is told once the launch is cancelled.
+    Cancel(Box<Launch>, Box<Acted>),
 }
 
 /// What comes back.
@@ -36,16 +40,17 @@ pub(crate) enum Reply {
     Loaded(WorkloadId, Result<Records, StoreError>),
     Committed(WorkloadId, Result<u64, CommitError>),
     Workload(WorkloadId, Observed<WorkloadState>),
-    Provider(ProviderId, Observed<Vec<CloudInstance>>, Caveats),
+    /// The last field is `None` if the listing has failed.
+    Provider(ProviderId, Observed<Vec<CloudInstance>>, Caveats, Option<LatestListing>),
     Acted(Box<Acted>),
 }
 
 /// How an effect ended.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Acted {
     pub(crate) workload: WorkloadId,
     pub(crate) effect: Effect,
-    pub(crate) tries: u32,
+    pub(crate) launch: Option<Box<Launch>>,
     pub(crate) outcome: EffectOutcome,
     /// For a launch: how long the machine may take to be listed.
     pub(crate) appears_in: Millis,
@@ -71,18 +76,26 @@ impl World {
             }
             Call::Look(Source::Provider(provider), at) => {
                 let answer = self.list(&provider);
-                let mut result = answer.result.map_err(Failure::from);
+                let latest = answer.result.as_ref().ok().map(LatestListing::of);
+                let mut result = answer.result.map(|listing| listing.instances).map_err(Failure::from);
                 let mut caveats =
                     Caveats { may_omit_machines: self.omitting.contains(&provider), strays: Vec::new() };
                 if self.straying.get(&provider).is_some_and(|until| now < *until) {
                     caveats.strays = result.as_mut().map(std::mem::take).unwrap_or_default();
                 }
-                (answer.at, Reply::Provider(provider, Observed { at, result }, caveats))
+                (answer.at, Reply::Provider(provider, Observed { at, result }, caveats, latest))
             }
-            Call::Act(workload, effect, tries) => {
+            Call::Act(workload, effect, launch) => {
                 let (at, outcome) = self.act(&workload, &effect);
                 let appears_in = self.appears_in(&workload, &effect);
-                (at, Reply::Acted(Box::new(Acted { workload, effect, tries, outcome, appears_in })))
+                (at, Reply::Acted(Box::new(Acted { workload, effect, launch, outcome, appears_in })))
+            }
+            Call::Cancel(launch, acted) => {
+                if let Some(cloud) = self.clouds.get_mut(&launch.provider) {
+                    cloud.cancel(&launch.open);
+                }
+                self.look_around();
+                (now, Reply::Acted(acted))
             }
         }
     }
@@ -105,20 +118,20 @@ impl World {
         Reply::Committed(commit.workload.clone(), result)
     }
 
-    fn list(&mut self, provider: &ProviderId) -> Answer<Vec<CloudInstance>> {
+    fn list(&mut self, provider: &ProviderId) -> Answer<Listing> {
         let now = self.now;
         let unlisted = self.unlisted.get(provider).is_some_and(|until| now < *until);
         match self.clouds.get_mut(provider) {
             Some(cloud) if !unlisted => {
-                let Answer { at, result } = cloud.list();
-                let seen = |machine: &CloudInstance| !self.hidden.contains(&machine.pool);
-                let machines = result.map(|listing| listing.instances.into_iter().filter(seen).collect());
-                let mut result = machines.map(|machines| named_all(provider, machines));
-                if let Ok(machines) = &mut result {
-                    self.shown_machines(provider, machines);
+                let mut answer = cloud.list();
+                if let Ok(listing) = &mut answer.result {
+                    let mut machines = named_all(provider, std::mem::take(&mut listing.instances));
+                    machines.retain(|machine| !self.hidden.contains(&machine.pool));
+                    self.shown_machines(provider, &mut machines);
                     machines.extend(self.neighbours.get(provider).into_iter().flatten().cloned());
+                    listing.instances = machines;
                 }
-                Answer { at, result }
+                answer
             }
             _ => Answer { at: now, result: Err(trouble("the provider does not answer")) },
         }
@@ -193,7 +206,8 @@ impl World {
         let sold_out = habits.stock.is_some_and(|stock| here >= stock).then_some(FailureClass::OutOfCapacity);
         let key = (workload.clone(), pool.id.clone());
         let refused = self.refusing.get(&key).filter(|(until, _)| now < *until).map(|(_, class)| *class);
-        let refused = refused.or(habits.refuse).or(sold_out);
+        // A refusal promises that no machine will come, so an open launch is never refused.
+        let refused = if cloud.is_open(token) { None } else { refused.or(habits.refuse).or(sold_out) };
         let template = refused.map(|class| serde_json::json!({ "refuse": class }));
         let spec = LaunchSpec {
             workload: workload.clone(),
@@ -219,6 +233,9 @@ impl World {
                 let label = [(CAPACITY_TYPE.into(), capacity_type.into())].into();
                 *error = error.clone().covering(quota_scope(&pool.instance_type, &pool.resources, label));
             }
+        }
+        if cloud.is_open(token) {
+            self.troubled_until = self.troubled_until.max(answer.at);
         }
         self.tally.machines += (cloud.launched() - before) as u64;
         if let (Ok(id), true) = (&answer.result, habits.fleeting > 0) {

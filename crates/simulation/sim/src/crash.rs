@@ -131,7 +131,9 @@ impl Simulation {
     /// Notes what would be if Ostler were killed at this output. Where it asks nothing of the world, or nothing
     /// that changes the world is under way, the ways to be killed are the same.
     pub(crate) fn fork_here(&mut self, output: u64, decides: bool, wishes: &[Wish]) {
-        let changes = |next: &Next| matches!(next, Next::Arrive(_, Call::Commit(..) | Call::Act(..)));
+        let changes = |next: &Next| {
+            matches!(next, Next::Arrive(_, Call::Commit(..) | Call::Act(..) | Call::Cancel(..)))
+        };
         for mode in CrashMode::ALL {
             let differs = match mode {
                 CrashMode::Before => true,

@@ -87,6 +87,7 @@ impl World {
             CallFault::Lost => Trouble::LoseAnswer,
             CallFault::Slow => Trouble::Slow(order.by),
             CallFault::Late => Trouble::Lag(order.by),
+            CallFault::Queued => Trouble::Queue(order.by),
             CallFault::Failed => Trouble::Refuse(FailureClass::Transient),
             CallFault::Twice => Trouble::Twice,
             CallFault::Partial => Trouble::Partial,

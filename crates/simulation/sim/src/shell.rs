@@ -3,13 +3,15 @@
 
 use crate::call::{Acted, Call, Reply};
 use crate::codec;
+use crate::launch::Launch;
 use crate::random::Random;
 use crate::world::World;
 use ostler_drain::Permits;
-use ostler_engine::{Ask, Declined, Engine, Input, Output, Request, Source};
-use ostler_lifecycle::{Act, Effect, StateName, due_effect};
+use ostler_effective_config::LatestListing;
+use ostler_engine::{Ask, Declined, Engine, Input, Output, Request, RetryStep, Source};
+use ostler_lifecycle::StateName;
 use ostler_model::{
-    EffectOutcome, EffectReport, FailureClass, Millis, Scale, ScaleRequest, Timestamp, WorkloadId,
+    EffectOutcome, EffectReport, InstanceId, Millis, ProviderId, Scale, ScaleRequest, Timestamp, WorkloadId,
 };
 use ostler_planner::{Plan, Snapshot};
 use ostler_store::{CommitError, MemoryStore, Store, Term};
@@ -17,9 +19,7 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-/// A launch that may have worked is asked for so often, with the same token, before it counts as failed.
-const LAUNCH_TRIES: u32 = 3;
-/// The wait between two such tries, and between two tries of the store.
+/// The wait between two tries of the store.
 const RETRY_AFTER: Millis = Millis::secs(1);
 /// How long a request for workers may take, as in the daemon.
 const PATIENCE: Millis = Millis::secs(4);
@@ -32,6 +32,9 @@ pub(crate) struct Shell {
     term: Term,
     poll: Millis,
     looks: BTreeMap<Source, Look>,
+    listings: BTreeMap<ProviderId, LatestListing>,
+    /// The launches that the newest plan of each workload wants cancelled.
+    unneeded_launches: BTreeMap<WorkloadId, Vec<InstanceId>>,
     seed: u64,
     asked: BTreeMap<u64, WorkloadId>,
     requests: u64,
@@ -87,6 +90,8 @@ impl Shell {
             term,
             poll,
             looks,
+            listings: BTreeMap::new(),
+            unneeded_launches: BTreeMap::new(),
             seed,
             asked,
             requests: 0,
@@ -163,7 +168,7 @@ impl Shell {
     }
 
     /// What one output of the engine asks for.
-    pub(crate) fn carry_out(&mut self, now: Timestamp, output: Output) -> Vec<Wish> {
+    pub(crate) fn carry_out(&mut self, now: Timestamp, output: Output, world: &World) -> Vec<Wish> {
         let wish = match output {
             Output::Load { workload } => Wish::send(Call::Load(workload)),
             Output::Plan { snapshot } => return plan(snapshot),
@@ -171,8 +176,14 @@ impl Shell {
                 let commit = codec::commit(workload, &plan, expected_version, self.term);
                 Wish::send(Call::Commit(Box::new(commit), plan))
             }
-            Output::Run { workload, effect } => Wish::send(Call::Act(workload, effect, 0)),
-            Output::Publish { workload, plan } => Wish::Published(workload, plan),
+            Output::Run { workload, effect } => {
+                let launch = Launch::begin(world, &workload, &effect).map(Box::new);
+                Wish::send(Call::Act(workload, effect, launch))
+            }
+            Output::Publish { workload, plan } => {
+                self.unneeded_launches.insert(workload.clone(), plan.report.unneeded_launches.clone());
+                Wish::Published(workload, plan)
+            }
             Output::Look(source) => return self.look(now, source).into_iter().collect(),
             Output::Reply { id, answer } => match self.asked.remove(&id) {
                 Some(workload) => Wish::Answered(workload, answer),
@@ -214,7 +225,7 @@ impl Shell {
     }
 
     /// What the engine hears of a reply (if anything), and what else follows.
-    pub(crate) fn hear(&mut self, now: Timestamp, reply: Reply) -> (Option<Input>, Vec<Wish>) {
+    pub(crate) fn hear(&mut self, now: Timestamp, reply: Reply, world: &World) -> (Option<Input>, Vec<Wish>) {
         match reply {
             Reply::Loaded(workload, Ok(records)) => match codec::records(&records, self.seed_of(&workload)) {
                 Ok((instances, memory)) => {
@@ -237,19 +248,37 @@ impl Shell {
                 let wishes = self.looked(now, Source::Workload(workload.clone()));
                 (Some(Input::Observed { workload, look }), wishes)
             }
-            Reply::Provider(provider, look, caveats) => {
+            Reply::Provider(provider, look, caveats, latest) => {
+                let known = self.listings.entry(provider.clone()).or_default();
+                match latest {
+                    Some(latest) => *known = latest,
+                    None => known.mark_outdated(),
+                }
+
                 let wishes = self.looked(now, Source::Provider(provider.clone()));
                 (Some(Input::Listed { provider, look, caveats }), wishes)
             }
-            Reply::Acted(acted) => self.acted(now, *acted),
+            Reply::Acted(acted) => self.acted(now, acted, world),
         }
     }
 
-    fn acted(&mut self, now: Timestamp, acted: Acted) -> (Option<Input>, Vec<Wish>) {
-        let Acted { workload, effect, tries, mut outcome, appears_in } = acted;
-        if is_tried_again(&effect, tries, &outcome) && self.is_due(&workload, &effect) {
-            return (None, vec![Wish::Send(RETRY_AFTER, Call::Act(workload, effect, tries + 1))]);
+    fn acted(&mut self, now: Timestamp, mut acted: Box<Acted>, world: &World) -> (Option<Input>, Vec<Wish>) {
+        if let Some(mut launch) = acted.launch.take() {
+            let listing = self.listings.entry(launch.provider.clone()).or_default();
+            let unneeded = self.unneeded_launches.get(&acted.workload);
+            let is_unneeded = unneeded.is_some_and(|records| records.contains(&acted.effect.instance));
+
+            match launch.next(world.now, &mut acted.outcome, listing, is_unneeded) {
+                RetryStep::Wait(wait) => {
+                    let call = Call::Act(acted.workload, acted.effect, Some(launch));
+                    return (None, vec![Wish::Send(wait, call)]);
+                }
+                RetryStep::Cancel => return (None, vec![Wish::send(Call::Cancel(launch, acted))]),
+                RetryStep::Report => {}
+            }
         }
+
+        let Acted { workload, effect, mut outcome, appears_in, .. } = *acted;
         if let EffectOutcome::Launched { listed_by } = &mut outcome {
             *listed_by = now + appears_in;
         }
@@ -262,22 +291,10 @@ impl Shell {
         Random::stream(self.seed, workload.as_str()).next()
     }
 
-    /// Does its record still call for it? A launch that was withdrawn meanwhile is not tried again.
-    fn is_due(&self, workload: &WorkloadId, effect: &Effect) -> bool {
-        let record = self.engine.records(workload).find(|record| *record.id() == effect.instance);
-        record.and_then(due_effect).as_ref() == Some(effect)
-    }
-
     /// Its leadership ends with it.
     pub(crate) fn kill(self) {
         drop(self.store);
     }
-}
-
-fn is_tried_again(effect: &Effect, tries: u32, outcome: &EffectOutcome) -> bool {
-    let passing = |class| matches!(class, FailureClass::Transient | FailureClass::Throttled);
-    let launch = matches!(effect.act, Act::Launch { .. });
-    launch && tries < LAUNCH_TRIES && matches!(outcome, EffectOutcome::Failed(f) if passing(f.class))
 }
 
 /// A panic of the planner costs one pass, as in the daemon; here it is also a broken promise.

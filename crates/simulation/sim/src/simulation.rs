@@ -268,7 +268,7 @@ impl Simulation {
             Next::Return(life, reply) if self.is_alive(life) => {
                 let clock = self.clock();
                 let Some(shell) = &mut self.shell else { return };
-                let (input, wishes) = shell.hear(clock, *reply);
+                let (input, wishes) = shell.hear(clock, *reply, &self.world);
                 self.grant(wishes);
                 input.into_iter().for_each(|input| self.tell(input));
             }
@@ -379,7 +379,11 @@ impl Simulation {
             let (number, decides) =
                 (self.outputs, matches!(output, Output::Commit { .. } | Output::Run { .. }));
             self.trace.output(&self.world, number, &output);
-            let wishes = self.shell.as_mut().map(|shell| shell.carry_out(clock, output)).unwrap_or_default();
+            let wishes = self
+                .shell
+                .as_mut()
+                .map(|shell| shell.carry_out(clock, output, &self.world))
+                .unwrap_or_default();
             if self.forks.is_some() {
                 self.fork_here(number, decides, &wishes);
             }

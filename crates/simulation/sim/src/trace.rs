@@ -5,7 +5,7 @@ use crate::story::Line;
 use crate::world::{World, seconds};
 use ostler_engine::Output;
 use ostler_lifecycle::{Act, Effect};
-use ostler_model::Timestamp;
+use ostler_model::{EffectOutcome, Timestamp};
 use ostler_planner::{Plan, Vocabulary};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -56,8 +56,14 @@ impl Trace {
 
     pub(crate) fn call(&mut self, at: Timestamp, call: &Call) {
         match call {
-            Call::Act(_, effect, tries) => {
+            Call::Act(_, effect, launch) => {
+                let tries = launch.as_ref().map_or(0, |launch| launch.retry.failed_calls());
                 self.say(at, || format!("arrives: {} (try {})", act(effect), tries + 1));
+            }
+            Call::Cancel(launch, acted) => {
+                let is_unneeded = acted.outcome == EffectOutcome::LaunchCancelled;
+                let why = if is_unneeded { "unneeded" } else { "overdue" };
+                self.say(at, || format!("arrives: cancel {why} launch {}", launch.open.token));
             }
             Call::Commit(commit, _) => {
                 self.say(at, || format!("arrives: commit of {} by term {}", commit.workload, commit.term));

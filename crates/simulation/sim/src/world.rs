@@ -260,7 +260,18 @@ impl World {
             }
         }
         self.now = self.now.max(now);
-        self.clouds.values_mut().filter(|cloud| cloud.now() < now).for_each(|cloud| cloud.set_now(now));
+
+        // Open launches may become machines.
+        let mut launched = 0;
+        for cloud in self.clouds.values_mut().filter(|cloud| cloud.now() < now) {
+            let before = cloud.launched();
+            cloud.set_now(now);
+            launched += cloud.launched() - before;
+        }
+        if launched > 0 {
+            self.tally.machines += launched as u64;
+            self.look_around();
+        }
     }
 
     /// Lets happen in the clusters what is due: controllers make pods, schedulers place them.

@@ -1,5 +1,5 @@
-//! Trouble after which Ostler must try again, but not too often: slow successors, odd nodes and denied writes. Each kind
-//! has its own random numbers, so that the rest of a day stays as it is.
+//! Trouble after which Ostler must try again, but not too often: slow successors, odd nodes, queued launches and denied
+//! writes. Each kind has its own random numbers, so that the rest of a day stays as it is.
 
 use super::{Facts, TROUBLE_S, line};
 use ostler_kube_sim::random::Random;
@@ -30,6 +30,9 @@ impl Setbacks {
     }
 
     pub(super) fn write(&self, text: &mut String, facts: &Facts) {
+        if let Some(mut random) = self.sometimes("queued launches", 25) {
+            queue_launches(text, &mut random);
+        }
         if let Some(mut random) = self.sometimes("odd nodes", 25) {
             odd_nodes(text, &mut random, facts);
         }
@@ -43,6 +46,15 @@ impl Setbacks {
             let (at, lasts) = (random.between(1, TROUBLE_S), random.between(10, 180));
             line(text, format_args!("  - {{at: {at}s, event: deny_writes, lasts: {lasts}s}}"));
         }
+    }
+}
+
+/// Launches time out after 30 seconds, so some of these get their machine in time and most do not.
+fn queue_launches(text: &mut String, random: &mut Random) {
+    for _ in 0..random.between(1, 3) {
+        let (at, by, times) =
+            (random.between(0, TROUBLE_S - 100), random.between(5, 120), random.between(1, 4));
+        line(text, format_args!("  - {{at: {at}s, event: calls, fault: queued, by: {by}s, times: {times}}}"));
     }
 }
 

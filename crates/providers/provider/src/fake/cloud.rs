@@ -1,11 +1,14 @@
 //! The cloud itself, as a plain value.
 
 use super::fault::{self, Call, Fault, Trouble};
-use crate::{LaunchSpec, Listing, ProviderError, tags};
+use crate::{LaunchSpec, Listing, OpenLaunch, ProviderError, tags};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, LaunchToken, Millis, Timestamp,
 };
 use std::collections::BTreeMap;
+
+/// How long a call waits for the machine of an open launch before it fails.
+const OPEN_LAUNCH_WAIT: Millis = Millis::secs(5);
 
 /// How long things take when all goes well.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -47,6 +50,7 @@ pub struct FakeCloud {
     now: Timestamp,
     machines: BTreeMap<CloudId, Machine>,
     tokens: BTreeMap<LaunchToken, CloudId>,
+    queue: BTreeMap<LaunchToken, QueuedLaunch>,
     faults: Vec<Fault>,
     calls: Calls,
     renames: bool,
@@ -54,6 +58,14 @@ pub struct FakeCloud {
     changes: u64,
     /// Machines may be about to end.
     some_end: bool,
+}
+
+/// An open launch, which the cloud carries out when it is due.
+#[derive(Debug, Clone)]
+struct QueuedLaunch {
+    site: String,
+    spec: LaunchSpec,
+    due: Timestamp,
 }
 
 #[derive(Debug, Clone)]
@@ -77,6 +89,7 @@ impl FakeCloud {
             now: Timestamp(0),
             machines: BTreeMap::new(),
             tokens: BTreeMap::new(),
+            queue: BTreeMap::new(),
             faults: Vec::new(),
             calls: Calls::default(),
             renames: false,
@@ -100,6 +113,7 @@ impl FakeCloud {
     /// Moves its time forward; an earlier time changes nothing.
     pub fn set_now(&mut self, now: Timestamp) {
         self.now = self.now.max(now);
+        self.launch_what_is_due();
         if !self.some_end {
             return;
         }
@@ -130,9 +144,12 @@ impl FakeCloud {
             self.faults.push(fault);
         }
     }
-    /// Takes back every fault that was ordered and is not used up.
+    /// Takes back every fault that was ordered and is not used up. Open launches are carried out as soon as time moves on.
     pub fn cancel_faults(&mut self) {
         self.faults.clear();
+        for launch in self.queue.values_mut() {
+            launch.due = self.now;
+        }
     }
     /// How often it was called.
     pub fn calls(&self) -> Calls {
@@ -142,8 +159,39 @@ impl FakeCloud {
     /// [`Provider::launch`](crate::Provider::launch). A template `{"refuse": CLASS}` is refused with that class.
     pub fn launch(&mut self, spec: &LaunchSpec, token: &LaunchToken) -> Answer<CloudId> {
         self.calls.launch += 1;
+        if self.is_open(token) {
+            return self.wait_in_vain();
+        }
+
         let trouble = fault::take(&mut self.faults, Call::Launch, Some(&spec.pool));
+        if let Some(Trouble::Queue(delay)) = trouble
+            && !self.tokens.contains_key(token)
+            && refusal(spec).is_none()
+        {
+            let launch = QueuedLaunch { site: self.site.clone(), spec: spec.clone(), due: self.now + delay };
+            self.queue.insert(token.clone(), launch);
+            self.changes += 1;
+            return self.wait_in_vain();
+        }
         self.answer(trouble, "launch", |cloud, lag| cloud.make(spec, token, lag))
+    }
+
+    /// [`Provider::cancel`](crate::Provider::cancel)
+    pub fn cancel(&mut self, launch: &OpenLaunch) {
+        if self.queue.remove(&launch.token).is_some() {
+            self.changes += 1;
+        }
+    }
+
+    /// Whether the launch with this token is still to be carried out.
+    pub fn is_open(&self, token: &LaunchToken) -> bool {
+        self.queue.contains_key(token)
+    }
+
+    /// The launches of this site that are still to be carried out.
+    pub fn open_launches(&self) -> impl Iterator<Item = OpenLaunch> {
+        let own = self.queue.iter().filter(|(_, launch)| launch.site == self.site);
+        own.map(|(token, launch)| OpenLaunch::of(&launch.spec, token))
     }
 
     /// [`Provider::terminate`](crate::Provider::terminate)
@@ -164,6 +212,7 @@ impl FakeCloud {
         self.answer(trouble, "list", |cloud, _| {
             let mut listing =
                 cloud.listing(|machine| machine.appears_at <= cloud.now && trouble != Some(Trouble::Empty));
+            listing.open_launches = cloud.open_launches().collect();
             if trouble == Some(Trouble::Partial) {
                 let mut n = 0;
                 listing.instances.retain(|_| {
@@ -222,6 +271,20 @@ impl FakeCloud {
         self.machines.contains_key(id)
     }
 
+    fn wait_in_vain(&self) -> Answer<CloudId> {
+        let error =
+            ProviderError::new(FailureClass::Transient, "OSTLER-P003", "launch: no machine has come yet");
+        Answer { at: self.now + OPEN_LAUNCH_WAIT, result: Err(error) }
+    }
+
+    fn launch_what_is_due(&mut self) {
+        let now = self.now;
+        let due: Vec<_> = self.queue.extract_if(.., |_, launch| launch.due <= now).collect();
+        for (token, QueuedLaunch { site, spec, .. }) in due {
+            let _nobody_waits_for_it = self.for_site(&site, |cloud| cloud.make(&spec, &token, Millis(0)));
+        }
+    }
+
     fn answer<T>(
         &mut self,
         trouble: Option<Trouble>,
@@ -230,7 +293,9 @@ impl FakeCloud {
     ) -> Answer<T> {
         let now = self.now;
         let (at, result) = match trouble {
-            None | Some(Trouble::Partial | Trouble::Empty) => (now, work(self, Millis(0))),
+            None | Some(Trouble::Partial | Trouble::Empty | Trouble::Queue(_)) => {
+                (now, work(self, Millis(0)))
+            }
             Some(Trouble::Twice) => {
                 let _same_answer = work(self, Millis(0));
                 (now, work(self, Millis(0)))

@@ -38,6 +38,8 @@ pub enum Trouble {
     Slow(Millis),
     /// It is answered at once, and a listing shows what was done this much later than usual. No meaning for a listing.
     Lag(Millis),
+    /// A launch stays open for this long, and is then carried out unless it was cancelled. No meaning for other calls.
+    Queue(Millis),
     /// It arrives twice.
     Twice,
     /// A listing leaves out every other machine. No meaning for other calls.

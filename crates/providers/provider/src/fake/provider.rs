@@ -1,7 +1,7 @@
 //! The trait in front of the cloud.
 
 use super::cloud::{Answer, FakeCloud, Habits};
-use crate::{Capabilities, LaunchSpec, Listing, Provider, ProviderError};
+use crate::{Capabilities, LaunchSpec, Listing, OpenLaunch, Provider, ProviderError};
 use async_trait::async_trait;
 use ostler_model::{CloudId, LaunchToken, Millis};
 use parking_lot::Mutex;
@@ -90,6 +90,11 @@ impl Provider for FakeProvider {
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
         let answer = self.with(|cloud| cloud.launch(spec, token));
         self.deliver(answer).await
+    }
+
+    async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
+        self.with(|cloud| cloud.cancel(launch));
+        Ok(())
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {

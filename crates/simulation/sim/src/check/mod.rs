@@ -4,6 +4,7 @@
 mod again;
 mod bounds;
 mod busy;
+mod cancelled;
 mod drains;
 mod harmless;
 mod legal;
@@ -59,6 +60,7 @@ pub(crate) fn all() -> Vec<Box<dyn Check>> {
         Box::new(owned::Owned::default()),
         Box::new(owner::Owner::default()),
         Box::new(busy::Busy::default()),
+        Box::new(cancelled::Cancelled::default()),
         Box::new(drains::Drains::default()),
         Box::new(harmless::Harmless),
         Box::new(minimum::Minimum::default()),

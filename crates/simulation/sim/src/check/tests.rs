@@ -8,8 +8,8 @@ use ostler_config::scenario::load_scenario;
 use ostler_engine::Input;
 use ostler_lifecycle::{Act, Effect, Instance};
 use ostler_model::{
-    CloudId, EndCause, InstanceId, LaunchToken, Millis, NodeKind, Observed, OfferingId, Price, ProviderId,
-    Quantity, Totals, WorkloadId,
+    CloudId, EffectOutcome, EffectReport, EndCause, InstanceId, LaunchToken, Millis, NodeKind, Observed,
+    OfferingId, Price, ProviderId, Quantity, Totals, WorkloadId,
 };
 use ostler_planner::{Note, Reason, Severity, Snapshot, Subject, plan};
 use std::path::Path;
@@ -60,7 +60,7 @@ fn act(simulation: &mut Simulation, pool: &str, act: Act) {
     let (instance, pool) = (InstanceId::from("rogue"), OfferingId::from(pool));
     let effect = Effect { instance, pool, epoch: 0, not_before: now, act };
     let life = simulation.life;
-    simulation.at(now, Next::Arrive(life, Call::Act(workload(), effect, 0)));
+    simulation.at(now, Next::Arrive(life, Call::Act(workload(), effect, None)));
 }
 
 fn launch(simulation: &mut Simulation, pool: &str, attempt: u32) {
@@ -86,6 +86,22 @@ fn a_machine_is_forgotten() {
     simulation.world.hidden.insert("b".into());
     launch(&mut simulation, "b", 1);
     caught(&mut simulation, "owned");
+}
+
+#[test]
+fn a_launch_is_reported_as_cancelled_but_stays_open() {
+    let text = SCENARIO.to_owned() + "  - {at: 0s, event: calls, fault: queued, by: 10min}\n";
+    let mut simulation =
+        Simulation::new(load_scenario(&text, Path::new("scenario")).expect("it is in order"));
+    pass(&mut simulation, 330).expect("nothing is wrong yet");
+
+    let at = simulation.world.now;
+    let mut records = site(&mut simulation).records.values();
+    let record = records.find(|record| record.state().cloud().is_none()).expect("a launch is open");
+    let (instance, epoch) = (record.id().clone(), record.epoch());
+    let report = EffectReport { instance, epoch, at, outcome: EffectOutcome::LaunchCancelled };
+    simulation.tell(Input::EffectEnded { workload: workload(), report });
+    caught(&mut simulation, "cancelled");
 }
 
 #[test]

@@ -45,6 +45,23 @@ fn a_thousand_seeds() {
     check_seeds(1000);
 }
 
+/// Asserts that each of `lines` is in the trace of one of the first days that have `event`.
+fn assert_reached(event: &str, mut lines: Vec<&str>) {
+    for day in (0..100).map(scenario).filter(|day| day.contains(event)) {
+        let trace = play(&day, true).1.trace.to_string();
+        lines.retain(|line| !trace.contains(line));
+        if lines.is_empty() {
+            return;
+        }
+    }
+    panic!("no day reaches {lines:?}");
+}
+
+#[test]
+fn the_first_days_cancel_launches() {
+    assert_reached("fault: queued", vec!["cancel overdue launch"]);
+}
+
 /// Whole days that have failed. They are stored, because a seed gives another day once the generator changes.
 #[test]
 fn days_that_once_failed() {

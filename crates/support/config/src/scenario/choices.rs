@@ -53,6 +53,8 @@ pub enum CallFault {
     Slow,
     /// Listings show late what was done.
     Late,
+    /// The launch stays open, and is carried out later unless Ostler cancels it.
+    Queued,
     /// The call arrives twice.
     Twice,
     /// It fails, and nothing is done.
@@ -133,6 +135,7 @@ choices! {
         ("twice", CallFault::Twice),
         ("failed", CallFault::Failed),
         ("partial", CallFault::Partial),
+        ("queued", CallFault::Queued),
     ];
     Rejoin: [("same", Rejoin::Same), ("new", Rejoin::New), ("never", Rejoin::Never)];
     StoreFault: [("full", StoreFault::Full), ("locked", StoreFault::Locked), ("unsure", StoreFault::Unsure)];

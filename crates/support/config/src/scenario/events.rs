@@ -251,9 +251,9 @@ settings! {
         provider: Option<String> = ("all of them");
         /// Which calls.
         call: ProviderCall = "launch";
-        /// What goes wrong.
+        /// What goes wrong. A `queued` launch stays open at the provider, and gets its machine later unless Ostler cancels it.
         fault: CallFault = "lost";
-        /// For `slow` and `late`: by how much.
+        /// For `slow`, `late` and `queued`: by how much.
         by: Millis [0..=DAY] = "5s";
         /// How many calls.
         times: u32 = 1;
