@@ -13,7 +13,7 @@ use ostler_model::{
 };
 use ostler_planner::Plan;
 use ostler_provider::fake::{Answer, FakeCloud};
-use ostler_provider::{LaunchSpec, Listing, ProviderError};
+use ostler_provider::{LaunchSpec, Listing, ProviderError, Suspended};
 use ostler_store::{Commit, CommitError, Records, StoreError};
 use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
 use std::collections::{BTreeMap, BTreeSet};
@@ -130,11 +130,22 @@ impl World {
                     self.shown_machines(provider, &mut machines);
                     machines.extend(self.neighbours.get(provider).into_iter().flatten().cloned());
                     listing.instances = machines;
+                    listing.suspended = self.suspended_pools(provider);
                 }
                 answer
             }
             _ => Answer { at: now, result: Err(trouble("the provider does not answer")) },
         }
+    }
+
+    /// Ends the suspensions whose time is over, and returns those that the provider still reports.
+    fn suspended_pools(&mut self, provider: &ProviderId) -> Suspended {
+        let before = self.suspended.len();
+        self.suspended.retain(|_, suspension| self.now < suspension.until);
+        self.changes += (before - self.suspended.len()) as u64;
+
+        let own = self.suspended.iter().filter(|(_, suspension)| suspension.provider == *provider);
+        own.map(|(pool, _)| pool.clone()).collect()
     }
 
     fn act(&mut self, workload: &WorkloadId, effect: &Effect) -> (Timestamp, EffectOutcome) {

@@ -1,9 +1,9 @@
 //! What events do to the world outside.
 
-use crate::world::{Site, World, split};
+use crate::world::{Site, Suspension, World, split};
 use ostler_config::scenario::{
     BadRecords, Bounds, CallFault, Calls, Event, Kill, Outage, ProviderCall, Reclaim, Refuse, RemovePool,
-    Silence, StoreTrouble,
+    Silence, StoreTrouble, Suspend,
 };
 use ostler_model::kube::node_labels;
 use ostler_model::{
@@ -52,6 +52,10 @@ impl World {
                 for offering in self.offerings(workload, pool, labels) {
                     self.refusing.insert((workload.clone(), offering), (now + *lasts, *error));
                 }
+                return now + *lasts;
+            }
+            Event::Suspend(Suspend { pool, lasts, .. }) => {
+                self.suspend(workload, pool, now + *lasts);
                 return now + *lasts;
             }
             Event::Kill(kill) => self.kill(workload, kill),
@@ -122,6 +126,20 @@ impl World {
         meant.map(|offering| offering.id.clone()).chain(labels.is_empty().then(|| name.clone())).collect()
     }
 
+    fn suspend(&mut self, workload: &WorkloadId, pool: &str, until: Timestamp) {
+        let Some(site) = self.sites.get(workload) else { return };
+        let named = PoolRef::from(pool);
+        let Some(offering) = site.setup.offerings.iter().find(|offering| named.selects(offering)) else {
+            return;
+        };
+
+        let key = (workload.clone(), offering.pool.name.clone());
+        let new = Suspension { provider: offering.pool.provider.clone(), until };
+        let suspension = self.suspended.entry(key).or_insert(new);
+        suspension.until = suspension.until.max(until);
+        self.changes += 1;
+    }
+
     fn kill(&mut self, workload: &WorkloadId, kill: &Kill) {
         let running = self.oldest_first(workload, &kill.pool, &kill.labels);
         let is_young = |machine: &&CloudInstance| {
@@ -173,6 +191,9 @@ impl World {
         self.refusing.clear();
         self.unlisted.clear();
         self.straying.clear();
+        for suspension in self.suspended.values_mut() {
+            suspension.until = now;
+        }
         self.stores.heal();
         self.clouds.values_mut().for_each(ostler_provider::fake::FakeCloud::cancel_faults);
         self.sites.values_mut().for_each(|site| site.cluster.heal(now));

@@ -7,8 +7,8 @@ use crate::launch::Launch;
 use crate::random::Random;
 use crate::world::World;
 use ostler_drain::Permits;
-use ostler_effective_config::LatestListing;
-use ostler_engine::{Ask, Declined, Engine, Input, Output, Request, RetryStep, Source};
+use ostler_effective_config::{LatestListing, Restrictions};
+use ostler_engine::{Ask, Declined, Engine, Input, Output, Request, RetryStep, Setup, Source};
 use ostler_lifecycle::StateName;
 use ostler_model::{
     EffectOutcome, EffectReport, InstanceId, Millis, ProviderId, Scale, ScaleRequest, Timestamp, WorkloadId,
@@ -63,6 +63,8 @@ pub(crate) enum Wish {
     Planned(Arc<Snapshot>, Box<Plan>),
     /// Look at a source after a while, unless that is put off.
     Poll(Millis, Source, u64),
+    /// Give the configuration again, because the restrictions of a provider have changed.
+    Reconfigure,
     /// A plan is known to all.
     Published(WorkloadId, Arc<Plan>),
     /// A request for workers is answered.
@@ -126,6 +128,18 @@ impl Shell {
         let sources: Vec<Source> =
             providers.chain(world.sites.keys().cloned().map(Source::Workload)).collect();
         sources.into_iter().filter_map(|source| self.look(now, source)).collect()
+    }
+
+    /// The world's configuration, restricted as the providers' latest listings say.
+    pub(crate) fn setups(&self, world: &World) -> Vec<Setup> {
+        let of_providers = self.listings.values().map(|listing| listing.restrictions().clone());
+        let restrictions = of_providers.fold(Restrictions::default(), Restrictions::merged);
+
+        let mut setups = world.setups();
+        for setup in &mut setups {
+            restrictions.apply(setup);
+        }
+        setups
     }
 
     pub(crate) fn permitted_drains(&self, workload: &WorkloadId) -> Permits {
@@ -250,12 +264,17 @@ impl Shell {
             }
             Reply::Provider(provider, look, caveats, latest) => {
                 let known = self.listings.entry(provider.clone()).or_default();
+                let restrictions = known.restrictions().clone();
                 match latest {
                     Some(latest) => *known = latest,
                     None => known.mark_outdated(),
                 }
+                let has_changed = *known.restrictions() != restrictions;
 
-                let wishes = self.looked(now, Source::Provider(provider.clone()));
+                let mut wishes = self.looked(now, Source::Provider(provider.clone()));
+                if has_changed {
+                    wishes.push(Wish::Reconfigure);
+                }
                 (Some(Input::Listed { provider, look, caveats }), wishes)
             }
             Reply::Acted(acted) => self.acted(now, acted, world),

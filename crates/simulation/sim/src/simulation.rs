@@ -337,8 +337,10 @@ impl Simulation {
 
     /// Ostler reads the configuration again.
     pub fn reconfigured(&mut self) {
-        if self.shell.is_some() {
-            self.tell(Input::Configured(self.world.setups()));
+        if let Some(shell) = &self.shell {
+            let setups = shell.setups(&self.world);
+            self.trace.configured(self.world.now, &setups);
+            self.tell(Input::Configured(setups));
         }
     }
 
@@ -423,6 +425,7 @@ impl Simulation {
                     self.later(now, Next::Give(self.life, Box::new(input)));
                 }
                 Wish::Poll(after, source, turn) => self.at(now + after, Next::Poll(self.life, source, turn)),
+                Wish::Reconfigure => self.reconfigured(),
                 Wish::Published(workload, plan) => {
                     for n in 0..self.checks.len() {
                         let result = self.checks[n].published(&workload, &plan);

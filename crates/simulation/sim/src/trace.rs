@@ -3,7 +3,7 @@
 use crate::call::Call;
 use crate::story::Line;
 use crate::world::{World, seconds};
-use ostler_engine::Output;
+use ostler_engine::{Output, Setup};
 use ostler_lifecycle::{Act, Effect};
 use ostler_model::{EffectOutcome, Timestamp};
 use ostler_planner::{Plan, Vocabulary};
@@ -26,6 +26,15 @@ impl Trace {
     pub(crate) fn say(&mut self, at: Timestamp, line: impl FnOnce() -> String) {
         if self.wanted {
             self.lines.push(format!("{:>10}  {}", seconds(at), line()));
+        }
+    }
+
+    /// Names the pools that the engine is told to launch nothing for.
+    pub(crate) fn configured(&mut self, at: Timestamp, setups: &[Setup]) {
+        let pools =
+            setups.iter().filter_map(|setup| setup.policy.kubernetes()).flat_map(|policy| &policy.pools);
+        for (pool, _) in pools.filter(|(_, rules)| rules.is_suspended) {
+            self.say(at, || format!("configured with suspended pool {}", pool.as_str()));
         }
     }
 

@@ -45,6 +45,8 @@ pub struct World {
     pub(crate) unlisted: BTreeMap<ProviderId, Timestamp>,
     /// Until when each provider lists all of its machines as strays.
     pub(crate) straying: BTreeMap<ProviderId, Timestamp>,
+    /// The pools that their providers report as run by another autoscaler.
+    pub(crate) suspended: BTreeMap<(WorkloadId, PoolName), Suspension>,
     /// The providers whose listings Ostler knows may be incomplete.
     pub(crate) omitting: BTreeSet<ProviderId>,
     /// Why Ostler ended machines.
@@ -57,6 +59,13 @@ pub struct World {
     pub(crate) changes: u64,
     /// What the clouds were like when machines were last looked at.
     seen: Vec<(u64, usize)>,
+}
+
+/// A pool is suspended until the first listing after `until`.
+#[derive(Debug, Clone)]
+pub(crate) struct Suspension {
+    pub(crate) provider: ProviderId,
+    pub(crate) until: Timestamp,
 }
 
 /// A workload and what is known of it outside of Ostler's memory.
@@ -186,6 +195,7 @@ impl World {
             refusing: BTreeMap::new(),
             unlisted: BTreeMap::new(),
             straying: BTreeMap::new(),
+            suspended: BTreeMap::new(),
             omitting: omitting.map(|(id, _)| id.clone()).collect(),
             ended: BTreeMap::new(),
             hidden: BTreeSet::new(),
@@ -212,6 +222,7 @@ impl World {
             refusing: self.refusing.clone(),
             unlisted: self.unlisted.clone(),
             straying: self.straying.clone(),
+            suspended: self.suspended.clone(),
             omitting: self.omitting.clone(),
             ended: self.ended.clone(),
             hidden: self.hidden.clone(),

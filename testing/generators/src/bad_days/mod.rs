@@ -12,6 +12,7 @@ mod requirements;
 mod setbacks;
 mod shorten;
 pub mod steady;
+mod suspensions;
 mod world;
 
 pub use shorten::shorten;
@@ -52,6 +53,7 @@ pub fn scenario(seed: u64) -> String {
     features.operators(&mut text, &facts);
     features.setbacks.write(&mut text, &facts);
     features.requirements.write(&mut text);
+    suspensions::write(&mut text, seed, &facts, features.requirements.pool_of("kubernetes"));
     manifests::write(&mut text, seed, &facts);
     mistakes.write(&mut text, &facts);
     text

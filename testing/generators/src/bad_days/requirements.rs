@@ -56,6 +56,11 @@ impl Requirements {
         )
     }
 
+    /// The name of a workload's pool with `requirements`, if it has got one.
+    pub(super) fn pool_of(&self, workload: &str) -> Option<String> {
+        self.workloads.contains(&workload).then(|| format!("any-{workload}"))
+    }
+
     pub(super) fn write(&mut self, text: &mut String) {
         let Some(random) = &mut self.random else { return };
         for workload in &self.workloads {

@@ -1,16 +1,13 @@
 //! `cancelled`: a launch that Ostler gives up leaves no machine behind. If Ostler knows that the provider may still
 //! carry it out, it cancels the launch before it reports it as failed or cancelled.
 
-use super::Check;
+use super::{Check, LISTINGS_UNTIL_KNOWN};
 use crate::world::World;
 use ostler_engine::Input;
 use ostler_lifecycle::Instance;
 use ostler_model::{EffectOutcome, FailureClass, InstanceId, LaunchToken, ProviderId, Timestamp};
 use ostler_provider::OpenLaunch;
 use std::collections::BTreeMap;
-
-/// The first listing that Ostler hears after a change may have begun before it.
-pub(super) const LISTINGS_UNTIL_KNOWN: u32 = 2;
 
 #[derive(Debug, Default)]
 pub(super) struct Cancelled {

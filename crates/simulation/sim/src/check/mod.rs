@@ -16,6 +16,7 @@ mod owner;
 mod patient;
 mod settled;
 mod shadow;
+mod suspended;
 #[cfg(test)]
 mod tests;
 mod wasted;
@@ -31,6 +32,9 @@ use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{CloudInstance, Timestamp, WorkloadId};
 use ostler_planner::Plan;
 use std::fmt::Debug;
+
+/// The first listing that Ostler hears after a change may have begun before it.
+const LISTINGS_UNTIL_KNOWN: u32 = 2;
 
 /// One promise.
 pub(crate) trait Check: Debug + Send {
@@ -65,6 +69,7 @@ pub(crate) fn all() -> Vec<Box<dyn Check>> {
         Box::new(harmless::Harmless),
         Box::new(minimum::Minimum::default()),
         Box::new(neglected::Neglected::default()),
+        Box::new(suspended::Suspended::default()),
         Box::new(wasted::Wasted::default()),
         Box::new(patient::Patient),
         Box::new(legal::Legal),

@@ -267,6 +267,16 @@ timeline:
     assert_eq!(found, Err("wasted".to_owned()));
 }
 
+/// The engine is given the configuration without the restrictions of the provider.
+#[test]
+fn a_suspension_is_ignored() {
+    let text = include_str!("../../../../../scenarios/pools/suspended-pool-launches-nothing.yaml");
+    let mut simulation = Simulation::new(load_scenario(text, Path::new("scenario")).expect("it is in order"));
+    pass(&mut simulation, 120).expect("nothing is wrong yet");
+    simulation.tell(Input::Configured(simulation.world.setups()));
+    caught(&mut simulation, "suspended");
+}
+
 /// The first of two pods of a node is terminating.
 fn in_a_drain() -> Simulation {
     let text = include_str!("../../../../../scenarios/drains/slow-pod.yaml");

@@ -62,6 +62,11 @@ fn the_first_days_cancel_launches() {
     assert_reached("fault: queued", vec!["cancel overdue launch"]);
 }
 
+#[test]
+fn the_first_days_suspend_pools() {
+    assert_reached("event: suspend", vec!["suspended pool k1", "suspended pool any-kubernetes"]);
+}
+
 /// Whole days that have failed. They are stored, because a seed gives another day once the generator changes.
 #[test]
 fn days_that_once_failed() {

@@ -279,6 +279,17 @@ settings! {
         lasts: Millis = "1min";
     }
 
+    /// The provider reports that another autoscaler runs a pool, as for a NodePool that is still Karpenter's. Ostler
+    /// launches nothing for it. Only in Kubernetes.
+    struct Suspend("event: suspend") {
+        /// When.
+        when: When = flat;
+        /// The pool, with all of its offerings.
+        pool: String = required;
+        /// For how long.
+        lasts: Millis = "1min";
+    }
+
     /// A machine stops by itself.
     struct Kill("event: kill") {
         /// When.
@@ -519,6 +530,7 @@ one_of! {
         Calls(Calls) = "calls";
         Outage(Outage) = "outage";
         Strays(Strays) = "strays";
+        Suspend(Suspend) = "suspend";
         Kill(Kill) = "kill";
         Reclaim(Reclaim) = "reclaim";
         ReplaceHead(ReplaceHead) = "replace_head";

@@ -17,7 +17,7 @@ pub use events::{
     BadRecords, Bounds, Calls, Clock, Cloud, DaemonSet, DeleteNodes, DenyWrites, Event, Expect, Hang, Kill,
     Mistake, NeverJoin, NotReady, OddNodes, Operate, Outage, Outdate, Pause, PlacementGroup, Pods, Query,
     Reclaim, Refuse, RejectDrains, RemovePool, ReplaceHead, RequestResources, Restart, Silence, Speed,
-    StoreTrouble, Strays, Tasks, When,
+    StoreTrouble, Strays, Suspend, Tasks, When,
 };
 pub use habits::Habits;
 pub use quotes::Quotes;
@@ -329,6 +329,7 @@ impl Targets<'_> {
             | Event::Apply(_)
             | Event::DaemonSet(_)
             | Event::NotReady(_)
+            | Event::Suspend(_)
             | Event::Operate(Operate {
                 action: Operation::Annotate | Operation::DisableScaleDown | Operation::ZeroBudget,
                 ..
@@ -349,6 +350,7 @@ impl Targets<'_> {
                         | Event::Outdate(_)
                         | Event::OddNodes(_)
                         | Event::Refuse(_)
+                        | Event::Suspend(_)
                         | Event::Kill(_)
                         | Event::Reclaim(_)
                 );
