@@ -353,6 +353,12 @@ impl<'a> Draft<'a> {
         self.health(self.offering(offering)?).closed()
     }
 
+    /// Whether another autoscaler runs the offering's pool, so that nothing may be launched in it.
+    pub(crate) fn is_suspended(&self, id: &OfferingId) -> bool {
+        let rules = self.snapshot.policy.kubernetes().and_then(|policy| policy.rules(id));
+        rules.is_some_and(|rules| rules.is_suspended)
+    }
+
     /// Is the provider of this offering listed well enough to act on the offering?
     pub(crate) fn is_seen(&self, offering: &OfferingId) -> bool {
         self.looked_at(offering).is_some()

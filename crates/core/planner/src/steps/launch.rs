@@ -50,6 +50,7 @@ pub(crate) fn launch_at_once(draft: &mut Draft<'_>, id: &OfferingId) -> Option<S
     let offering = *counts.places.get(id)?;
     let is_held = draft.report.hold.is_some() || draft.memory.overrides.paused || !draft.is_seen(id);
     if is_held
+        || draft.is_suspended(id)
         || counts.requested >= draft.snapshot.policy.max_concurrent_launches
         || draft.supply(|_| true).left(offering) == 0
     {

@@ -56,6 +56,10 @@ fn withdraw_hopeless(draft: &mut Draft<'_>) {
         let offering = places.get(draft.instances[&serial].offering()).copied();
         let cause = match offering {
             None => EndCause::PoolGone,
+            // A suspension lowers the maximum of the pool to the machines that it has.
+            Some(offering) if draft.is_suspended(&draft.snapshot.offerings[offering].id) => {
+                EndCause::MaxPerPool
+            }
             Some(offering) if closed[offering] => EndCause::PoolRefused,
             Some(offering) if supply.is_overdrawn(offering) && !withdraws_itself => EndCause::MaxTotal,
             Some(_) => continue,
