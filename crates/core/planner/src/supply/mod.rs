@@ -120,7 +120,9 @@ impl<'a> Draft<'a> {
 
     /// May the offering be asked for a machine?
     pub(crate) fn is_open(&self, offering: &Offering) -> bool {
-        self.is_seen(&offering.id) && self.health(offering).closed().is_none()
+        self.is_seen(&offering.id)
+            && !self.is_suspended(&offering.id)
+            && self.health(offering).closed().is_none()
     }
 
     /// Is the machine up or on its way, with no end in sight?
