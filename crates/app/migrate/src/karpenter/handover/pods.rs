@@ -13,6 +13,7 @@ use serde_json::json;
 use std::collections::BTreeSet;
 
 pub(super) const ALIVE: &str = "status.phase!=Succeeded,status.phase!=Failed";
+const MIRROR_ANNOTATIONS: [&str; 2] = ["kubernetes.io/config.source", "kubernetes.io/config.mirror"];
 
 /// What a controller says of its number of pods.
 pub(super) struct Replicas {
@@ -36,10 +37,7 @@ pub(super) async fn all_on_node(client: &Client, node: &str) -> Result<Vec<Pod>,
 /// Whether it would need another node if its own were removed. A pod that cannot be read counts, so that it is not overlooked.
 pub(super) fn must_move(pod: &Pod) -> bool {
     match facts(pod) {
-        // An annotation can make a pod look like a mirror pod, but a real one is owned by its node.
-        Ok(Some(facts)) => {
-            facts.for_a_drain(None).pod.is_movable() || controller(pod).is_none() && !is_leaving(pod)
-        }
+        Ok(Some(facts)) => facts.for_a_drain(None).pod.is_movable(),
         Ok(None) => false,
         Err(_) => true,
     }
@@ -47,6 +45,11 @@ pub(super) fn must_move(pod: &Pod) -> bool {
 
 /// The pod as the daemon reads it, or `None` if it has ended. Versions of Kubernetes differ in nothing that is used here.
 pub(super) fn facts(pod: &Pod) -> Result<Option<PodFacts>, String> {
+    // A manifest that was copied from a static pod has the annotations of a mirror pod. A real one is owned by its node.
+    let mut pod = pod.clone();
+    if controller(&pod).is_none_or(|owner| owner.kind != "Node") {
+        pod.annotations_mut().retain(|key, _| !MIRROR_ANNOTATIONS.contains(&key.as_str()));
+    }
     map::pod(json!(pod), Release::NEWEST)
 }
 

@@ -170,6 +170,7 @@ async fn a_protected_pod_is_named_and_keeps_its_node() {
         (pod("p", "Job", safe.clone(), json!({})), "belongs to a Job"),
         (pod("p", "Workflow", safe, json!({"restartPolicy": "Never"})), "runs only once"),
         (annotated("p", "", "kubernetes.io/config.source", "file"), "has no controller"),
+        (annotated("p", "Job", "kubernetes.io/config.source", "file"), "belongs to a Job"),
         (annotated("p", DEPLOYMENT, "karpenter.sh/do-not-disrupt", "1s"), "restricts evictions"),
         (annotated("p", DEPLOYMENT, "karpenter.sh/safe-to-evict", "no"), "restricts evictions"),
         (annotated("p", DEPLOYMENT, "ostler.dev/disruption-window", "00:00-24:00"), "restricts evictions"),
@@ -189,7 +190,8 @@ async fn ordinary_pods_move() {
         json!({"volumes": [{"name": "a", "emptyDir": {}}, {"name": "b", "hostPath": {"path": "/logs"}}]});
     let pods = [
         pod("web", DEPLOYMENT, json!({}), volumes),
-        plain("db", "StatefulSet"),
+        annotated("db", "StatefulSet", "kubernetes.io/config.mirror", "abc"),
+        annotated("static", "Node", "kubernetes.io/config.mirror", "abc"),
         plain("operated", "Database"),
         annotated("agent", "DaemonSet", blocker::OUR_HOLD, "true"),
         annotated("api-1", DEPLOYMENT, "ostler.dev/surge", "true"),
