@@ -4,12 +4,26 @@
 //! stays in load balancers for as long as such an app, or one whose successor starts first, is ready on no node that stays.
 
 use crate::facts::{App, Cluster, Drain, DrainPod};
+use crate::settings::Settings;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use ostler_model::{Millis, NodeId, Timestamp};
+use ostler_model::{Millis, Motive, NodeId, Timestamp};
 
 /// A replica that has found no node in this time has no room.
 const PLACED_WITHIN: Millis = Millis::secs(10);
+
+/// The first of these pods that a drain would have to wait for, because no other replica of its app is ready.
+pub fn last_ready_replica<'p>(
+    pods: &'p [DrainPod],
+    cluster: &dyn Cluster,
+    settings: &Settings,
+    motive: Motive,
+    now: Timestamp,
+) -> Option<&'p DrainPod> {
+    let mut replicas = Replicas::default();
+    replicas.observe(cluster, pods.iter(), &[], |_| false, now);
+    pods.iter().find(|pod| settings.spares_the_app(pod, motive) && replicas.is_last(pod))
+}
 
 /// What is known of the apps that have a pod on a draining node.
 #[derive(Debug, Clone, Default)]

@@ -9,7 +9,7 @@ use super::pods::{self, Replicas, controller, controller_name, full_name, is_lea
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::DynamicObject;
 use kube::{Client, ResourceExt};
-use ostler_drain::{DrainPod, Settings};
+use ostler_drain::{DrainPod, Settings, last_ready_replica};
 use ostler_kube_client::fields::name;
 use ostler_kube_client::{KubeError, now};
 use ostler_model::Motive;
@@ -43,15 +43,26 @@ pub(super) async fn of_node(
     if let Some(why) = annotated(options, old) {
         return Ok(Some(why));
     }
-    if let Err(why) = evictable(client, options, &old.pods).await {
-        return Ok(Some(why));
-    }
+    let evictable = match evictable(client, options, &old.pods).await {
+        Ok(evictable) => evictable,
+        Err(why) => return Ok(Some(why)),
+    };
     if !old.pods.is_empty()
         && let Some(why) = of_pool(options, claim, pools)
     {
         return Ok(Some(why));
     }
-    of_controllers(client, &old.pods).await
+
+    let namespaces = old.pods.iter().filter_map(ResourceExt::namespace).collect();
+    let neighbours = pods::in_namespaces(client, &namespaces).await?;
+    if let Some(why) = of_controllers(client, &old.pods, &neighbours).await {
+        return Ok(Some(why));
+    }
+
+    // The drain would wait for another replica in vain, after it has evicted the node's other pods.
+    let last =
+        last_ready_replica(&evictable, &pods::as_cluster(&neighbours), &drain_settings(), MOTIVE, now());
+    Ok(last.map(|pod| format!("{pod} is the only ready replica of its app")))
 }
 
 fn annotated(options: &Handover, old: &Old) -> Option<String> {
@@ -154,28 +165,23 @@ fn further_condition(pod: &Pod, mapped: &DrainPod, is_back: bool) -> Option<&'st
     None
 }
 
-/// The first pod that would not be back, to judge by the other pods of its controller.
-async fn of_controllers(client: &Client, pods: &[Pod]) -> Result<Option<String>, KubeError> {
+/// The first pod that would not be back, to judge by the other pods of its controller. `neighbours` includes those.
+async fn of_controllers(client: &Client, pods: &[Pod], neighbours: &[Pod]) -> Option<String> {
     for pod in pods::examples(pods) {
         if let Some(Replicas { wanted, created }) = pods::replicas(client, pod).await
             && created < wanted
         {
             let (owner, pod) = (controller_name(pod), full_name(pod));
-            return Ok(Some(format!(
+            return Some(format!(
                 "{owner} has only {created} of its {wanted} pods, so it may not create pod {pod} again"
-            )));
+            ));
         }
-        if is_ostler(pod)
-            && !pods::has_stand_in(
-                pod,
-                &pods::in_namespaces(client, &pod.namespace().into_iter().collect()).await?,
-            )
-        {
-            return Ok(Some(format!(
+        if is_ostler(pod) && !pods::has_stand_in(pod, neighbours) {
+            return Some(format!(
                 "pod {} is the only Ostler that is ready, so nobody would launch a node for it. Run two replicas, or move it yourself",
                 full_name(pod)
-            )));
+            ));
         }
     }
-    Ok(None)
+    None
 }

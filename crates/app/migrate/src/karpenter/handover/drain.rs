@@ -103,7 +103,8 @@ impl<'a> Drainer<'a> {
         let mut is_empty = false;
         let mut cancelled = None;
         if self.protection.is_none() {
-            let facts = facts(&seen.pods);
+            let mut facts = pods::as_cluster(&seen.pods);
+            pods::add_budgets(self.client, &self.namespaces, &mut facts).await;
             let is_stopping = seen.on_nodes.iter().any(is_leaving);
             is_empty = !is_stopping
                 && survey(&seen.drains, &facts, &self.settings, now).iter().all(Survey::is_empty);
@@ -247,19 +248,17 @@ impl<'a> Drainer<'a> {
         {
             return why;
         }
+        if refused.is_none()
+            && let Some(pod) = seen.on_nodes.iter().find(|pod| is_leaving(pod))
+        {
+            return format!(
+                "pod {} did not leave in time; it is still stopping, so try a longer --timeout",
+                full_name(pod)
+            );
+        }
         let pod = refused.or(seen.on_nodes.first()).map(full_name).unwrap_or_default();
         format!("pod {pod} did not leave in time; see its disruption budget")
     }
-}
-
-/// The cluster in which the evictor counts the ready replicas of each app.
-fn facts(pods: &[Pod]) -> Facts {
-    let mut facts = Facts::default();
-    for pod in pods {
-        let key = (pod.namespace().unwrap_or_default().into(), pod.name_any().into());
-        facts.pods.set(key, Ok(pods::facts(pod).unwrap_or_default()));
-    }
-    facts
 }
 
 /// What is not back yet. A controller must have as many pods as before and as many ready ones, unless it has been scaled down.

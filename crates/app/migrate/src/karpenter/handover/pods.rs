@@ -3,12 +3,13 @@
 use super::failed;
 pub(super) use crate::common::handover::is_ostler;
 use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use kube::core::GroupVersionKind;
 use kube::{Client, ResourceExt};
 use ostler_kube_client::KubeError;
-use ostler_workload_kubernetes::map::{self, PodFacts, Release};
+use ostler_workload_kubernetes::map::{self, Facts, Key, PodFacts, Release};
 use serde_json::json;
 use std::collections::BTreeSet;
 
@@ -51,6 +52,32 @@ pub(super) fn facts(pod: &Pod) -> Result<Option<PodFacts>, String> {
         pod.annotations_mut().retain(|key, _| !MIRROR_ANNOTATIONS.contains(&key.as_str()));
     }
     map::pod(json!(pod), Release::NEWEST)
+}
+
+/// The cluster in which a drain counts the ready replicas of each app.
+pub(super) fn as_cluster(pods: &[Pod]) -> Facts {
+    let mut cluster = Facts::default();
+    for pod in pods {
+        cluster.pods.set(key(pod), Ok(facts(pod).unwrap_or_default()));
+    }
+    cluster
+}
+
+/// Adds the PodDisruptionBudgets of these namespaces. They keep a node on which evicted pods have started again.
+///
+/// A handover does not require the permission to list them, since the API server applies them to each eviction anyway.
+pub(super) async fn add_budgets(client: &Client, namespaces: &BTreeSet<String>, cluster: &mut Facts) {
+    for namespace in namespaces {
+        let api = Api::<PodDisruptionBudget>::namespaced(client.clone(), namespace);
+        let Ok(budgets) = api.list(&ListParams::default()).await else { continue };
+        for budget in budgets {
+            cluster.budgets.set(key(&budget), Ok(map::budget(json!(budget)).ok()));
+        }
+    }
+}
+
+fn key(object: &impl ResourceExt) -> Key {
+    (object.namespace().unwrap_or_default().into(), object.name_any().into())
 }
 
 /// All pods of these namespaces that have not ended.

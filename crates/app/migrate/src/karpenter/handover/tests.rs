@@ -20,6 +20,7 @@ const DEPLOYMENT: &str = "ReplicaSet";
 #[derive(Default)]
 struct Cluster {
     pods: Vec<Value>,
+    budgets: Vec<Value>,
     node_annotations: Value,
     evicted: Vec<String>,
     /// Changes the pods after each eviction. The replacement is the last of them.
@@ -46,6 +47,7 @@ async fn serve(State(cluster): State<Shared>, request: Request) -> (StatusCode, 
                 .count();
             json!({"metadata": {"name": name}, "spec": {"replicas": count}, "status": {"replicas": count}})
         }
+        [.., "poddisruptionbudgets"] => json!({"metadata": {}, "items": cluster.budgets}),
         [.., "pods", name, "eviction"] => return cluster.evict(name),
         _ => return refusal(StatusCode::NOT_FOUND),
     };
@@ -324,5 +326,37 @@ async fn an_evicted_pod_that_never_stops_keeps_the_node() {
         pods.push(pod("web", DEPLOYMENT, json!({"deletionTimestamp": "2020-01-01T00:00:00Z"}), json!({})));
     };
     let outcome = drained(&[plain("web", DEPLOYMENT)], stuck).await;
-    assert!(outcome.starts_with("refused: pod shop/web did not leave in time"), "{outcome}");
+    assert!(
+        outcome.starts_with("refused: pod shop/web did not leave in time; it is still stopping"),
+        "{outcome}"
+    );
+}
+
+#[tokio::test]
+async fn the_only_ready_replica_keeps_its_node_before_anything_is_evicted() {
+    let mut crashing = plain("web-2", DEPLOYMENT);
+    crashing["spec"]["nodeName"] = "other".into();
+    crashing["status"] = json!({});
+    let why = why_node_stays(&[plain("api", DEPLOYMENT), plain("web-1", DEPLOYMENT), crashing], false).await;
+    assert_eq!(why.as_deref(), Some("pod shop/web-1 is the only ready replica of its app"));
+}
+
+#[tokio::test]
+async fn a_pod_that_starts_on_the_node_again_keeps_it_if_a_budget_needs_the_pod() {
+    let budget = json!({
+        "metadata": {"name": "web", "namespace": "shop"},
+        "spec": {"selector": {}},
+        "status": {"disruptionsAllowed": 0, "currentHealthy": 1, "desiredHealthy": 1, "expectedPods": 1},
+    });
+    let cluster = Cluster {
+        pods: vec![plain("web", DEPLOYMENT)],
+        budgets: vec![budget],
+        after_eviction: Some(|pods| pods[0]["spec"]["nodeName"] = "old".into()),
+        ..Cluster::default()
+    };
+    let outcome = Fixture::new(cluster, false).await.drain().await;
+    assert!(
+        outcome.starts_with("refused:") && outcome.contains("disruption budget web needs it"),
+        "{outcome}"
+    );
 }
