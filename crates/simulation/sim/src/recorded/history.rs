@@ -240,6 +240,8 @@ struct Settings {
     places: BTreeMap<OfferingId, usize>,
     /// The pools of the last frame.
     current: BTreeMap<OfferingId, ()>,
+    /// The pools that a schedule has applied to in every frame so far. Their own minimum is not known.
+    always_scheduled: BTreeSet<OfferingId>,
 }
 
 impl Settings {
@@ -258,15 +260,42 @@ impl Settings {
         for (id, pool) in &frame.pools.set {
             self.current.insert(id.clone(), ());
             let place = *self.places.entry(id.clone()).or_insert(self.pools.len());
+            let mut pool = pool.clone();
+
+            // A recorder that starts during a schedule sees only the raised minimum.
+            let is_raised =
+                self.policy.as_ref().is_some_and(|policy| has_scheduled_min(policy, &pool, frame.at));
             match self.pools.get_mut(place) {
-                Some(known) => *known = pool.clone(),
-                None => self.pools.push(pool.clone()),
+                Some(known) => {
+                    if is_raised {
+                        pool.min = known.min;
+                        pool.pool_mut().min = known.pool.min;
+                    }
+                    *known = pool;
+                }
+                None => {
+                    if is_raised {
+                        self.always_scheduled.insert(id.clone());
+                    }
+                    self.pools.push(pool);
+                }
             }
+        }
+
+        if let Some(policy) = &self.policy {
+            self.always_scheduled
+                .retain(|id| policy.scheduled(&self.pools[self.places[id]], frame.at).is_some());
         }
     }
 
     /// A pass has only the offerings that are of use to it, so those of earlier passes still belong to their pool.
-    fn finish(self, workload: &WorkloadId) -> Option<Setup> {
+    fn finish(mut self, workload: &WorkloadId) -> Option<Setup> {
+        for id in &self.always_scheduled {
+            let offering = &mut self.pools[self.places[id]];
+            offering.min = 0;
+            offering.pool_mut().min = 0;
+        }
+
         let current = self.pools.iter().filter(|offering| self.current.contains_key(&offering.id));
         let groups: BTreeSet<&str> = current.map(|offering| offering.pool.name.as_str()).collect();
         let is_configured = |offering: &&Offering| {
@@ -276,4 +305,12 @@ impl Settings {
         let offerings = self.pools.iter().filter(is_configured).cloned().collect();
         Some(Setup { workload: workload.clone(), policy: self.policy?, offerings })
     }
+}
+
+/// Whether the offering's minimum is the one that a schedule sets at this time.
+fn has_scheduled_min(policy: &Policy, offering: &Offering, at: Timestamp) -> bool {
+    let min = offering.min.max(offering.pool.min);
+    policy
+        .scheduled(offering, at)
+        .is_some_and(|entry| min == entry.min.min(offering.pool.max.unwrap_or(offering.max)))
 }

@@ -96,11 +96,30 @@ workloads:
     let again = written_later(text, Millis::secs(49 * 3600));
 
     assert!(
-        again.contains("schedule: {schedule-1: {days: [mon], from: \"13:50\", lasts: 8h, min: 3}}"),
+        again.contains("schedule: {schedule-1: {days: [mon], from: 13:50, lasts: 8h, min: 3}}"),
         "{again}"
     );
     assert!(again.contains("start_timeout: 7min") && !again.contains("secret"), "{again}");
     assert_eq!(play(&again).1.machines, 3);
+}
+
+#[test]
+fn a_schedule_that_applies_from_the_start_does_not_become_the_minimum() {
+    let text = "
+end: 10min
+providers: {cloud: {}}
+workloads: {w: {kind: polars, pools: {p: {provider: cloud, min: 1, max: 4, schedule: {day: {min: 3, from: '13:00', lasts: LASTS}}}}}}
+timeline: [{at: 8min, event: query, workers: 4, lasts: 1min}]
+";
+    let closed_in_time = written_later(&text.replace("LASTS", "50min"), Millis(0));
+    assert!(
+        closed_in_time.contains("{max: 4, min: 1, ") && !closed_in_time.contains("`min`"),
+        "{closed_in_time}"
+    );
+
+    let never_closed = written_later(&text.replace("LASTS", "8h"), Millis(0));
+    assert!(never_closed.contains("{max: 4, provider: "), "{never_closed}");
+    assert!(never_closed.contains("# Left out: the `min` of a pool"), "{never_closed}");
 }
 
 #[test]
@@ -112,7 +131,7 @@ workloads:
   secret:
     kind: kubernetes
     repair: {conditions: [secret=True]}
-    cost: {max_share: {secret: 50}}
+    cost: {max_share: {node-restriction.kubernetes.io/secret: 50}}
     pools:
       secret:
         provider: cloud
@@ -156,6 +175,7 @@ timeline:
 ",
         expect![[r#"
             # What recordings show, written by `ostler sim --from`.
+            # Left out: `batch`, and of `drain` all but `timeout`, because recordings lack them.
             end: 20min
             providers:
               provider-1: {}

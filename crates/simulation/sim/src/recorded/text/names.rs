@@ -27,6 +27,8 @@ const USUAL: [&str; 10] = [
 ];
 /// Domains of labels that everybody has.
 const WELL_KNOWN: [&str; 2] = ["kubernetes.io/", "ray.io/"];
+/// Domains of Kubernetes under which users choose the names.
+const FOR_USERS: [&str; 2] = ["node-restriction.kubernetes.io/", "node-role.kubernetes.io/"];
 /// Values that nodes have without their pool saying so.
 const IMPLIED: [&str; 5] = ["", "linux", "windows", "amd64", "arm64"];
 
@@ -59,7 +61,8 @@ impl Names {
     }
 
     pub(super) fn key(&mut self, key: &str) -> String {
-        let known = WELL_KNOWN.iter().any(|domain| key.contains(domain));
+        let is_in = |domains: [&str; 2]| domains.iter().any(|domain| key.contains(domain));
+        let known = is_in(WELL_KNOWN) && !is_in(FOR_USERS);
         if known { key.to_owned() } else { self.of("label", key) }
     }
 

@@ -7,7 +7,7 @@ use crate::recorded::events::whole_seconds;
 use crate::recorded::trial::Trial;
 use crate::world::START;
 use ostler_config::scenario::write_workload;
-use ostler_model::kube::{ARCH, node_labels};
+use ostler_model::kube::{ARCH, KubePolicy, node_labels};
 use ostler_model::{Millis, Offering, OfferingId, Policy, Pool, Timestamp, WorkloadPolicy};
 use std::collections::BTreeMap;
 
@@ -30,6 +30,8 @@ pub(super) fn section(
     if trial.members().any(|(_, node, _)| node.is_initial) {
         draft.left_out.insert("the nodes that existed at the start");
     }
+
+    name_unrecorded_settings(trial, &offerings, draft);
 
     let boot = whole_seconds(between(PROVIDER_BOOTS, trial.history.timing.start()));
     let mut pools = Vec::new();
@@ -60,6 +62,25 @@ pub(super) fn section(
     let written = write_workload(name, &draft.names.policy(&policy), &pools);
     draft.left_out.extend(written.left_out);
     (written.text, names)
+}
+
+/// Names the settings that the policy of a trial does not carry into a scenario.
+fn name_unrecorded_settings(trial: &Trial<'_>, offerings: &[&Offering], draft: &mut Draft) {
+    let policy = &trial.policy;
+    let lacks_its_min = |offering: &&Offering| {
+        let times = [trial.history.start, trial.history.end];
+        offering.min.max(offering.pool.min) == 0
+            && times.iter().all(|&at| policy.scheduled(offering, at).is_some())
+    };
+    if offerings.iter().any(lacks_its_min) {
+        draft.left_out.insert("the `min` of a pool, if its schedule applied during the whole recording");
+    }
+
+    let Some(kube) = policy.kubernetes() else { return };
+    draft.left_out.insert("`batch`, and of `drain` all but `timeout`, because recordings lack them");
+    if kube.schedulers != KubePolicy::default().schedulers {
+        draft.left_out.insert("`schedulers`; all pods use the default scheduler here");
+    }
 }
 
 /// The clock of every scenario begins at [`START`], so schedules and budgets move by as much as the events do.

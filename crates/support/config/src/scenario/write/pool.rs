@@ -65,7 +65,10 @@ pub(super) fn settings(policy: &Policy, offering: &Offering, boot: Millis, left_
     if !limits.0.is_empty() {
         if *kind == PoolKind::Plain {
             section["limits"] = json!({ "resources": write_resources(limits) });
-            section["capacity"] = write_resources(capacity);
+            // The reader adds `nodes` by itself, and refuses it here.
+            let declared = capacity.iter().filter(|(name, _)| &***name != "nodes");
+            section["capacity"] =
+                write_resources(&declared.map(|(name, amount)| (name.clone(), amount)).collect());
         } else {
             left_out.insert("the `limits` of each pool with several offerings");
         }
