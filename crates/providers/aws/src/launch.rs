@@ -184,7 +184,12 @@ pub(crate) fn template(general: &AwsLaunch, spec: &LaunchSpec) -> Result<AwsTemp
     let own = Some(&spec.template).filter(|template| !template.is_null());
     let AwsTemplate { launch: own, auto_scaling_group, allow_unprotected } = own
         .map_or(Ok(AwsTemplate::default()), AwsTemplate::deserialize)
-        .map_err(|error| invalid(error.to_string()))?;
+        .map_err(|error| match error.to_string() {
+            text if text.starts_with("unknown field") => {
+                invalid(format!("{text}, expected one of `{}`", AwsTemplate::setting_names().join("`, `")))
+            }
+            text => invalid(text),
+        })?;
     let or = |own: Vec<String>, general: &Vec<String>| if own.is_empty() { general.clone() } else { own };
     let of_pool = Some(spec.instance_type.clone()).filter(|name| !name.is_empty());
     let parameters = general.parameters().chain(own.parameters());
@@ -296,6 +301,16 @@ mod tests {
 
     fn launch(template: Value) -> Result<Launch, ProviderError> {
         Launch::new("here", &AwsLaunch::default(), &spec(template), &"i.1".into())
+    }
+
+    #[test]
+    fn an_unknown_setting_is_reported_with_the_known_ones() {
+        let error =
+            launch(json!({"subnet": ["s-1"]})).err().map(|error| error.to_string()).unwrap_or_default();
+        assert!(
+            error.contains("unknown field `subnet`, expected one of ") && error.contains("`subnets`"),
+            "{error}"
+        );
     }
 
     #[test]

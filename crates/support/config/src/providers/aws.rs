@@ -4,7 +4,7 @@ use super::interface::{MachineTraits, PoolTemplate, ProviderSettings, type_and_s
 use crate::providers::custom::Url;
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;
-use crate::reader::settings::settings;
+use crate::reader::settings::{Section, settings};
 use crate::reader::value::{Environment, choices};
 use crate::reader::yaml::Value;
 use crate::requirements::PriceConfig;
@@ -65,6 +65,13 @@ settings! {
         /// More parameters of `RunInstances`, by the names in AWS's API reference: `{KeyName: ops, SecurityGroupId: [sg-1]}`.
         #[serde(deserialize_with = "section")]
         parameters: Option<Json> = ("none");
+    }
+}
+
+impl AwsTemplate {
+    /// The names of all its settings. Serde does not list them in its errors, because some are flattened.
+    pub fn setting_names() -> Vec<&'static str> {
+        Section::of::<Self>().settings.iter().map(|setting| setting.spec.name).collect()
     }
 }
 

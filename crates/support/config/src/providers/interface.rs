@@ -11,8 +11,8 @@ pub(crate) trait ProviderSettings {
     /// The setting `site`, which marks the machines of this Ostler. It defaults to the provider's name.
     fn site(&mut self) -> Option<&mut String>;
 
-    /// All settings that decide which machines the provider finds, including how it is reached. A reload that changes
-    /// this text is refused while the provider has machines.
+    /// The settings that decide which machines the provider finds. A reload that changes this text is refused while the
+    /// provider has machines.
     fn identity(&self, name: &ProviderId) -> String;
 
     /// The same for a restart, in words for users. Stores keep this text, so it must not change between releases. It leaves
