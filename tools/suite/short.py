@@ -5,10 +5,12 @@ from dataclasses import replace
 
 from cargo import Program
 from jobs import CACHE, Job
-from suite import LIGHT, RAY, Suite, harmless, named_tests, on_control_planes, tests_of, unittests
+from suite import LIGHT, RAY, WAITING, Suite, harmless, named_tests, on_control_planes, tests_of, unittests
 
 # The tests of these crates only compute, in virtual time.
 WITHOUT_DEADLINES = {"scaling", "planner", "sim", "xtask"}
+# These wait for timeouts, and use hardly any CPU. With a larger share, the run would end with them alone.
+ONLY_WAITING = {"support/http (server)", "workloads/kubernetes (scripted)", "workloads/polars (all)"}
 
 RAY_TESTS = [
     "ray::growth::a_newest_ray_grows_and_shrinks",
@@ -62,9 +64,15 @@ async def main_paths(suite: Suite) -> None:
     await suite.run(*jobs, harmless(named_tests(part, system, LIGHT, POLARS_TESTS, "Polars")))
 
 
+def share_of(program: Program) -> float:
+    if program.crate.name in WITHOUT_DEADLINES:
+        return 0
+    return WAITING if program.title in ONLY_WAITING else RAY
+
+
 async def rust(suite: Suite) -> None:
     programs = [program for program in await suite.prepare("helm") if program.name != "system"]
-    jobs = [harmless(tests_of("rust", one, 0 if one.crate.name in WITHOUT_DEADLINES else RAY)) for one in programs]
+    jobs = [harmless(tests_of("rust", program, share_of(program))) for program in sorted(programs, key=share_of)]
 
     local = next(program for program in programs if program.title == "providers/process (local)")
     as_another = tests_of("rust", local, LIGHT, "--ignored", name="machines_run_as_another_user")

@@ -17,6 +17,7 @@ from jobs import Job, Result, Runner
 RAY = 0.8
 CONTROL_PLANE = 0.3
 LIGHT = 0.2
+WAITING = 0.03
 BUSY = 1.0
 ALONE = math.inf
 # KubeRay starts several Ray nodes at the same moment, beside a control plane and the operator.
