@@ -2,13 +2,15 @@
 
 use crate::Capabilities;
 use ostler_model::Millis;
-use std::path::Path;
 
 /// Compares the row of a provider type with what the provider can do; `UPDATE_EXPECT=1` writes it. `can` is that of a provider
 /// with default settings.
 pub fn documented(provider_type: &str, can: &Capabilities) {
     // Tests run in their crate's directory. With an absolute path, clones could not share the builds that use this crate.
-    let path = Path::new("../../../docs/providers/README.md");
+    // The tests that call this are in crates at different depths of the clone.
+    let here = std::env::current_dir().expect("a working directory");
+    let root = here.ancestors().find(|folder| folder.join("Cargo.lock").exists());
+    let path = &root.expect("tests run inside the clone").join("docs/providers/README.md");
     let page = std::fs::read_to_string(path).expect("docs/providers/README.md is there");
     let name = format!("| `{provider_type}` |");
     let row = format!("{name} {} |", cells(can).join(" | "));
