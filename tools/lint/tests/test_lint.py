@@ -59,7 +59,9 @@ class LintTest(unittest.TestCase):
             "tools/browser/page.py": "import os\ndef twice(n):\n    return 2 * n\n",
             "tools/browser/new.py": "from page import twice\n\nprint(twice(1))\n",
             "crates/app/console/src/page/dom.js": UNTYPED_JS,
-            "crates/app/console/src/page/new.js": 'import { twice } from "./dom.js";\ndocument.title = `${twice(1)}`;\n',
+            "crates/app/console/src/page/new.js": (
+                'import { twice } from "./dom.js";\ndocument.title = `${twice(1)}`;\n'
+            ),
             "tools/kube-lab/go.mod": MODULE,
             "tools/kube-lab/main.go": BAD_PRINTF,
             "tools/kube-lab/new.go": "package main\n\nfunc main() { bad() }\n",

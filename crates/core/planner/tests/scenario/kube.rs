@@ -60,7 +60,7 @@ fn pod(name: String, spec: usize, on: Option<NodeId>) -> Pod {
     Pod {
         uid: name.as_str().into(),
         name: name.into(),
-        spec: SpecIx::try_from(spec).expect("a few"),
+        spec: SpecIx::from(spec),
         node: on,
         nominated: None,
         created_at: NOW - Millis::secs(60),
