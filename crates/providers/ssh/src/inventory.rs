@@ -55,7 +55,7 @@ pub(crate) fn left_out(dir: &Path, configured: &[Arc<str>]) -> BTreeSet<String> 
     files
         .filter_map(record)
         .map(host)
-        .filter(|name| configured.iter().all(|other| **other == **name))
+        .filter(|name| !configured.iter().any(|other| **other == **name))
         .collect()
 }
 
