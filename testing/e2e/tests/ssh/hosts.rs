@@ -303,6 +303,18 @@ async fn a_host_that_leaves_the_configuration_keeps_its_machine_to_the_end() {
     assert_eq!(refused.message, "there are no hosts");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_host_that_leaves_a_longer_list_keeps_its_machine_too() {
+    let place = Place::new(2);
+    let id = launch(&place.open("ours"), &spec("i")).await.expect("the first host");
+    let mut config = place.config("ours");
+    config.hosts.remove(0);
+
+    let provider = SshProvider::open(config, Access::ReadWrite).expect("a good configuration");
+    let listed = provider.list().await.expect("a listing").instances;
+    assert!(listed.len() == 1 && listed[0].id == id, "{listed:?}");
+}
+
 /// `echo` in `~/.bashrc` is common, and bash reads that file for commands over SSH too.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_shell_may_print_at_login() {
