@@ -1,14 +1,16 @@
 //! A machine as a Node object: how it is written, and what is read of it.
 
-use crate::config::{Behaviour, KwokTemplate};
+use crate::behaviour::Behaviour;
 use k8s_openapi::api::core::v1::{Node, NodeAddress, NodeCondition, NodeStatus, NodeSystemInfo, Taint};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff;
 use kube::api::ObjectMeta;
+use ostler_config::KwokTemplate;
 use ostler_kube_client::label_value;
 use ostler_model::{FailureClass, LaunchToken, Timestamp};
 use ostler_provider::{LaunchSpec, ProviderError, tags};
+use serde_json::Value;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -51,7 +53,7 @@ impl NodeSpec {
         site: &str,
         spec: &LaunchSpec,
         token: &LaunchToken,
-        template: KwokTemplate,
+        template: &KwokTemplate,
     ) -> Result<Self, ProviderError> {
         let text =
             |(key, value): (&std::sync::Arc<str>, &std::sync::Arc<str>)| (key.to_string(), value.to_string());
@@ -65,15 +67,21 @@ impl NodeSpec {
             provider_id: None,
             labels,
             annotations: tags::write(site, spec, token)?,
-            taints: template.taints,
-            startup_taints: template.startup_taints,
+            taints: template.taints.iter().map(ToString::to_string).collect(),
+            startup_taints: template.startup_taints.iter().map(ToString::to_string).collect(),
             capacity: spec
                 .resources
                 .iter()
                 .map(|(name, amount)| (name.to_string(), amount.to_string()))
                 .collect(),
-            allocatable: template.allocatable,
-            behaviour: template.behaviour,
+            allocatable: allocatable(spec.pool.as_str(), &template.allocatable)?,
+            behaviour: Behaviour {
+                boot: template.boot,
+                startup: template.startup,
+                stop: template.stop,
+                never_ready: template.never_ready,
+                ..Behaviour::default()
+            },
         })
     }
 
@@ -130,6 +138,34 @@ impl NodeSpec {
         });
         Ok(node)
     }
+}
+
+/// Reads the template of a pool.
+pub(crate) fn read_template(pool: &str, template: &Value) -> Result<KwokTemplate, ProviderError> {
+    KwokTemplate::from_json(template).map_err(|why| invalid_template(pool, &why))
+}
+
+/// Converts the setting `allocatable` to quantities by resource name. The API server checks the quantities.
+fn allocatable(pool: &str, setting: &Value) -> Result<BTreeMap<String, String>, ProviderError> {
+    let invalid =
+        || invalid_template(pool, "`template.allocatable` must be resources, such as `{cpu: 3900m}`");
+    let mut quantities = BTreeMap::new();
+    if setting.is_null() {
+        return Ok(quantities);
+    }
+    for (name, amount) in setting.as_object().ok_or_else(invalid)? {
+        let quantity = match amount {
+            Value::String(text) => text.clone(),
+            Value::Number(number) => number.to_string(),
+            _ => return Err(invalid()),
+        };
+        quantities.insert(name.clone(), quantity);
+    }
+    Ok(quantities)
+}
+
+fn invalid_template(pool: &str, why: &str) -> ProviderError {
+    ProviderError::new(FailureClass::Permanent, "OSTLER-P201", format!("pool {pool}: {why}"))
 }
 
 /// The `Ready` condition: its status, reason and message.
@@ -212,4 +248,40 @@ pub(crate) fn time(at: Timestamp) -> Time {
 /// As Kubernetes wrote it.
 pub(crate) fn moment(time: &Time) -> Timestamp {
     Timestamp(u64::try_from(time.0.as_millisecond()).unwrap_or(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ostler_model::Millis;
+    use serde_json::json;
+
+    #[test]
+    fn a_template_has_the_declared_defaults() {
+        let template = read_template("p", &json!(null)).expect("a pool needs no template");
+        let usual = Behaviour::default();
+        assert_eq!((template.boot, template.startup, template.stop), (usual.boot, usual.startup, usual.stop));
+    }
+
+    #[test]
+    fn a_template_is_read_as_in_a_file() {
+        let template = json!({"boot": "1.5s", "refuse": "quota", "allocatable": {"cpu": 3, "memory": "7Gi"}});
+        let template = read_template("p", &template).expect("it is valid");
+        assert_eq!((template.boot, template.refuse), (Millis(1500), Some(FailureClass::Quota)));
+
+        let quantities = allocatable("p", &template.allocatable).expect("they are valid");
+        assert_eq!(json!(quantities), json!({"cpu": "3", "memory": "7Gi"}));
+    }
+
+    #[test]
+    fn mistakes_of_a_template_are_named() {
+        for (wrong, word) in
+            [(json!({"boot": "soon"}), "soon"), (json!({"bot": "1s"}), "bot"), (json!(7), "a number")]
+        {
+            let error = read_template("p", &wrong).expect_err("it has a mistake");
+            assert_eq!((error.class, error.code), (FailureClass::Permanent, "OSTLER-P201"));
+            assert!(error.message.contains(word), "{error}");
+        }
+        assert!(allocatable("p", &json!(["cpu"])).is_err());
+    }
 }

@@ -1,6 +1,5 @@
 //! The contract in front of the API server.
 
-use crate::config::KwokTemplate;
 use crate::kubelet::Kubelet;
 use crate::node::{self, NodeSpec};
 use async_trait::async_trait;
@@ -158,10 +157,9 @@ impl Provider for KwokProvider {
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
-        let template = KwokTemplate::from_value(spec.pool.as_str(), &spec.template)?;
-        let refusal = template.refuse;
+        let template = node::read_template(spec.pool.as_str(), &spec.template)?;
         let wanted =
-            NodeSpec::of_launch(&self.site, spec, token, template)?.object(&self.site, node::now())?;
+            NodeSpec::of_launch(&self.site, spec, token, &template)?.object(&self.site, node::now())?;
         let name = wanted.name_any();
         let id = CloudId::new(node::id_of(&self.site, &name));
         // A lease says that the node has been there, or is.
@@ -174,10 +172,10 @@ impl Provider for KwokProvider {
         {
             return Ok(id);
         }
-        if let Some(refusal) = refusal {
+        if let Some(refusal) = template.refuse {
             let message =
                 format!("pool {}: launches are refused, as its template says (`refuse`)", spec.pool);
-            return Err(ProviderError::new(refusal.into(), "OSTLER-P203", message));
+            return Err(ProviderError::new(refusal, "OSTLER-P203", message));
         }
         match self.nodes().create(&PostParams::default(), &wanted).await {
             Ok(_) => Ok(id),

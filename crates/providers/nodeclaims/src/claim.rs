@@ -1,19 +1,16 @@
 //! From a launch to a NodeClaim, and back. Pure.
 
 use crate::node_pool::DO_NOT_REPAIR;
-use crate::origin::{self, Origin};
+use crate::origin;
 use crate::renewal;
+use crate::template::Template;
 use kube::ResourceExt;
 use kube::api::{ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
-use ostler_config::NodeClass;
-use ostler_kube_client::{MACHINE, condition, created_at, is_label_value, label_value, taint};
-use ostler_model::kube::{ARCH, EFA, HOSTNAME, INSTANCE_TYPE, NODE_POOL, OS, ZONE};
-use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, LaunchToken, Offering, OfferingId,
-};
+use ostler_kube_client::{MACHINE, condition, created_at, is_label_value, label_value};
+use ostler_model::kube::{ARCH, EFA, HOSTNAME, INSTANCE_TYPE, NODE_POOL, OS, Taint, ZONE};
+use ostler_model::{CloudId, CloudInstance, CloudPhase, EndNotice, LaunchToken, OfferingId};
 use ostler_provider::{LaunchSpec, OpenLaunch, ProviderError, tags};
-use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -45,46 +42,6 @@ pub fn kind() -> ApiResource {
     ApiResource::from_gvk(&GroupVersionKind::gvk("karpenter.sh", "v1", "NodeClaim"))
 }
 
-/// A pool's template.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Template {
-    pub(crate) node_class: NodeClass,
-    pub(crate) node_pool: Option<Origin>,
-    #[serde(default)]
-    requirements: Vec<Value>,
-    #[serde(default)]
-    termination_grace_period: Option<String>,
-    #[serde(default)]
-    annotations: BTreeMap<String, String>,
-    #[serde(default)]
-    taints: Vec<String>,
-    #[serde(default)]
-    startup_taints: Vec<String>,
-    /// Set by [`allow_alternatives`], not by the user.
-    #[serde(default)]
-    alternatives: Vec<String>,
-}
-
-impl Template {
-    pub(crate) fn read(pool: &str, template: &Value) -> Result<Self, ProviderError> {
-        Self::deserialize(template).map_err(|error| invalid(pool, &error.to_string()))
-    }
-}
-
-fn invalid(pool: &str, why: &str) -> ProviderError {
-    ProviderError::new(FailureClass::Permanent, "OSTLER-P620", format!("pool {pool}: template: {why}"))
-}
-
-/// Lets the cloud take one of these offerings instead, if it has more capacity there.
-pub fn allow_alternatives(spec: &mut LaunchSpec, alternatives: &[Offering]) {
-    if alternatives.is_empty() {
-        return;
-    }
-    spec.labels.retain(|key, value| alternatives.iter().all(|other| other.labels.get(key) == Some(&*value)));
-    spec.template["alternatives"] = alternatives.iter().map(|other| other.instance_type.as_str()).collect();
-}
-
 /// The claim of a launch. Karpenter copies its labels, annotations and taints to the node.
 pub(crate) fn claim(
     site: &str,
@@ -93,7 +50,7 @@ pub(crate) fn claim(
     token: &LaunchToken,
 ) -> Result<DynamicObject, ProviderError> {
     let pool = spec.pool.as_str();
-    let template = Template::read(pool, &spec.template)?;
+    let Template { settings: template, alternatives, .. } = Template::read(pool, &spec.template)?;
     let text =
         |(key, value): (&std::sync::Arc<str>, &std::sync::Arc<str>)| (key.to_string(), value.to_string());
     let (chosen, mut labels): (BTreeMap<_, _>, BTreeMap<_, _>) =
@@ -105,7 +62,7 @@ pub(crate) fn claim(
     let node_pool =
         chosen.get(NODE_POOL).cloned().or_else(|| (template.node_class.group == AZURE).then(String::new));
     labels.extend(node_pool.map(|name| (NODE_POOL.to_owned(), name)));
-    let mut annotations = template.annotations;
+    let mut annotations: BTreeMap<_, _> = template.annotations.iter().map(text).collect();
     // This is not a label, because AWS's provider makes a launch template for each set of labels.
     annotations.insert(MACHINE.to_owned(), name.to_owned());
     annotations.extend(ostler_kube_client::annotations(tags::write(site, spec, token)?));
@@ -123,18 +80,13 @@ pub(crate) fn claim(
     let one_of = |(key, value): (&str, &str)| json!({ "key": key, "operator": "In", "values": [value] });
     requirements.extend(chosen.iter().map(|(key, value)| one_of((key, value))));
     if !spec.instance_type.is_empty() && !chosen.contains_key(INSTANCE_TYPE) {
-        let types: Vec<&String> = [&spec.instance_type].into_iter().chain(&template.alternatives).collect();
+        let types: Vec<&String> = [&spec.instance_type].into_iter().chain(&alternatives).collect();
         requirements.push(json!({ "key": INSTANCE_TYPE, "operator": "In", "values": types }));
     }
-    let taints = |texts: &[String]| -> Result<Vec<Value>, ProviderError> {
-        let read =
-            |text: &String| taint(text).ok_or_else(|| invalid(pool, &format!("{text:?} is not a taint")));
-        texts.iter().map(|text| read(text).map(|taint| json!(taint))).collect()
-    };
     let mut claim = json!({
         "nodeClassRef": template.node_class,
-        "taints": taints(&template.taints)?,
-        "startupTaints": taints(&template.startup_taints)?,
+        "taints": taints_json(&template.taints),
+        "startupTaints": taints_json(&template.startup_taints),
         "expireAfter": "Never",
     });
     if !requirements.iter().any(|one| one["key"] == INSTANCE_TYPE && one["operator"] == "In") {
@@ -150,6 +102,19 @@ pub(crate) fn claim(
     let mut object = DynamicObject::new(name, &kind()).data(json!({ "spec": claim }));
     (object.metadata.labels, object.metadata.annotations) = (Some(labels), Some(annotations));
     Ok(object)
+}
+
+/// Taints as the Kubernetes API writes them.
+fn taints_json(taints: &[Taint]) -> Vec<Value> {
+    let mut objects = Vec::new();
+    for taint in taints {
+        let mut object = json!({ "key": taint.key, "effect": taint.effect.as_str() });
+        if !taint.value.is_empty() {
+            object["value"] = json!(taint.value);
+        }
+        objects.push(object);
+    }
+    objects
 }
 
 /// Zones, instance types and the like are chosen by requirements. Any other requirement would never become a label of the node.

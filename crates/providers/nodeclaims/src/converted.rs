@@ -1,8 +1,9 @@
 //! Follows the pools that were converted from NodePools: whether Karpenter still runs them, and which nodes have drifted.
 
-use crate::claim::{Template, kind};
-use crate::origin::NodePools;
+use crate::claim::kind;
+use crate::origin::{self, NodePools};
 use crate::renewal::{Drifts, OLDER_THAN_NODE_POOL, drift, is_of_the_cloud};
+use crate::template::Template;
 use crate::{node_class, node_pool};
 use kube::api::{Api, DynamicObject, ListParams};
 use kube::{Client, ResourceExt};
@@ -56,7 +57,9 @@ impl ConvertedPools {
 
         templates
             .iter()
-            .filter_map(|(pool, template)| Some((pool.clone(), node_pools.withheld_label(template)?)))
+            .filter_map(|(pool, template)| {
+                Some((pool.clone(), node_pools.withheld_label(&template.settings)?))
+            })
             .collect()
     }
 
@@ -68,8 +71,9 @@ impl ConvertedPools {
         listing: &mut Listing,
     ) -> Result<(), kube::Error> {
         let templates = self.templates.lock().clone();
-        let origins =
-            || templates.iter().filter_map(|(key, template)| Some((key, template.node_pool.as_ref()?)));
+        let origins = || {
+            templates.iter().filter_map(|(key, template)| Some((key, template.settings.node_pool.as_ref()?)))
+        };
         let labelled = claims.iter().filter_map(|claim| claim.labels().get(CONVERTED_FROM));
         let with_nodes: BTreeSet<&str> = labelled.map(String::as_str).collect();
         if templates.is_empty() && with_nodes.is_empty() {
@@ -118,7 +122,9 @@ impl ConvertedPools {
             |name: &str| with_nodes.contains(name) || converted.contains(name) && !karpenters.contains(name);
         listing.warnings.extend(node_pools.rivals(|name| !self.is_shadow && is_scaled(name)));
         listing.warnings.extend(abandoned_nodes(client, &node_pools).await);
-        listing.warnings.extend(templates.values().filter_map(|template| node_pools.warning(template)));
+        listing
+            .warnings
+            .extend(templates.values().filter_map(|template| node_pools.warning(&template.settings)));
 
         *self.node_pools.lock() = Some(node_pools);
         Ok(())
@@ -132,10 +138,13 @@ impl ConvertedPools {
         claims: &[DynamicObject],
         listing: &mut Listing,
     ) {
-        let Some(origin) = template.node_pool.as_ref().filter(|origin| origin.renews_drifted()) else {
+        let Some(origin) = template.settings.node_pool.as_ref().filter(|origin| origin.renew_drifted) else {
             return;
         };
-        let renews_older = node_pools.is_some_and(|pools| origin.renews_older_nodes(pools));
+        // Adopted nodes have no launch hash that would show their age, so Karpenter's drift stands for it. Until a changed
+        // NodePool is converted again, new nodes would be just as old.
+        let renews_older =
+            template.replace_outdated && node_pools.is_some_and(|pools| pools.is_unchanged(origin));
         let heeds = |drift: &Condition| {
             is_of_the_cloud(drift) || renews_older && drift.reason == OLDER_THAN_NODE_POOL
         };
@@ -150,7 +159,8 @@ impl ConvertedPools {
             members.filter_map(|one| Some((*by_name.get(one.id.as_str())?, one))).unzip();
 
         let has_drift = claims.iter().filter_map(|claim| drift(claim)).any(|drift| heeds(&drift));
-        let class = if has_drift { node_class::version(client, &template.node_class).await } else { None };
+        let class =
+            if has_drift { node_class::version(client, &template.settings.node_class).await } else { None };
 
         let mut all = self.drifts.lock();
         let drifts = all.entry(key.clone()).or_default();
@@ -158,7 +168,7 @@ impl ConvertedPools {
 
         let mut unheeded = BTreeSet::new();
         for (claim, machine) in claims.into_iter().zip(machines) {
-            match drifts.why_outdated(claim).or_else(|| origin.why_outdated(claim)) {
+            match drifts.why_outdated(claim).or_else(|| origin::why_outdated(origin, claim)) {
                 None => unheeded.extend(drift(claim).map(|drift| drift.reason)),
                 why => machine.outdated = why,
             }

@@ -1,16 +1,16 @@
 //! The NodePools from which pools were converted. Ostler's claims carry their names, so that pods can select them and
 //! Karpenter reports their drift.
 
-use crate::claim::{AZURE, Template};
+use crate::claim::AZURE;
 use crate::node_pool::{self, HASH, HASH_VERSION};
 use crate::renewal::drift;
 use kube::ResourceExt;
 use kube::api::{DynamicObject, ListParams};
+use ostler_config::{NodeClaimsTemplate, NodePoolOrigin};
 use ostler_kube_client::fields::name;
 use ostler_kube_client::{created_at, timestamp};
 use ostler_model::kube::NODE_POOL;
 use ostler_model::{Labels, Millis};
-use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -18,54 +18,20 @@ const DRIFT_OF_AN_EDIT: [&str; 2] = ["NodePoolDrifted", "RequirementsDrifted"];
 /// A launch that was planned with the earlier settings has its claim by then, also by the clock of the API server.
 const LAUNCHED_WITHIN: Millis = Millis::secs(30);
 
-/// `node_pool` of a template.
-#[derive(Debug, Clone, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Origin {
-    pub(crate) name: String,
-    hash: Option<String>,
-    hash_version: Option<String>,
-    renew_drifted: Option<bool>,
-    #[serde(default)]
-    pub(crate) followed: bool,
-    changed_at: Option<String>,
-    /// Set by [`replace_outdated`], not by the user.
-    #[serde(default)]
-    replace_outdated: bool,
+/// Why a claim of a followed pool is due for renewal. Only those from before the NodePool's last change are, so the
+/// renewals end even if new nodes drift too.
+pub(crate) fn why_outdated(origin: &NodePoolOrigin, claim: &DynamicObject) -> Option<String> {
+    let changed_at = timestamp(origin.changed_at.as_ref()?.parse().ok()?);
+    let reason = drift(claim).filter(|drift| DRIFT_OF_AN_EDIT.contains(&&*drift.reason))?.reason;
+    (created_at(claim)? < changed_at + LAUNCHED_WITHIN).then(|| format!("Karpenter reports {reason}"))
 }
 
-impl Origin {
-    pub(crate) fn renews_drifted(&self) -> bool {
-        self.renew_drifted != Some(false)
-    }
-
-    /// Why a claim of a followed pool is due for renewal. Only those from before the NodePool's last change are, so the
-    /// renewals end even if new nodes drift too.
-    pub(crate) fn why_outdated(&self, claim: &DynamicObject) -> Option<String> {
-        let changed_at = timestamp(self.changed_at.as_ref()?.parse().ok()?);
-        let reason = drift(claim).filter(|drift| DRIFT_OF_AN_EDIT.contains(&&*drift.reason))?.reason;
-        (created_at(claim)? < changed_at + LAUNCHED_WITHIN).then(|| format!("Karpenter reports {reason}"))
-    }
-
-    /// Whether nodes from before the NodePool's last change are renewed. Adopted ones have no launch hash that would show
-    /// their age. Until the NodePool is converted again, new nodes would be just as old.
-    pub(crate) fn renews_older_nodes(&self, pools: &NodePools) -> bool {
-        self.replace_outdated && pools.get(&self.name).is_some_and(|pool| !self.has_changed(pool))
-    }
-
-    fn has_changed(&self, pool: &Value) -> bool {
-        let annotation = |key: &str| pool["metadata"]["annotations"][key].as_str();
-        self.hash.is_some()
-            && self.hash_version.as_deref() == annotation(HASH_VERSION)
-            && self.hash.as_deref() != annotation(HASH)
-    }
-}
-
-/// Tells the provider that the workload of a pool with this template has `replace_outdated`.
-pub fn replace_outdated(template: &mut Value) {
-    if let Some(origin) = template.get_mut("node_pool").and_then(Value::as_object_mut) {
-        origin.insert("replace_outdated".to_owned(), true.into());
-    }
+/// Whether the NodePool has changed since it was converted.
+fn has_changed(origin: &NodePoolOrigin, pool: &Value) -> bool {
+    let annotation = |key: &str| pool["metadata"]["annotations"][key].as_str();
+    origin.hash.is_some()
+        && origin.hash_version.as_deref() == annotation(HASH_VERSION)
+        && origin.hash.as_deref() != annotation(HASH)
 }
 
 #[derive(Debug)]
@@ -89,8 +55,13 @@ impl NodePools {
         self.0.iter().filter(|pool| names.contains(name(pool)))
     }
 
+    /// Whether the NodePool exists and is still as it was converted.
+    pub(crate) fn is_unchanged(&self, origin: &NodePoolOrigin) -> bool {
+        self.get(&origin.name).is_some_and(|pool| !has_changed(origin, pool))
+    }
+
     /// The label that [`Self::vet`] will take off the claims of this template.
-    pub(crate) fn withheld_label(&self, template: &Template) -> Option<Labels> {
+    pub(crate) fn withheld_label(&self, template: &NodeClaimsTemplate) -> Option<Labels> {
         let name = template.node_pool.as_ref().filter(|origin| !origin.followed)?.name.as_str();
         node_pool::objection(self.get(name), &json!(template.node_class))?;
         Some([(NODE_POOL.into(), name.into())].into())
@@ -115,7 +86,7 @@ impl NodePools {
     }
 
     /// What has become of the NodePool since it was converted.
-    pub(crate) fn warning(&self, template: &Template) -> Option<String> {
+    pub(crate) fn warning(&self, template: &NodeClaimsTemplate) -> Option<String> {
         let origin = template.node_pool.as_ref().filter(|origin| !origin.followed)?;
         let (name, pool) = (&origin.name, self.get(&origin.name));
         if pool.is_some_and(node_pool::is_static) {
@@ -128,7 +99,7 @@ impl NodePools {
                  Pods that select this NodePool get no new node [OSTLER-P628]"
             ));
         }
-        origin.has_changed(pool?).then(|| {
+        has_changed(origin, pool?).then(|| {
             format!("NodePool {name} has changed since it was converted, which also hides new images. Convert it again [OSTLER-P628]")
         })
     }
@@ -151,7 +122,7 @@ impl NodePools {
 }
 
 /// These are the hashes that were converted, so that a later change of the NodePool is not hidden.
-pub(crate) fn hashes(origin: &Origin) -> impl Iterator<Item = (String, String)> {
+pub(crate) fn hashes(origin: &NodePoolOrigin) -> impl Iterator<Item = (String, String)> {
     let all = [(HASH, &origin.hash), (HASH_VERSION, &origin.hash_version)];
     all.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value.clone()?)))
 }

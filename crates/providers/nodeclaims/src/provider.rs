@@ -1,8 +1,9 @@
 //! The provider contract on top of NodeClaims.
 
-use crate::claim::{Template, claim, is_launched, is_waiting, kind, machine, open_launch, unlisted_on_azure};
+use crate::claim::{claim, is_launched, is_waiting, kind, machine, open_launch, unlisted_on_azure};
 use crate::converted::ConvertedPools;
 use crate::launch::{Outcome, follow, scope};
+use crate::template::Template;
 use async_trait::async_trait;
 use kube::api::{Api, DynamicObject};
 use kube::{ResourceExt, discovery};
@@ -106,7 +107,7 @@ impl NodeClaimsProvider {
     /// Everything that a launch in this pool would run into, apart from the cloud.
     async fn try_out(&self, pool: &ServedPool) -> Result<(), ProviderError> {
         let template = Template::read(pool.pool.as_str(), &pool.template)?;
-        self.check_node_class(&pool.pool, &template.node_class).await?;
+        self.check_node_class(&pool.pool, &template.settings.node_class).await?;
         let spec = LaunchSpec { instance_type: "any".to_owned(), ..pool.trial() };
         let claim = claim(&self.config.site, "ostler-check", &spec, &"ostler-check".into())?;
         let accepted = self.claims.try_out(&claim).await;
@@ -242,7 +243,7 @@ impl Provider for NodeClaimsProvider {
             Outcome::Deleted => {
                 self.check_node_class(
                     &spec.pool,
-                    &Template::read(spec.pool.as_str(), &spec.template)?.node_class,
+                    &Template::read(spec.pool.as_str(), &spec.template)?.settings.node_class,
                 )
                 .await?;
                 let message = format!(

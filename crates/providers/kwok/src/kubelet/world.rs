@@ -1,7 +1,7 @@
 //! What the API server shows, and what a kubelet would do next and when. Pure: it neither waits nor asks.
 
 use super::pod::Pod;
-use crate::config::{Behaviour, parse_span};
+use crate::behaviour::{Behaviour, parse_span};
 use crate::node;
 use k8s_openapi::api::core::v1::Node;
 use kube::{Resource, ResourceExt};

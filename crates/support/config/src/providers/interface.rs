@@ -1,6 +1,11 @@
 //! What the rest of Ostler asks of a provider's settings. Each file of this folder answers for one type of provider.
 
+use crate::configuration::Overrides;
 use crate::reader::cursor::Cursor;
+use crate::reader::diagnostic::Place;
+use crate::reader::file::File;
+use crate::reader::settings::Settings;
+use crate::reader::yaml::Node;
 use crate::requirements::PriceConfig;
 use ostler_model::ProviderId;
 use serde_json::{Value as Json, json};
@@ -108,6 +113,25 @@ pub(crate) struct PoolTemplate<'a> {
     pub(crate) at: &'a Cursor<'a>,
     /// A pool with `max: 0` launches nothing, so its template may be incomplete.
     pub(crate) may_launch: bool,
+}
+
+/// Reads the template that a provider was given as JSON, by the rules that apply in a file. Serde cannot do this for
+/// settings whose types are written in another way in a file than in the store, such as durations and taints.
+pub(crate) fn read_template<T: Settings>(template: &Json) -> Result<T, String> {
+    let overrides = Overrides::default();
+    let file = File::new(Path::new("template"), "", &|_| None, &overrides);
+    // Required settings are only demanded of a section that exists.
+    let empty = json!({});
+    let node = Node::of_json(if template.is_null() { &empty } else { template }, Place::START);
+    let mut at = Cursor::root(&file, Some(&node));
+    at.key = "template";
+    let settings = at.section(None);
+
+    if let Err(problems) = file.verdict() {
+        let messages: Vec<String> = problems.all.into_iter().map(|problem| problem.message).collect();
+        return Err(messages.join("; "));
+    }
+    Ok(settings.expect("a section that cannot be read causes an error"))
 }
 
 /// A trial of a provider by `ostler check`, with real machines.

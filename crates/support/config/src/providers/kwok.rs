@@ -1,6 +1,6 @@
 //! Simulated nodes.
 
-use super::interface::{MachineTraits, PoolTemplate, ProviderSettings};
+use super::interface::{MachineTraits, PoolTemplate, ProviderSettings, read_template};
 use super::nodeclaims::NodeClaimsTemplate;
 use crate::kubernetes::KubeConnection;
 use crate::reader::settings::settings;
@@ -37,6 +37,16 @@ settings! {
         never_ready: bool = false;
         /// Launches fail with this error.
         refuse: Option<FailureClass> = ("launches succeed");
+    }
+}
+
+impl KwokTemplate {
+    /// Reads the template of a pool.
+    ///
+    /// # Errors
+    /// A description of each setting that is unknown, missing or invalid.
+    pub fn from_json(template: &Json) -> Result<Self, String> {
+        read_template(template)
     }
 }
 

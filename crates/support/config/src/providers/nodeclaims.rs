@@ -1,6 +1,6 @@
 //! Nodes that Karpenter launches.
 
-use super::interface::{MachineTraits, PoolTemplate, ProviderSettings, type_and_site};
+use super::interface::{MachineTraits, PoolTemplate, ProviderSettings, read_template, type_and_site};
 use crate::kubernetes::KubeConnection;
 use crate::reader::settings::settings;
 use crate::requirements::PriceConfig;
@@ -66,6 +66,16 @@ settings! {
         kind: String = required;
         /// Its name.
         name: String = required;
+    }
+}
+
+impl NodeClaimsTemplate {
+    /// Reads the template of a pool.
+    ///
+    /// # Errors
+    /// A description of each setting that is unknown, missing or invalid.
+    pub fn from_json(template: &Json) -> Result<Self, String> {
+        read_template(template)
     }
 }
 

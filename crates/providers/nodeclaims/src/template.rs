@@ -1,0 +1,54 @@
+//! The template of a pool: the user's settings, and two keys that the daemon adds to them.
+
+use ostler_config::NodeClaimsTemplate;
+use ostler_model::{FailureClass, Offering};
+use ostler_provider::{LaunchSpec, ProviderError};
+use serde_json::Value;
+
+const ALTERNATIVES: &str = "alternatives";
+const REPLACE_OUTDATED: &str = "replace_outdated";
+
+#[derive(Debug)]
+pub(crate) struct Template {
+    pub(crate) settings: NodeClaimsTemplate,
+    /// Other instance types that the cloud may launch. [`allow_alternatives`] sets them.
+    pub(crate) alternatives: Vec<String>,
+    /// Whether the pool's workload has `replace_outdated`. The function [`replace_outdated`] sets this.
+    pub(crate) replace_outdated: bool,
+}
+
+impl Template {
+    pub(crate) fn read(pool: &str, template: &Value) -> Result<Self, ProviderError> {
+        let mut settings = template.clone();
+        if let Some(settings) = settings.as_object_mut() {
+            settings.remove(ALTERNATIVES);
+            settings.remove(REPLACE_OUTDATED);
+        }
+        let settings = NodeClaimsTemplate::from_json(&settings).map_err(|why| {
+            ProviderError::new(FailureClass::Permanent, "OSTLER-P620", format!("pool {pool}: {why}"))
+        })?;
+
+        let alternatives = template[ALTERNATIVES].as_array().into_iter().flatten();
+        Ok(Self {
+            settings,
+            alternatives: alternatives.filter_map(Value::as_str).map(str::to_owned).collect(),
+            replace_outdated: template[REPLACE_OUTDATED] == true,
+        })
+    }
+}
+
+/// Lets the cloud take one of these offerings instead, if it has more capacity there.
+pub fn allow_alternatives(spec: &mut LaunchSpec, alternatives: &[Offering]) {
+    if alternatives.is_empty() {
+        return;
+    }
+    spec.labels.retain(|key, value| alternatives.iter().all(|other| other.labels.get(key) == Some(&*value)));
+    spec.template[ALTERNATIVES] = alternatives.iter().map(|other| other.instance_type.as_str()).collect();
+}
+
+/// Tells the provider that the workload of a pool with this template has `replace_outdated`.
+pub fn replace_outdated(template: &mut Value) {
+    if let Some(template) = template.as_object_mut() {
+        template.insert(REPLACE_OUTDATED.to_owned(), true.into());
+    }
+}
