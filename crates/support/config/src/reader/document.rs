@@ -10,7 +10,7 @@ use crate::providers::nodeclaims::NodeClaimsTemplate;
 use crate::providers::pods::PodsTemplate;
 use crate::providers::ray::RayNodesTemplate;
 use crate::providers::ssh::SshTemplate;
-use crate::providers::{CallLimits, ProcessTemplate};
+use crate::providers::{AwsTemplate, CallLimits, ProcessTemplate, SlurmTemplate};
 use crate::ray::cluster_file::RayCluster;
 use crate::ray::variables::RayVariables;
 use crate::reader::diagnostic::Code;
@@ -90,6 +90,8 @@ pub fn reference_page() -> String {
         Section::of::<ClusterApiTemplate>(),
         Section::of::<NodeClaimsTemplate>(),
         Section::of::<PodsTemplate>(),
+        Section::of::<AwsTemplate>(),
+        Section::of::<SlurmTemplate>(),
         Section::of::<SshTemplate>(),
         Section::of::<RayNodesTemplate>(),
     ];
