@@ -74,7 +74,7 @@ fn join_new(draft: &mut Draft<'_>, state: &WorkloadState) {
     let up: BTreeSet<&NodeId> =
         nodes.iter().filter(|node| node.status.is_up()).map(|node| &node.id).collect();
     let machines = Machines::of(draft, &nodes);
-    let mut has_found_a_drain = false;
+    let mut found_in_a_drain = Vec::new();
     for node in new {
         let Some(serial) = owners.under(node) else { continue };
         let is_up = matches!(node.status, NodeStatus::Running | NodeStatus::Idle);
@@ -96,10 +96,11 @@ fn join_new(draft: &mut Draft<'_>, state: &WorkloadState) {
             (NodeStatus::Running | NodeStatus::Idle, _) if is_left_by_its_node(draft, serial, node, &up) => {
                 replaced(draft, serial, node);
             }
-            (NodeStatus::Draining, StateName::Allocated | StateName::Installing) => {
+            // The drain began under a record that has been lost, and may already have finished.
+            (NodeStatus::Draining | NodeStatus::Drained, StateName::Allocated | StateName::Installing) => {
                 joined(draft, serial, node);
                 draft.apply(serial, Event::NodeDraining, Reason::NodeDraining);
-                has_found_a_drain = true;
+                found_in_a_drain.push(serial);
             }
             (NodeStatus::Dead, StateName::Allocated | StateName::Installing)
                 if machines.died_here(node.cloud.as_ref()) && !is_set_up_again(draft, serial) =>
@@ -110,8 +111,9 @@ fn join_new(draft: &mut Draft<'_>, state: &WorkloadState) {
         }
     }
 
-    if has_found_a_drain {
+    if !found_in_a_drain.is_empty() {
         crate::kubernetes::stop_vetoed_drains(draft);
+        follow_known(draft, &found_in_a_drain);
     }
 }
 
