@@ -11,6 +11,7 @@ use super::world::World;
 use crate::supply::Supply;
 use alloc::collections::BTreeMap;
 use alloc::rc::Rc;
+use alloc::vec;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, OfferingIx, Strategy};
 
@@ -26,6 +27,9 @@ pub(super) enum Way {
     Packed,
     /// As `Scored`, but groups of this strategy come first. Others may take a piece of the only machines that hold them.
     First(Strategy),
+    /// As `Scored`, but tasks come before groups. A group may take a piece of a starting machine that was launched for a
+    /// task which needs all of it.
+    TasksFirst,
 }
 
 impl Way {
@@ -36,7 +40,14 @@ impl Way {
             (1..gangs.len()).contains(&gangs.iter().filter(|gang| gang.strategy == strategy).count())
         };
         let packs = [Strategy::StrictPack, Strategy::Pack].into_iter().filter(has_rivals);
-        [Self::Packed].into_iter().chain(packs.map(Self::First))
+        let mut ways = vec![Self::Packed];
+        ways.extend(packs.map(Self::First));
+
+        let has_starting = world.problem.machines.iter().any(|machine| machine.stage.is_coming());
+        if has_starting && !gangs.is_empty() && !world.problem.tasks.is_empty() {
+            ways.push(Self::TasksFirst);
+        }
+        ways.into_iter()
     }
 }
 
@@ -56,6 +67,9 @@ pub(super) fn run(world: &World<'_>, way: Way, standing: &Rc<Standing>, free: &[
             gang::place_all(&mut run, |gang| !needs_own_turn(world, gang));
             run.tasks(Vec::new());
         }
+    } else if way == Way::TasksFirst {
+        run.tasks(Vec::new());
+        gang::place_all(&mut run, |_| true);
     } else {
         let is_first = |gang: usize| way == Way::First(world.problem.gangs[gang].strategy);
         gang::place_all(&mut run, is_first);
