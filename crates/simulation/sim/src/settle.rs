@@ -5,7 +5,7 @@ use crate::cluster::Progress;
 use crate::simulation::{Broken, Next, Simulation};
 use crate::world::Site;
 use ostler_lifecycle::StateName;
-use ostler_model::{Millis, NodeId};
+use ostler_model::{Millis, NodeId, WorkloadPolicy};
 use ostler_planner::Reason;
 use ostler_scaling::kubernetes::problem::Keep;
 
@@ -40,7 +40,7 @@ impl Simulation {
                 // A long queue on a node of a removed pool may outlast the limit, with nothing for Ostler to do.
                 let is_worked_off = core::mem::replace(&mut served, self.served_requests()) < served
                     && self.world.now.since(self.changed_at) >= Millis(within.0 / 2);
-                if is_worked_off {
+                if is_worked_off || self.stop_expiring_nodes() {
                     begin = self.world.now;
                     continue;
                 }
@@ -50,6 +50,24 @@ impl Simulation {
             self.run_until(self.world.now + Millis::secs(5))?;
         }
         Ok(())
+    }
+
+    /// Takes `max_age` off all pools, and returns whether any had it. If the ages of several nodes are spread evenly, one
+    /// of them is always being renewed, as the user asked. The cluster must then come to rest without that setting.
+    fn stop_expiring_nodes(&mut self) -> bool {
+        let mut had_max_age = false;
+        for site in self.world.sites.values_mut() {
+            if let WorkloadPolicy::Kubernetes(policy) = &mut site.setup.policy.workload {
+                for rules in policy.pools.values_mut() {
+                    had_max_age |= rules.max_age.take().is_some();
+                }
+            }
+        }
+        if had_max_age {
+            self.trace.say(self.world.now, || "nodes no longer expire".to_owned());
+            self.reconfigured();
+        }
+        had_max_age
     }
 
     fn served_requests(&self) -> usize {
