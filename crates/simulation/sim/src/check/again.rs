@@ -1,5 +1,5 @@
 //! `again`: planning again, after a plan has been written, changes nothing. At a limit, up to four further plans may add to
-//! the first, and none undoes an earlier one.
+//! the first, and none undoes an earlier one. One further plan may move a `request_resources` to a new machine.
 
 use ostler_lifecycle::{Event, Instance};
 use ostler_model::{EndCause, InstanceId, LaunchCause};
@@ -31,7 +31,9 @@ pub(crate) fn again(snapshot: &Snapshot, first: &Plan) -> Result<(), String> {
             return Ok(());
         }
         let undoes = further.steps.iter().any(|step| earlier.iter().any(|plan| undoes(step, plan)));
-        if earlier.len() > follow_ups || undoes {
+        let may_follow = earlier.len() <= follow_ups
+            || earlier.len() == 1 && moves_a_floor(snapshot, &first.steps, &further.steps);
+        if !may_follow || undoes {
             let earlier: Vec<String> = earlier.iter().map(|one| steps(one)).collect();
             return Err(format!(
                 "after {} planning again gives {}",
@@ -63,6 +65,24 @@ fn is_at_a_limit(next: &Snapshot, plan: &Plan) -> bool {
         || plan.report.instances.iter().any(|one| next.offerings.iter().all(|pool| pool.id != one.pool))
         || next.memory.offerings.values().any(|pool| pool.shortage.is_some())
         || !next.memory.announced.is_empty()
+}
+
+/// Whether the `second` plan only adapts to the room that the `first` has made for a `request_resources`. Such a request
+/// counts whole machines, busy or not, so a machine that is launched for work serves it too. An idle machine that was kept
+/// only for the request may then be removed, or replaced by a smaller one.
+fn moves_a_floor(snapshot: &Snapshot, first: &[Step], second: &[Step]) -> bool {
+    let has_floor = snapshot.seen().is_some_and(|(state, _)| !state.demand.floors.is_empty());
+    let launches_for_work = first
+        .iter()
+        .any(|step| matches!(step.reason, Reason::Wanted { cause: LaunchCause::Demand | LaunchCause::Gang }));
+    let is_for_the_floor = |step: &Step| {
+        matches!(step.event, Some(Event::LaunchRequested { .. }))
+            || matches!(
+                step.reason,
+                Reason::Wanted { cause: LaunchCause::Floor } | Reason::Removed { cause: EndCause::Idle }
+            )
+    };
+    has_floor && launches_for_work && second.iter().all(is_for_the_floor)
 }
 
 /// Does the step remove what the plan launched, or keep what it removed?
