@@ -212,7 +212,10 @@ fn add_taints(template: &mut Json, node: &NodeTemplate) {
     let texts = |taints: &[Taint]| taints.iter().map(ToString::to_string).collect::<Vec<_>>();
     if let Some(template) = template.as_object_mut() {
         for (key, taints) in [("taints", &node.taints), ("startup_taints", &node.startup_taints)] {
-            template.entry(key).or_insert_with(|| json!(texts(taints)));
+            // A key without a value counts as not set.
+            if template.get(key).is_none_or(Json::is_null) {
+                template.insert(key.to_owned(), json!(texts(taints)));
+            }
         }
     }
 }

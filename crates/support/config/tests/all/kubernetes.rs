@@ -336,3 +336,25 @@ fn broken_nodes_are_named_by_a_condition_and_its_status() {
         assert!(error.contains("write it like `KernelDeadlock=True`"), "{error}");
     }
 }
+
+#[test]
+fn a_template_key_without_a_value_gets_the_taints_of_the_pool() {
+    let text = "
+workloads:
+  prod:
+    kind: kubernetes
+    pools:
+      general:
+        provider: sim
+        max: 1
+        resources: {cpu: 4, memory: 16Gi}
+        taints: ['dedicated=special:NoSchedule']
+        template:
+          taints:
+providers:
+  sim: {type: kwok}
+";
+    let configuration = general(text).expect("nothing is wrong").configuration;
+    let template = &configuration.workloads[0].offerings[0].template;
+    assert_eq!(template["taints"], serde_json::json!(["dedicated=special:NoSchedule"]));
+}
