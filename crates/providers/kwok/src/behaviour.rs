@@ -18,10 +18,10 @@ pub struct Behaviour {
     pub stop: Millis,
     /// It never becomes ready.
     pub never_ready: bool,
-    /// Taints that go when [`startup`](Self::startup) is over. Not a knob: filled in from the template.
+    /// Taints that go when [`startup`](Self::startup) is over.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub startup_keys: Vec<String>,
-    /// When it was asked for, in milliseconds since 1970; the API server rounds to seconds. Not a knob.
+    /// When it was asked for, in milliseconds since 1970; the API server rounds to seconds.
     pub asked_at: u64,
 }
 

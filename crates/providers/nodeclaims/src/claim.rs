@@ -50,7 +50,7 @@ pub(crate) fn claim(
     token: &LaunchToken,
 ) -> Result<DynamicObject, ProviderError> {
     let pool = spec.pool.as_str();
-    let Template { settings: template, alternatives, .. } = Template::read(pool, &spec.template)?;
+    let Template { settings, alternatives, .. } = Template::read(pool, &spec.template)?;
     let text =
         |(key, value): (&std::sync::Arc<str>, &std::sync::Arc<str>)| (key.to_string(), value.to_string());
     let (chosen, mut labels): (BTreeMap<_, _>, BTreeMap<_, _>) =
@@ -60,14 +60,14 @@ pub(crate) fn claim(
     // Azure's provider lists only machines whose claim had this label, and Karpenter deletes an unlisted claim as soon as its node is
     // not ready. Elsewhere, an empty label would only make Karpenter search for a NodePool without a name.
     let node_pool =
-        chosen.get(NODE_POOL).cloned().or_else(|| (template.node_class.group == AZURE).then(String::new));
+        chosen.get(NODE_POOL).cloned().or_else(|| (settings.node_class.group == AZURE).then(String::new));
     labels.extend(node_pool.map(|name| (NODE_POOL.to_owned(), name)));
-    let mut annotations: BTreeMap<_, _> = template.annotations.iter().map(text).collect();
+    let mut annotations: BTreeMap<_, _> = settings.annotations.iter().map(text).collect();
     // This is not a label, because AWS's provider makes a launch template for each set of labels.
     annotations.insert(MACHINE.to_owned(), name.to_owned());
     annotations.extend(ostler_kube_client::annotations(tags::write(site, spec, token)?));
     annotations.extend([DO_NOT_DISRUPT, DO_NOT_REPAIR].map(|key| (key.to_owned(), "true".to_owned())));
-    annotations.extend(template.node_pool.iter().flat_map(origin::hashes));
+    annotations.extend(settings.node_pool.iter().flat_map(origin::hashes));
 
     if spec.pool.presumed_pool() != pool
         && !spec.instance_type.is_empty()
@@ -76,7 +76,7 @@ pub(crate) fn claim(
         annotations.insert(ASKED_FOR.to_owned(), spec.instance_type.clone());
     }
 
-    let mut requirements = template.requirements;
+    let mut requirements = settings.requirements;
     let one_of = |(key, value): (&str, &str)| json!({ "key": key, "operator": "In", "values": [value] });
     requirements.extend(chosen.iter().map(|(key, value)| one_of((key, value))));
     if !spec.instance_type.is_empty() && !chosen.contains_key(INSTANCE_TYPE) {
@@ -84,9 +84,9 @@ pub(crate) fn claim(
         requirements.push(json!({ "key": INSTANCE_TYPE, "operator": "In", "values": types }));
     }
     let mut claim = json!({
-        "nodeClassRef": template.node_class,
-        "taints": taints_json(&template.taints),
-        "startupTaints": taints_json(&template.startup_taints),
+        "nodeClassRef": settings.node_class,
+        "taints": taints_json(&settings.taints),
+        "startupTaints": taints_json(&settings.startup_taints),
         "expireAfter": "Never",
     });
     if !requirements.iter().any(|one| one["key"] == INSTANCE_TYPE && one["operator"] == "In") {
@@ -96,7 +96,7 @@ pub(crate) fn claim(
         claim["resources"] = json!({ "requests": { EFA: "1" } });
     }
     claim["requirements"] = requirements.into();
-    if let Some(period) = template.termination_grace_period {
+    if let Some(period) = settings.termination_grace_period {
         claim["terminationGracePeriod"] = period.into();
     }
     let mut object = DynamicObject::new(name, &kind()).data(json!({ "spec": claim }));

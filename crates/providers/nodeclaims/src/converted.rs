@@ -141,8 +141,8 @@ impl ConvertedPools {
         let Some(origin) = template.settings.node_pool.as_ref().filter(|origin| origin.renew_drifted) else {
             return;
         };
-        // Adopted nodes have no launch hash that would show their age, so Karpenter's drift stands for it. Until a changed
-        // NodePool is converted again, new nodes would be just as old.
+        // Adopted nodes have no launch hash, so only Karpenter's drift shows that they are older than the NodePool. If the
+        // NodePool has changed since it was converted, new nodes would have the same drift.
         let renews_older =
             template.replace_outdated && node_pools.is_some_and(|pools| pools.is_unchanged(origin));
         let heeds = |drift: &Condition| {

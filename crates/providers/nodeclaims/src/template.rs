@@ -52,3 +52,35 @@ pub fn replace_outdated(template: &mut Value) {
         template.insert(REPLACE_OUTDATED.to_owned(), true.into());
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn template() -> Value {
+        json!({"node_class": {"group": "g", "kind": "K", "name": "n"}, "node_pool": {"name": "general"}})
+    }
+
+    #[test]
+    fn the_daemons_keys_are_read_beside_the_settings() {
+        let plain = Template::read("p", &template()).expect("it is valid");
+        assert!(!plain.replace_outdated && plain.alternatives.is_empty());
+        assert!(plain.settings.node_pool.as_ref().is_some_and(|origin| origin.renew_drifted));
+
+        let mut extended = template();
+        replace_outdated(&mut extended);
+        extended[ALTERNATIVES] = json!(["m6a.large"]);
+        let extended = Template::read("p", &extended).expect("it is valid");
+        assert!(extended.replace_outdated);
+        assert_eq!(extended.alternatives, ["m6a.large"]);
+        assert_eq!(extended.settings, plain.settings);
+    }
+
+    #[test]
+    fn a_missing_node_class_is_named() {
+        let error = Template::read("p", &Value::Null).expect_err("it has no node class");
+        assert_eq!(error.code, "OSTLER-P620");
+        assert_eq!(error.message, "pool p: `template.node_class` is required");
+    }
+}
