@@ -4,8 +4,8 @@ use crate::check;
 use crate::cluster::Progress;
 use crate::simulation::{Broken, Next, Simulation};
 use crate::world::Site;
-use ostler_lifecycle::StateName;
-use ostler_model::{Millis, NodeId, WorkloadPolicy};
+use ostler_lifecycle::{Instance, StateName};
+use ostler_model::{EndCause, Millis, NodeId, WorkloadPolicy};
 use ostler_planner::Reason;
 use ostler_scaling::kubernetes::problem::Keep;
 
@@ -52,22 +52,28 @@ impl Simulation {
         Ok(())
     }
 
-    /// Takes `max_age` off all pools, and returns whether any had it. If the ages of several nodes are spread evenly, one
-    /// of them is always being renewed, as the user asked. The cluster must then come to rest without that setting.
+    /// Takes `max_age` off the pools that are busy with renewals, and returns whether there are any. If the ages of several
+    /// nodes are spread evenly, one of them is always being renewed, as the user asked. The cluster must then come to rest
+    /// without that setting.
     fn stop_expiring_nodes(&mut self) -> bool {
-        let mut had_max_age = false;
+        let mut has_changed = false;
         for site in self.world.sites.values_mut() {
-            if let WorkloadPolicy::Kubernetes(policy) = &mut site.setup.policy.workload {
-                for rules in policy.pools.values_mut() {
-                    had_max_age |= rules.max_age.take().is_some();
+            let WorkloadPolicy::Kubernetes(policy) = &mut site.setup.policy.workload else { continue };
+            for (pool, rules) in &mut policy.pools {
+                let records = site.records.values().filter(|record| {
+                    pool.is_either(record.offering(), &record.offering().presumed_pool().into())
+                });
+                if rules.max_age.is_some_and(|max_age| are_renewed_when_due(records, max_age)) {
+                    rules.max_age = None;
+                    has_changed = true;
                 }
             }
         }
-        if had_max_age {
+        if has_changed {
             self.trace.say(self.world.now, || "nodes no longer expire".to_owned());
             self.reconfigured();
         }
-        had_max_age
+        has_changed
     }
 
     fn served_requests(&self) -> usize {
@@ -99,4 +105,20 @@ impl Simulation {
             .values()
             .any(|site| site.cluster.is_busy() || starts(site) || rests(site) || waits(site))
     }
+}
+
+/// Whether some of these machines were removed for their age, and none of them too early.
+fn are_renewed_when_due<'a>(records: impl Iterator<Item = &'a Instance>, max_age: Millis) -> bool {
+    let mut has_expired = false;
+    for record in records.filter(|record| record.state().end_cause() == Some(EndCause::Expired)) {
+        // The record of an adopted machine is younger than its node.
+        let Some(first) = record.history().first().filter(|first| first.state == StateName::Queued) else {
+            continue;
+        };
+        if record.since().since(first.at) < max_age {
+            return false;
+        }
+        has_expired = true;
+    }
+    has_expired
 }

@@ -1,4 +1,4 @@
-//! One way of placing everything: floors, then gangs, then tasks.
+//! One way of placing everything: floors first, then gangs and tasks in the order of a [`Way`].
 
 use super::book::{book, passed_over};
 use super::bounds::Standing;

@@ -1,9 +1,11 @@
 //! `again`: planning again, after a plan has been written, changes nothing. At a limit, up to four further plans may add to
-//! the first, and none undoes an earlier one. One further plan may move a `request_resources` to a new machine.
+//! the first, and none undoes an earlier one. One further plan may exchange the machines that a floor
+//! (`request_resources`) keeps.
 
 use ostler_lifecycle::{Event, Instance};
 use ostler_model::{EndCause, InstanceId, LaunchCause};
 use ostler_planner::{Plan, PoolReport, Reason, Snapshot, Step, plan};
+use ostler_scaling::ray::problem::Keep;
 use std::collections::BTreeMap;
 
 /// Ray's own way counts on nodes that it ends in the same round. What is missing then comes with the next ones.
@@ -32,7 +34,7 @@ pub(crate) fn again(snapshot: &Snapshot, first: &Plan) -> Result<(), String> {
         }
         let undoes = further.steps.iter().any(|step| earlier.iter().any(|plan| undoes(step, plan)));
         let may_follow = earlier.len() <= follow_ups
-            || earlier.len() == 1 && moves_a_floor(snapshot, &first.steps, &further.steps);
+            || earlier.len() == 1 && exchanges_floor_machines(first, &further.steps);
         if !may_follow || undoes {
             let earlier: Vec<String> = earlier.iter().map(|one| steps(one)).collect();
             return Err(format!(
@@ -67,22 +69,23 @@ fn is_at_a_limit(next: &Snapshot, plan: &Plan) -> bool {
         || !next.memory.announced.is_empty()
 }
 
-/// Whether the `second` plan only adapts to the room that the `first` has made for a `request_resources`. Such a request
-/// counts whole machines, busy or not, so a machine that is launched for work serves it too. An idle machine that was kept
-/// only for the request may then be removed, or replaced by a smaller one.
-fn moves_a_floor(snapshot: &Snapshot, first: &[Step], second: &[Step]) -> bool {
-    let has_floor = snapshot.seen().is_some_and(|(state, _)| !state.demand.floors.is_empty());
+/// Whether the `second` plan only exchanges machines that the `first` kept for a floor. A floor counts whole machines, busy
+/// or not, so a machine that is launched for work serves it too. An idle machine that was kept only for the floor may then
+/// be removed, or replaced by a smaller one.
+fn exchanges_floor_machines(first: &Plan, second: &[Step]) -> bool {
+    let reports = first.report.instances.iter().filter(|report| report.kept == Some(Keep::NeededByFloor));
+    let kept_for_floor: Vec<&InstanceId> = reports.map(|report| &report.instance).collect();
     let launches_for_work = first
+        .steps
         .iter()
         .any(|step| matches!(step.reason, Reason::Wanted { cause: LaunchCause::Demand | LaunchCause::Gang }));
-    let is_for_the_floor = |step: &Step| {
-        matches!(step.event, Some(Event::LaunchRequested { .. }))
-            || matches!(
-                step.reason,
-                Reason::Wanted { cause: LaunchCause::Floor } | Reason::Removed { cause: EndCause::Idle }
-            )
+
+    let is_part_of_exchange = |step: &Step| match step.reason {
+        Reason::Wanted { cause } => cause == LaunchCause::Floor,
+        Reason::Removed { cause } => cause == EndCause::Idle && kept_for_floor.contains(&&step.instance),
+        _ => matches!(step.event, Some(Event::LaunchRequested { .. })),
     };
-    has_floor && launches_for_work && second.iter().all(is_for_the_floor)
+    launches_for_work && !kept_for_floor.is_empty() && second.iter().all(is_part_of_exchange)
 }
 
 /// Does the step remove what the plan launched, or keep what it removed?
