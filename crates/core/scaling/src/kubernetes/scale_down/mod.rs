@@ -55,7 +55,7 @@ pub(super) fn shrink(sim: &mut Simulation<'_>, grown: &Grown, decision: &mut Dec
     let proposals = remove::propose(sim, &mut probes, &mut mover, &mut sizes, &review);
     review.judge(sim, proposals);
 
-    let proposals = withdraw::propose(sim, &mut sizes, &review, &decision.launches);
+    let proposals = withdraw::propose(sim, &mut sizes, &review);
     review.judge(sim, proposals);
 
     // The parts share the budgets, so each part is judged before the next is searched.

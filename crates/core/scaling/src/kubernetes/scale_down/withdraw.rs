@@ -4,23 +4,16 @@
 use super::proposal::{Obstacle, Proposal};
 use super::review::Review;
 use super::waiting;
-use crate::decision::Launch;
 use crate::fleet::{MachineIx, Stage};
 use crate::kubernetes::problem::Keep;
 use crate::kubernetes::scale_down::keep::Sizes;
 use crate::kubernetes::simulation::Simulation;
 use alloc::vec::Vec;
-use ostler_model::{LaunchCause, OfferingIx};
+use ostler_model::OfferingIx;
 
 /// A machine is withdrawn once nothing has needed it for long enough, or at once if it has not been requested yet.
-pub(super) fn propose(
-    sim: &Simulation<'_>,
-    sizes: &mut Sizes,
-    review: &Review<'_>,
-    launches: &[Launch],
-) -> Vec<Proposal> {
-    let is_growing = launches.iter().any(|launch| launch.cause != LaunchCause::Min);
-    if is_growing || sim.too_many_unready {
+pub(super) fn propose(sim: &Simulation<'_>, sizes: &mut Sizes, review: &Review<'_>) -> Vec<Proposal> {
+    if sim.too_many_unready {
         return Vec::new();
     }
 
