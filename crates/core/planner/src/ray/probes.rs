@@ -6,7 +6,7 @@
 
 use crate::draft::Draft;
 use alloc::collections::BTreeSet;
-use ostler_model::{OfferingId, OfferingIx};
+use ostler_model::{EndCause, OfferingId, OfferingIx};
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::ray::problem::{Decision, Keep, Machine, Problem};
 
@@ -56,13 +56,24 @@ pub(super) fn decide(
         }
     }
 
-    // The two decisions have each counted on the same room under the limits. So a probe waits for a plan without other changes.
-    if !awaits_an_answer && decision.launches.is_empty() && decision.removals.is_empty() {
+    // The two decisions have each counted on the same room under the limits, so a probe waits for a plan without other
+    // launches or forced removals. It cannot wait for idle nodes: one that a pool's minimum keeps is proposed for
+    // removal in every plan.
+    let removes_only_idle_nodes = decision
+        .removals
+        .iter()
+        .all(|removal| matches!(removal.cause, EndCause::Idle | EndCause::PendingIdle));
+    if !awaits_an_answer && decision.launches.is_empty() && removes_only_idle_nodes {
         decision.launches = if_granted.launches;
         decision.launches.retain(|launch| is_refused(launch.offering));
-        // Idle machines may have to make room for the probe.
-        decision.removals = if_granted.removals;
-        let removed: BTreeSet<_> = decision.removals.iter().map(|removal| removal.machine).collect();
+
+        // Further idle machines may have to make room for the probe.
+        let mut removed: BTreeSet<_> = decision.removals.iter().map(|removal| removal.machine).collect();
+        for removal in if_granted.removals {
+            if removed.insert(removal.machine) {
+                decision.removals.push(removal);
+            }
+        }
         decision.kept.retain(|(machine, _)| !removed.contains(machine));
     }
     decision
