@@ -1,5 +1,5 @@
 # The permissions that Ostler needs in a cluster whose nodes it scales, and no others: a test compares them with the API
-# server's audit log (testing/e2e/tests/kubernetes/rights.rs). Change `ostler` if it runs in another namespace.
+# server's audit log (testing/e2e/tests/kubernetes/permissions.rs). Change `ostler` if it runs in another namespace.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -47,7 +47,7 @@ async def ray(suite: Suite) -> None:
 async def kubernetes(suite: Suite) -> None:
     needs = ["controllers", "karpenter-crds", "helm", "moto-env", "ray-env", "prometheus-env"]
     system = await suite.program("system", *needs)
-    cores = dict.fromkeys(["worlds", "machines", "kube_client", "kwok", "kube_lab"], CONTROL_PLANE)
+    cores = dict.fromkeys(["scheduler_agreement", "machines", "kube_client", "kwok", "kube_lab"], CONTROL_PLANE)
     # The series against a mock run twenty Ostlers at once.
     series = {test: ALONE if "mock" in test else BUSY for test in system.module("following") if "::series_" in test}
     # Each of these starts a control plane of its own.

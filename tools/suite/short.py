@@ -13,7 +13,7 @@ WITHOUT_DEADLINES = {"scaling", "planner", "sim", "xtask"}
 ONLY_WAITING = {"support/http (server)", "workloads/kubernetes (scripted)", "workloads/polars (all)"}
 
 RAY_TESTS = [
-    "ray::growth::a_newest_ray_grows_and_shrinks",
+    "ray::scaling::a_newest_ray_grows_and_shrinks",
     "ray::drain::a_drain_is_rejected_since_work_came_back",
     "ray::faults::a_machine_killed_from_outside_is_replaced",
     "ray::quick_start::the_guide_starts_a_cluster_runs_a_task_and_cleans_up",
@@ -21,17 +21,17 @@ RAY_TESTS = [
 KUBERNETES_TESTS = [
     "kubernetes::adoption::nodes_are_adopted_when_the_store_is_lost",
     "kubernetes::chart::a_release_scales_the_cluster_and_a_second_one_is_not_installed",
-    "kubernetes::demand::spread_over_zones",
+    "kubernetes::pod_constraints::spread_over_zones",
     "kubernetes::deploy::the_manifests_and_the_chart_are_taken",
     "kubernetes::faults::a_pool_that_is_refused_rests_and_its_pods_go_elsewhere",
     "kubernetes::faults::killed_during_a_drain",
-    "kubernetes::growth::from_zero_up_and_back_to_zero",
-    "kubernetes::leaders::the_second_takes_over_from_one_that_was_killed",
-    "kubernetes::removal::a_budget_is_kept_while_a_node_is_emptied",
-    "kubernetes::removal::a_job_is_left_to_finish",
-    "kubernetes::removal::down_drains_every_node",
-    "kubernetes::removal::several_nodes_become_one_cheaper",
-    "kubernetes::rights::a_live_check_names_the_rights_that_are_missing",
+    "kubernetes::scale_up::from_zero_up_and_back_to_zero",
+    "kubernetes::leader_election::the_second_takes_over_from_one_that_was_killed",
+    "kubernetes::scale_down::a_budget_is_kept_while_a_node_is_emptied",
+    "kubernetes::scale_down::a_job_is_left_to_finish",
+    "kubernetes::scale_down::down_drains_every_node",
+    "kubernetes::scale_down::several_nodes_become_one_cheaper",
+    "kubernetes::permissions::a_live_check_names_the_rights_that_are_missing",
     "kubernetes::savings::the_estimate_comes_true",
     "kubernetes::shadow::a_shadow_says_what_it_would_do_and_does_nothing",
 ]

@@ -4,7 +4,7 @@
 #![allow(clippy::print_stdout, reason = "its purpose")]
 
 #[allow(dead_code, reason = "the tests use all of it")]
-#[path = "../tests/kuberay/rig.rs"]
+#[path = "../tests/kuberay/fixture.rs"]
 mod rig;
 
 use rig::{IMAGE, Rig};

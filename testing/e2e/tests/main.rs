@@ -15,9 +15,9 @@ mod on_call;
 mod polars_workers;
 mod ray;
 mod ray_client;
+mod scheduler_agreement;
 mod slurm;
 mod ssh;
-mod worlds;
 
 use std::process::Command;
 

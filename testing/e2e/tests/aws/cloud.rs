@@ -1,3 +1,5 @@
+//! Starts the mock of AWS for a test, and connects providers to it.
+
 use ostler_testkit::project;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

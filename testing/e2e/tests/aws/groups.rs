@@ -1,6 +1,6 @@
 //! Auto Scaling groups in states that moto cannot show.
 
-use super::stand_in_group::Group;
+use super::mock_group::Group;
 use axum::extract::State;
 use axum::http::StatusCode;
 use ostler_config::provider_for_test;

@@ -1,9 +1,9 @@
 //! What must not happen to nodes. Each test ends with a change that Ostler acts on, to show that it has had its chance.
 
+use super::budget_checker::{TAKES_EFFECT_WITHIN, Watcher};
+use super::cluster::{FOLLOW, World};
 use super::manifest::{LARGE, LIMITS, Limit, Manifest, VERSION};
 use super::mock::Mock;
-use super::watcher::{TAKES_EFFECT_WITHIN, Watcher};
-use super::world::{FOLLOW, World};
 use kube::ResourceExt;
 use ostler_model::kube::INSTANCE_TYPE;
 use serde_json::json;

@@ -1,9 +1,9 @@
 //! The switch and the way back on a real API server, with the CRDs of the oldest and the newest supported Karpenter. Their
 //! defaults differ. Karpenter itself does not run.
 
+use super::cluster::{World, api};
 use super::manifest::{BUDGETS, DEFAULT_REASONS, LIMITS, Manifest};
-use super::series::system_node;
-use super::world::{World, api};
+use super::random_edits::system_node;
 use kube::ResourceExt;
 use kube::api::Patch;
 use ostler_testkit::kube::{Lab, karpenter_crds};

@@ -1,18 +1,18 @@
 //! Ostler follows NodePools while people and programs change them, against a mock and against a real Karpenter.
 
 mod bad_input;
+mod budget_checker;
+mod cluster;
 mod crds;
 mod manifest;
 mod mock;
-mod series;
-mod watcher;
-mod world;
+mod random_edits;
 
 use crate::machines::nodeclaims::Cluster;
+use cluster::World;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, LocalSet};
-use world::World;
 
 /// A series mostly waits.
 const AT_ONCE: usize = 20;
@@ -33,7 +33,8 @@ async fn series_against_a_mock() {
         async move {
             let _turn = turns.acquire().await;
             let mock = mock::Mock::start().await;
-            series::play(World::new(&mock.kubeconfig(), &mock.kubeconfig()).await, Some(&mock), seed).await;
+            random_edits::play(World::new(&mock.kubeconfig(), &mock.kubeconfig()).await, Some(&mock), seed)
+                .await;
         }
     };
 
@@ -53,6 +54,6 @@ async fn series_with_karpenter() {
     for seed in seeds(3) {
         let cluster = Cluster::new().await;
         let account = cluster.lab.kubeconfig_of("ostler", "ostler").await;
-        series::play(World::new(cluster.lab.kubeconfig(), &account).await, None, seed).await;
+        random_edits::play(World::new(cluster.lab.kubeconfig(), &account).await, None, seed).await;
     }
 }

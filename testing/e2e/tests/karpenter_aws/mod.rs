@@ -2,6 +2,6 @@
 
 mod account;
 mod eks;
+mod instance_types;
 mod switch;
 mod system_nodes;
-mod types;

@@ -1,6 +1,6 @@
 //! Letting nodes go.
 
-use super::world::{World, drain, drain_until};
+use super::fixture::{World, drain, drain_until};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::ResourceExt;

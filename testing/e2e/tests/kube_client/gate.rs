@@ -1,6 +1,6 @@
 //! What a drain by choice leaves alone.
 
-use super::world::{World, drain, drain_until};
+use super::fixture::{World, drain, drain_until};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt;
 use kube::api::{Api, Patch, PatchParams};

@@ -1,6 +1,6 @@
 //! Leader election.
 
-use super::world::{PATIENCE, World};
+use super::fixture::{PATIENCE, World};
 use crate::kubernetes::faulty_proxy::{Fault, Proxy, Symptom};
 use kube::api::Api;
 use ostler_kube_client::Connection;

@@ -3,10 +3,10 @@
 #![allow(clippy::print_stdout, reason = "how long things took, for people")]
 
 mod drains;
+mod events_and_status;
+mod fixture;
 mod gate;
 mod lease;
-mod looks;
+mod observations;
 mod outage;
 mod store;
-mod tells;
-mod world;

@@ -1,6 +1,6 @@
 //! The conformance suite and the death of the API server, in a control plane of its own.
 
-use super::world::{PATIENCE, World, cluster};
+use super::fixture::{PATIENCE, World, cluster};
 use async_trait::async_trait;
 use ostler_model::{NodeId, NodeStatus};
 use ostler_testkit::kube::Component;

@@ -1,6 +1,6 @@
 //! The records in the cluster: the contract of every store, and what only this one can meet.
 
-use super::world::World;
+use super::fixture::World;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Api, Patch, PatchParams};
 use ostler_kube_client::Connection;

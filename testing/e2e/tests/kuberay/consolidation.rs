@@ -1,6 +1,6 @@
 //! The annotation turns consolidation on, and no task fails.
 
-use super::rig::{IMAGE, Rig};
+use super::fixture::{IMAGE, Rig};
 use ostler_testkit::project;
 use serde_json::json;
 

@@ -68,7 +68,7 @@ async fn worker_groups_offer_what_the_operator_gives_their_pods() {
 
     for group in offered {
         let selector = format!("ray.io/group={}", group["name"].as_str().expect("a name"));
-        wait_until("a pod of the group", super::rig::PATIENCE, async || {
+        wait_until("a pod of the group", super::fixture::PATIENCE, async || {
             let pods = lab.kubectl(&["get", "pods", "-l", &selector, "--output=json"]).stdout;
             let pods: Value = serde_json::from_slice(&pods).map_err(|error| error.to_string())?;
             assert_eq!(

@@ -1,15 +1,15 @@
 //! Ostler as the autoscaler of a RayCluster: a real control plane, the real KubeRay operator, and real Ray workers.
 
 mod consolidation;
+mod fixture;
 mod groups;
-mod layers;
-mod page;
-mod rig;
-mod service;
+mod guide;
+mod node_autoscalers;
+mod ray_service;
 
+use fixture::{IMAGE, PATIENCE, Rig};
 use ostler_e2e::seeded;
 use ostler_testkit::kube::wait_until;
-use rig::{IMAGE, PATIENCE, Rig};
 use serde_json::json;
 use std::io::{BufRead, BufReader, Write};
 use std::time::Duration;

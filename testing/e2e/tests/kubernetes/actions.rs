@@ -1,7 +1,7 @@
 //! An operator drains a node through the API.
 
-use super::make::{Deployment, Pool};
-use super::world::World;
+use super::fixture::World;
+use super::objects::{Deployment, Pool};
 use serde_json::{Value, json};
 
 const TOKEN: &str = "the-token-of-the-admin";

@@ -1,8 +1,8 @@
 //! An admission policy that is newer than the pods, and changes their image with any write.
 
-use super::make::{Deployment, Pool};
-use super::watch::Seen;
-use super::world::{PATIENCE, World};
+use super::fixture::{PATIENCE, World};
+use super::invariant_checker::Seen;
+use super::objects::{Deployment, Pool};
 use ostler_testkit::kube::wait_until;
 use serde_json::{Value, json};
 

@@ -1,8 +1,8 @@
 //! Nodes that are there before Ostler knows of them: they are taken over as they are.
 
-use super::make::{Deployment, Pool};
-use super::watch::{Seen, node_of};
-use super::world::World;
+use super::fixture::World;
+use super::invariant_checker::{Seen, node_of};
+use super::objects::{Deployment, Pool};
 use kube::ResourceExt;
 use ostler_provider_kwok::Kubelet;
 use serde_json::json;

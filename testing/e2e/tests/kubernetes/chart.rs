@@ -1,10 +1,10 @@
 //! `helm install`, and Ostler with the configuration, token and service account of the release.
 
 use super::deploy::helm;
-use super::make::{Deployment, Pool};
+use super::fixture::{PATIENCE, World};
+use super::invariant_checker::{Seen, is_ready};
+use super::objects::{Deployment, Pool};
 use super::ostler::Ostler;
-use super::watch::{Seen, is_ready};
-use super::world::{PATIENCE, World};
 use k8s_openapi::ByteString;
 use kube::ResourceExt;
 use ostler_testkit::kube::wait_until;

@@ -1,7 +1,7 @@
 //! Claims of devices and of local storage, judged by the real scheduler. The test plays the drivers.
 
-use super::make::{Deployment, Pool};
-use super::world::{PATIENCE, World};
+use super::fixture::{PATIENCE, World};
+use super::objects::{Deployment, Pool};
 use ostler_testkit::kube::wait_until;
 use serde_json::{Value, json};
 

@@ -1,10 +1,10 @@
 //! `ostler down` with the file of one cluster and the kubeconfig of another, or in a cluster that refuses it.
 
 use super::faulty_proxy::{Fault, Proxy, Symptom};
-use super::make::{Deployment, Pool, budget};
+use super::fixture::World;
+use super::invariant_checker::is_marked;
+use super::objects::{Deployment, Pool, budget};
 use super::ostler::Ostler;
-use super::watch::is_marked;
-use super::world::World;
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ListParams};
 use ostler_model::{Millis, Timestamp};

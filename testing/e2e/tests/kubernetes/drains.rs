@@ -2,9 +2,9 @@
 //! simulator. An event follows as soon as the one before it has had its effect, so a slow host changes nothing.
 
 use super::admission::apply_policy;
-use super::make::{Deployment, Pool, budget};
-use super::watch::{Seen, is_marked, node_of};
-use super::world::{PATIENCE, World};
+use super::fixture::{PATIENCE, World};
+use super::invariant_checker::{Seen, is_marked, node_of};
+use super::objects::{Deployment, Pool, budget};
 use kube::ResourceExt;
 use ostler_e2e::ostler_binary;
 use ostler_testkit::kube::wait_until;

@@ -1,8 +1,8 @@
 //! What breaks: Ostler, the API server, machines. Nothing is lost, and nothing is doubled.
 
-use super::make::{Deployment, Pool};
-use super::watch::{Seen, is_marked, node_is_ready, node_of, taints};
-use super::world::World;
+use super::fixture::World;
+use super::invariant_checker::{Seen, is_marked, node_is_ready, node_of, taints};
+use super::objects::{Deployment, Pool};
 use kube::ResourceExt;
 use ostler_testkit::kube::Component;
 use serde_json::json;

@@ -1,8 +1,8 @@
 //! Room that is kept free: nodes come for it, real pods use it at once, and it is made again.
 
-use super::make::{Deployment, Pool, buffer, template};
-use super::watch::{Seen, node_of};
-use super::world::World;
+use super::fixture::World;
+use super::invariant_checker::{Seen, node_of};
+use super::objects::{Deployment, Pool, buffer, template};
 use kube::ResourceExt;
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -12,7 +12,7 @@ use std::time::Duration;
 async fn used_and_refilled(world: &mut World, room: usize) {
     let ready = move |seen: &Seen| {
         seen.pool("general").len() == room
-            && seen.pool("general").iter().all(|node| super::watch::node_is_ready(node))
+            && seen.pool("general").iter().all(|node| super::invariant_checker::node_is_ready(node))
     };
     world.until("nodes come for room alone", ready).await;
     world.throughout(Duration::from_secs(3), "they stay", ready).await;

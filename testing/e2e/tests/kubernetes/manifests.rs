@@ -1,8 +1,8 @@
 //! The scenarios in `scenarios/manifests`, with the real scheduler. `OSTLER_SCENARIOS=DIR` plays those of another directory, such
 //! as the cases that `xtask oracle karpenter --save` writes.
 
-use super::watch::Seen;
-use super::world::{PATIENCE, World};
+use super::fixture::{PATIENCE, World};
+use super::invariant_checker::Seen;
 use kube::ResourceExt;
 use ostler_testkit::project;
 use serde_json::{Value, json};

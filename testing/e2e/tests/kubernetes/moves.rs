@@ -1,10 +1,10 @@
 //! Lone replicas move without a gap, Ray workers are asked to leave, broken nodes are replaced, and Deployments shrink on closed nodes.
 
 use super::deploy::manifest;
-use super::make::{Deployment, Pool, budget};
-use super::rights::as_the_account;
-use super::watch::{Seen, node_of, taints};
-use super::world::{PATIENCE, World};
+use super::fixture::{PATIENCE, World};
+use super::invariant_checker::{Seen, node_of, taints};
+use super::objects::{Deployment, Pool, budget};
+use super::permissions::as_the_account;
 use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt;
 use kube::api::{Api, Patch, PatchParams};

@@ -1,8 +1,8 @@
 //! A ProvisioningRequest, from its creation to the end of its booking.
 
-use super::make::{Deployment, Pool, request, template};
-use super::watch::node_is_ready;
-use super::world::{PATIENCE, World};
+use super::fixture::{PATIENCE, World};
+use super::invariant_checker::node_is_ready;
+use super::objects::{Deployment, Pool, request, template};
 use kube::api::{Patch, PatchParams};
 use ostler_testkit::kube::wait_until;
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! The simulator deletes replicas in the order of the real controller.
 
-use super::make::Deployment;
-use super::world::World;
+use super::fixture::World;
+use super::objects::Deployment;
 use kube::ResourceExt;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use ostler_kube_sim::replica_set::{Replica, sort_for_deletion};

@@ -1,8 +1,8 @@
 //! `ostler savings` and a shadow promise what Ostler then saves.
 
-use super::make::{Deployment, Pool};
+use super::fixture::World;
+use super::objects::{Deployment, Pool};
 use super::ostler::Ostler;
-use super::world::World;
 use serde_json::{Value, json};
 use std::process::Command;
 

@@ -1,8 +1,8 @@
 //! The real scheduler places pods as Ostler has planned, and the cluster comes to rest.
 
-use super::make::{Deployment, Pool};
-use super::watch::{Seen, node_of, taints};
-use super::world::{PATIENCE, World};
+use super::fixture::{PATIENCE, World};
+use super::invariant_checker::{Seen, node_of, taints};
+use super::objects::{Deployment, Pool};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

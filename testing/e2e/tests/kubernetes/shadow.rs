@@ -1,11 +1,11 @@
 //! `ostler run --shadow`: it says what it would do, and does nothing.
 
 use super::faults::about_to_drain;
-use super::make::{Deployment, Pool};
+use super::fixture::World;
+use super::invariant_checker::{Seen, is_marked};
+use super::objects::{Deployment, Pool};
 use super::ostler::Ostler;
-use super::rights::as_the_account;
-use super::watch::{Seen, is_marked};
-use super::world::World;
+use super::permissions::as_the_account;
 use ostler_provider_kwok::KwokProvider;
 use std::collections::BTreeSet;
 use std::time::Duration;

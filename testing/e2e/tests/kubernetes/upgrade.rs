@@ -1,9 +1,9 @@
 //! Rolling upgrades while pods come and go: onto a store of 0.1.0, and from there to records in the cluster.
 
-use super::make::{Deployment, Pool};
+use super::fixture::World;
+use super::invariant_checker::Seen;
+use super::objects::{Deployment, Pool};
 use super::ostler::Ostler;
-use super::watch::Seen;
-use super::world::World;
 use ostler_testkit::project;
 use rusqlite::Connection;
 use serde_json::{Value, json};

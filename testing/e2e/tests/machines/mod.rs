@@ -10,7 +10,7 @@ mod one_node_pool;
 mod pods;
 mod prices;
 mod read_only;
-mod rule;
+mod revoked_permission;
 mod savings;
 mod shell;
 

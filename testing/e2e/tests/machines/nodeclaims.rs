@@ -1,7 +1,7 @@
 //! Nodes from a real Karpenter with its simulated cloud, with no more permissions than `deploy` grants.
 
 use super::prices::{self, Metrics};
-use super::rule::Rule;
+use super::revoked_permission::Rule;
 use crate::kubernetes::ostler::Ostler;
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Pod;

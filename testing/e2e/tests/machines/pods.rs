@@ -1,6 +1,6 @@
 //! Workers that are pods, with no more permissions than `deploy/polars.yaml` grants.
 
-use super::rule::Rule;
+use super::revoked_permission::Rule;
 use crate::kubernetes::ostler::Ostler;
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, ServiceAccount};

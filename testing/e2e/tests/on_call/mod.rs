@@ -1,6 +1,6 @@
 //! What an operator does with the chart and only a kubeconfig. It needs `tools/suite/sandbox.sh --as namespace-root`.
 
-mod page;
+mod guide;
 mod permissions;
 mod release;
 

@@ -1,9 +1,9 @@
 //! Who may read and who may act, and where tokens and credentials go.
 
 use super::release::{PORT, Release, new_address};
-use crate::kubernetes::make::Pool;
+use crate::kubernetes::fixture::{PATIENCE, World};
+use crate::kubernetes::objects::Pool;
 use crate::kubernetes::ostler::Ostler;
-use crate::kubernetes::world::{PATIENCE, World};
 use ostler_testkit::kube::wait_until;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};

@@ -2,9 +2,9 @@
 //! pods, at addresses that exist only in the sandbox.
 
 use crate::kubernetes::deploy::helm;
-use crate::kubernetes::make::Pool;
+use crate::kubernetes::fixture::{PATIENCE, World};
+use crate::kubernetes::objects::Pool;
 use crate::kubernetes::ostler::Ostler;
-use crate::kubernetes::world::{PATIENCE, World};
 use k8s_openapi::ByteString;
 use ostler_e2e::ostler_binary;
 use ostler_testkit::kube::wait_until;

@@ -1,6 +1,6 @@
 //! The `ostler` binary as the scaling service of a Polars cluster, with workers that are processes of this host.
 
-mod bad_days;
+mod host_faults;
 
 use ostler_e2e::ostler_binary;
 use ostler_testkit::ports::free_address;

@@ -3,7 +3,7 @@
 mod clouds;
 mod clusters;
 mod hosts;
-mod nodes;
+mod node_providers;
 mod occupied;
 
 use ostler_model::{CloudId, LaunchToken};

@@ -1,6 +1,6 @@
 //! A running Ostler leaves machines alone that have joined another cluster, or that Cluster API would not remove.
 
-use super::rig::{Cluster, OF, PATIENCE};
+use super::fixture::{Cluster, OF, PATIENCE};
 use super::{is_drained, until_explained};
 use crate::kubernetes::ostler::Ostler;
 use k8s_openapi::api::core::v1::Node;

@@ -1,20 +1,20 @@
 //! Nodes from the MachineDeployments and MachineSets of a real Cluster API, and from another API group.
 
+mod fixture;
 mod holds;
 mod obstacles;
 mod openshift;
-mod rig;
 
-use super::rule::Rule;
+use super::revoked_permission::Rule;
 use crate::kubernetes::ostler::Ostler;
 use async_trait::async_trait;
+use fixture::{Cluster, OF, PATIENCE, pool};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt;
 use kube::api::{Api, ListParams};
 use ostler_model::{CloudId, FailureClass, LaunchToken};
 use ostler_provider::{LaunchSpec, Provider, conformance};
 use ostler_testkit::kube::wait_until;
-use rig::{Cluster, OF, PATIENCE, pool};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

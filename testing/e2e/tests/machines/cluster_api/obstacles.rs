@@ -1,6 +1,6 @@
 //! Rollouts, pauses and other controllers, which keep Cluster API from doing what the replicas say.
 
-use super::rig::{Cluster, PATIENCE, pool};
+use super::fixture::{Cluster, PATIENCE, pool};
 use super::{size, spec};
 use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis};
 use ostler_provider::{Provider, ProviderError};

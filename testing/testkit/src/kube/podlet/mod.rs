@@ -1,6 +1,6 @@
 //! Nodes whose pods really run, without a kubelet or a container runtime: each container is a process of this host.
 //! It needs `tools/suite/sandbox.sh --as namespace-root`.
-//! `testing/e2e/tests/kuberay/rig.rs` shows how to use it.
+//! `testing/e2e/tests/kuberay/fixture.rs` shows how to use it.
 //!
 //! A pod has its own network with its own address, its own process ids and its own `/tmp`, which its containers share. It finds the API
 //! server, its service account and the Services whose pods run here. `env`, `initContainers`, `restartPolicy`, exit codes and grace periods

@@ -14,13 +14,13 @@
 //! `OSTLER_WORLDS=1..1000` plays these seeds instead of the first hundred.
 
 mod cluster;
-mod judge;
+mod prediction;
 mod random;
 
 use cluster::{Cluster, Look, Name, name_of, node_of, verdict};
-use judge::{Answer, judge};
 use kube::ResourceExt;
 use ostler_scaling::decision::Unfit;
+use prediction::{Answer, judge};
 use random::World;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;

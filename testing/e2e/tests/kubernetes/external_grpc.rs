@@ -1,8 +1,8 @@
 //! Machines of a server of the external gRPC protocol, and nodes that join by themselves.
 
-use super::make::{Deployment, Pool};
-use super::watch::{Seen, node_is_ready, node_of, taints};
-use super::world::World;
+use super::fixture::World;
+use super::invariant_checker::{Seen, node_is_ready, node_of, taints};
+use super::objects::{Deployment, Pool};
 use kube::Client;
 use ostler_model::CloudId;
 use ostler_provider::Provider;

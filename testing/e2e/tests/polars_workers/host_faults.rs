@@ -1,4 +1,4 @@
-//! What a host does to Ostler on a bad day. Workers that run must not notice.
+//! Faults of the host that Ostler runs on. Running workers must not notice them.
 
 use super::{SLEEP, Service};
 use ostler_e2e::ostler_binary;

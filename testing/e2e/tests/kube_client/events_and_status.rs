@@ -1,6 +1,6 @@
-//! Events and the status.
+//! The Events and the status that the Kubernetes workload publishes.
 
-use super::world::World;
+use super::fixture::World;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::Api;
 use ostler_model::{NodeId, Timestamp};

@@ -1,7 +1,7 @@
-//! Sees each drain and each launch of Ostler's, and compares it with the budgets and limits.
+//! Watches each drain and each launch by Ostler, and compares it with the budgets and limits.
 
+use super::cluster::api;
 use super::manifest::{Limit, Manifest, cores};
-use super::world::api;
 use kube::api::DynamicObject;
 use kube::runtime::watcher::{Event, watcher};
 use kube::{Client, ResourceExt};

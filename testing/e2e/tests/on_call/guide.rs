@@ -1,9 +1,9 @@
 //! The commands of the on-call page, before and after a failover.
 
 use super::release::{Release, Said};
-use crate::kubernetes::make::Deployment;
-use crate::kubernetes::watch::{Seen, is_marked, node_of};
-use crate::kubernetes::world::PATIENCE;
+use crate::kubernetes::fixture::PATIENCE;
+use crate::kubernetes::invariant_checker::{Seen, is_marked, node_of};
+use crate::kubernetes::objects::Deployment;
 use kube::ResourceExt;
 use ostler_testkit::kube::wait_until;
 use ostler_testkit::project;

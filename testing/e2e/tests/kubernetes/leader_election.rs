@@ -1,10 +1,10 @@
-//! Two Ostlers for one cluster: one leads, and who led before does nothing more.
+//! Two Ostlers for one cluster: one is the leader, and a former leader writes nothing more.
 
 use super::faults::about_to_drain;
-use super::make::{Deployment, Pool};
+use super::fixture::{PATIENCE, World};
+use super::invariant_checker::{Seen, is_marked, node_of};
+use super::objects::{Deployment, Pool};
 use super::ostler::Ostler;
-use super::watch::{Seen, is_marked, node_of};
-use super::world::{PATIENCE, World};
 use ostler_kube_client::Connection;
 use ostler_model::{NodeId, Timestamp};
 use ostler_store::Store;

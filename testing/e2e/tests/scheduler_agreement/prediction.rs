@@ -1,4 +1,4 @@
-//! What Ostler makes of the same objects: the look is mapped as a watch maps it, a problem is made, and decided.
+//! Ostler's decision for the same objects, which are mapped to the model as the workload maps them.
 
 use super::cluster::{Look, Name, name_of, node_of};
 use super::random::{NODES_MAX, POOL, World};

@@ -1,7 +1,7 @@
-//! What Ostler tells the cluster's users: events on pods and nodes, and the status.
+//! What Ostler publishes in the cluster: Events on pods and nodes, and its status.
 
-use super::make::{Deployment, Pool};
-use super::world::World;
+use super::fixture::World;
+use super::objects::{Deployment, Pool};
 use expect_test::expect;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt;

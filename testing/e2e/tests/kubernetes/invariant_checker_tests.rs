@@ -1,8 +1,8 @@
-//! The eye itself: what must never be is seen when it is.
+//! Tests that the invariant checker reports each violation that it is meant to find.
 
-use super::make::{Deployment, Pool, budget};
-use super::watch::{Seen, node_of};
-use super::world::{PATIENCE, World};
+use super::fixture::{PATIENCE, World};
+use super::invariant_checker::{Seen, node_of};
+use super::objects::{Deployment, Pool, budget};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{Api, DeleteParams};

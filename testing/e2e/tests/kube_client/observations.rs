@@ -1,6 +1,6 @@
-//! What is seen.
+//! What the Kubernetes workload observes in a real cluster.
 
-use super::world::{PATIENCE, World, as_ostler, cluster, kube_node};
+use super::fixture::{PATIENCE, World, as_ostler, cluster, kube_node};
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use ostler_model::kube::VolumeNeed;

@@ -1,9 +1,9 @@
 //! Random steps, after which every pod has a node or an explanation, and no node is left over.
 
+use super::budget_checker::Watcher;
+use super::cluster::{FOLLOW, World};
 use super::manifest::{BUDGETS, CLASSES, LARGE, LIMITS, Limit, Manifest, SMALL, cores};
 use super::mock::Mock;
-use super::watcher::Watcher;
-use super::world::{FOLLOW, World};
 use crate::machines::nodeclaims::KUBELETS;
 use kube::ResourceExt;
 use ostler_model::kube::{INSTANCE_TYPE, OWN_POOL};

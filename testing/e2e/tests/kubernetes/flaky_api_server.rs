@@ -1,9 +1,9 @@
 //! Random faults between Ostler and the API server, while the demand changes. `OSTLER_E2E_SEED` gives others.
 
 use super::faulty_proxy::{Fault, Proxy, Symptom, is_watch};
-use super::make::{Deployment, Pool};
-use super::watch::Seen;
-use super::world::World;
+use super::fixture::World;
+use super::invariant_checker::Seen;
+use super::objects::{Deployment, Pool};
 use axum::extract::Request;
 use kube::ResourceExt;
 use ostler_e2e::{Random, seeded};

@@ -1,6 +1,6 @@
 //! `docs/guides/kuberay.md`, followed to the letter.
 
-use super::rig::{PATIENCE, Rig};
+use super::fixture::{PATIENCE, Rig};
 use ostler_testkit::kube::wait_until;
 use ostler_testkit::project;
 

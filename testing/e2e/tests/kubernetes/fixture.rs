@@ -1,8 +1,8 @@
-//! One scenario: a namespace in the shared control plane, an Ostler, an eye on both, and the end of it all.
+//! The fixture of one test: a namespace in the shared control plane, an Ostler, and an invariant checker.
 
-use super::make::{Deployment, Pool, autoscaling_kind};
+use super::invariant_checker::{Seen, Watch, is_marked};
+use super::objects::{Deployment, Pool, autoscaling_kind};
 use super::ostler::Ostler;
-use super::watch::{Seen, Watch, is_marked};
 use k8s_openapi::api::core::v1::{Event, Namespace, Node, Pod, ServiceAccount};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};

@@ -1,4 +1,4 @@
-//! Objects of Kubernetes as tests write them.
+//! Builders of the Kubernetes objects that the tests create.
 
 use serde_json::{Value, json};
 

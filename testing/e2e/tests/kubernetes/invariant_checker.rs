@@ -1,4 +1,4 @@
-//! An independent eye: it sees each change of nodes, pods and budgets, and names whatever must never be.
+//! An independent checker, which watches nodes, pods and PodDisruptionBudgets, and reports violated invariants.
 
 use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;

@@ -1,8 +1,8 @@
-//! Ostler with the rights of `deploy/rbac.yaml`: they are enough, and none is too much.
+//! The permissions of `deploy/rbac.yaml` are enough, and none of them is unnecessary.
 
 use super::deploy::manifest;
-use super::make::{Deployment, Pool, buffer, request, template};
-use super::world::{PATIENCE, World};
+use super::fixture::{PATIENCE, World};
+use super::objects::{Deployment, Pool, buffer, request, template};
 use ostler_testkit::kube::{Lab, Request, wait_until};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

@@ -1,7 +1,7 @@
 //! A cluster on another continent, as a laptop reaches it.
 
-use super::make::Pool;
-use super::world::World;
+use super::fixture::World;
+use super::objects::Pool;
 use serde_json::{Value, json};
 use std::io;
 use std::net::SocketAddr;

@@ -1,8 +1,8 @@
-//! Which of several pools, or shapes behind one pool, is taken.
+//! Which pool, or which offering of a pool, Ostler launches for pending pods.
 
-use super::make::{Deployment, Pool};
+use super::fixture::World;
+use super::objects::{Deployment, Pool};
 use super::ostler::Ostler;
-use super::world::World;
 use serde_json::json;
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
-//! A node goes only if all that is on it has a place elsewhere, and gently.
+//! A node is removed only if all of its pods fit elsewhere, and its drain respects them.
 
-use super::make::{Deployment, Pool, budget};
-use super::watch::is_marked;
-use super::world::World;
+use super::fixture::World;
+use super::invariant_checker::is_marked;
+use super::objects::{Deployment, Pool, budget};
 use kube::ResourceExt;
 use serde_json::json;
 use std::time::Duration;

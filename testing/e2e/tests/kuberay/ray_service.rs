@@ -1,6 +1,6 @@
 //! A RayService keeps answering while it is updated, and recovers from a worker that restarts in its pod.
 
-use super::rig::{self, IMAGE, PATIENCE, Rig};
+use super::fixture::{self, IMAGE, PATIENCE, Rig};
 use ostler_testkit::kube::wait_until;
 use ostler_testkit::ray::WITH_LIBRARIES;
 use serde_json::{Value, json};
@@ -31,7 +31,7 @@ while True:
 ";
 
 fn service(version: &str, groups: usize, replicas: u32) -> Value {
-    let mut cluster = rig::cluster(&json!({"version": "v2", "image": IMAGE}))["spec"].take();
+    let mut cluster = fixture::cluster(&json!({"version": "v2", "image": IMAGE}))["spec"].take();
     cluster["headGroupSpec"]["rayStartParams"]["include-dashboard"] = "true".into();
 
     let variables = [

@@ -1,8 +1,8 @@
-//! What pods ask for decides whether and where nodes come.
+//! The requests and constraints of pods decide whether and where nodes are launched.
 
-use super::make::{Deployment, Pool};
-use super::watch::node_of;
-use super::world::World;
+use super::fixture::World;
+use super::invariant_checker::node_of;
+use super::objects::{Deployment, Pool};
 use kube::ResourceExt;
 use serde_json::json;
 use std::time::Duration;

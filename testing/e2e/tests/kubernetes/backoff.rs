@@ -1,9 +1,9 @@
 //! An odd node does not stop its pool, and a refused write is repeated ever more rarely.
 
 use super::deploy::manifest;
-use super::make::{Deployment, Pool};
-use super::watch::is_marked;
-use super::world::World;
+use super::fixture::World;
+use super::invariant_checker::is_marked;
+use super::objects::{Deployment, Pool};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 

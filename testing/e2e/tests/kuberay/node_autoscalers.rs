@@ -1,6 +1,6 @@
 //! Ray workers on nodes that another autoscaler adds and removes: Ostler, or the real Karpenter.
 
-use super::rig::{AUTOSCALED, IMAGE, PATIENCE, Rig};
+use super::fixture::{AUTOSCALED, IMAGE, PATIENCE, Rig};
 use crate::kubernetes::ostler::Ostler;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;

@@ -1,8 +1,8 @@
-//! Pods without a place bring nodes, and nodes that nothing needs go.
+//! Pending pods cause launches, and nodes that nothing needs are removed.
 
-use super::make::{Deployment, Pool};
-use super::watch::node_is_ready;
-use super::world::World;
+use super::fixture::World;
+use super::invariant_checker::node_is_ready;
+use super::objects::{Deployment, Pool};
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
