@@ -1,21 +1,20 @@
-//! Whether a client may change what it is connected to.
+//! The access mode of a client. Shadow mode and read-only commands use clients that cannot write (ADR 22).
 
-/// What a client may do. It is fixed when the client is made, and checked where its requests leave Ostler.
+/// Whether a client may send writes. The mode is fixed when the client is created, and checked before each request is
+/// sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Access {
-    /// Reads, and dry runs that the other side documents as such.
+    /// Allows reads, and requests that the server documents as dry runs.
     #[default]
     ReadOnly,
-    /// Everything.
     ReadWrite,
 }
 
 impl Access {
-    /// May the client change anything?
     pub const fn may_write(self) -> bool {
         matches!(self, Self::ReadWrite)
     }
 }
 
-/// Why a read-only client has not sent a request.
+/// The error message for a write that a read-only client refused to send.
 pub const READ_ONLY: &str = "the request was not sent, because this command only reads";

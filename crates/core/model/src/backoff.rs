@@ -1,25 +1,24 @@
-//! How long to wait before something that has failed is tried again.
+//! Exponential backoff for retries.
 
 use crate::time::Millis;
 use core::time::Duration;
 
-/// A wait that doubles with each failure in a row.
+/// A delay that doubles with each consecutive failure, up to a maximum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Backoff {
-    /// The wait after the first failure.
+    /// The delay after the first failure.
     pub first: Millis,
-    /// The longest wait.
     pub most: Millis,
 }
 
 impl Backoff {
-    /// The wait after so many failures in a row. Without a failure there is none.
+    /// The delay after this many consecutive failures. It is zero if there were none.
     pub fn after(self, failures: u32) -> Millis {
         let Some(doublings) = failures.checked_sub(1) else { return Millis(0) };
         Millis(self.first.0.saturating_mul(2_u64.saturating_pow(doublings))).min(self.most)
     }
 
-    /// The same for a timer.
+    /// [`Self::delay_after`] as a [`Duration`], for timers.
     pub fn pause(self, failures: u32) -> Duration {
         Duration::from_millis(self.after(failures).0)
     }

@@ -1,7 +1,7 @@
-//! Times of the week, and months in UTC.
+//! Weekly time windows, for schedules and disruption budgets, and calendar months in UTC, for spending limits.
 
 use crate::time::{Millis, Timestamp};
-use crate::time_zone::{ClockChange, ClockTime, TimeZone};
+use crate::time_zone::{ClockChange, LocalTime, TimeZone};
 use alloc::collections::BTreeSet;
 use core::ops::Range;
 use serde::{Deserialize, Serialize};
@@ -9,62 +9,70 @@ use serde::{Deserialize, Serialize};
 /// The days of the week as users write them.
 pub const DAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 
+// These lengths are in milliseconds.
 const MINUTE: i128 = 60_000;
 const DAY: u64 = Millis::DAY.0;
 const WEEK: u64 = 7 * DAY;
-/// The epoch was a Thursday; 0 is Monday.
-const EPOCH_DAY: i128 = 3;
-/// The calendar repeats after 400 years.
-const CYCLE: u64 = 146_097 * DAY;
+/// The weekday of the Unix epoch, a Thursday, where 0 is Monday.
+const EPOCH_WEEKDAY: i128 = 3;
+/// The Gregorian calendar repeats after 400 years.
+const GREGORIAN_CYCLE: u64 = 146_097 * DAY;
 
-/// A time of the week, by the clocks of a time zone.
+/// A time window that recurs daily or on certain weekdays, in the local time of a time zone.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Window {
-    /// Days, 0 is Monday; none is every day.
+    /// The weekdays on which the window opens, where 0 is Monday. An empty set means every day.
     pub days: BTreeSet<u8>,
-    /// From this time of the day.
+    /// When the window opens, as the time since local midnight.
     pub from: Millis,
-    /// Until the clocks have moved on by so much.
+    /// The length of the window in local time, so a daylight saving change within it alters the real length.
+    #[serde(rename = "lasts")]
     pub lasts: Millis,
-    /// UTC if there is none.
+    /// `None` means UTC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<TimeZone>,
 }
 
 impl Window {
-    /// Reads `22:00-04:00`, `sat,sun 22:00-04:00` or `22:00-04:00 Europe/Berlin`. Equal times mean 24 hours.
+    /// Parses `22:00-04:00`, `sat,sun 22:00-04:00` or `22:00-04:00 Europe/Berlin`. Equal times mean 24 hours.
     pub fn parse(text: &str) -> Option<Self> {
         let (text, zone) = match text.trim().rsplit_once(' ') {
             Some((text, zone)) if !zone.contains(':') => (text, Some(TimeZone::named(zone)?)),
             _ => (text, None),
         };
         let (days, hours) = text.trim().rsplit_once(' ').unwrap_or(("", text.trim()));
-        let day =
-            |name: &str| DAYS.iter().position(|day| day.eq_ignore_ascii_case(name.trim())).map(|n| n as u8);
-        let days = days.split_terminator(',').map(day).collect::<Option<_>>()?;
+        let days = days.split_terminator(',').map(parse_weekday).collect::<Option<_>>()?;
+
         let (from, to) = hours.split_once('-')?;
-        let (from, to) = (time_of_day(from)?, time_of_day(to)?);
+        let from = time_of_day(from)?;
+        let to = time_of_day(to)?;
         let end = if to > from { to } else { Millis(to.0 + DAY) };
         Some(Self { days, from, lasts: Millis(end.0 - from.0), zone })
     }
 
-    /// A window may last past midnight, and into the next week. If the clocks skip its beginning, it opens that much later
-    /// and keeps its length. Of a time that they show twice, the first counts.
+    /// Whether the window is open at `now`. A window may extend past midnight, and into the next week.
+    ///
+    /// If daylight saving time skips the opening time, the window opens that much later and keeps its length. If a
+    /// local time occurs twice, its first occurrence counts.
     pub fn contains(&self, now: Timestamp) -> bool {
-        let (zone, lasts) = (self.zone.clone().unwrap_or_default(), i128::from(self.lasts.0));
-        self.openings_near(zone.clock_at(now)).any(|opening| {
-            let (start, change) = zone.when(opening);
-            let end =
-                if change == Some(ClockChange::Skips) { start + lasts } else { zone.when(opening + lasts).0 };
-            (start..end).contains(&now.0.into())
+        let zone = self.zone.clone().unwrap_or_default();
+        let duration = i128::from(self.lasts.0);
+        self.openings_near(zone.local_time(now)).any(|opening| {
+            let start = zone.resolve(opening);
+            let end = if start.change == Some(ClockChange::Skips) {
+                start.unix_millis + duration
+            } else {
+                zone.resolve(opening + duration).unix_millis
+            };
+            (start.unix_millis..end).contains(&now.0.into())
         })
     }
 
-    /// The window in UTC that opens as long after `to` as this one opens after `from`, to the nearest minute. It does not
-    /// follow later changes of the clocks.
+    /// Returns a window in UTC that opens as long after `to` as this window opens after `from`, to the nearest minute.
+    /// The result does not follow later daylight saving changes.
     #[must_use]
     pub fn shifted(&self, from: Timestamp, to: Timestamp) -> Self {
-        let shift = i128::from(to.0) - self.zone.clone().unwrap_or_default().clock_at(from);
+        let shift = i128::from(to.0) - self.zone.clone().unwrap_or_default().local_time(from);
         let opening = (i128::from(self.from.0) + shift + MINUTE / 2).div_euclid(MINUTE) * MINUTE;
         let days_later = opening.div_euclid(DAY.into());
         Self {
@@ -75,34 +83,46 @@ impl Window {
         }
     }
 
-    /// What the yearly changes of the clocks do to the time at which it opens.
+    /// How a yearly daylight saving change affects the window's opening time. `None` if no change does.
     pub fn clock_change(&self) -> Option<ClockChange> {
         let zone = self.zone.as_ref()?;
-        let mut openings = zone.yearly_changes().flat_map(|change| self.openings_near(zone.clock_at(change)));
-        openings.find_map(|opening| zone.when(opening).1)
+        let mut openings =
+            zone.yearly_changes().flat_map(|change| self.openings_near(zone.local_time(change)));
+        openings.find_map(|opening| zone.resolve(opening).change)
     }
 
-    /// Every opening whose window may include this time. A day more on each side allows for a change of the clocks.
-    fn openings_near(&self, clock: ClockTime) -> impl Iterator<Item = ClockTime> {
-        let day = i128::from(DAY);
-        let earliest = clock - i128::from(self.lasts.0.min(WEEK)) - i128::from(self.from.0);
-        let days = earliest.div_euclid(day) - 1..=clock.div_euclid(day) + 1;
-        let opens =
-            |n: &i128| self.days.is_empty() || self.days.contains(&((n + EPOCH_DAY).rem_euclid(7) as u8));
-        days.filter(opens).map(move |n| n * day + i128::from(self.from.0))
+    /// The opening times of all occurrences that may include `time`. One extra day on each side allows for daylight
+    /// saving changes.
+    fn openings_near(&self, time: LocalTime) -> impl Iterator<Item = LocalTime> {
+        let day_length = i128::from(DAY);
+        let earliest = time - i128::from(self.lasts.0.min(WEEK)) - i128::from(self.from.0);
+        let days = earliest.div_euclid(day_length) - 1..=time.div_euclid(day_length) + 1;
+        days.filter(|&day| self.opens_on(day)).map(move |day| day * day_length + i128::from(self.from.0))
+    }
+
+    /// Whether the window opens on a day, counted from 1 January 1970.
+    fn opens_on(&self, day: i128) -> bool {
+        self.days.is_empty() || self.days.contains(&((day + EPOCH_WEEKDAY).rem_euclid(7) as u8))
     }
 }
 
-/// Reads `22:30` as the time since midnight.
+/// Parses one of [`DAYS`] in any letter case, where 0 is Monday.
+fn parse_weekday(name: &str) -> Option<u8> {
+    DAYS.iter().position(|day| day.eq_ignore_ascii_case(name.trim())).map(|index| index as u8)
+}
+
+/// Parses `22:30` as the time since midnight.
 pub fn time_of_day(text: &str) -> Option<Millis> {
     let (hours, minutes) = text.split_once(':')?;
-    let (hours, minutes): (u64, u64) = (hours.parse().ok()?, minutes.parse().ok()?);
+    let hours: u64 = hours.parse().ok()?;
+    let minutes: u64 = minutes.parse().ok()?;
     (hours < 24 && minutes < 60).then(|| Millis::secs(hours * 3600 + minutes * 60))
 }
 
-/// The calendar month that contains `now`.
+/// The calendar month in UTC that contains `now`.
 pub fn month(now: Timestamp) -> Range<Timestamp> {
-    let mut start = now - Millis(now.0 % CYCLE);
+    // Walk month by month from the start of the current 400-year cycle, whose years are like those from 1970.
+    let mut start = now - Millis(now.0 % GREGORIAN_CYCLE);
     let mut year = 1970_u64;
     loop {
         let leap = year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));

@@ -1,4 +1,5 @@
-//! Why a machine is launched, and why it is removed.
+//! The causes of launching and of removing a machine. They are stored in instance records, and their codes are shown
+//! to users.
 
 use core::fmt;
 use serde::{Deserialize, Serialize};
@@ -7,19 +8,19 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LaunchCause {
-    /// Its pool is below its minimum.
+    /// The pool is below its minimum.
     Min,
-    /// Capacity that was requested explicitly (Ray: `request_resources`).
+    /// Capacity was requested explicitly, with Ray's `request_resources`.
     Floor,
-    /// A placement group.
+    /// A Ray placement group is pending.
     Gang,
-    /// Pending tasks, actors or pods.
+    /// Tasks, actors or pods are pending.
     Demand,
-    /// The number of workers that a Polars scheduler requested.
+    /// A Polars scheduler requested more workers.
     Target,
-    /// Room that is kept free.
+    /// Spare capacity is below the configured headroom.
     Headroom,
-    /// It is cheaper than the machines that it replaces, which are removed once it is up.
+    /// The machine replaces more expensive ones, which are removed once it is up.
     Replacement,
 }
 
@@ -27,66 +28,66 @@ pub enum LaunchCause {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum EndCause {
-    /// Launched with an older configuration.
+    /// The machine was launched with an older configuration.
     Outdated,
-    /// It has reached the maximum age of its pool.
+    /// The machine has reached its pool's maximum age.
     Expired,
-    /// Its node is ready, but has lost a device or reports a fault.
+    /// The node is ready, but has lost a device or reports a fault.
     Broken,
-    /// Its pool is no longer in the configuration.
+    /// The pool was removed from the configuration.
     PoolGone,
-    /// Its pool exceeds its maximum.
+    /// The pool exceeds its maximum.
     MaxPerPool,
-    /// All pools together exceed their maximum.
+    /// All pools together exceed the workload's maximum.
     MaxTotal,
-    /// Idle for longer than the timeout, and nothing needs it.
+    /// The node has been idle for longer than the timeout, and no demand needs it.
     Idle,
-    /// Still starting, and no longer needed.
+    /// The machine is still starting, and is no longer needed.
     PendingIdle,
-    /// The provider refused its pool. Other pools take over the demand.
+    /// The provider refused a launch for the pool, so other pools take over the demand.
     PoolRefused,
-    /// The workload says that its node is dead.
+    /// The workload reports the node as dead.
     NodeDead,
-    /// The workload no longer knows its node.
+    /// The workload no longer lists the node.
     NodeLost,
-    /// The workload drains the node by itself.
+    /// The workload is draining the node without a request from Ostler.
     NodeDraining,
-    /// Its node never came up.
+    /// The machine's node never joined the cluster.
     NeverJoined,
-    /// Its setup failed.
+    /// Setting up the machine failed.
     InstallFailed,
-    /// The provider no longer lists it.
+    /// The provider no longer lists the machine.
     Vanished,
-    /// Another node runs on the same machine now.
+    /// Another node now runs on the same machine.
     Replaced,
-    /// The scheduler named it for deletion.
+    /// A Polars scheduler or an operator requested the removal.
     Asked,
-    /// There are more workers than the scheduler requested.
+    /// There are more workers than the Polars scheduler requested.
     Surplus,
-    /// It is underutilized, and its pods fit on other nodes.
+    /// The node is underutilized, and its pods fit on other nodes.
     Underused,
-    /// Cheaper machines take its place.
+    /// Cheaper machines replace this one.
     Consolidated,
-    /// It was not ready for too long.
+    /// The node was not ready for too long.
     Unready,
-    /// Its provider announced that it will take it away.
+    /// The provider announced that it will reclaim the machine, as in a spot interruption.
     Reclaimed,
-    /// `ostler down`.
+    /// `ostler down` removes all machines.
     Shutdown,
-    /// It is idle, and waiting work needs its place under the maximum of its pool.
+    /// The node is idle, and the pool's maximum blocks a launch for pending work.
     RoomInPool,
-    /// The same under the maximum of all pools together.
+    /// The node is idle, and the workload's maximum blocks a launch for pending work.
     RoomInCluster,
-    /// The same under one of the workload's `limits`.
+    /// The node is idle, and one of the workload's `limits` blocks a launch for pending work.
     RoomInLimits,
-    /// Its node has just joined, and nothing has needed it for most of its boot.
+    /// The node has just joined, and no demand needed it for most of its boot time.
     NeverNeeded,
-    /// Its node keeps running, and is Karpenter's again.
+    /// The node keeps running, and Karpenter manages it again.
     HandedBack,
 }
 
 impl LaunchCause {
-    /// The stable code.
+    /// The name that users see. It is stable across releases.
     pub const fn code(self) -> &'static str {
         match self {
             Self::Min => "min",
@@ -101,7 +102,7 @@ impl LaunchCause {
 }
 
 impl EndCause {
-    /// Does the node go only if nothing runs on it?
+    /// Whether the node is removed only if nothing runs on it.
     pub const fn is_idle(self) -> bool {
         matches!(
             self,
@@ -109,12 +110,13 @@ impl EndCause {
         )
     }
 
-    /// Whether an operator can stop a drain with this cause. A drain that Ostler has found without a record counts too.
+    /// Whether an operator can stop a drain with this cause. That includes [`Self::NodeDraining`], a drain that Ostler
+    /// found in progress without a record of it.
     pub const fn is_voluntary(self) -> bool {
         crate::Motive::of(self).is_choice() || matches!(self, Self::Broken | Self::NodeDraining)
     }
 
-    /// The stable code.
+    /// The name that users see. It is stable across releases, and related causes share one.
     pub const fn code(self) -> &'static str {
         match self {
             Self::Outdated => "outdated",

@@ -1,4 +1,4 @@
-//! A machine as its provider lists it.
+//! Machines as a provider lists them.
 
 use crate::id::{CloudId, InstanceId, OfferingId, WorkloadId};
 use crate::node::NodeKind;
@@ -6,71 +6,70 @@ use crate::time::Timestamp;
 use alloc::string::String;
 use serde::{Deserialize, Serialize};
 
-/// Tags with this prefix are Ostler's own; users cannot set them.
+/// The prefix of the tags that Ostler reserves for itself. Users cannot set tags with this prefix.
 pub const TAG_PREFIX: &str = "ostler-";
 
-/// A machine with Ostler's tags.
+/// A machine in a provider's listing, with the values of Ostler's tags.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CloudInstance {
-    /// The provider's id.
     pub id: CloudId,
-    /// The workload whose machine it is (a tag).
+    /// The workload that the machine is tagged with.
     pub workload: WorkloadId,
-    /// The pool that it was launched for (a tag).
+    /// The offering that the machine is tagged with.
+    #[serde(rename = "pool")]
     pub pool: OfferingId,
-    /// The record and the attempt that it was launched for (tags). `None` if Ostler did not launch it, such as a head
-    /// node that a person started.
+    /// The instance id and launch attempt that the machine is tagged with. `None` if Ostler did not launch the machine,
+    /// such as a head node that a person started.
     pub launched_for: Option<(InstanceId, u32)>,
-    /// Head or worker.
     pub kind: NodeKind,
-    /// How far it is.
     pub phase: CloudPhase,
-    /// When the provider made it, if it says so.
+    /// When the machine was created, if the provider reports that.
     pub created_at: Option<Timestamp>,
-    /// Address, for people.
+    /// The machine's network address.
     pub address: String,
-    /// Set once the provider has announced that it will take the machine away.
+    /// Set once the provider has announced that it will reclaim the machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notice: Option<EndNotice>,
-    /// Machines with the same slice can only end together, such as the hosts of a TPU slice.
+    /// Machines with the same slice can only be terminated together, such as the hosts of a TPU slice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slice: Option<String>,
-    /// The provider found it in a group that the configuration names, such as an Auto Scaling group. That proves whose it is.
+    /// Whether the machine is in a group that the configuration names, such as an Auto Scaling group. Membership is
+    /// proof of ownership.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub in_named_group: bool,
-    /// The name of the node that the provider has seen it join as, such as Cluster API's `nodeRef`.
+    /// The name of the machine's node according to the provider, such as Cluster API's `nodeRef`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub joined_as: Option<String>,
-    /// Why the provider would refuse to terminate it at present, such as a rollout of its group.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Why the provider would refuse to terminate the machine at present, such as a rollout of its group.
+    #[serde(rename = "cannot_end", default, skip_serializing_if = "Option::is_none")]
     pub cannot_end: Option<String>,
-    /// Why the provider wants its Kubernetes node renewed, such as a new image.
+    /// Why the provider considers the machine's Kubernetes node outdated, such as a new image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outdated: Option<String>,
 }
 
-/// A provider's announcement that a machine will end: a spot interruption, maintenance, the time limit of a job.
+/// A provider's notice that it will terminate a machine, for a spot interruption, maintenance or a job's time limit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndNotice {
-    /// When the machine ends, if the provider says so.
+    /// When the machine will be terminated, if the provider reports that.
     pub at: Option<Timestamp>,
-    /// Why, for people, e.g. `spot interruption`.
+    /// The reason for display, such as `spot interruption`.
     pub reason: String,
-    /// Nothing takes the machine away: somebody only asks for it. That waits while its node has actors or bundles.
+    /// Whether the termination is only requested, and will not be enforced. Ostler defers a request while the node has
+    /// actors or placement group bundles.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub is_request: bool,
 }
 
-/// How far a machine is, to its provider.
+/// The lifecycle phase of a machine according to its provider.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CloudPhase {
-    /// Accepted, and waits for its turn. That is no failure, however long it takes.
+    /// The launch is waiting in the provider's queue. A long wait does not count as a failure.
     Queued,
-    /// Accepted, not up yet.
+    /// The launch was accepted, and the machine is not up yet.
     Pending,
-    /// Up.
     Running,
-    /// Going away.
+    /// The machine is shutting down.
     Stopping,
 }

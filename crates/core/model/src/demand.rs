@@ -1,4 +1,5 @@
-//! What a Ray cluster requests. Equal requests are one entry with a count, so only distinct ones cost time.
+//! The resource demand of a Ray cluster: pending tasks and actors, placement groups and `request_resources`.
+//! Identical requests are stored once with a count, so planning time grows only with the number of distinct ones.
 
 use crate::cause::LaunchCause;
 use crate::id::GangId;
@@ -8,13 +9,14 @@ use alloc::vec::Vec;
 use core::fmt;
 use serde::{Deserialize, Serialize};
 
-/// Ray's names of accelerators.
+/// Ray's resource names for accelerators.
 pub const ACCELERATORS: [&str; 5] = ["GPU", "HPU", "NPU", "TPU", "neuron_cores"];
 
-/// Part of the name of a resource that Ostler adds to count fractions of an accelerator: `GPU shares above 1/2`.
+/// The middle part of the name of a synthetic resource that Ostler adds to count fractional accelerator requests, as
+/// in `GPU shares above 1/2`.
 pub const SHARES: &str = " shares above 1/";
 
-/// Did the user make this resource up? Ray sets `accelerator_type:A100` and `node:10.0.0.1` itself.
+/// Whether a resource is user-defined. Ray itself sets resources such as `accelerator_type:A100` and `node:10.0.0.1`.
 pub fn is_custom(name: &str) -> bool {
     let by_ray = ["accelerator_type:", "node:"].iter().any(|prefix| name.starts_with(prefix));
     let is_standard =
@@ -22,7 +24,7 @@ pub fn is_custom(name: &str) -> bool {
     !by_ray && !is_standard && !name.contains(SHARES)
 }
 
-/// Can a pool be reserved for work that asks for this resource?
+/// Whether a pool can be reserved for work that requests this resource: an accelerator or a custom resource.
 pub fn is_special(name: &str) -> bool {
     is_custom(name) || ACCELERATORS.contains(&name)
 }
@@ -38,35 +40,31 @@ pub struct Demand {
     pub floors: Vec<Floor>,
 }
 
-/// What one request needs of its node.
+/// The resources and labels that one request needs on its node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Shape {
     /// Amounts that must be free.
     pub resources: Resources,
-    /// Acceptable labels in order of preference. Without any, every node will do.
+    /// Label selectors in order of preference. If there are none, any node matches.
     pub selectors: Vec<Selector>,
 }
 
-/// `count` equal, independent requests.
+/// `count` identical requests that are scheduled independently.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Task {
-    /// What each of them needs.
     pub shape: Shape,
-    /// How many there are.
     pub count: u64,
 }
 
-/// A placement group: all of its bundles are placed, or none.
+/// A Ray placement group. Either all of its bundles are placed, or none.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gang {
-    /// The workload's name for it.
     pub id: GangId,
-    /// How its bundles are distributed over nodes.
     pub strategy: Strategy,
     pub bundles: Vec<Bundle>,
     /// Alternatives to `bundles`, in order of preference.
     pub fallbacks: Vec<Vec<Bundle>>,
-    /// The workload's own text about it, for people.
+    /// Ray's description of the placement group, for display.
     pub details: alloc::string::String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topology: Option<Topology>,
@@ -75,92 +73,106 @@ pub struct Gang {
 /// Ray's `topology_strategy`: all nodes of a placement group have the same value of a label, such as a rack.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Topology {
+    /// The key of the label whose value all nodes share.
     pub label: alloc::sync::Arc<str>,
-    /// If a part of the group is placed already, this selects the value that it has.
+    /// Selects the label value that is already in use, if part of the group has been placed.
     pub selector: Selector,
 }
 
-/// `count` equal parts of any request.
+/// `count` identical bundles of a placement group, or identical items of another request.
 pub type Bundle = Task;
 
 /// How the bundles of a placement group are distributed over nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Strategy {
-    /// All on one node.
+    /// All bundles must be on one node.
     StrictPack,
-    /// Each on a node of its own.
+    /// Each bundle must be on a different node.
     StrictSpread,
-    /// On as few nodes as possible.
+    /// The bundles are placed on as few nodes as possible.
     Pack,
-    /// On different nodes if possible.
+    /// The bundles are placed on different nodes if possible.
     Spread,
 }
 
-/// Capacity that must exist, free or in use.
+/// A `request_resources` call: capacity that must exist, whether it is free or in use.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Floor {
-    /// Each must fit into the total capacity of a node.
+    /// The requested bundles. Each must fit into the total capacity of a node.
     pub tasks: Vec<Task>,
 }
 
-/// Tasks, a placement group or a `request_resources`, in the form that all of them have.
+/// A common view of a [`Task`], a [`Gang`] or a [`Floor`].
 #[derive(Debug, Clone, Copy)]
 pub struct Want<'a> {
-    /// Which of the three it is.
+    /// The kind of request: [`LaunchCause::Demand`], [`LaunchCause::Gang`] or [`LaunchCause::Floor`].
     pub cause: LaunchCause,
-    /// Its place among the requests of that kind.
+    /// The index of the request in the list of its kind.
     pub index: usize,
     pub bundles: &'a [Bundle],
-    /// The placement group, if the bundles are of use only together.
+    /// Set if the request is a placement group, whose bundles are useful only together.
     pub gang: Option<&'a Gang>,
 }
 
 impl<'a> Want<'a> {
-    /// Every request of the three lists.
+    /// Iterates over all requests: first the tasks, then the placement groups, then the floors.
     pub fn all(tasks: &'a [Task], gangs: &'a [Gang], floors: &'a [Floor]) -> impl Iterator<Item = Self> {
-        let of = |cause| move |(index, (bundles, gang))| Self { cause, index, bundles, gang };
-        let tasks = tasks.iter().map(|task| (core::slice::from_ref(task), None));
-        let gangs = gangs.iter().map(|gang| (&gang.bundles[..], Some(gang)));
-        let floors = floors.iter().map(|floor| (&floor.tasks[..], None));
-        (tasks.enumerate().map(of(LaunchCause::Demand)))
-            .chain(gangs.enumerate().map(of(LaunchCause::Gang)))
-            .chain(floors.enumerate().map(of(LaunchCause::Floor)))
+        let tasks = tasks.iter().enumerate().map(|(index, task)| Self {
+            cause: LaunchCause::Demand,
+            index,
+            bundles: core::slice::from_ref(task),
+            gang: None,
+        });
+        let gangs = gangs.iter().enumerate().map(|(index, gang)| Self {
+            cause: LaunchCause::Gang,
+            index,
+            bundles: &gang.bundles,
+            gang: Some(gang),
+        });
+        let floors = floors.iter().enumerate().map(|(index, floor)| Self {
+            cause: LaunchCause::Floor,
+            index,
+            bundles: &floor.tasks,
+            gang: None,
+        });
+        tasks.chain(gangs).chain(floors)
     }
 
-    /// Its bundles, and then their alternatives in order of preference.
+    /// The request's bundles, followed by its fallback bundles in order of preference.
     pub fn versions(self) -> impl Iterator<Item = &'a [Bundle]> {
         let fallbacks = self.gang.into_iter().flat_map(|gang| &gang.fallbacks);
         core::iter::once(self.bundles).chain(fallbacks.map(Vec::as_slice))
     }
 
-    /// The strategy of a placement group.
+    /// The placement strategy, or `None` if the request is not a placement group.
     pub fn strategy(self) -> Option<Strategy> {
         self.gang.map(|gang| gang.strategy)
     }
 }
 
 impl Demand {
-    /// The bundles that wait to be started, with those of the placement groups for which `counts` holds.
-    pub fn pending(&self, counts: impl Fn(&Gang) -> bool) -> Vec<&Bundle> {
-        let wants = Want::all(&self.tasks, &self.gangs, &[]).filter(|want| want.gang.is_none_or(&counts));
-        wants.flat_map(Want::versions).flatten().collect()
+    /// The bundles of all pending tasks, and of the placement groups that `include_gang` accepts, with their fallbacks.
+    pub fn pending(&self, include_gang: impl Fn(&Gang) -> bool) -> Vec<&Bundle> {
+        let requests =
+            Want::all(&self.tasks, &self.gangs, &[]).filter(|request| request.gang.is_none_or(&include_gang));
+        requests.flat_map(Want::versions).flatten().collect()
     }
 }
 
 impl Gang {
-    /// Number of bundles.
+    /// The number of bundles.
     pub fn size(&self) -> u64 {
-        self.bundles.iter().map(|b| b.count).sum()
+        self.bundles.iter().map(|bundle| bundle.count).sum()
     }
 }
 
 impl fmt::Display for Shape {
-    /// `CPU 4, GPU 1 where zone in (a) or anywhere`.
+    /// Formats as `CPU 4, GPU 1 where zone in (a) or zone in (b)`. Empty selectors are omitted.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.resources)?;
-        let named = self.selectors.iter().filter(|s| !s.0.is_empty());
-        for (n, selector) in named.enumerate() {
+        let selectors = self.selectors.iter().filter(|selector| !selector.0.is_empty());
+        for (n, selector) in selectors.enumerate() {
             write!(f, " {} {selector}", if n == 0 { "where" } else { "or" })?;
         }
         Ok(())

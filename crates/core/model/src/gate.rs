@@ -1,8 +1,8 @@
-//! The gate before everything that cannot be undone: an eviction, the drain of a Ray node, and a node's removal from load
-//! balancers. Why a machine goes decides what that may disturb.
+//! The safety checks before irreversible steps: evicting a pod, draining a Ray node, and removing a node from load
+//! balancers. The reason for removing a machine, its [`DrainMotive`], decides which work a drain may disrupt.
 //!
-//! The planner asks before it begins a drain, and the workload asks again before each step. Terminations without a drain
-//! need the planner's evidence instead.
+//! The planner runs these checks before it starts a drain, and the workload runs them again before each step. They do
+//! not cover terminations without a drain, for which the planner needs evidence instead (ADR 16).
 
 use crate::cause::EndCause;
 use crate::kube::moves::{Surge, Worker};
@@ -10,17 +10,17 @@ use crate::kube::{DrainRules, EvictionBlocker, Pod};
 use crate::node::Node;
 use crate::time::{Millis, Timestamp};
 
-/// Why a machine goes, as far as that decides what its drain may disturb.
+/// Removal causes, grouped by how much their drain may disrupt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Motive {
-    /// Ostler chooses to save money.
+    /// Ostler chooses to remove the machine to save money.
     #[default]
     Saving,
-    /// Ostler chooses to remove it for its age, a changed pool or a maximum. None of these is a deadline.
+    /// Ostler chooses to remove the machine because of its age, a changed pool or a maximum. There is no deadline.
     Renewal,
-    /// An operator has ordered it, or the node is broken.
+    /// An operator has requested the removal, or the node is broken.
     Order,
-    /// The machine will be taken away, whatever runs on it.
+    /// The provider will reclaim the machine, whatever runs on it.
     Notice,
 }
 
@@ -58,12 +58,14 @@ impl Motive {
         }
     }
 
-    /// A drain by choice may disturb only work that is known to survive it, and leaves each app a ready replica.
+    /// Whether Ostler itself chose to drain. A discretionary drain may disrupt only work that is known to survive it,
+    /// and must leave each app a ready replica.
     pub const fn is_choice(self) -> bool {
         matches!(self, Self::Saving | Self::Renewal)
     }
 
-    /// Ray cannot take a drain back. A placement group stays on the drained node and gets no more tasks run, and Ray's
+    /// Whether a Ray node may be drained. Discretionary drains skip nodes with actors or placement groups, because Ray
+    /// cannot undo a drain: a placement group stays on the drained node without running further tasks, and Ray's
     /// libraries stop their actors there.
     pub const fn may_drain(self, node: &Node) -> bool {
         !(self.is_choice() && node.is_stateful)
@@ -71,13 +73,14 @@ impl Motive {
 }
 
 impl Pod {
-    /// Is its work lost with it? Whatever its controller creates in its place begins anew.
+    /// Whether the pod is a batch job whose progress an eviction would lose, because its replacement starts from
+    /// scratch.
     pub fn runs_to_completion(&self) -> bool {
         let kind = self.owner_kind().unwrap_or_default();
         self.eviction.runs_once || kind.ends_with("Job") || kind == "RayCluster"
     }
 
-    /// Why this pod may not be evicted; `None` if it may.
+    /// Returns why the pod may not be evicted, or `None` if it may. PodDisruptionBudgets are not checked here.
     pub fn eviction_blocker(&self, rules: &DrainRules, now: Timestamp) -> Option<EvictionBlocker> {
         if !self.is_movable() {
             return None;
@@ -86,11 +89,12 @@ impl Pod {
             return Some(blocker);
         }
 
-        // If the machine ends anyway, neither a gap nor the loss of local storage can be avoided.
+        // If the machine is reclaimed anyway, neither downtime nor the loss of local storage can be avoided.
         let is_lost_anyway = rules.motive == Motive::Notice;
         if self.eviction.surge == Some(Surge::Impossible) && !is_lost_anyway {
             return Some(EvictionBlocker::NoSurge);
         }
+        // The annotation `safe-to-evict: "true"` overrides all remaining checks.
         if self.eviction.safe == Some(true) {
             return None;
         }
@@ -98,9 +102,11 @@ impl Pod {
         if let Some(worker) = self.eviction.worker {
             match rules.motive {
                 Motive::Renewal if worker.is_stateful => return Some(EvictionBlocker::Stateful),
-                // The drain asks it to leave, and does not evict it while it has work.
+                // The drain requests the Ray worker to leave, and does not evict it while it has work.
                 Motive::Renewal | Motive::Order => return None,
-                Motive::Saving | Motive::Notice if worker.is_busy => return Some(at_work(worker)),
+                Motive::Saving | Motive::Notice if worker.is_busy => {
+                    return Some(busy_worker_blocker(worker));
+                }
                 Motive::Saving | Motive::Notice => {}
             }
         }
@@ -108,7 +114,7 @@ impl Pod {
         if self.owner.is_none() && !rules.evict_uncontrolled {
             return Some(EvictionBlocker::Uncontrolled);
         }
-        if rules.let_jobs_finish && self.may_finish(rules.motive) {
+        if rules.let_jobs_finish && self.is_protected_job(rules.motive) {
             return Some(EvictionBlocker::MustComplete);
         }
         let may_lose_storage =
@@ -119,6 +125,7 @@ impl Pod {
         None
     }
 
+    /// Returns how the pod's own annotations block an eviction at `now`, if they do.
     fn blocker_by_annotation(&self, now: Timestamp) -> Option<EvictionBlocker> {
         let eviction = &self.eviction;
         if eviction.safe == Some(false) || eviction.not_before.is_some_and(|until| now < until) {
@@ -126,18 +133,21 @@ impl Pod {
         }
 
         match &eviction.window {
+            // A window annotation that cannot be parsed is represented by a window of length zero.
             Some(window) if window.lasts == Millis(0) => Some(EvictionBlocker::BadWindow),
             Some(window) if !window.contains(now) => Some(EvictionBlocker::OutsideWindow),
             _ => eviction.on_completion.then_some(EvictionBlocker::MustComplete),
         }
     }
 
-    fn may_finish(&self, motive: Motive) -> bool {
-        // The autoscaler of an idle Ray worker has said that it has nothing to finish.
+    /// Whether the `let_jobs_finish` rule protects this pod from eviction.
+    fn is_protected_job(&self, motive: Motive) -> bool {
+        // A Ray worker that gets here is idle, so it has nothing to finish.
         if self.eviction.worker.is_some() {
             return false;
         }
-        // A training run or a Spark executor needs its grace period to save its state before the machine ends.
+        // Before an interruption, only pods of a plain Job are left running. A training run or a Spark executor must be
+        // evicted, because it needs its grace period to save its state.
         if motive == Motive::Notice {
             return self.owner_kind() == Some("Job");
         }
@@ -149,6 +159,6 @@ impl Pod {
     }
 }
 
-const fn at_work(worker: Worker) -> EvictionBlocker {
+const fn busy_worker_blocker(worker: Worker) -> EvictionBlocker {
     if worker.is_leaving { EvictionBlocker::Finishing } else { EvictionBlocker::Busy }
 }

@@ -1,23 +1,23 @@
-//! Room that is kept free, so that new work need not wait for a boot.
+//! Headroom settings. Headroom is capacity that is kept free, so that new work need not wait for a machine to boot.
 
 use crate::id::PoolRef;
 use crate::quantity::Resources;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 
-/// `count` free places of this shape on nodes of a pool.
+/// Fixed headroom: `count` slots of size `shape` are kept free on the nodes of a pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolHeadroom {
-    /// The pool, or one of its offerings: room on any of them will do.
+    /// A pool or one of its offerings. For a pool, free slots on any of its offerings count.
     pub pool: PoolRef,
-    /// One place.
+    /// The resources of one slot.
     pub shape: Resources,
     pub count: u32,
 }
 
-/// Headroom that follows the recent growth of demand.
+/// Headroom that is sized automatically from the recent growth of demand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AutoHeadroom {
-    /// A place is kept free if it would recently have been used at least this often.
+    /// A slot is kept free if it would recently have been used at least once in this interval.
     pub used_every: Millis,
 }

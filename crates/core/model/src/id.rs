@@ -1,5 +1,5 @@
-//! One registry of identifiers. Each is a cheap-to-clone string with a type of its own, so that the id of a
-//! machine can never be passed where the id of a node is meant.
+//! Identifier types. Each wraps a string that is cheap to clone, and is a distinct type so that, for example, a
+//! machine id cannot be passed where a node id is expected.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -9,19 +9,20 @@ use core::fmt;
 use core::hash::{Hash, Hasher};
 use serde::{Deserialize, Serialize};
 
+/// Defines string newtypes with the conversions and traits that every identifier has.
 macro_rules! ids {
     ($($(#[$doc:meta])* $name:ident;)*) => {$(
         $(#[$doc])*
         #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[serde(transparent)]
-        pub struct $name(Text);
+        pub struct $name(PrefixedStr);
 
         impl $name {
-            /// Wraps a text; any text is an id, its source has checked it.
+            /// Wraps a string without validating it.
             pub fn new(text: impl Into<Arc<str>>) -> Self {
-                Self(Text::from(text.into()))
+                Self(PrefixedStr::from(text.into()))
             }
-            /// The text itself.
+
             pub fn as_str(&self) -> &str {
                 &self.0.whole
             }
@@ -55,32 +56,34 @@ macro_rules! ids {
 }
 
 ids! {
-    /// One thing that asks for capacity: a Ray cluster, a Kubernetes cluster, a Polars scheduler.
+    /// The name of a workload: a Ray cluster, a Kubernetes cluster or a Polars scheduler.
     WorkloadId;
-    /// A pool, as the configuration names it.
+    /// The name of a pool in the configuration.
     PoolName;
-    /// An offering: `POOL/OFFERING`, or the pool's name if the pool is plain. Records, tags and reports have it in
-    /// a field that is called `pool`.
+    /// The id of an offering: `POOL/OFFERING`, or just the pool's name for a plain pool. Stored records, tags and
+    /// reports have this id in a field named `pool`.
     OfferingId;
-    /// What a setting, a command or a message is about: a whole pool, or one of its offerings.
+    /// The name of either a pool or one of its offerings, for settings, commands and messages that accept both.
     PoolRef;
-    /// Where machines come from, as named in the configuration.
+    /// The name of a provider in the configuration.
     ProviderId;
-    /// A record of one machine. It is chosen before the machine exists, and never reused.
+    /// The id of an instance record. Ostler chooses it before the machine exists, and never reuses it.
     InstanceId;
-    /// What the provider calls the machine. Unique within the provider.
+    /// The provider's id of a machine, which is unique within that provider.
     CloudId;
-    /// What the workload calls the machine (Ray: 28 bytes in hex).
+    /// The workload's id of a node: the node name in Kubernetes, 28 bytes in hex in Ray.
     NodeId;
-    /// A placement group.
+    /// The id of a Ray placement group.
     GangId;
-    /// Makes a launch idempotent: instance id and attempt, see [`LaunchToken::of`].
+    /// The idempotency token of a launch. See [`LaunchToken::from_attempt`].
     LaunchToken;
 }
 
 impl OfferingId {
-    /// The pool that this id seems to name. Use it only where no configuration is at hand, as for the tag of a machine
-    /// whose offering has been removed: a node type of `ray up` may have a `/` in its name.
+    /// Guesses the pool's name from the part of the id before the first `/`.
+    ///
+    /// The guess can be wrong, because a node type of `ray up` may have a `/` in its name. Use it only if the
+    /// configuration is not available, such as for the tag of a machine whose offering has been removed.
     pub fn presumed_pool(&self) -> &str {
         self.as_str().split_once('/').map_or(self.as_str(), |(pool, _)| pool)
     }
@@ -99,66 +102,69 @@ impl From<&PoolName> for PoolRef {
 }
 
 impl LaunchToken {
-    /// The token of one attempt to launch one instance. The same instance and attempt always give the same
-    /// token, so a launch that is repeated after a crash finds the machine that the first one made.
+    /// Creates the token for one attempt to launch an instance. The token is deterministic, so a launch that is
+    /// repeated after a crash finds the machine that the first call created.
     pub fn of(instance: &InstanceId, attempt: u32) -> Self {
         Self::new(alloc::format!("{instance}.{attempt}"))
     }
 }
 
-/// A string that is ordered like any other, but mostly without being read. Large plans do little else than compare ids.
+/// A string that sorts like `str`, with an inline prefix that settles most comparisons without following the pointer.
+/// Planning a large cluster spends much of its time comparing ids.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(from = "Arc<str>", into = "Arc<str>")]
-struct Text {
-    /// The first bytes, filled up with zeros.
-    start: [u8; START],
+struct PrefixedStr {
+    /// The first bytes of `whole`, padded with zeros.
+    prefix: [u8; PREFIX_LEN],
     whole: Arc<str>,
 }
 
-const START: usize = size_of::<u128>();
+/// The prefix has the size of a `u128`, so that two prefixes can be compared as integers.
+const PREFIX_LEN: usize = size_of::<u128>();
 
-impl From<Arc<str>> for Text {
+impl From<Arc<str>> for PrefixedStr {
     fn from(whole: Arc<str>) -> Self {
-        let (mut start, length) = ([0; START], whole.len().min(START));
-        start[..length].copy_from_slice(&whole.as_bytes()[..length]);
-        Self { start, whole }
+        let length = whole.len().min(PREFIX_LEN);
+        let mut prefix = [0; PREFIX_LEN];
+        prefix[..length].copy_from_slice(&whole.as_bytes()[..length]);
+        Self { prefix, whole }
     }
 }
 
-impl From<Text> for Arc<str> {
-    fn from(text: Text) -> Self {
+impl From<PrefixedStr> for Arc<str> {
+    fn from(text: PrefixedStr) -> Self {
         text.whole
     }
 }
 
-impl Ord for Text {
+impl Ord for PrefixedStr {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        let (ours, theirs) = (&self.whole, &other.whole);
-        match u128::from_be_bytes(self.start).cmp(&u128::from_be_bytes(other.start)) {
-            Ordering::Equal if ours.len() <= START => ours.len().cmp(&theirs.len()),
-            Ordering::Equal => ours.cmp(theirs),
+        match u128::from_be_bytes(self.prefix).cmp(&u128::from_be_bytes(other.prefix)) {
+            // The prefix holds all of `self`, so the shorter string is a prefix of the longer one.
+            Ordering::Equal if self.whole.len() <= PREFIX_LEN => self.whole.len().cmp(&other.whole.len()),
+            Ordering::Equal => self.whole.cmp(&other.whole),
             order => order,
         }
     }
 }
 
-impl PartialOrd for Text {
+impl PartialOrd for PrefixedStr {
     #[inline]
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Eq for Text {}
-impl PartialEq for Text {
+impl Eq for PrefixedStr {}
+impl PartialEq for PrefixedStr {
     #[inline]
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Hash for Text {
+impl Hash for PrefixedStr {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.whole.hash(state);
     }
@@ -171,7 +177,7 @@ mod tests {
     #[test]
     fn ids_are_ordered_like_their_text() {
         let ends = ["", "\0", "\0\0", "\0a", "a", "ab", "b", "é"];
-        let texts = (0..START + 2).flat_map(|length| ends.map(|end| "a".repeat(length) + end));
+        let texts = (0..PREFIX_LEN + 2).flat_map(|length| ends.map(|end| "a".repeat(length) + end));
         for a in texts.clone() {
             for b in texts.clone() {
                 assert_eq!(NodeId::from(&*a).cmp(&NodeId::from(&*b)), a.cmp(&b), "{a:?} {b:?}");

@@ -1,9 +1,10 @@
-//! Positions in lists. Each list has a type of its own, so that one position cannot be passed for another.
+//! Typed indices into lists. Each list has its own index type, so that the compiler rejects an index of another list.
 
 use alloc::vec::Vec;
 use core::ops::{Index, IndexMut};
 use serde::{Deserialize, Serialize};
 
+/// Defines index newtypes that can index slices and `Vec`s directly.
 macro_rules! indices {
     ($($(#[$doc:meta])* $name:ident($number:ty);)*) => {$(
         $(#[$doc])*
@@ -11,25 +12,25 @@ macro_rules! indices {
         pub struct $name(pub $number);
 
         impl $name {
-            /// The position as a number, for lookups that may fail.
+            /// The index as a `usize`, for fallible lookups such as `slice::get`.
             #[inline]
             pub const fn index(self) -> usize {
                 self.0 as usize
             }
 
-            /// Every position in a list of this length.
+            /// Iterates over every index of a list of this length.
             #[inline]
             pub fn all(length: usize) -> impl DoubleEndedIterator<Item = Self> + Clone {
                 (0..length).map(Self::from)
             }
 
-            /// The items of a list, each with its position.
+            /// Like [`Iterator::enumerate`], with typed indices.
             #[inline]
             pub fn enumerate<I: IntoIterator>(items: I) -> Indexed<Self, I::IntoIter> {
                 Indexed { items: items.into_iter().enumerate(), index: core::marker::PhantomData }
             }
 
-            /// The position of the first item that matches.
+            /// The index of the first item that matches.
             pub fn find<T>(items: &[T], matches: impl FnMut(&T) -> bool) -> Option<Self> {
                 items.iter().position(matches).map(Self::from)
             }
@@ -72,20 +73,21 @@ macro_rules! indices {
 }
 
 indices! {
-    /// The position of an offering in a snapshot or in the input of a decision. Former offerings follow the configured ones.
+    /// The index of an offering in a snapshot or a scaling input. Offerings that were removed from the configuration
+    /// come after the configured ones.
     OfferingIx(usize);
-    /// The position of a pool in [`Pools`](crate::Pools).
+    /// The index of a pool in [`Pools`](crate::Pools).
     PoolIx(usize);
-    /// The position of a disruption among those in progress.
+    /// The index of a disruption among those in progress.
     ChangeIx(usize);
-    /// The position of a pod spec in [`Cluster::specs`](crate::kube::Cluster::specs). Each pod has one, so it is kept
-    /// small. Recordings store it as a number, beside the list that it refers to.
+    /// The index of a pod spec in [`Cluster::specs`](crate::kube::Cluster::specs). It is only 32 bits wide, because
+    /// every pod has one. Recordings store it as a number, together with the list of specs.
     #[derive(Serialize, Deserialize)]
     #[serde(transparent)]
     SpecIx(u32);
 }
 
-/// Like [`Enumerate`](core::iter::Enumerate), with a typed position.
+/// Like [`Enumerate`](core::iter::Enumerate), with a typed index.
 #[derive(Debug, Clone)]
 pub struct Indexed<Ix, I> {
     items: core::iter::Enumerate<I>,

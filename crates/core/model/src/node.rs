@@ -1,4 +1,4 @@
-//! A node as its workload reports it.
+//! Nodes as a workload reports them, in a form that Ray, Kubernetes and Polars share.
 
 use crate::id::{CloudId, NodeId, OfferingId};
 use crate::label::Labels;
@@ -8,100 +8,99 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
-/// One member of the workload's cluster.
+/// One node of a workload's cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
-    /// The workload's id.
     pub id: NodeId,
-    /// The provider's id of its machine, if the node knows it.
+    /// The provider's id of the node's machine, if the node reports one.
     pub cloud: Option<CloudId>,
-    /// The pool that it claims to belong to.
+    /// The offering that the node reports that it belongs to.
+    #[serde(rename = "pool")]
     pub pool: Option<OfferingId>,
-    /// It runs the workload's control plane, and is never removed.
+    /// Whether the node runs the workload's control plane. A head is never removed.
     pub head: bool,
-    /// What it is doing.
     pub status: NodeStatus,
-    /// For how long it has been idle; zero if it is not.
+    /// How long the node has been idle, or zero if it is not idle.
     pub idle: Millis,
-    /// Capacity.
+    /// The node's total capacity.
     pub total: Resources,
-    /// Free capacity. Nothing is free of resources that are not listed.
+    /// The node's free capacity. A resource that is not listed has none free.
     pub available: Resources,
-    /// Its labels, including those that come and go with placement groups.
+    /// The node's labels, including the dynamic labels of placement groups.
     pub labels: Labels,
-    /// Address, for people.
+    /// The node's network address.
     pub address: String,
-    /// The provider's machine type, for people.
+    /// The provider's machine type, for display.
     pub instance_type: String,
-    /// Why it is not idle, in the workload's words.
+    /// The workload's descriptions of what keeps the node busy.
     pub activity: Vec<String>,
-    /// It has actors or bundles of a placement group, or that could not be ruled out. Ray only.
+    /// Whether the node has, or may have, actors or bundles of a placement group. Ray only.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub is_stateful: bool,
-    /// Set if the node is known to hold nothing but tasks: no actor, bundle, driver or object. Ray is only asked for that
-    /// with `consolidate`.
+    /// Set if the node is known to hold only tasks: no actor, bundle, driver or object. Ostler queries this from Ray
+    /// only if `consolidate` is enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub only_tasks: Option<RunningTasks>,
 }
 
-/// The tasks on a Ray node.
+/// A summary of the tasks on a Ray node.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct RunningTasks {
-    /// For how long the oldest has run.
+    /// How long the oldest task has been running.
     pub longest: Millis,
-    /// The most that one of them uses of each resource.
+    /// For each resource, the largest amount that a single task uses.
     pub largest: Resources,
 }
 
 impl RunningTasks {
+    /// Adds a task that has run for `age` and uses the given resources.
     pub fn add(&mut self, age: Millis, uses: &Resources) {
         self.longest = self.longest.max(age);
         self.largest.raise_to(uses);
     }
 }
 
-/// What a node is doing.
+/// The status of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeStatus {
-    /// At work.
+    /// The node is up and has work.
     Running,
-    /// Up, with nothing to do.
+    /// The node is up and has no work.
     Idle,
-    /// Known, but unable to take work: it has just started, or lost its connection. The record of its machine stays as
-    /// it is.
+    /// The node is registered but cannot accept work, because it has just started or has lost its connection. This
+    /// status does not change the node's instance record.
     NotReady,
-    /// Accepts no new work.
+    /// The node accepts no new work.
     Draining,
-    /// Accepts no new work, and has none left. Its machine may be terminated.
+    /// The node accepts no new work and has none left. Its machine may be terminated.
     Drained,
-    /// Gone.
+    /// The node has stopped for good.
     Dead,
-    /// A status that this version does not know.
+    /// A status code that this version of Ostler does not know.
     Unknown(i32),
 }
 
 impl Node {
-    /// Has its user labelled it `ostler.dev/keep=true`?
+    /// Whether the node has the label `ostler.dev/keep=true`.
     pub fn is_marked_keep(&self) -> bool {
         self.labels.get("ostler.dev/keep").is_some_and(|value| &**value == "true")
     }
 }
 
 impl NodeStatus {
-    /// Is it up, and does it accept work?
+    /// Whether the node is up and accepts work.
     pub const fn is_up(self) -> bool {
         matches!(self, Self::Running | Self::Idle)
     }
 }
 
-/// Is a machine the workload's head or one of its workers?
+/// Whether a machine is the workload's head or one of its workers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeKind {
-    /// Runs the workload's control plane; never removed by us.
+    /// Runs the workload's control plane. Ostler never removes a head.
     Head,
-    /// Everything else.
     #[default]
     Worker,
 }

@@ -1,4 +1,5 @@
-//! What was observed. A failed observation is one too, with its reason.
+//! The results of polling workloads and providers, and of running effects such as launches and drains. A failed poll
+//! is also an observation, which holds its [`Failure`].
 
 use crate::demand::Demand;
 use crate::id::InstanceId;
@@ -16,113 +17,119 @@ use alloc::vec::Vec;
 use core::fmt;
 use serde::{Deserialize, Serialize};
 
-/// The newest observation of a workload or provider.
+/// The result of one poll of a workload or a provider.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Observed<T> {
-    /// When it began. It may not show what happened later.
+    /// When the poll began. The result may not reflect anything that happened later.
     pub at: Timestamp,
-    /// What was observed, or why nothing could be.
     pub result: Result<T, Failure>,
 }
 
-/// The state of a workload.
+/// The state of a workload, as one poll returns it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct WorkloadState {
-    /// The workload's own version number, repeated in reports to it. Two states of one session with the same version
-    /// other than zero differ only in how long nodes have been idle.
+    /// The workload's own version number, which Ostler echoes in its reports to the workload. Two states with the same
+    /// session and the same non-zero version differ only in the idle times of nodes.
     pub version: i64,
-    /// Changes when the control plane is replaced (Ray: session name).
+    /// Identifies the control plane, and changes when that is replaced. For Ray, this is the session name.
     pub session: String,
-    /// Its nodes, including dead ones that the workload still lists. Shared, because they never change.
+    /// All nodes, including dead ones that the workload still lists.
     pub nodes: Arc<Vec<Node>>,
-    /// What its tasks, actors and placement groups request. Ray only.
+    /// The pending tasks, actors and placement groups. Ray only.
     pub demand: Demand,
-    /// Records that could not be understood. The rest of the state is valid.
+    /// Descriptions of the entries that could not be parsed. The rest of the state is valid.
     pub skipped: Vec<String>,
     /// Another autoscaler that runs for this workload. Ray only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub other_autoscaler: Option<OtherAutoscaler>,
-    /// Where the head is, once it has registered. Ray only.
+    /// The location of the head, once it has registered. Ray only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub head: Option<Head>,
-    /// Whether the head of an earlier session still listens, if a plan has asked that. Ray only.
+    /// Whether the head of an earlier session still accepts connections, if a plan requested that check. Ray only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former_head: Option<FormerHead>,
-    /// Pods, and nodes as the scheduler sees them. Kubernetes only. Shared, because it is large and never changes.
+    /// The pods and nodes as kube-scheduler sees them, in an `Arc` because they are large. Kubernetes only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<Arc<Cluster>>,
-    /// Ostler may not patch pods to set deletion costs. Kubernetes only.
+    /// Whether Ostler lacks the permission to patch pods with deletion costs. Kubernetes only.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub refuses_deletion_costs: bool,
 }
 
-/// An autoscaler beside this one.
+/// Another autoscaler that is running for the same cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OtherAutoscaler {
-    /// Which, and where: `Ray's own autoscaler on 10.0.0.1`.
+    /// A description such as `Ray's own autoscaler on 10.0.0.1`.
     pub name: String,
-    /// Does it launch nodes? If not, it does no harm.
+    /// Whether that autoscaler launches nodes. If not, it does not conflict with Ostler.
     pub launches: bool,
 }
 
-/// Why something could not be done or observed.
+/// The error of a poll or an effect.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
-    /// Decides what to do next.
+    /// The kind of error, which decides whether and when to retry.
     pub class: FailureClass,
-    /// For people. Never contains secrets.
+    /// A message for display. It never contains secrets.
     pub message: String,
-    /// What else a provider refuses, beside the pool that it was asked for.
+    /// The other offerings that a refused launch applies to. `None` if it applies only to the requested offering.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scope: Option<Box<Scope>>,
 }
 
-/// What a refusal of a provider covers. It knows best: a zone without capacity for one pool has none for others either.
+/// The offerings that a provider's refusal applies to. For example, a zone that has no capacity for one pool has none
+/// for other pools either.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Scope {
-    /// All pools of the provider with these labels, such as a zone, a capacity type or an
+    /// Restricts the scope to offerings with all of these labels, such as a zone, a capacity type or an
     /// [instance type](crate::kube::INSTANCE_TYPE).
     pub labels: Labels,
-    /// If there are any, only the instance types of these [categories](Self::category).
+    /// If not empty, restricts the scope to instance types of these [categories](Self::category).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub categories: Vec<String>,
-    /// Only machines with at least so many CPUs, since smaller ones may still fit into the quota.
+    /// Restricts the scope to machines with at least this many CPUs, since smaller ones may still fit into the quota.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_cpus: Option<Quantity>,
-    /// The quota that is used up. Without labels, it concerns all pools of the provider.
+    /// The name of the exhausted quota. Without `labels`, a quota applies to all pools of the provider.
     pub quota: Option<String>,
-    /// When it is worth asking again, if the provider knows. Otherwise the waits grow.
+    /// When a retry may succeed, if the provider knows. Otherwise, retries use exponential backoff.
     pub until: Option<Timestamp>,
 }
 
 impl Scope {
-    /// Is this pool, which must be of the same provider, one of those?
+    /// Whether the refusal applies to an offering, which must belong to the same provider.
     pub fn covers(&self, offering: &Offering) -> bool {
-        let has = |(key, value): (&Arc<str>, &Arc<str>)| {
+        if self.labels.is_empty() && self.quota.is_none() {
+            return false;
+        }
+
+        let has_label = |(key, value): (&Arc<str>, &Arc<str>)| {
             offering.labels.get(key) == Some(value)
                 || &**key == INSTANCE_TYPE && offering.instance_type == **value
                 || &**key == CAPACITY_TYPE && offering.capacity_type.as_deref() == Some(value)
         };
-        let is_its_category = |name: &String| {
-            name == Self::category(
-                offering.labels.get(INSTANCE_TYPE).map_or(&offering.instance_type, |label| label),
-            )
-        };
-
-        !(self.labels.is_empty() && self.quota.is_none())
-            && self.labels.iter().all(has)
-            && (self.categories.is_empty() || self.categories.iter().any(is_its_category))
+        self.labels.iter().all(has_label)
+            && self.covers_category_of(offering)
             && self.from_cpus.is_none_or(|cpus| offering.resources.cpus() >= cpus)
     }
 
-    /// The letters with which the name of an instance type begins: `inf` for `inf2.xlarge`.
+    fn covers_category_of(&self, offering: &Offering) -> bool {
+        if self.categories.is_empty() {
+            return true;
+        }
+        let instance_type: &str =
+            offering.labels.get(INSTANCE_TYPE).map_or(&offering.instance_type, |label| label);
+        self.categories.iter().any(|category| category == Self::category(instance_type))
+    }
+
+    /// The leading letters of an instance type's name: `inf` for `inf2.xlarge`.
     pub fn category(instance_type: &str) -> &str {
         instance_type.split(|c: char| !c.is_ascii_alphabetic()).next().unwrap_or_default()
     }
 }
 
 impl Failure {
-    /// A failure that concerns nothing else.
+    /// Creates a failure without a [scope](Self::scope).
     pub fn new(class: FailureClass, message: impl Into<String>) -> Self {
         Self { class, message: message.into(), scope: None }
     }
@@ -132,13 +139,13 @@ impl Failure {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FailureClass {
-    /// May pass by itself: a lost connection, a timeout.
+    /// A temporary error, such as a lost connection or a timeout.
     Transient,
-    /// Asked too often.
+    /// The API's rate limit was exceeded.
     Throttled,
-    /// The provider has no such machine at the moment; try another kind.
+    /// The provider has no capacity for this kind of machine at present. Another kind may be available.
     OutOfCapacity,
-    /// A limit of the account is reached.
+    /// A quota of the account is exhausted.
     Quota,
     /// Authentication or authorization failed.
     Denied,
@@ -146,35 +153,33 @@ pub enum FailureClass {
     Permanent,
 }
 
-/// How an effect ended, for the next plan to see.
+/// The result of an effect, such as a launch or a drain, as an input to the next plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EffectReport {
-    /// The record whose state called for the effect.
+    /// The instance record whose state required the effect.
     pub instance: InstanceId,
-    /// The number of the record's transition that called for it: a report about an older one is stale.
+    /// The record's epoch (its number of transitions) when the effect began. A report with an older epoch is stale.
     pub epoch: u32,
-    /// When it ended.
+    /// When the effect finished.
     pub at: Timestamp,
-    /// How it ended.
     pub outcome: EffectOutcome,
 }
 
-/// How an effect ended.
+/// How an effect finished.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum EffectOutcome {
-    /// Accepted. The result will be observed.
+    /// The request was accepted. A later poll will show its result.
     Done,
     /// The provider accepted the launch.
     Launched {
-        /// Listings that begin later show the machine, if there is one.
+        /// A listing that begins after this time includes the machine, if one was created.
         listed_by: Timestamp,
     },
-    /// The provider has withdrawn a launch that nothing needed any more, so no machine will come of it.
+    /// The provider cancelled a launch that was no longer needed, so no machine will be created.
     LaunchCancelled,
     /// The workload refused to drain the node because it is in use again.
     DrainRejected(String),
-    /// It could not be done.
     Failed(Failure),
 }
 
@@ -185,7 +190,7 @@ impl fmt::Display for Failure {
 }
 
 impl fmt::Display for Scope {
-    /// ` L-1216C47A for zone=a, market=spot`
+    /// Formats with a leading space, as in ` L-1216C47A for zone=a, market=spot`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(quota) = &self.quota {
             write!(f, " {quota}")?;
@@ -198,7 +203,7 @@ impl fmt::Display for Scope {
 }
 
 impl FailureClass {
-    /// The stable code that people and dashboards see.
+    /// The name that users and dashboards see. It is stable across releases.
     pub const fn code(self) -> &'static str {
         match self {
             Self::Transient => "transient",

@@ -1,4 +1,5 @@
-//! What can prove that a machine belongs to a workload. Tags cannot: two clusters made from the same example have the same tags.
+//! The settings for proving that a machine belongs to a workload (ADR 14). Tags alone are no proof: two clusters that
+//! were created from the same example configuration have the same tags.
 
 use crate::cloud::CloudInstance;
 use crate::id::{PoolRef, ProviderId};
@@ -8,50 +9,53 @@ use alloc::string::String;
 use core::fmt;
 use serde::{Deserialize, Serialize};
 
-/// Where a workload's machines need proof of ownership. By default they need none.
+/// Which machines of a workload need proof of ownership, and what serves as proof. By default, none need it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Ownership {
-    /// Providers that may also list machines of other clusters under the same names.
+    /// Providers whose listings may include machines of other clusters with the same tags.
     pub shared: BTreeSet<ProviderId>,
-    /// Providers that the Ostler of another cluster can reach too, so that a wrong or copied setting shows its machines.
+    /// Providers that another cluster's Ostler can also reach. A wrong or copied setting would list that cluster's
+    /// machines.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub reachable: BTreeSet<ProviderId>,
-    /// From where Ostler sees the cluster. `None` for Kubernetes, which says itself who it is.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Where Ostler runs and how it reaches the cluster. `None` for Kubernetes, whose API reports the cluster's
+    /// identity.
+    #[serde(rename = "vantage", skip_serializing_if = "Option::is_none")]
     pub vantage: Option<Vantage>,
-    /// The mark of a cluster that reports no session from which it could be derived.
+    /// The cluster's mark, for a workload that reports no session name from which to derive it.
     pub mark: Option<ClusterMark>,
-    /// Where the provider of each pool finds its machines, in words.
+    /// For each pool, a description of where its provider looks for machines.
     pub sites: BTreeMap<PoolRef, String>,
 }
 
 impl Ownership {
-    /// Is it the default?
+    /// Whether all fields have their default values.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
-    /// Could this machine belong to another cluster?
+    /// Whether the machine could belong to another cluster.
     pub fn needs_proof(&self, provider: &ProviderId, machine: &CloudInstance) -> bool {
         self.shared.contains(provider) && !machine.in_named_group
     }
 }
 
-/// A short hash of a cluster's identity. It ends the names of the cluster's machines, which every provider keeps, so it
-/// survives the loss of the store.
+/// A short hash of a cluster's identity, which is the suffix of the names of the cluster's machines. Every provider
+/// stores those names, so the mark survives the loss of Ostler's store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ClusterMark(u32);
 
 impl ClusterMark {
-    /// The FNV-1a hash of an identity. Running machines carry it, so it must never change.
+    /// Hashes an identity with 32-bit FNV-1a. Running machines have the result in their names, so the algorithm must
+    /// never change.
     pub fn of(identity: &str) -> Self {
-        Self(
-            identity
-                .bytes()
-                .fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)),
-        )
+        let mut hash: u32 = 0x811c_9dc5;
+        for byte in identity.bytes() {
+            hash = (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+        }
+        Self(hash)
     }
 }
 

@@ -1,10 +1,10 @@
-//! Numbers of things, in words.
+//! Formats counts for messages.
 
 use alloc::format;
 use alloc::string::String;
 use core::fmt::Display;
 
-/// `1 node`, `2 nodes`. The plural of the noun must end in a plain `s`.
+/// Formats a count with its noun: `1 node`, `2 nodes`. Only nouns whose plural adds an `s` are supported.
 pub fn counted<N: Display + PartialEq + From<u8>>(count: N, noun: &str) -> String {
     let ending = if count == N::from(1) { "" } else { "s" };
     format!("{count} {noun}{ending}")

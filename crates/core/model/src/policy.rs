@@ -1,4 +1,5 @@
-//! How a workload is scaled: every setting with its unit and default.
+//! The scaling settings of a workload, with their defaults. The `config` crate builds them from the user's files, and
+//! the planner reads them.
 
 use crate::backoff::Backoff;
 use crate::calendar::Window;
@@ -19,55 +20,59 @@ use serde::{Deserialize, Serialize};
 /// The settings of one workload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
-    /// What kind of workload it is, with the settings that only this kind has.
+    /// The kind of workload, with the settings that are specific to it.
     #[serde(flatten)]
     pub workload: WorkloadPolicy,
-    /// Workers that exist at most over all pools; `None` is no limit.
+    /// The maximum number of workers across all pools. `None` means unlimited.
     pub max_workers: Option<u32>,
-    /// What all workers may have and cost together.
+    /// Limits on the total resources and cost of all workers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Totals>,
-    /// The largest percentage of a pool's cores in one spot market; `None` is a third.
+    /// The largest percentage of a pool's cores that may be in one spot market. `None` means a third.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_spot_share: Option<u32>,
     /// Higher minimums at certain hours.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub schedule: Vec<ScheduledMin>,
-    /// `headroom: auto`. Not for Polars.
+    /// Set for `headroom: auto`, which Polars does not support.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_headroom: Option<AutoHeadroom>,
-    /// Launches of one pool in one pass: `ceil(speed × running)`, at least one; in hundredths (100 is Ray's 1.0).
-    /// It is [`Self::NO_SPEED_LIMIT`] unless the user has set it.
+    /// Limits the launches of one pool in one pass to `ceil(speed × running)`, but at least one. 100 corresponds to
+    /// Ray's `upscaling_speed: 1.0`. The value is [`Self::NO_SPEED_LIMIT`] unless the user has set it.
     pub upscaling_speed_percent: u32,
-    /// Instances in `Requested` at most, over all pools.
+    /// The maximum number of instances in the state `Requested`, across all pools.
     pub max_concurrent_launches: u32,
-    /// Remove machines whose launch configuration is no longer the pool's.
+    /// Whether to remove machines whose launch configuration differs from their pool's current one.
     pub replace_outdated: bool,
-    /// After a pool timed out on us, its availability recovers from none to full over this time.
+    /// After a launch times out, the pool's availability score recovers from zero to full over this time.
     pub availability_recovery: Millis,
-    /// A pool that refused a launch is not asked again for this long, doubled with each refusal in a row.
+    /// How long a pool is skipped after a refused launch. The delay doubles with each consecutive refusal.
     pub launch_backoff: Millis,
-    /// The longest that `launch_backoff` grows to.
+    /// The upper limit of the doubled `launch_backoff`.
     pub launch_backoff_max: Millis,
-    /// The user has set neither of these two, so a shortage is probed more often while work waits for it.
+    /// Whether a pool that is out of capacity is retried more often while work is waiting for it. This is set unless
+    /// the user has configured `launch_backoff` or `launch_backoff_max`.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub probes_shortages: bool,
-    /// How long the work on a busy node has to leave when the node must go for a limit or a new configuration.
+    /// How long the work on a busy node has to finish or move, when the node is removed for a limit or a new
+    /// configuration.
     pub drain_grace: Millis,
-    /// Ostler sets machines up after they are created (Ray: node updaters); otherwise they join by themselves.
+    /// Whether Ostler sets machines up after creating them, like Ray's node updaters. Otherwise they join by
+    /// themselves.
     pub install: bool,
-    /// Pools whose machines join by themselves even so.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    /// Offerings whose machines join by themselves even if `install` is set.
+    #[serde(rename = "joining_pools", default, skip_serializing_if = "BTreeSet::is_empty")]
     pub joining_pools: BTreeSet<OfferingId>,
-    /// Which of its machines need proof that they belong to it.
+    /// Which machines need proof that they belong to this workload.
     #[serde(default, skip_serializing_if = "Ownership::is_empty")]
     pub ownership: Ownership,
-    /// When a record that does not move on is helped along.
+    /// How long an instance may stay in each state.
     pub timeouts: Timeouts,
-    /// Pools with another limit than [`Timeouts::allocate`].
+    /// Overrides of [`Timeouts::allocate`] for single pools or offerings.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub start_timeouts: BTreeMap<PoolRef, Millis>,
-    /// Set by `ostler down`: launch nothing, and end every machine that Ostler launched. Work on them has until then.
+    /// Set by `ostler down`, which launches nothing and terminates every machine that Ostler launched. The value is the
+    /// deadline for running work.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shutdown: Option<Timestamp>,
 }
@@ -77,70 +82,69 @@ pub struct Policy {
 pub struct ScheduledMin {
     /// The pool, or one of its offerings.
     pub pool: PoolRef,
-    /// What the configuration calls it.
+    /// The name of the schedule entry in the configuration.
     pub name: String,
-    /// Workers at least.
+    /// The minimum number of workers during `window`.
     pub min: u32,
-    /// When it applies.
     pub window: Window,
 }
 
-/// When an idle cluster is stopped.
+/// The settings for stopping a whole cluster that is idle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IdleStop {
-    /// For how long it must have been idle.
+    /// How long the cluster must have been idle.
     pub after: Millis,
-    /// The warning comes this much earlier.
+    /// How long before the stop a warning is reported.
     pub warning: Millis,
 }
 
-/// The kinds of workload, each with its own settings. What a workload is, is decided here and nowhere else.
+/// The kind of a workload, with the settings that are specific to it. No other field records the kind.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum WorkloadPolicy {
-    /// Nodes for tasks, actors and placement groups.
+    /// Scales nodes for tasks, actors and placement groups.
     Ray(RayPolicy),
-    /// As many workers as the scheduler requests (`docs/internals/adr/0006-targets.md`).
+    /// Runs as many workers as the scheduler requests (`docs/internals/adr/0006-targets.md`).
     Polars(PolarsPolicy),
-    /// A node for every pod, by the filters of kube-scheduler (`docs/guides/kubernetes.md`).
+    /// Scales nodes for pods, by simulating the filters of kube-scheduler (`docs/guides/kubernetes.md`).
     Kubernetes(Box<KubePolicy>),
 }
 
 /// The settings that only Ray clusters have.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RayPolicy {
-    /// How options are compared.
     pub scoring: Scoring,
-    /// The pool of the head, if it has one: nothing is launched or removed before a head runs.
+    /// The offering of the head node. If this is set, nothing is launched or removed until a head is running.
     pub head_pool: Option<OfferingId>,
-    /// A node that has been idle for longer is removed; `None` is never.
+    /// A node that has been idle for longer is removed. `None` means never.
     pub idle_timeout: Option<Millis>,
-    /// An instance on its way that nothing has needed for longer is withdrawn. With `None`, only queued launches are.
+    /// A starting instance that no demand has needed for longer is cancelled. With `None`, only queued launches are.
     pub pending_idle_timeout: Option<Millis>,
-    /// Nobody has set that timeout, so a machine that nothing has needed for most of its boot goes as soon as it has joined.
-    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    /// Whether a machine that was not needed for most of its boot time is removed as soon as it joins. This is set
+    /// unless the user has configured `pending_idle_timeout`.
+    #[serde(rename = "gives_up_unneeded", default, skip_serializing_if = "core::ops::Not::not")]
     pub gives_up_unneeded: bool,
-    /// Drain busy nodes whose tasks fit elsewhere.
+    /// Whether to drain busy nodes whose tasks fit elsewhere.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub consolidate: bool,
-    /// Take machines with GPUs last for demand that asks for none.
+    /// Whether machines with GPUs are the last choice for demand that requests no GPU.
     pub conserve_gpu: bool,
-    /// A free node that does not take a pending task for this long no longer counts as capacity.
+    /// If Ray does not schedule a pending task on a free node for this long, the node no longer counts as capacity.
     #[serde(default = "default_not_taken_after")]
     pub not_taken_after: Millis,
-    /// Pools that launch machines only for work that asks for their accelerators or custom resources.
+    /// Pools that launch machines only for work that requests their accelerators or custom resources.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub reserved: BTreeSet<PoolName>,
     /// Offerings whose machines come in slices of several hosts, and how many hosts each slice has.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub hosts_per_slice: BTreeMap<OfferingId, u32>,
-    /// `None`: the cluster is never stopped.
+    /// When the whole cluster is stopped for being idle. `None` means never.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idle_stop: Option<IdleStop>,
-    /// Headroom of pools.
+    /// The fixed headroom of single pools.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub headroom: Vec<PoolHeadroom>,
-    /// Only report what would be done.
+    /// Shadow mode: report decisions without acting on them.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub shadow: bool,
 }
@@ -152,44 +156,46 @@ const fn default_not_taken_after() -> Millis {
 /// The settings that only Polars clusters have.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct PolarsPolicy {
-    /// Pools whose provider decides itself which machine ends: they do not shrink while any worker is protected.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    /// Offerings whose provider cannot terminate a particular machine, but picks one itself. They are not scaled down
+    /// while any worker is protected.
+    #[serde(rename = "blind_pools", default, skip_serializing_if = "BTreeSet::is_empty")]
     pub blind_pools: BTreeSet<OfferingId>,
-    /// Only report what would be done.
+    /// Shadow mode: report decisions without acting on them.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub shadow: bool,
 }
 
-/// How options are compared when Ray's demand is placed.
+/// The algorithm that chooses between node types for Ray's demand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Scoring {
-    /// Ray's documented scoring, with its oddities repaired (`docs/internals/ray-differences.md`).
+    /// Ray's documented scoring, with its known quirks fixed (`docs/internals/ray-differences.md`).
     #[default]
     Ray,
-    /// Every decision as Ray 2.60.0 makes it.
+    /// Makes every decision exactly as Ray 2.60.0 does.
     RayExact,
 }
 
-/// How long a record may stay in a state; strictly longer is overdue. Defaults are Ray 2.60.0's.
+/// How long an instance may stay in a state. A timeout expires once it is strictly exceeded. The defaults are those of
+/// Ray 2.60.0.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Timeouts {
-    /// Requested: asked again, or given up after `request_retries`.
+    /// The timeout of `Requested`, after which the launch is retried.
     pub request: Millis,
-    /// Times that a launch is asked again.
+    /// How often a launch that timed out is retried before it counts as failed.
     pub request_retries: u32,
-    /// Allocated: the workload's node never came.
+    /// The timeout of `Allocated`: how long the machine's node may take to join.
     pub allocate: Millis,
-    /// Installing.
+    /// The timeout of `Installing`.
     pub install: Millis,
-    /// DrainRequested: the node goes back to work.
+    /// The timeout of `DrainRequested`, after which the node returns to service.
     pub drain_request: Millis,
-    /// Terminating: asked again.
+    /// The timeout of `Terminating`, after which the termination is retried.
     pub terminate: Millis,
-    /// A node that the workload no longer lists is given up after this long, so that a restarted control plane
-    /// has time to hear of its nodes again. Ray waits for nothing.
+    /// How long a node may be missing from the workload before it counts as lost, so that nodes can register again with
+    /// a restarted control plane. Ray's own autoscaler does not wait.
     pub node_missing: Millis,
-    /// States without a timeout of their own: a warning only.
+    /// How long an instance may stay in any other state before a warning is reported.
     pub warn: Millis,
 }
 
@@ -209,7 +215,8 @@ impl Default for Timeouts {
 }
 
 impl Policy {
-    /// Only `ray-exact` then has a limit, which is Ray's default.
+    /// The value of `upscaling_speed_percent` if the user has not set it. `ray-exact` then uses Ray's default speed,
+    /// and all other policies have no limit.
     pub const NO_SPEED_LIMIT: u32 = u32::MAX;
 
     /// The settings of a Ray cluster, if this is one.
@@ -227,12 +234,12 @@ impl Policy {
         if let WorkloadPolicy::Kubernetes(kube) = &self.workload { Some(kube) } else { None }
     }
 
-    /// The pool of the head, if the workload has one.
+    /// The offering of the Ray head, if one is configured.
     pub fn head_pool(&self) -> Option<&OfferingId> {
         self.ray()?.head_pool.as_ref()
     }
 
-    /// The room that single pools keep free.
+    /// The fixed headroom of single pools.
     pub fn pool_headroom(&self) -> &[PoolHeadroom] {
         match &self.workload {
             WorkloadPolicy::Ray(ray) => &ray.headroom,
@@ -243,26 +250,31 @@ impl Policy {
 
     /// How long a machine of this offering may take to start. The offering need not be configured any more.
     pub fn start_timeout(&self, offering: &OfferingId) -> Millis {
-        let own = self.start_timeouts.get(offering.as_str());
-        *own.or_else(|| self.start_timeouts.get(offering.presumed_pool())).unwrap_or(&self.timeouts.allocate)
+        let configured = self.start_timeouts.get(offering.as_str());
+        *configured
+            .or_else(|| self.start_timeouts.get(offering.presumed_pool()))
+            .unwrap_or(&self.timeouts.allocate)
     }
 
     /// The highest minimum that is scheduled now for the offering or its pool.
     pub fn scheduled(&self, offering: &Offering, now: Timestamp) -> Option<&ScheduledMin> {
         self.schedule
             .iter()
-            .filter(|one| one.pool.selects(offering) && one.window.contains(now))
-            .max_by_key(|one| one.min)
+            .filter(|entry| entry.pool.selects(offering) && entry.window.contains(now))
+            .max_by_key(|entry| entry.min)
     }
 
-    /// The minimum of the offering at this time. For one from the catalogue, it is that of its whole pool.
+    /// The offering's minimum at `now`, including schedules. For a catalogue offering, this is the minimum of its pool.
     pub fn min_at(&self, offering: &Offering, now: Timestamp) -> u32 {
-        let max = offering.pool.max.filter(|_| offering.is_from_catalogue()).unwrap_or(offering.max);
-        let scheduled = self.scheduled(offering, now).map_or(0, |one| one.min.min(max));
+        let max = match offering.pool.max {
+            Some(pool_max) if offering.is_from_catalogue() => pool_max,
+            _ => offering.max,
+        };
+        let scheduled = self.scheduled(offering, now).map_or(0, |entry| entry.min.min(max));
         scheduled.max(offering.min).max(offering.pool.min)
     }
 
-    /// The offerings and their pools with the minimums of this time, as a snapshot has them.
+    /// Copies the offerings for a snapshot, with the minimums that apply at `now`.
     pub fn offerings_at(&self, offerings: &[Offering], now: Timestamp) -> Vec<Offering> {
         let mut offerings = offerings.to_vec();
         for offering in &mut offerings {
@@ -276,17 +288,17 @@ impl Policy {
         offerings
     }
 
-    /// How long a pool rests after failed launches.
+    /// The backoff of a pool after failed launches.
     pub const fn launch_retries(&self) -> Backoff {
         Backoff { first: self.launch_backoff, most: self.launch_backoff_max }
     }
 
-    /// Does Ostler set up the machines of this pool, which do not join by themselves?
-    pub fn sets_up(&self, pool: &OfferingId) -> bool {
-        self.install && !self.joining_pools.contains(pool)
+    /// Whether Ostler has to set up the machines of an offering, because they do not join by themselves.
+    pub fn sets_up(&self, offering: &OfferingId) -> bool {
+        self.install && !self.joining_pools.contains(offering)
     }
 
-    /// Is every decision to be Ray's own?
+    /// Whether every decision must match that of Ray's own autoscaler.
     pub fn is_ray_exact(&self) -> bool {
         self.ray().is_some_and(|ray| ray.scoring == Scoring::RayExact)
     }
@@ -296,7 +308,7 @@ impl Policy {
         self.ray().is_some_and(|ray| ray.consolidate && ray.scoring == Scoring::Ray)
     }
 
-    /// Is nothing to be done, only said what would be?
+    /// Whether the workload is in shadow mode, where decisions are reported but not carried out.
     pub fn is_shadow(&self) -> bool {
         match &self.workload {
             WorkloadPolicy::Ray(ray) => ray.shadow,
@@ -305,7 +317,6 @@ impl Policy {
         }
     }
 
-    /// Turns shadow mode on.
     pub fn make_shadow(&mut self) {
         match &mut self.workload {
             WorkloadPolicy::Ray(ray) => ray.shadow = true,
@@ -314,7 +325,7 @@ impl Policy {
         }
     }
 
-    /// Is everything to end, and has work had its time?
+    /// Whether `ostler down` is running and its deadline for running work has passed.
     pub fn shutdown_is_due(&self, now: Timestamp) -> bool {
         self.shutdown.is_some_and(|deadline| now >= deadline)
     }
@@ -347,7 +358,7 @@ impl Default for Policy {
 }
 
 impl From<RayPolicy> for Policy {
-    /// A Ray cluster that is at its defaults otherwise.
+    /// Creates the policy of a Ray cluster, with defaults for all general settings.
     fn from(ray: RayPolicy) -> Self {
         Self {
             workload: WorkloadPolicy::Ray(ray),

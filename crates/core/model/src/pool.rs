@@ -1,4 +1,4 @@
-//! A pool is what the configuration names: a source of machines, with the bounds and settings that they share.
+//! Pools: the named groups of machines in the configuration, with the bounds and settings that their offerings share.
 
 use crate::id::{PoolName, ProviderId, WorkloadId};
 use crate::index::{OfferingIx, PoolIx};
@@ -8,7 +8,7 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// A node pool, a node type of Ray, or a worker group. Each kind of machine that it may launch is an
+/// A Kubernetes node pool, a Ray node type or a worker group. Each kind of machine that the pool can launch is an
 /// [`Offering`](crate::Offering).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pool {
@@ -16,16 +16,16 @@ pub struct Pool {
     pub workload: WorkloadId,
     pub provider: ProviderId,
     pub kind: PoolKind,
-    /// The fewest machines, of whichever offerings. The other kinds of pool than [`PoolKind::Catalogue`] assign
-    /// their minimum to particular offerings instead.
+    /// The minimum number of machines across all offerings. Only [`PoolKind::Catalogue`] uses this field; the other
+    /// kinds assign their minimum to particular offerings.
     pub min: u32,
-    /// The most machines of all offerings together. `None` if only the offerings have maximums.
+    /// The maximum number of machines across all offerings. `None` if only the offerings have maximums.
     pub max: Option<u32>,
-    /// The most resources that the machines of all offerings may have together.
+    /// Limits on the total resources of the pool's machines.
     pub limits: Resources,
     /// Overrides the workload's idle timeout.
     pub idle_timeout: Option<Millis>,
-    /// Decides between pools that fit equally well and are equally available: the highest wins.
+    /// Breaks ties between pools that fit equally well and are equally available. The highest priority wins.
     pub priority: i32,
 }
 
@@ -34,14 +34,14 @@ pub struct Pool {
 pub enum PoolKind {
     /// The pool describes one kind of machine, so it has one offering of the same name.
     Plain,
-    /// The configuration lists them under `offerings`.
+    /// The configuration lists the offerings under `offerings`.
     Listed,
-    /// They are the instance types that meet the pool's `requirements`.
+    /// The offerings are the instance types of the catalogue that meet the pool's `requirements`.
     Catalogue,
 }
 
 impl Pool {
-    /// A plain pool with default settings.
+    /// Creates a plain pool with default settings.
     pub fn new(name: PoolName, workload: WorkloadId, provider: ProviderId) -> Self {
         Self {
             name,
@@ -56,7 +56,7 @@ impl Pool {
         }
     }
 
-    /// A plain pool of which nothing but the name is known.
+    /// Creates a plain pool with empty workload and provider ids, for when only the name is known.
     pub fn named(name: &str) -> Self {
         Self::new(name.into(), "".into(), "".into())
     }
@@ -65,41 +65,46 @@ impl Pool {
         self.kind == PoolKind::Plain
     }
 
-    /// Whether the minimum fills the pool, so that another offering can be launched only if a machine makes way.
+    /// Whether the minimum equals the maximum, so that a machine must be removed before another can be launched.
     pub fn has_fixed_size(&self) -> bool {
         self.max == Some(self.min)
     }
 
-    /// The pool as a former offering has it. Only the present configuration sets bounds.
+    /// A copy without minimum and maximum, for an offering that was removed from the configuration. Only the current
+    /// configuration sets bounds.
     #[must_use]
     pub fn without_bounds(&self) -> Self {
         Self { min: 0, max: None, ..self.clone() }
     }
 }
 
-/// Which offerings of a list belong to which pool. The offerings may be in any order.
+/// Groups a list of offerings by pool. The offerings may be in any order.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Pools {
+    /// Each pool with its offerings, indexed by [`PoolIx`].
     pools: Vec<(Arc<Pool>, Vec<OfferingIx>)>,
+    /// The pool of each offering, indexed by [`OfferingIx`].
     by_offering: Vec<PoolIx>,
 }
 
 impl Pools {
-    /// Takes the pool of each offering. If offerings disagree about their pool, the first one counts.
-    pub fn of<'p>(of_each_offering: impl IntoIterator<Item = &'p Arc<Pool>>) -> Self {
-        let mut all = Self::default();
-        let mut known = BTreeMap::new();
-        for (offering, pool) in OfferingIx::enumerate(of_each_offering) {
-            // The machines of a plain pool do not fill the pool with offerings that has taken over its name.
-            let index = *known.entry((&pool.name, pool.is_plain())).or_insert(PoolIx(all.pools.len()));
-            if index.0 == all.pools.len() {
-                all.pools.push((pool.clone(), Vec::new()));
+    /// Builds the grouping from the pool of each offering. If two offerings have different settings for the same pool,
+    /// those of the first are used.
+    pub fn of<'p>(offering_pools: impl IntoIterator<Item = &'p Arc<Pool>>) -> Self {
+        let mut grouped = Self::default();
+        let mut indices = BTreeMap::new();
+        for (offering, pool) in OfferingIx::enumerate(offering_pools) {
+            // If a plain pool was replaced by a pool of the same name with several offerings, the two stay separate, so
+            // that the old machines do not count toward the new pool's bounds.
+            let index = *indices.entry((&pool.name, pool.is_plain())).or_insert(PoolIx(grouped.pools.len()));
+            if index.0 == grouped.pools.len() {
+                grouped.pools.push((pool.clone(), Vec::new()));
             }
 
-            all.pools[index].1.push(offering);
-            all.by_offering.push(index);
+            grouped.pools[index].1.push(offering);
+            grouped.by_offering.push(index);
         }
-        all
+        grouped
     }
 
     /// Each pool with its offerings, in the order of [`PoolIx`].

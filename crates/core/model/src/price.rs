@@ -1,26 +1,24 @@
-//! What machines cost, as integers.
+//! Prices as fixed-point integers.
 
 use core::fmt;
 use core::iter::Sum;
 use core::ops::{Add, AddAssign, Sub};
 use serde::{Deserialize, Serialize};
 
-/// Millionths of a currency unit for an hour. Which currency does not matter as long as it is one and the same.
-/// Arithmetic saturates.
+/// An amount of money in millionths of a currency unit, usually per hour. Any currency works, as long as all prices use
+/// the same one. Arithmetic saturates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Price(pub u64);
 
 impl Price {
-    /// Nothing.
     pub const ZERO: Self = Self(0);
 
-    /// Whether it is [`Price::ZERO`].
     pub const fn is_zero(&self) -> bool {
         self.0 == 0
     }
 
-    /// `self` taken `n` times.
+    /// Multiplies by `n`, saturating on overflow.
     pub const fn times(self, n: u64) -> Self {
         Self(self.0.saturating_mul(n))
     }
@@ -50,9 +48,10 @@ impl Sum for Price {
 }
 
 impl fmt::Display for Price {
-    /// `0.192`: units for an hour, without trailing zeros.
+    /// Formats in currency units without trailing zeros, such as `0.192`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (whole, rest) = (self.0 / 1_000_000, self.0 % 1_000_000);
+        let whole = self.0 / 1_000_000;
+        let rest = self.0 % 1_000_000;
         if rest == 0 {
             return f.pad(&alloc::format!("{whole}"));
         }

@@ -1,4 +1,5 @@
-//! Amounts of a resource, as integers. No float decides anything outside `scaling::ray_exact`.
+//! Resource amounts as fixed-point integers, so that scaling decisions never depend on floating-point rounding.
+//! Only `scaling::ray_exact` makes decisions with floats, to reproduce Ray's arithmetic.
 
 use crate::shared_map::SharedMap;
 use alloc::string::{String, ToString};
@@ -9,33 +10,37 @@ use core::ops::{Add, AddAssign, Sub, SubAssign};
 use core::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// An amount in ten-thousandths, the finest step that Ray knows. `i128`, since 10¹⁵ bytes in ten-thousandths
-/// no longer fit 64 bits. Arithmetic saturates: an absurd amount stays absurd, it never wraps into a small one.
+/// An amount of a resource in ten-thousandths of a unit, which is Ray's precision.
+///
+/// The value is an `i128`, because 10¹⁵ bytes in ten-thousandths overflow 64 bits. Arithmetic saturates, so a huge
+/// amount never wraps around into a small one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Quantity(i128);
 
+/// Ten-thousandths in one whole unit.
 const PER_UNIT: i128 = 10_000;
 
 impl Quantity {
-    /// Nothing.
     pub const ZERO: Self = Self(0);
     /// One whole unit.
     pub const ONE: Self = Self(PER_UNIT);
 
-    /// Whole units: CPUs, GPUs, bytes.
+    /// Creates a quantity from whole units, such as CPUs, GPUs or bytes.
     pub const fn units(n: i64) -> Self {
         Self(n as i128 * PER_UNIT)
     }
-    /// From ten-thousandths of a unit.
+
+    /// Creates a quantity from ten-thousandths of a unit.
     pub const fn ten_thousandths(n: i128) -> Self {
         Self(n)
     }
-    /// In ten-thousandths of a unit.
+
     pub const fn as_ten_thousandths(self) -> i128 {
         self.0
     }
-    /// The nearest quantity to a float; `None` for NaN and infinities.
-    #[allow(clippy::float_arithmetic, reason = "the border: floats of a wire become integers here")]
+
+    /// Rounds a float to the nearest quantity. Returns `None` for NaN and infinities.
+    #[allow(clippy::float_arithmetic, reason = "converts floats from external APIs to integers")]
     pub fn from_f64(value: f64) -> Option<Self> {
         if !value.is_finite() {
             return None;
@@ -48,20 +53,23 @@ impl Quantity {
         let scaled = value * PER_UNIT as f64;
         Some(Self(if scaled < 0.0 { scaled - 0.5 } else { scaled + 0.5 } as i128))
     }
-    /// As a float, for wires and for repeating Ray's arithmetic.
-    #[allow(clippy::float_arithmetic, reason = "the border, the other way")]
+
+    /// Converts to a float, for external APIs and for reproducing Ray's arithmetic.
+    #[allow(clippy::float_arithmetic, reason = "converts integers to floats for external APIs")]
     pub fn to_f64(self) -> f64 {
         if self.0 % PER_UNIT == 0 { (self.0 / PER_UNIT) as f64 } else { self.0 as f64 / PER_UNIT as f64 }
     }
-    /// Exactly nothing?
+
     pub const fn is_zero(self) -> bool {
         self.0 == 0
     }
-    /// `self - other`, not below zero.
+
+    /// Returns `self - other`, or zero if that would be negative.
     pub fn saturating_sub(self, other: Self) -> Self {
         Self(self.0.saturating_sub(other.0).max(0))
     }
-    /// `self` taken `n` times.
+
+    /// Multiplies by `n`, saturating on overflow.
     pub fn times(self, n: u64) -> Self {
         Self(self.0.saturating_mul(n as i128))
     }
@@ -97,7 +105,8 @@ impl Sum for Quantity {
 
 impl fmt::Display for Quantity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (whole, rest) = (self.0.unsigned_abs() / 10_000, self.0.unsigned_abs() % 10_000);
+        let whole = self.0.unsigned_abs() / 10_000;
+        let rest = self.0.unsigned_abs() % 10_000;
         let sign = if self.0 < 0 { "-" } else { "" };
         if rest == 0 {
             return f.pad(&alloc::format!("{sign}{whole}"));
@@ -112,7 +121,7 @@ impl fmt::Debug for Quantity {
     }
 }
 
-/// A text that is not a decimal number with at most four digits after the point.
+/// The error for text that is not a decimal number with at most four digits after the point.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ParseQuantityError(String);
 
@@ -130,21 +139,23 @@ impl core::error::Error for ParseQuantityError {}
 impl FromStr for Quantity {
     type Err = ParseQuantityError;
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let bad = || ParseQuantityError(text.to_string());
+        let invalid = || ParseQuantityError(text.to_string());
         let (negative, digits) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
         let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
-        let numeric = |s: &str| s.bytes().all(|b| b.is_ascii_digit());
-        if whole.is_empty() || fraction.len() > 4 || !numeric(whole) || !numeric(fraction) {
-            return Err(bad());
+        let is_numeric = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
+        if whole.is_empty() || fraction.len() > 4 || !is_numeric(whole) || !is_numeric(fraction) {
+            return Err(invalid());
         }
-        let whole: i128 = whole.parse().map_err(|_| bad())?;
-        let fraction: i128 = alloc::format!("{fraction:0<4}").parse().map_err(|_| bad())?;
+
+        let whole: i128 = whole.parse().map_err(|_| invalid())?;
+        // Pad the fraction to four digits: `.5` is 5,000 ten-thousandths.
+        let fraction: i128 = alloc::format!("{fraction:0<4}").parse().map_err(|_| invalid())?;
         let value = whole.saturating_mul(PER_UNIT).saturating_add(fraction);
         Ok(Self(if negative { -value } else { value }))
     }
 }
 
-// As decimal text, so that a recording keeps every digit whatever reads it.
+// A quantity is serialized as a decimal string, because some JSON readers round large numbers.
 impl Serialize for Quantity {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
@@ -156,13 +167,13 @@ impl<'de> Deserialize<'de> for Quantity {
     }
 }
 
-/// Amounts by the name of the resource. A name that is absent is an amount of zero.
+/// Amounts by resource name. A missing name means an amount of zero.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Resources(pub SharedMap<Quantity>);
 
 impl Resources {
-    /// Keeps the larger amount of each resource.
+    /// Raises each resource to its amount in `other`, if that is larger.
     pub fn raise_to(&mut self, other: &Self) {
         for (name, amount) in other.iter() {
             if amount > self.get(name) {
@@ -171,35 +182,39 @@ impl Resources {
         }
     }
 
-    /// The sum of all kinds of accelerators, by Ray's names.
+    /// The total number of accelerators of all kinds, by Ray's resource names.
     pub fn accelerators(&self) -> Quantity {
         crate::demand::ACCELERATORS.iter().map(|name| self.get(name)).sum()
     }
 
-    /// The size of a Ray node in CPUs, weighed about as clouds price it: 8 GiB count as one, and an accelerator as 16.
+    /// The size of a Ray node in CPU equivalents, weighted roughly by cloud prices: 8 GiB of memory count as one CPU,
+    /// and an accelerator as 16.
     pub fn ray_size(&self) -> Quantity {
         let memory = Quantity::ten_thousandths(self.get("memory").as_ten_thousandths() >> 33);
         self.get("CPU") + memory + self.accelerators().times(16)
     }
 
-    /// By the name of Kubernetes or of Ray.
+    /// The number of CPUs, whether the resource is named `cpu` (Kubernetes) or `CPU` (Ray).
     pub fn cpus(&self) -> Quantity {
         self.get("cpu").max(self.get("CPU"))
     }
 
-    /// The amount under a name, zero if absent.
+    /// The amount of a resource, or zero if it is not listed.
     pub fn get(&self, name: &str) -> Quantity {
         self.0.get(name).copied().unwrap_or_default()
     }
-    /// Names and amounts, by name.
+
+    /// Iterates over the resources in the order of their names.
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, Quantity)> {
         self.0.iter().map(|(name, &amount)| (name, amount))
     }
-    /// Takes over the amounts that `other` has.
+
+    /// Sets each resource that `other` lists to its amount there.
     pub fn overwrite(&mut self, other: &Self) {
         self.0.extend(other.iter().map(|(name, amount)| (name.clone(), amount)));
     }
-    /// Leaves out the names whose amount is zero.
+
+    /// Removes the resources whose amount is zero.
     pub fn drop_zeros(&mut self) {
         if self.0.values().any(|amount| amount.is_zero()) {
             *self = self
@@ -209,7 +224,8 @@ impl Resources {
                 .collect();
         }
     }
-    /// Adds another set, name by name.
+
+    /// Adds the amounts of `other`, resource by resource.
     pub fn add(&mut self, other: &Self) {
         for (name, amount) in other.iter() {
             *self.0.entry(name.clone()).or_default() += amount;
@@ -224,7 +240,7 @@ impl<N: Into<Arc<str>>> FromIterator<(N, Quantity)> for Resources {
 }
 
 impl fmt::Display for Resources {
-    /// `CPU 4, GPU 1`, or `nothing`.
+    /// Formats as `CPU 4, GPU 1`, or as `nothing` if no resource is listed.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.0.is_empty() {
             return f.write_str("nothing");

@@ -1,5 +1,5 @@
-//! A map whose copies share their entries until one of them changes. Every plan copies the labels and resources of
-//! every node, and changes hardly any.
+//! A copy-on-write map for labels and resources. Every planning pass clones these maps for every node and modifies
+//! hardly any, so clones share their entries until one is modified.
 
 use alloc::collections::{BTreeMap, btree_map};
 use alloc::sync::Arc;
@@ -11,12 +11,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 type Entries<V> = BTreeMap<Arc<str>, V>;
 
-/// Values by name. It is used like a `BTreeMap`, and is cheap to clone.
+/// A map with string keys that dereferences to a `BTreeMap` and is cheap to clone. `None` stands for an empty map.
 #[derive(Clone)]
 pub struct SharedMap<V: 'static>(Option<Arc<Entries<V>>>);
 
 impl<V> SharedMap<V> {
-    /// An empty map, which allocates nothing.
+    /// Creates an empty map without allocating.
     pub const fn new() -> Self {
         Self(None)
     }
@@ -62,6 +62,7 @@ impl<V> FromIterator<(Arc<str>, V)> for SharedMap<V> {
 impl<V: Clone + PartialEq> Extend<(Arc<str>, V)> for SharedMap<V> {
     fn extend<I: IntoIterator<Item = (Arc<str>, V)>>(&mut self, entries: I) {
         for (name, value) in entries {
+            // Skip equal values, because any write copies the shared entries.
             if self.get(&name) != Some(&value) {
                 self.insert(name, value);
             }
@@ -95,8 +96,9 @@ impl<V: Eq> PartialEq for SharedMap<V> {
 
 impl<V: Ord> Ord for SharedMap<V> {
     fn cmp(&self, other: &Self) -> Ordering {
-        let (ours, theirs): (&Entries<V>, &Entries<V>) = (self, other);
-        if core::ptr::eq(ours, theirs) { Ordering::Equal } else { ours.cmp(theirs) }
+        let left: &Entries<V> = self;
+        let right: &Entries<V> = other;
+        if core::ptr::eq(left, right) { Ordering::Equal } else { left.cmp(right) }
     }
 }
 impl<V: Ord> PartialOrd for SharedMap<V> {

@@ -1,12 +1,12 @@
-//! How many workers a Polars scheduler requests, and which of them it wants to keep or delete.
+//! The scaling requests of a Polars scheduler: how many workers it needs, and which ones to keep or delete.
 
 use crate::id::InstanceId;
 use crate::time::Timestamp;
 use alloc::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
-/// A `scale_to` request. A worker's name is the id of the record that its machine was launched for. Names are never
-/// reused.
+/// A `scale_to` request. A worker's name is the id of the instance record that its machine was launched for, so names
+/// are never reused.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ScaleRequest {
     /// The total number of workers, not a difference.
@@ -17,38 +17,48 @@ pub struct ScaleRequest {
     pub delete: BTreeSet<InstanceId>,
 }
 
-/// An accepted request. It applies until the next one, also after a restart.
+/// An accepted [`ScaleRequest`]. It is stored, and applies until the next request, even across restarts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "TargetFields", try_from = "TargetFields")]
 pub struct Target {
-    /// The request as it was made. Limits may change, so they are applied when it is used.
+    /// The request without limits applied. Limits can change, so they are applied each time the request is used.
     pub request: ScaleRequest,
-    /// Rises by one with each accepted request that differs from the last.
+    /// A sequence number that increases with each accepted request that differs from the previous one.
     pub seq: u64,
-    /// When it was accepted.
     pub accepted_at: Timestamp,
-    /// Were there more workers at that time? Only then do those go that it does not keep.
+    /// Whether there were more workers than requested at that time. Only then are workers removed that are not in
+    /// `keep`.
     pub fewer: bool,
-    /// Ostler stalled right after it, so the scheduler may have given up on the answer and kept its former size.
+    /// Whether Ostler stalled just after accepting the request. The scheduler may then have timed out waiting for the
+    /// reply, and kept its previous size.
     pub is_in_doubt: bool,
 }
 
-/// A [`Target`] in JSON. Its request was released under two names, so both are written and either is read.
+/// The serialized form of a [`Target`]. Releases have stored the request under two names, so both are written and
+/// either is read.
 #[derive(Serialize, Deserialize)]
 struct TargetFields {
     request: Option<ScaleRequest>,
-    wish: Option<ScaleRequest>,
+    #[serde(rename = "wish")]
+    legacy_request: Option<ScaleRequest>,
     seq: u64,
     accepted_at: Timestamp,
-    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
-    fewer: bool,
-    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
-    is_in_doubt: bool,
+    #[serde(rename = "fewer", default, skip_serializing_if = "core::ops::Not::not")]
+    is_scale_down: bool,
+    #[serde(rename = "is_in_doubt", default, skip_serializing_if = "core::ops::Not::not")]
+    reply_may_be_lost: bool,
 }
 
 impl From<Target> for TargetFields {
-    fn from(Target { request, seq, accepted_at, fewer, is_in_doubt }: Target) -> Self {
-        Self { wish: Some(request.clone()), request: Some(request), seq, accepted_at, fewer, is_in_doubt }
+    fn from(target: Target) -> Self {
+        Self {
+            legacy_request: Some(target.request.clone()),
+            request: Some(target.request),
+            seq: target.seq,
+            accepted_at: target.accepted_at,
+            is_scale_down: target.fewer,
+            reply_may_be_lost: target.is_in_doubt,
+        }
     }
 }
 
@@ -56,26 +66,23 @@ impl TryFrom<TargetFields> for Target {
     type Error = &'static str;
 
     fn try_from(fields: TargetFields) -> Result<Self, Self::Error> {
-        let TargetFields { request, wish, seq, accepted_at, fewer, is_in_doubt } = fields;
         Ok(Self {
-            request: request.or(wish).ok_or("missing field `request`")?,
-            seq,
-            accepted_at,
-            fewer,
-            is_in_doubt,
+            request: fields.request.or(fields.legacy_request).ok_or("missing field `request`")?,
+            seq: fields.seq,
+            accepted_at: fields.accepted_at,
+            fewer: fields.is_scale_down,
+            is_in_doubt: fields.reply_may_be_lost,
         })
     }
 }
 
-/// The answer to `scale_config`. `min` is never above `max`.
+/// The response to a `scale_config` request. All fields count workers, and `min` never exceeds `max`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Scale {
     /// The number of workers that Ostler aims for.
     pub desired: u32,
     /// Workers that are ready and not about to be removed.
     pub available: u32,
-    /// The minimum.
     pub min: u32,
-    /// The maximum.
     pub max: u32,
 }

@@ -1,4 +1,4 @@
-//! Points in time and lengths of time. There is no `now` here: it is always an argument.
+//! Timestamps and durations in milliseconds. Nothing here reads a clock: callers always pass the current time.
 
 use core::fmt;
 use core::ops::{Add, Sub};
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 #[serde(transparent)]
 pub struct Timestamp(pub u64);
 
-/// A length of time in milliseconds.
+/// A duration in milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Millis(pub u64);
@@ -17,17 +17,18 @@ pub struct Millis(pub u64);
 impl Millis {
     /// 24 hours.
     pub const DAY: Self = Self::secs(24 * 3600);
-    /// A hundred years, for `never` where `None` means something else.
+    /// About a hundred years. It stands for the setting `never` where `None` already has another meaning.
     pub const NEVER: Self = Self(3_200_000_000_000);
 
-    /// Whole seconds.
+    /// Creates a duration from whole seconds.
     pub const fn secs(n: u64) -> Self {
         Self(n.saturating_mul(1000))
     }
 }
 
 impl Timestamp {
-    /// How long ago `earlier` was; zero if it is not earlier (a clock that was set back makes nothing overdue).
+    /// The time elapsed since `earlier`. It is zero if `earlier` is in the future, so that setting the clock back makes
+    /// nothing overdue.
     pub const fn since(self, earlier: Self) -> Millis {
         Millis(self.0.saturating_sub(earlier.0))
     }
@@ -47,7 +48,7 @@ impl Sub<Millis> for Timestamp {
 }
 
 impl fmt::Display for Millis {
-    /// `1.5 s`, `2 min`, `3 h`: the largest unit that leaves at most one decimal.
+    /// Formats as `250 ms`, `1.5 s`, `2 min` or `3 h`. Minutes and hours are used only for whole multiples.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = self.0;
         match ms {

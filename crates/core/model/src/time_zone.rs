@@ -1,62 +1,72 @@
-//! Time zones. Their rules are built in, so a plan is the same on every host and no file is read.
+//! Time zones for weekly windows. The IANA database is compiled in, so plans are the same on every host and no file is
+//! read.
 
 use crate::time::Timestamp;
 use alloc::string::String;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZoneDatabase};
 use serde::{Deserialize, Serialize, de::Error};
 
-/// From this time on, a zone has only the changes that it repeats every year.
-const STANDING_RULES: jiff::Timestamp = jiff::Timestamp::constant(4_102_444_800, 0);
+/// 1 January 2100. After this date, a zone has only the transitions that recur every year.
+const RECURRING_RULES_FROM: jiff::Timestamp = jiff::Timestamp::constant(4_102_444_800, 0);
 
 /// A zone of the IANA database, such as `Europe/Berlin`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TimeZone(jiff::tz::TimeZone);
 
-/// What a zone's clocks show, in milliseconds since they showed the beginning of 1970.
-pub(crate) type ClockTime = i128;
+/// A wall-clock time in some zone, in milliseconds since the start of 1970 in local time.
+pub(crate) type LocalTime = i128;
 
-/// What a change of the clocks does to a time of day.
+/// How a daylight saving change affects a local time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClockChange {
-    /// The clocks are set forward over it.
+    /// The clocks are set forward, so the local time does not occur.
     Skips,
-    /// The clocks are set back, and show it twice.
+    /// The clocks are set back, so the local time occurs twice.
     Repeats,
 }
 
+/// The instant at which a local time occurs.
+pub(crate) struct ResolvedTime {
+    pub(crate) unix_millis: i128,
+    /// Set if a daylight saving change skips or repeats the local time.
+    pub(crate) change: Option<ClockChange>,
+}
+
 impl TimeZone {
-    /// The zone of this name, in any letter case.
+    /// Looks up a zone by its name, in any letter case.
     pub fn named(name: &str) -> Option<Self> {
         TimeZoneDatabase::bundled().get(name).ok().filter(|zone| !zone.is_unknown()).map(Self)
     }
 
-    /// As the database spells it.
+    /// The zone's name as the IANA database spells it.
     pub fn name(&self) -> &str {
         self.0.iana_name().unwrap_or("UTC")
     }
 
-    pub(crate) fn clock_at(&self, now: Timestamp) -> ClockTime {
+    /// The wall-clock time in this zone at `now`.
+    pub(crate) fn local_time(&self, now: Timestamp) -> LocalTime {
         let now = i128::from(now.0);
-        now + instant(now).map_or(0, |now| millis(self.0.to_offset(now)))
+        now + to_jiff_timestamp(now).map_or(0, |now| offset_millis(self.0.to_offset(now)))
     }
 
-    /// When the clocks first show this time, in milliseconds since 1970. For a time that they skip, it is when they would
-    /// have shown it without the change.
-    pub(crate) fn when(&self, clock: ClockTime) -> (i128, Option<ClockChange>) {
-        let Some(shown) = instant(clock).map(|clock| Offset::UTC.to_datetime(clock)) else {
-            return (clock, None);
+    /// Finds the first instant at which a local time occurs. A skipped local time resolves to the instant at which it
+    /// would have occurred without the daylight saving change.
+    pub(crate) fn resolve(&self, time: LocalTime) -> ResolvedTime {
+        let Some(timestamp) = to_jiff_timestamp(time) else {
+            return ResolvedTime { unix_millis: time, change: None };
         };
-        let (offset, change) = match self.0.to_ambiguous_timestamp(shown).offset() {
+        let datetime = Offset::UTC.to_datetime(timestamp);
+        let (offset, change) = match self.0.to_ambiguous_timestamp(datetime).offset() {
             AmbiguousOffset::Unambiguous { offset } => (offset, None),
             AmbiguousOffset::Gap { before, .. } => (before, Some(ClockChange::Skips)),
             AmbiguousOffset::Fold { before, .. } => (before, Some(ClockChange::Repeats)),
         };
-        (clock - millis(offset), change)
+        ResolvedTime { unix_millis: time - offset_millis(offset), change }
     }
 
-    /// The times at which the clocks are changed in a usual year.
+    /// The instants of the daylight saving changes in a typical year.
     pub(crate) fn yearly_changes(&self) -> impl Iterator<Item = Timestamp> {
-        let changes = self.0.following(STANDING_RULES).take(2);
+        let changes = self.0.following(RECURRING_RULES_FROM).take(2);
         changes.filter_map(|change| change.timestamp().as_millisecond().try_into().ok().map(Timestamp))
     }
 }
@@ -80,10 +90,11 @@ impl<'de> Deserialize<'de> for TimeZone {
     }
 }
 
-fn instant(millis: i128) -> Option<jiff::Timestamp> {
+/// Returns `None` if the time is outside of the range that `jiff` supports.
+fn to_jiff_timestamp(millis: i128) -> Option<jiff::Timestamp> {
     jiff::Timestamp::from_millisecond(millis.try_into().ok()?).ok()
 }
 
-fn millis(offset: Offset) -> i128 {
+fn offset_millis(offset: Offset) -> i128 {
     i128::from(offset.seconds()) * 1_000
 }

@@ -1,4 +1,4 @@
-//! Limits on what all machines of a workload have and cost together.
+//! Limits on the total resources and cost of a workload's machines.
 
 use crate::calendar::month;
 use crate::price::Price;
@@ -8,33 +8,35 @@ use alloc::sync::Arc;
 use core::fmt;
 use serde::{Deserialize, Serialize};
 
+/// One hour in milliseconds.
 const HOUR: u128 = 3_600_000;
 
-/// The section `limits` of a workload. They stop launches, and remove nothing.
+/// The `limits` section of a workload's configuration. Limits block launches, but never cause a removal.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Totals {
-    /// Resources that are not listed have no limit.
+    /// The maximum total of each resource. Resources that are not listed are unlimited.
     pub resources: Resources,
-    /// The sum of all prices.
+    /// The maximum sum of the hourly prices of all machines.
     pub per_hour: Option<Price>,
-    /// What a calendar month may cost.
+    /// The budget for one calendar month.
     pub per_month: Option<Price>,
-    /// What is left of `per_month` must pay for all machines for this long.
+    /// A launch is allowed only if the rest of `per_month` can pay for all machines for this long.
     pub reserve: Millis,
 }
 
-/// Reports and stores name the maximum of a Ray or Polars pool with `requirements` as a limit on this resource.
+/// A synthetic resource of which each machine has one. Reports and stores express the maximum of a Ray or Polars pool
+/// with `requirements` as a limit on this resource.
 pub const MACHINES: &str = "machines";
 
-/// One of the [`Totals`], or a limit of one pool.
+/// Identifies one of the [`WorkloadLimits`], or a resource limit of one pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Total {
-    /// An entry of [`Totals::resources`].
+    /// An entry of [`WorkloadLimits::resources`].
     Resource(Arc<str>),
-    /// [`Totals::per_hour`].
+    /// [`WorkloadLimits::per_hour`].
     PerHour,
-    /// [`Totals::per_month`].
+    /// [`WorkloadLimits::per_month`].
     PerMonth,
     /// An entry of [`Pool::limits`](crate::Pool::limits).
     OfPool {
@@ -44,39 +46,48 @@ pub enum Total {
     },
 }
 
-/// What the month has cost. It changes only with the rate, so the passing of time needs no commit.
+/// The spend of a calendar month. It is updated only when the hourly rate changes, so that the mere passing of time
+/// needs no commit to the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Spending {
     /// When the rate last changed.
     pub since: Timestamp,
-    /// What that month had cost until then.
+    /// The amount spent from the start of the month that contains `since` until `since`.
     pub before: Price,
-    /// The price of all machines since then.
+    /// The hourly price of all machines from `since` on.
     pub rate: Price,
 }
 
 impl Spending {
-    /// What the month of `now` has cost so far.
+    /// The amount spent from the start of the current month until `now`.
     pub fn at(&self, now: Timestamp) -> Price {
         let start = month(now).start;
         let before = if self.since < start { Price::ZERO } else { self.before };
         let span = now.since(self.since.max(start));
-        before + price((u128::from(self.rate.0) * u128::from(span.0)).div_ceil(HOUR))
+        before + saturating_price((u128::from(self.rate.0) * u128::from(span.0)).div_ceil(HOUR))
     }
 }
 
 impl Totals {
-    /// The highest price per hour that `per_month` allows now. The next month must be able to pay the reserve too.
+    /// The highest hourly price of all machines that `per_month` allows at `now`. `None` without a monthly budget.
+    ///
+    /// For example, with 300 left and a reserve of 10 hours, the machines may cost 30 per hour.
     pub fn monthly_rate(&self, spending: Option<Spending>, now: Timestamp) -> Option<Price> {
-        let limit = self.per_month?;
-        let rate =
-            |amount: Price, span: Millis| price(u128::from(amount.0) * HOUR / u128::from(span.0.max(1)));
-        let left = limit - spending.unwrap_or_default().at(now);
-        Some(rate(left, self.reserve.min(month(now).end.since(now))).min(rate(limit, self.reserve)))
+        let budget = self.per_month?;
+        let remaining = budget - spending.unwrap_or_default().at(now);
+        let this_month = hourly_rate(remaining, self.reserve.min(month(now).end.since(now)));
+        // Near the end of a month, the next month's full budget must be able to pay for the reserve too.
+        let next_month = hourly_rate(budget, self.reserve);
+        Some(this_month.min(next_month))
     }
 }
 
-fn price(millionths: u128) -> Price {
+/// The hourly price at which `amount` is spent in `span`.
+fn hourly_rate(amount: Price, span: Millis) -> Price {
+    saturating_price(u128::from(amount.0) * HOUR / u128::from(span.0.max(1)))
+}
+
+fn saturating_price(millionths: u128) -> Price {
     Price(u64::try_from(millionths).unwrap_or(u64::MAX))
 }
 

@@ -1,31 +1,32 @@
-//! Where Ostler runs and where a Ray head is. This tells a cluster that was restarted from another cluster.
+//! The network locations of Ostler and of a Ray head. The planner compares them over time to distinguish a restarted
+//! cluster from a different cluster.
 
 use crate::ownership::ClusterMark;
 use alloc::string::String;
 use core::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
-/// From where Ostler sees a workload.
+/// Where Ostler runs, and how it reaches a workload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Vantage {
     /// A hash of the host and the network namespace that Ostler runs in.
     pub host: ClusterMark,
     /// `HOST:PORT` of Ray's GCS, or of the Polars scaling service.
     pub endpoint: String,
-    /// A hash that a copy of the store's file does not share with the original. `None` if the store is no file.
+    /// A hash that differs between the store's file and any copy of that file. `None` if the store is not a file.
     pub store: Option<ClusterMark>,
 }
 
 /// The head node of a Ray cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
-    /// `HOST:PORT` of its raylet, as the GCS reports it.
+    /// `HOST:PORT` of the head's raylet, as the GCS reports it.
     pub raylet: String,
-    /// That address belongs to Ostler's own host.
+    /// Whether the raylet's address belongs to the host that Ostler runs on.
     pub is_local: bool,
 }
 
-/// What happened when Ostler connected to the raylet of a head that it saw earlier.
+/// The result of connecting to the raylet of a head that Ostler observed earlier.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FormerHead {
     /// `HOST:PORT` of the raylet.
@@ -37,11 +38,11 @@ pub struct FormerHead {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Port {
-    /// Something listens there.
+    /// The port accepts connections.
     Open,
-    /// The host answers, and nothing listens there.
+    /// The host refuses the connection, because nothing listens on the port.
     Closed,
-    /// The host is gone, or a firewall is in the way.
+    /// There is no response: the host is down, or a firewall drops the packets.
     Silent,
 }
 
@@ -50,7 +51,7 @@ pub fn host_of(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']'])
 }
 
-/// Does `HOST:PORT` lead to another place from every host?
+/// Whether `HOST:PORT` is a loopback or unspecified address, which refers to a different machine on every host.
 pub fn is_loopback(address: &str) -> bool {
     let host = host_of(address);
     host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback() || ip.is_unspecified())

@@ -1,4 +1,4 @@
-//! Limits on how many nodes are removed.
+//! Drain budgets, which limit how many nodes Ostler drains, like Karpenter's NodePool disruption budgets.
 
 use crate::calendar::Window;
 use crate::cause::EndCause;
@@ -9,86 +9,88 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
-/// A limit on drains, at once or over time.
+/// A limit on the number of drains, either at the same time or within a period.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DrainBudget {
+    /// How many nodes may be drained.
     pub nodes: Share,
-    /// Counted for each value of this label on its own (`topology.kubernetes.io/zone`); `None`: over all nodes.
+    /// If set, the limit applies separately to each value of this label, such as `topology.kubernetes.io/zone`.
     pub per: Option<Arc<str>>,
-    /// Applies to drains for these reasons; empty means all. Without `Empty`, empty nodes do not count either.
+    /// The reasons that the budget limits. An empty set means all reasons. Empty nodes count against the budget only if
+    /// it covers [`DrainReason::Empty`].
     pub reasons: BTreeSet<DrainReason>,
-    /// When it applies; empty means always.
+    /// When the budget applies. An empty list means always.
     pub windows: Vec<Window>,
-    /// Counts the drains that began within this time, instead of those in progress.
+    /// If set, the budget counts the drains that began within this period, instead of those in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub within: Option<Millis>,
-    /// Applies to the nodes that have these labels, and counts only them.
+    /// Restricts the budget to nodes with these labels.
     #[serde(default, skip_serializing_if = "super::cost::is_default")]
     pub labels: Labels,
 }
 
-/// Why a node is removed, as far as budgets distinguish it.
+/// The categories of removal causes that a budget can select.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DrainReason {
-    /// It runs no pods except those of DaemonSets.
+    /// The node runs only DaemonSet pods.
     Empty,
-    /// Its pods fit on other or cheaper nodes.
+    /// The node's pods fit on other or cheaper nodes.
     Underused,
-    /// It was launched with an older configuration of its pool, or has reached its maximum age.
+    /// The node was launched with an older configuration of its pool, or has reached its maximum age.
     Outdated,
     /// There are more nodes than the maximum.
     OverMax,
-    /// Not ready for too long, or broken.
+    /// The node has not been ready for too long, or is broken.
     Unready,
 }
 
-/// A number of nodes.
+/// The number of nodes that a budget allows to be drained.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Share {
-    /// This many.
     Count(u32),
-    /// This percentage, rounded up.
+    /// A percentage of the nodes, rounded up.
     Percent(u32),
 }
 
 /// A recent drain, for budgets with [`DrainBudget::within`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Disruption {
-    /// When it began.
+    /// When the drain began.
     pub at: Timestamp,
     /// Why the node was removed.
     pub reason: DrainReason,
-    /// The node's labels that budgets count by.
+    /// The labels of the node that budgets select or group by.
     pub labels: Labels,
 }
 
 impl DrainBudget {
-    /// Does an earlier drain still count against it?
+    /// Whether an earlier drain still counts against this budget.
     pub fn counts(&self, drain: &Disruption, now: Timestamp) -> bool {
         self.covers(drain.reason)
             && self.selects(&drain.labels)
             && self.within.is_some_and(|span| now.since(drain.at) < span)
     }
 
+    /// Whether one of the budget's windows is open at `now`, or it has none.
     pub fn applies_at(&self, now: Timestamp) -> bool {
         self.windows.is_empty() || self.windows.iter().any(|window| window.contains(now))
     }
 
-    /// Does it apply to a node with these labels?
+    /// Whether the budget applies to a node with these labels.
     pub fn selects(&self, labels: &Labels) -> bool {
         self.labels.iter().all(|(key, value)| labels.get(key) == Some(value))
     }
 
-    /// Does it limit drains for this reason?
+    /// Whether the budget limits drains for this reason.
     pub fn covers(&self, reason: DrainReason) -> bool {
         self.reasons.is_empty() || self.reasons.contains(&reason)
     }
 }
 
 impl Share {
-    /// A percentage is rounded up, so that any above zero allows one node.
+    /// How many out of `nodes` may be drained. A percentage is rounded up, so 10% of 3 nodes allows one drain.
     pub const fn of(self, nodes: u64) -> u64 {
         match self {
             Self::Count(count) => count as u64,
@@ -114,10 +116,9 @@ impl From<EndCause> for DrainReason {
 }
 
 impl DrainReason {
-    /// All of them.
     pub const ALL: [Self; 5] = [Self::Empty, Self::Underused, Self::Outdated, Self::OverMax, Self::Unready];
 
-    /// Its name in the configuration.
+    /// The reason's name in the configuration.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Empty => "empty",

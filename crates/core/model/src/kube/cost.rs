@@ -1,4 +1,5 @@
-//! What nodes cost beyond their price.
+//! The cost model for comparing Kubernetes plans. It adds per-node overhead, boot time, the risk of interruptions and
+//! the cost of moving pods to the prices of nodes.
 
 use crate::offering::Offering;
 use crate::price::Price;
@@ -11,29 +12,29 @@ const HOUR: Millis = Millis::secs(3600);
 /// Clouds publish interruption rates per month.
 const HOURS_PER_MONTH: u64 = 730;
 
-/// How the costs of plans are compared.
+/// The settings of the cost model.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CostPolicy {
-    /// How long to search for a cheaper plan and a bound. It is converted to a number of steps.
+    /// How long to search for a cheaper plan and a lower bound. The time is converted to a number of search steps.
     pub search: Millis,
-    /// Added to the price of every node.
+    /// An overhead that is added to the hourly price of every node.
     pub per_node: Price,
-    /// What it costs once when a node is interrupted.
+    /// The one-off cost of a node being interrupted.
     pub per_interruption: Price,
-    /// What it costs once to move a pod.
+    /// The one-off cost of moving a pod.
     pub per_move: Price,
     /// How long a node is expected to be in use.
     pub lifetime: Millis,
-    /// By node label: the largest percentage of nodes that should have the same value.
+    /// For each label key, the largest percentage of nodes that should have the same value.
     pub max_share: BTreeMap<Arc<str>, u32>,
 }
 
-/// The terms on which the nodes of a pool are sold.
+/// The terms that affect the cost of an offering's nodes besides their price.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Terms {
-    /// The price is due whether or not the nodes run.
+    /// Whether the price is paid even if no node runs, as for a capacity reservation.
     pub prepaid: bool,
     /// Interruptions per 100 nodes and month.
     pub interruption_rate: u32,
@@ -55,7 +56,8 @@ impl Default for CostPolicy {
 }
 
 impl CostPolicy {
-    /// What an hour of work on one more node of the pool costs. Zero means unknown, so a prepaid node costs a millionth.
+    /// The effective hourly cost of one more node of the offering. Zero means that the price is unknown, so a prepaid
+    /// node is given the smallest price above zero.
     pub fn of_node(&self, offering: &Offering, price: Price) -> Price {
         let terms = offering.node.as_ref().map(|node| node.terms).unwrap_or_default();
         let price = if terms.prepaid { Price(1) } else { price };
@@ -67,16 +69,18 @@ impl CostPolicy {
         running + self.over_lifetime(running, terms.boot_time) + Price(risk)
     }
 
-    /// What must be saved per hour to pay for moving this many pods.
+    /// The hourly saving that pays for moving this many pods within a node's `lifetime`.
     pub fn of_moves(&self, pods: usize) -> Price {
         self.over_lifetime(self.per_move.times(pods as u64), HOUR)
     }
 
+    /// Spreads the cost of paying the hourly `price` for the time `paid_for` over a node's `lifetime`.
     fn over_lifetime(&self, price: Price, paid_for: Millis) -> Price {
         Price(price.times(paid_for.0).0 / self.lifetime.0.max(1))
     }
 }
 
+/// For serde's `skip_serializing_if`, to omit a field that has its default value.
 pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }

@@ -1,26 +1,27 @@
-//! What happened to pods, for metrics. No decision depends on it.
+//! Counters of evictions and pod wait times, for metrics. No decision depends on them.
 
 use crate::time::Millis;
 
-/// Counted since Ostler connected to the cluster.
+/// Totals since Ostler connected to the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct PodCounts {
     /// Evictions that the API server accepted.
     pub evicted: u64,
-    /// Evictions that it refused.
+    /// Evictions that the API server refused.
     pub evictions_refused: u64,
-    /// Unschedulable pods that came to run, by the first of [`Self::WAIT_SECONDS`] that their wait did not exceed. The last
-    /// entry counts longer waits.
+    /// A histogram of how long unschedulable pods waited until they ran, with the upper bounds [`Self::WAIT_SECONDS`].
+    /// The buckets are not cumulative, and the last one counts all longer waits.
     pub waits: [u64; Self::WAIT_SECONDS.len() + 1],
-    /// The sum of those waits.
+    /// The sum of all waits in `waits`.
     pub waited: Millis,
 }
 
 impl PodCounts {
-    /// From a node that was already starting to one that timed out twice.
+    /// The bucket bounds range from the wait for a node that was already starting to that for two launches that time
+    /// out.
     pub const WAIT_SECONDS: [u32; 10] = [5, 15, 30, 60, 90, 120, 180, 300, 600, 1800];
 
-    /// Counts a pod that runs after this wait.
+    /// Records that a pod has started running after this wait.
     pub fn add_wait(&mut self, wait: Millis) {
         self.waits[Self::WAIT_SECONDS.partition_point(|&bound| Millis::secs(bound.into()) < wait)] += 1;
         self.waited = Millis(self.waited.0.saturating_add(wait.0));

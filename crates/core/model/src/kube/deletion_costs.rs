@@ -1,7 +1,8 @@
-//! Chooses which replicas a shrinking ReplicaSet deletes, so that nodes become empty without evictions.
+//! Chooses which pods a ReplicaSet deletes when it scales down, so that nodes become empty without evictions.
 //!
-//! The controller sorts its pods once, and deletes those with the lowest `pod-deletion-cost`. So the next few replicas
-//! get rising negative costs, and each is chosen as if the ones before it were gone.
+//! The ReplicaSet controller sorts its pods once, and deletes those with the lowest `pod-deletion-cost` annotation. So
+//! Ostler gives the next few pods to delete (the victims) ascending negative costs, and chooses each victim as if the
+//! previous ones were already deleted.
 
 use super::PodSpec;
 use crate::{Labels, Millis, NodeId, Timestamp};
@@ -9,46 +10,50 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-/// So many replicas of a ReplicaSet have a cost.
+/// How many replicas of each ReplicaSet get a cost.
 const VICTIMS: usize = 4;
-/// Costs begin here, so that later victims can be added on either side without rewriting the others.
+/// The initial costs are near this value, so that victims can later be added before or after the existing ones without
+/// rewriting those.
 const FIRST_COST: i32 = -80;
-/// Costs that have drifted out of this range begin anew, so they stay between -100 and 0. A user who gives
-/// a pod -100 and scales down at once still decides.
+/// If the costs of all victims have drifted out of this range, they start again from [`FIRST_COST`]. That keeps them
+/// between -100 and 0, so a user who gives a pod the cost -100 just before scaling down still decides.
 const USUAL_COSTS: core::ops::Range<i32> = -95..-30;
-/// Within `scale_down.unneeded`, there are at most so many writes for 100 replicas. By default, that is one a minute for 25.
+/// The rate limit, in writes per 100 replicas within `scale_down.unneeded`. With the default of 15 minutes, that is one
+/// write a minute for 25 replicas.
 const WRITES_PER_100_REPLICAS: u64 = 60;
-/// So many writes can be saved up, which lets a small cluster be served at once.
+/// The burst size of the rate limit, which lets a small cluster be annotated at once.
 const BURST: u64 = 20;
 
-/// The place of each of Ostler's nodes in the order in which they should become empty.
+/// The rank of each node that Ostler manages. Nodes with a lower rank should become empty first.
 pub type NodeOrder = BTreeMap<NodeId, usize>;
 
-/// A pod of a ReplicaSet that has a node, and is not being deleted or drained.
+/// A scheduled pod of a ReplicaSet that is not being deleted or drained.
 #[derive(Debug)]
 pub struct Replica<'a, P> {
+    /// The caller's handle for the pod, which [`WriteBudget::take_writes`] returns.
     pub pod: P,
     pub spec: &'a PodSpec,
     pub node: &'a NodeId,
     pub node_labels: &'a Labels,
-    /// The cost that Ostler has set, or 0. It is `None` if somebody else has set one.
+    /// The cost that Ostler has set, or 0 if the pod has none. `None` if somebody else has set a cost.
     pub cost: Option<i32>,
 }
 
-/// Limits the rate of writes.
+/// A rate limiter for writes of deletion costs.
 #[derive(Debug, Clone, Default)]
 pub struct WriteBudget {
-    /// The writes so far have used up the allowance until then.
+    /// The time until which earlier writes have used up the allowance.
     spent_until: Timestamp,
 }
 
 impl WriteBudget {
-    /// How long it takes until the next write is allowed.
+    /// The time until the next write is allowed.
     pub fn wait(&self, now: Timestamp) -> Millis {
         self.spent_until.since(now)
     }
 
-    /// The costs to write now, where 0 removes one. ReplicaSets whose very next victim is wrong come first.
+    /// Returns the pods to annotate now with their new costs, and charges the writes to the budget. A cost of 0 means
+    /// that the annotation is removed. `unneeded` is the setting `scale_down.unneeded`.
     pub fn take_writes<P: Clone>(
         &mut self,
         replica_sets: &[Vec<Replica<'_, P>>],
@@ -57,122 +62,149 @@ impl WriteBudget {
         now: Timestamp,
     ) -> Vec<(P, i32)> {
         let replicas = replica_sets.iter().map(Vec::len).sum::<usize>() as u64;
-        let per_write = unneeded.0.saturating_mul(100) / (WRITES_PER_100_REPLICAS * replicas.max(BURST));
-        // In a large cluster, the allowance of the time between two calls must not be lost.
-        let saved_up = per_write.saturating_mul(BURST.max(replicas / 25));
-        self.spent_until = self.spent_until.max(now - Millis(saved_up));
+        let millis_per_write =
+            unneeded.0.saturating_mul(100) / (WRITES_PER_100_REPLICAS * replicas.max(BURST));
+        // The burst grows with the cluster, so that the allowance that accrues between two calls is not lost.
+        let burst_millis = millis_per_write.saturating_mul(BURST.max(replicas / 25));
+        self.spent_until = self.spent_until.max(now - Millis(burst_millis));
 
+        // Start with the ReplicaSets that would soonest delete a wrong pod, and among them with the largest.
         let mut updates: Vec<_> = replica_sets.iter().map(|set| (corrections(set, order), set)).collect();
-        updates
-            .sort_by_key(|(corrections, set)| (corrections.first().map(|one| one.turn), Reverse(set.len())));
+        updates.sort_by_key(|(corrections, set)| {
+            (corrections.first().map(|correction| correction.deletions_until_wrong), Reverse(set.len()))
+        });
 
         let mut writes = Vec::new();
         for (corrections, set) in updates {
             if self.spent_until > now {
                 break;
             }
-            self.spent_until = self.spent_until + Millis(per_write.saturating_mul(corrections.len() as u64));
-            writes.extend(corrections.iter().map(|one| (set[one.replica].pod.clone(), one.cost)));
+            self.spent_until =
+                self.spent_until + Millis(millis_per_write.saturating_mul(corrections.len() as u64));
+            for correction in &corrections {
+                writes.push((set[correction.replica].pod.clone(), correction.cost));
+            }
         }
         writes
     }
 }
 
+/// A deletion cost that has to change.
 struct Correction {
-    /// After so many deletions, the present cost would make the controller choose wrongly.
-    turn: usize,
+    /// After this many deletions, the current cost would make the controller delete the wrong pod.
+    deletions_until_wrong: usize,
+    /// The index of the pod in its ReplicaSet.
     replica: usize,
+    /// The new cost.
     cost: i32,
 }
 
-/// The costs that must change, the most urgent first. A cost that is in the right order stays as it is.
+/// The costs of one ReplicaSet that must change, the most urgent first. Costs that are already in the right order stay.
 fn corrections<P>(set: &[Replica<'_, P>], order: &NodeOrder) -> Vec<Correction> {
-    let victims = victims(set, order);
-    let present = |replica: usize| set[replica].cost.unwrap_or(0);
+    let victims = choose_victims(set, order);
+    let current_cost = |replica: usize| set[replica].cost.unwrap_or(0);
     let lowest =
-        victims.iter().map(|&replica| present(replica)).filter(|cost| USUAL_COSTS.contains(cost)).min();
+        victims.iter().map(|&replica| current_cost(replica)).filter(|cost| USUAL_COSTS.contains(cost)).min();
 
+    // Give the victims ascending costs. A victim keeps its cost if that is slightly above the previous victim's.
     let mut corrections = Vec::new();
     let mut costs = Vec::new();
     let mut previous = lowest.unwrap_or(FIRST_COST) - VICTIMS as i32;
-    for (turn, &replica) in victims.iter().enumerate() {
-        let is_in_order = (previous + 1..=previous + 2 * VICTIMS as i32).contains(&present(replica));
-        previous = if is_in_order { present(replica) } else { previous + 1 };
+    for (position, &replica) in victims.iter().enumerate() {
+        let is_in_order = (previous + 1..=previous + 2 * VICTIMS as i32).contains(&current_cost(replica));
+        previous = if is_in_order { current_cost(replica) } else { previous + 1 };
         costs.push(previous);
         if !is_in_order {
-            corrections.push(Correction { turn, replica, cost: previous });
+            corrections.push(Correction { deletions_until_wrong: position, replica, cost: previous });
         }
     }
 
-    for replica in (0..set.len()).filter(|replica| present(*replica) != 0 && !victims.contains(replica)) {
-        let turn = costs.partition_point(|&cost| cost < present(replica));
-        corrections.push(Correction { turn, replica, cost: 0 });
+    // Remove the costs of replicas that are no longer victims.
+    for replica in 0..set.len() {
+        if current_cost(replica) != 0 && !victims.contains(&replica) {
+            let deletions_until_wrong = costs.partition_point(|&cost| cost < current_cost(replica));
+            corrections.push(Correction { deletions_until_wrong, replica, cost: 0 });
+        }
     }
-    corrections.sort_by_key(|one| one.turn);
+    corrections.sort_by_key(|correction| correction.deletions_until_wrong);
     corrections
 }
 
-/// The replicas that should be deleted next, in order.
-fn victims<P>(set: &[Replica<'_, P>], order: &NodeOrder) -> Vec<usize> {
-    // Lower costs on its other replicas would overrule the cost that somebody else has set.
+/// The indices of the replicas that should be deleted next, in order.
+fn choose_victims<P>(set: &[Replica<'_, P>], order: &NodeOrder) -> Vec<usize> {
+    // If somebody else has set a cost on one replica, lower costs on the others would override that choice.
     if set.iter().any(|replica| replica.cost.is_none())
         || set.iter().all(|replica| !order.contains_key(replica.node))
     {
         return Vec::new();
     }
 
-    let domain = |key| Groups::by(set.iter().map(|replica| replica.node_labels.get(key)));
-    let mut domains: Vec<Groups> = topologies(set[0].spec).into_iter().map(domain).collect();
-    let mut nodes = Groups::by(set.iter().map(|replica| replica.node));
-    let places: Vec<_> = set.iter().map(|replica| order.get(replica.node).unwrap_or(&usize::MAX)).collect();
+    let group_by_label =
+        |key| ReplicaGroups::from_keys(set.iter().map(|replica| replica.node_labels.get(key)));
+    let mut topologies: Vec<ReplicaGroups> =
+        topology_keys(set[0].spec).into_iter().map(group_by_label).collect();
+    let mut nodes = ReplicaGroups::from_keys(set.iter().map(|replica| replica.node));
+    let node_ranks: Vec<_> =
+        set.iter().map(|replica| order.get(replica.node).unwrap_or(&usize::MAX)).collect();
 
     let mut victims = Vec::new();
-    for left in (2..=set.len()).rev().take(VICTIMS) {
-        // The fullest domain comes first, then a node with half of the replicas, and then the order of the nodes.
-        let rank = |&at: &usize| {
-            let neighbours: usize = domains.iter().map(|domain| domain.size_around(at)).sum();
-            let is_crowded = nodes.size_around(at) > 1 && 2 * nodes.size_around(at) >= left;
-            (Reverse(neighbours), !is_crowded, places[at], set[at].cost)
+    for remaining in (2..=set.len()).rev().take(VICTIMS) {
+        // Keeping the replicas spread out comes before emptying nodes. So prefer the fullest topology domain, then a
+        // node with at least half of the replicas, and only then follow the order of the nodes.
+        let rank = |&replica: &usize| {
+            let neighbours: usize = topologies.iter().map(|domains| domains.group_size(replica)).sum();
+            let is_crowded = nodes.group_size(replica) > 1 && 2 * nodes.group_size(replica) >= remaining;
+            (Reverse(neighbours), !is_crowded, node_ranks[replica], set[replica].cost)
         };
-        let Some(victim) = (0..set.len()).filter(|at| !victims.contains(at)).min_by_key(rank) else { break };
+        let candidates = (0..set.len()).filter(|replica| !victims.contains(replica));
+        let Some(victim) = candidates.min_by_key(rank) else { break };
 
-        domains.iter_mut().chain([&mut nodes]).for_each(|groups| groups.remove(victim));
+        for domains in &mut topologies {
+            domains.remove(victim);
+        }
+        nodes.remove(victim);
         victims.push(victim);
     }
     victims
 }
 
 /// Counts the replicas that share a node or a topology domain.
-struct Groups {
-    /// For each replica, the first one of its group.
-    firsts: Vec<usize>,
-    /// By the first replica of each group.
+struct ReplicaGroups {
+    /// The group of each replica. A group is identified by the index of its first replica.
+    group_of: Vec<usize>,
+    /// The number of replicas in each group.
     sizes: Vec<usize>,
 }
 
-impl Groups {
-    fn by<K: Ord>(keys: impl Iterator<Item = K>) -> Self {
-        let mut seen = BTreeMap::new();
-        let firsts: Vec<usize> = keys.enumerate().map(|(at, key)| *seen.entry(key).or_insert(at)).collect();
-
-        let mut sizes = alloc::vec![0; firsts.len()];
-        firsts.iter().for_each(|&first| sizes[first] += 1);
-        Self { firsts, sizes }
+impl ReplicaGroups {
+    /// Groups replicas with equal keys. `keys` yields one key for each replica.
+    fn from_keys<K: Ord>(keys: impl ExactSizeIterator<Item = K>) -> Self {
+        let mut group_by_key = BTreeMap::new();
+        let mut group_of = Vec::with_capacity(keys.len());
+        let mut sizes = alloc::vec![0; keys.len()];
+        for (replica, key) in keys.enumerate() {
+            let group = *group_by_key.entry(key).or_insert(replica);
+            group_of.push(group);
+            sizes[group] += 1;
+        }
+        Self { group_of, sizes }
     }
 
-    fn size_around(&self, replica: usize) -> usize {
-        self.sizes[self.firsts[replica]]
+    /// The number of replicas in the group of `replica`.
+    fn group_size(&self, replica: usize) -> usize {
+        self.sizes[self.group_of[replica]]
     }
 
     fn remove(&mut self, replica: usize) {
-        self.sizes[self.firsts[replica]] -= 1;
+        self.sizes[self.group_of[replica]] -= 1;
     }
 }
 
-/// The labels of nodes over which the replicas ask to be spread.
-fn topologies(spec: &PodSpec) -> BTreeSet<&str> {
-    let spreads = spec.spread.iter().chain(&spec.soft_spread).map(|rule| &*rule.topology);
-    spreads.chain(spec.avoids.iter().chain(&spec.soft_anti_affinity).map(|term| &*term.topology)).collect()
+/// The topology keys over which the replicas should be spread, by topology spread constraints or anti-affinity.
+fn topology_keys(spec: &PodSpec) -> BTreeSet<&str> {
+    let spread_keys = spec.spread.iter().chain(&spec.soft_spread).map(|constraint| &*constraint.topology);
+    let anti_affinity_keys = spec.avoids.iter().chain(&spec.soft_anti_affinity).map(|term| &*term.topology);
+    spread_keys.chain(anti_affinity_keys).collect()
 }
 
 #[cfg(test)]

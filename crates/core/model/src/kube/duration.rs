@@ -1,14 +1,14 @@
-//! Durations as Go writes them, such as `600s`, `1h30m` or `1.5h`. Kubernetes and its autoscalers use that format.
+//! Parses durations in Go's format, such as `600s`, `1h30m` or `1.5h`, which Kubernetes and its autoscalers use.
 
 use super::quantity::{self, NANO};
 use crate::time::Millis;
 
-/// Reads a duration, and rounds it down to milliseconds. `None` if it is invalid, negative or too long.
+/// Parses a duration and rounds it down to milliseconds. Returns `None` if it is invalid, negative or too long.
 pub fn millis(text: &str) -> Option<Millis> {
     u64::try_from(nanos(text)? / 1_000_000).ok().map(Millis)
 }
 
-/// Reads a duration in nanoseconds. `None` if it is invalid or negative.
+/// Parses a duration into nanoseconds. Returns `None` if it is invalid or negative.
 pub fn nanos(text: &str) -> Option<u128> {
     if text == "0" {
         return Some(0);

@@ -1,6 +1,8 @@
-//! What `ostler handover` asks the Ostler that scales a cluster before it evicts pods, and the answer.
+//! The request that `ostler handover` sends to the running Ostler before it evicts pods from Karpenter's nodes, and the
+//! response.
 //!
-//! Both are annotations of a node, in JSON. So an answer also proves that an Ostler leads in this very cluster, wherever it runs.
+//! Both are JSON in node annotations. A response therefore also proves that an Ostler is the leader for this cluster,
+//! wherever that Ostler runs.
 
 use crate::id::NodeId;
 use crate::{OfferingId, WorkloadId};
@@ -8,82 +10,86 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use serde::{Deserialize, Serialize};
 
-/// The annotation with a [`HandoverQuestion`].
+/// The node annotation that holds a [`HandoverRequest`].
 pub const HANDOVER_QUESTION: &str = "ostler.dev/handover-question";
-/// The annotation with a [`HandoverAnswer`].
+/// The node annotation that holds a [`HandoverResponse`].
 pub const HANDOVER_ANSWER: &str = "ostler.dev/handover-answer";
 
-/// Would the pods of some nodes get a place that is not on one of Karpenter's nodes?
+/// A request to check that the pods of some nodes could be scheduled without using any of Karpenter's nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct HandoverQuestion {
-    /// Tells its answer from earlier ones.
+    /// Distinguishes the response to this request from earlier responses.
     pub id: String,
-    /// The nodes that would be emptied together.
+    /// The nodes that would be drained together.
     pub nodes: BTreeSet<NodeId>,
-    /// Ostler launches the nodes that these pods need, and answers once they are ready.
+    /// Whether Ostler should launch the nodes that the pods need, and respond once those are ready.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub launches_first: bool,
-    /// Asks for a [`Preview`] as well.
+    /// If set, the response also includes a [`TakeoverPreview`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub takeover: Option<Takeover>,
 }
 
-/// The nodes that are to become Ostler's as they are.
+/// Selects the Karpenter nodes that Ostler would adopt in place, without draining them.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Takeover {
+    /// The names of the Karpenter NodePools.
     pub node_pools: BTreeSet<String>,
-    /// An annotation has room only for some nodes. The answer begins after this one.
+    /// A pagination cursor, because an annotation's size is limited. The preview begins after this node.
     pub after: Option<NodeId>,
 }
 
-/// What a [`Takeover`] would lead to.
+/// One page of the predicted results of a [`Takeover`].
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Preview {
-    /// Ostler's own nodes are among them.
+    /// The outcome for each node, including the nodes that Ostler already manages.
     pub nodes: BTreeMap<NodeId, Prospect>,
+    /// Whether another page follows.
     pub has_more: bool,
 }
 
-/// What would become of one node.
+/// The predicted result of a takeover for one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Prospect {
+    /// Ostler would manage the node.
     Managed {
-        /// `None` if it is Ostler's already.
+        /// `None` if Ostler already manages the node.
         adoption: Option<Adoption>,
-        /// Why Ostler would remove or replace it.
+        /// Why Ostler would then remove or replace the node. `None` if the node would stay.
         removal: Option<String>,
     },
-    /// Why Ostler cannot adopt it.
+    /// Ostler cannot adopt the node, for this reason.
     Refused(String),
 }
 
-/// What the tags of an adopted machine must say.
+/// The tag values that a machine needs for Ostler to adopt it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Adoption {
+    /// Identifies where the offering's provider looks for its machines.
     pub site: String,
     pub workload: WorkloadId,
     pub offering: OfferingId,
 }
 
-/// The answer to a [`HandoverQuestion`].
+/// The response to a [`HandoverRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HandoverAnswer {
-    /// The id of the question.
+    /// The id of the request.
     pub id: String,
     pub verdict: HandoverVerdict,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preview: Option<Preview>,
 }
 
-/// Whether pods may be evicted.
+/// Whether `ostler handover` may evict the pods.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum HandoverVerdict {
-    /// Every pod would get a place.
+    /// Every pod could be scheduled.
     Placed,
-    /// Which pod would get none, and why.
+    /// A pod could not be scheduled. The message names the pod and the reason.
     Unplaced(String),
-    /// Why Ostler launches no nodes at present.
+    /// Ostler launches no nodes at present, for this reason.
     Held(String),
 }

@@ -1,4 +1,4 @@
-//! The labels that a node has without its pool declaring them.
+//! Well-known node labels, and the prediction of the labels that a new node will have beyond those its pool declares.
 
 use super::INSTANCE_TYPE;
 use crate::label::Labels;
@@ -10,62 +10,77 @@ use alloc::sync::Arc;
 pub const OS: &str = "kubernetes.io/os";
 /// The label of a node's processor architecture.
 pub const ARCH: &str = "kubernetes.io/arch";
-/// The label that names the NodePool of a node. Ostler's nodes may have it too, or have it with an empty value.
+/// The label that names a node's Karpenter NodePool. Ostler's nodes may have it too, possibly with an empty value.
 pub const NODE_POOL: &str = "karpenter.sh/nodepool";
 /// The label that names the NodePool from which a node's pool was converted. Converted budgets select by it.
 pub const CONVERTED_FROM: &str = "ostler.dev/nodepool";
 /// The label with which Ostler names the pool of a node that it creates.
 pub const OWN_POOL: &str = "ostler.dev/pool";
+/// Kubernetes' limit on the length of a label value.
 const VALUE_LENGTH_MAX: usize = 63;
 /// Google Cloud's machine series with Arm processors.
 const GOOGLE_ARM: [&str; 4] = ["t2a", "c4a", "n4a", "a4x"];
 
-/// The closest valid value of a label.
+/// Turns text into a valid label value, by replacing invalid characters with dots and truncating it.
 pub fn label_value(text: &str) -> String {
     let valid = |c: char| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '.' };
     let text: String = text.chars().map(valid).take(VALUE_LENGTH_MAX).collect();
     text.trim_matches(['-', '_', '.']).into()
 }
 
-/// The labels of a pool's next node: those that the pool declares, and those that the kubelet and the cloud set on every node.
-/// Unless the pool says otherwise, that is Linux, on the architecture of its instance type or else on amd64.
+/// Predicts the labels of an offering's next node: those that the pool declares, and those that the kubelet and the
+/// cloud set on every node. Unless the pool declares otherwise, the node runs Linux on the architecture of its instance
+/// type, or on amd64 if that is unknown.
 pub fn node_labels(offering: &Offering) -> Labels {
     let mut labels = offering.labels.clone();
-    // The labels are copied only if one is missing.
+    // `Labels` is copy-on-write, so write only the labels that are missing.
     for (key, value) in offering.node.iter().flat_map(|node| &node.provider_labels) {
         if !labels.contains_key(key) {
             labels.insert(key.clone(), value.clone());
         }
     }
-    let mut assume = |key: &str, value: &str| -> Arc<str> {
-        labels.get(key).cloned().unwrap_or_else(|| labels.entry(key.into()).or_insert(value.into()).clone())
-    };
+
     let instance_type = match offering.instance_type.as_str() {
         "" => offering.labels.get(INSTANCE_TYPE).cloned().unwrap_or_default(),
-        name => assume(INSTANCE_TYPE, name),
+        name => get_or_insert(&mut labels, INSTANCE_TYPE, name),
     };
-    let os = assume(OS, "linux");
-    let arch = assume(ARCH, architecture(&instance_type).unwrap_or("amd64"));
-    assume("beta.kubernetes.io/os", &os);
-    assume("beta.kubernetes.io/arch", &arch);
+    let os = get_or_insert(&mut labels, OS, "linux");
+    let arch = get_or_insert(&mut labels, ARCH, architecture(&instance_type).unwrap_or("amd64"));
+    get_or_insert(&mut labels, "beta.kubernetes.io/os", &os);
+    get_or_insert(&mut labels, "beta.kubernetes.io/arch", &arch);
     labels
 }
 
-/// The architecture of an instance type, if its name follows the scheme of AWS or Azure, or is an Arm series of Google Cloud.
+/// Returns the value of a label, after setting it to `default` if it is missing.
+fn get_or_insert(labels: &mut Labels, key: &str, default: &str) -> Arc<str> {
+    if let Some(value) = labels.get(key) {
+        return value.clone();
+    }
+    labels.entry(key.into()).or_insert(default.into()).clone()
+}
+
+/// Derives the architecture from the name of an instance type of AWS or Azure, or of an Arm series of Google Cloud.
+/// Returns `None` for all other names.
 pub fn architecture(instance_type: &str) -> Option<&'static str> {
-    let is_digit = |c: char| c.is_ascii_digit();
-    // Both AWS and Azure put letters for the processor after the first number: `m7g.large`, `Standard_D4ps_v5`.
-    let features =
-        |name: &'_ str| Some(name.len() - name[name.find(is_digit)?..].trim_start_matches(is_digit).len());
     let is_arm = if let Some(size) = instance_type.strip_prefix("Standard_") {
+        // Azure marks Arm with a `p`, as in `Standard_D4ps_v5`.
         let size = size.split('_').next()?;
-        size[features(size)?..].contains('p')
+        after_first_number(size)?.contains('p')
     } else if let Some((family, _)) = instance_type.split_once('.') {
-        family == "a1" || family.contains("-gb") || family[features(family)?..].starts_with('g')
+        // AWS marks Graviton with a `g`, as in `m7g.large`.
+        family == "a1" || family.contains("-gb") || after_first_number(family)?.starts_with('g')
+    } else if GOOGLE_ARM.contains(&instance_type.split('-').next()?) {
+        true
     } else {
-        instance_type.split('-').next().filter(|series| GOOGLE_ARM.contains(series)).map(|_| true)?
+        return None;
     };
     Some(if is_arm { "arm64" } else { "amd64" })
+}
+
+/// The rest of a name after its first number: `gn` for `c6gn`. `None` if the name has no digit.
+fn after_first_number(name: &str) -> Option<&str> {
+    let is_digit = |c: char| c.is_ascii_digit();
+    Some(name[name.find(is_digit)?..].trim_start_matches(is_digit))
 }
 
 #[cfg(test)]

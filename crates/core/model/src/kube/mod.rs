@@ -1,8 +1,10 @@
-//! A Kubernetes cluster, as far as it matters for placement and drains. `scaling::kubernetes` decides what fits where.
+//! The parts of a Kubernetes cluster that matter for scheduling and drains. `scaling::kubernetes` simulates the
+//! scheduler on this model.
 //!
-//! Pods that are equal to the scheduler share one [`PodSpec`], so only distinct ones cost time. Amounts are as the
-//! scheduler counts them: CPU in cores, memory in bytes, everything else in whole units; the effective request of a pod
-//! (init and sidecar containers, overhead, pod-level requests) is worked out at the border.
+//! Pods that the scheduler treats alike share one [`PodSpec`], so planning time grows with the number of distinct
+//! specs. Amounts use the scheduler's units: CPU in cores, memory in bytes, and everything else in whole units. A pod's
+//! effective request (init and sidecar containers, overhead, pod-level requests) is computed when the pod is read from
+//! the API.
 
 mod budget;
 mod cost;
@@ -55,23 +57,23 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
-/// The resource under which pods are counted; a node without it takes none (as in Kubernetes).
+/// The resource that counts pods. As in Kubernetes, a node without it accepts no pods.
 pub const PODS: &str = "pods";
-/// The label that the kubelet gives each node its own value of.
+/// The label that the kubelet sets to a unique value on each node.
 pub const HOSTNAME: &str = "kubernetes.io/hostname";
 /// The label of a node's machine type.
 pub const INSTANCE_TYPE: &str = "node.kubernetes.io/instance-type";
-/// The label that says how a node is paid for.
+/// The label of a node's capacity type, such as `spot` or `on-demand`.
 pub const CAPACITY_TYPE: &str = "karpenter.sh/capacity-type";
-/// Branch interfaces. A node offers them only in a cluster with security groups for pods.
+/// The resource for EC2 branch network interfaces. Nodes have it only in clusters with security groups for pods.
 pub const POD_ENI: &str = "vpc.amazonaws.com/pod-eni";
-/// EKS adds a request for one of these addresses to each Windows pod.
+/// The resource for IPv4 addresses. EKS adds a request for one to each Windows pod.
 pub const WINDOWS_ADDRESS: &str = "vpc.amazonaws.com/PrivateIPv4Address";
-/// Kubernetes' own name for the devices of a class as a resource begins with this.
+/// The prefix of the implicit extended resource name of a DeviceClass.
 pub const DEVICE_CLASS: &str = "deviceclass.resource.kubernetes.io/";
-/// Older versions of the device plug-in offer only whole Neuron devices.
+/// The resource for AWS Neuron cores. Older versions of the device plug-in offer only whole Neuron devices.
 pub const NEURON_CORE: &str = "aws.amazon.com/neuroncore";
-/// Elastic Fabric Adapters, which a machine has only if its launch asks for them.
+/// The resource for Elastic Fabric Adapters, which a machine has only if its launch request includes them.
 pub const EFA: &str = "vpc.amazonaws.com/efa";
 /// The label of a node's zone.
 pub const ZONE: &str = "topology.kubernetes.io/zone";
@@ -79,32 +81,32 @@ pub const ZONE: &str = "topology.kubernetes.io/zone";
 /// The taint of a node that Ostler drains, with the effect `NoSchedule`. Its value is the cause.
 pub const DRAIN_TAINT: &str = "ostler.dev/drain";
 
-/// The taints of closed nodes, with the effect `PreferNoSchedule`. The scheduler prefers the node that has fewer of them.
+/// The `PreferNoSchedule` taints that steer new pods away from a node that Ostler intends to remove (a closed node).
+/// There are several, because the scheduler prefers the node with fewer of them.
 pub const CLOSED_TAINTS: [&str; 3] = ["ostler.dev/closed", "ostler.dev/closed-2", "ostler.dev/closed-3"];
 
-/// The key of the taint that a cordon sets. Database operators move their primary away from a node that has it, and with the
-/// effect `PreferNoSchedule` it makes no pod wait.
+/// The key of the taint that a cordon sets. Database operators move their primary off a node that has this taint. With
+/// the effect `PreferNoSchedule`, the taint keeps no pod pending.
 pub const CORDON_TAINT: &str = "node.kubernetes.io/unschedulable";
 
-/// The resources that stand for DeviceClasses, each with the class's `extendedResourceName`.
+/// Maps the resource name of each DeviceClass to the class's `extendedResourceName`.
 pub type DeviceClasses = BTreeMap<Arc<str>, Arc<str>>;
 
-/// One cluster at one moment.
+/// A snapshot of a Kubernetes cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Cluster {
     /// All nodes, ready or not.
     pub nodes: Vec<KubeNode>,
-    /// The distinct specs. Pods refer to them by their place in this list.
+    /// The distinct pod specs, indexed by [`SpecIx`].
     pub specs: Vec<PodSpec>,
-    /// Pods that have not ended.
+    /// All pods that have not succeeded or failed.
     pub pods: Vec<Pod>,
-    /// Labels of namespaces.
+    /// The labels of each namespace.
     pub namespaces: BTreeMap<Arc<str>, Labels>,
-    /// DaemonSets.
+    #[serde(rename = "daemons")]
     pub daemons: Vec<Daemon>,
-    /// PodDisruptionBudgets.
     pub budgets: Vec<Budget>,
-    /// CapacityBuffers: room to keep free.
+    /// CapacityBuffers, which request spare capacity.
     pub headroom: Vec<Headroom>,
     /// ProvisioningRequests, in the order in which they are served.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -112,27 +114,28 @@ pub struct Cluster {
     /// The PodGroups that could be read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<PodGroup>,
-    /// The nodes that have one of [`RepairPolicy::conditions`], and the first of those.
+    /// For each node that has one of [`RepairPolicy::conditions`], the first such condition.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub conditions: BTreeMap<NodeId, Arc<str>>,
-    /// The open questions of `ostler handover`, by the node that each is written on.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    /// The pending requests of `ostler handover`, by the node whose annotation holds each.
+    #[serde(rename = "questions", default, skip_serializing_if = "BTreeMap::is_empty")]
     pub questions: BTreeMap<NodeId, HandoverQuestion>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub device_classes: DeviceClasses,
-    /// The devices that each node has beyond its allocatable. They are in use in a way that no pod's requests show.
+    /// Devices that were subtracted from each node's allocatable, because they are in use without any pod requesting
+    /// them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub withheld_devices: BTreeMap<NodeId, crate::Resources>,
 }
 
 impl Cluster {
-    /// The spec at this position. A damaged recording can name one that does not exist.
+    /// Looks up a pod spec. Returns `None` for an invalid index, which a damaged recording can contain.
     #[inline]
     pub fn spec(&self, spec: SpecIx) -> Option<&PodSpec> {
         self.specs.get(spec.index())
     }
 
-    /// Why the pod may not be evicted from a node that is removed for this motive, PodDisruptionBudgets aside.
+    /// Returns why the pod may not be evicted in a drain with this motive. PodDisruptionBudgets are not checked here.
     #[inline]
     pub fn eviction_blocker(
         &self,
@@ -152,7 +155,7 @@ impl Cluster {
         node.allocatable.get(resource) + withheld.unwrap_or_default()
     }
 
-    /// The time of the latest thing that happened in it.
+    /// The latest time at which a node or a pod was created, or a node's readiness changed.
     pub fn latest(&self) -> Timestamp {
         let nodes = self.nodes.iter().map(|node| node.created_at.max(node.ready_since));
         nodes.chain(self.pods.iter().map(|pod| pod.created_at)).max().unwrap_or_default()
@@ -160,23 +163,36 @@ impl Cluster {
 
     /// The number of nodes that are not ready, without those that are still booting.
     pub fn lost_nodes(&self) -> usize {
-        let unready = || self.nodes.iter().filter(|node| !node.ready);
-        let lost = unready().filter(|node| node.is_lost()).count();
-        let mut young: BTreeSet<&NodeId> =
-            unready().filter(|node| !node.is_lost()).map(|node| &node.id).collect();
-        if young.is_empty() {
+        let mut lost = 0;
+        let mut maybe_booting: BTreeSet<&NodeId> = BTreeSet::new();
+        for node in self.nodes.iter().filter(|node| !node.ready) {
+            if node.is_lost() {
+                lost += 1;
+            } else {
+                maybe_booting.insert(&node.id);
+            }
+        }
+        if maybe_booting.is_empty() {
             return lost;
         }
 
-        // However young a node is, it is not booting any more if it has been given pods.
-        let hosts = self.pods.iter().filter(|pod| pod.is_movable()).filter_map(|pod| pod.node.as_ref());
-        lost + hosts.filter(|node| young.remove(node)).count()
+        // A node with ordinary pods has finished booting, however new it is.
+        for pod in self.pods.iter().filter(|pod| pod.is_movable()) {
+            if let Some(node) = &pod.node
+                && maybe_booting.remove(node)
+            {
+                lost += 1;
+            }
+        }
+        lost
     }
 
-    /// Takes all times for earlier by `span`, because the cluster's clock is ahead of ours.
+    /// Subtracts `span` from the timestamps of nodes and pods, to correct for a cluster clock that is ahead of
+    /// Ostler's.
     pub fn set_back(&mut self, span: Millis) {
         for node in &mut self.nodes {
-            (node.created_at, node.ready_since) = (node.created_at - span, node.ready_since - span);
+            node.created_at = node.created_at - span;
+            node.ready_since = node.ready_since - span;
         }
         for pod in &mut self.pods {
             pod.created_at = pod.created_at - span;
@@ -185,12 +201,12 @@ impl Cluster {
     }
 }
 
-/// A DaemonSet: one such pod on each node whose labels and taints allow it.
+/// The pod template of a DaemonSet. One such pod runs on each node whose labels and taints allow it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Daemon {
-    /// Namespace and name, for people.
+    /// The namespace and name, for display.
     pub name: Arc<str>,
-    /// Its pods, by place in [`Cluster::specs`]; with the tolerations that the DaemonSet controller adds.
+    /// The spec of the pods, including the tolerations that the DaemonSet controller adds.
     pub spec: SpecIx,
 }
 
@@ -199,38 +215,38 @@ pub struct Daemon {
 pub struct PodGroup {
     pub namespace: Arc<str>,
     pub name: Arc<str>,
-    /// The scheduler places none of its pods unless this many have a place. It is 1 for a group that is not a gang.
+    /// The scheduler binds none of the group's pods unless this many can be placed. It is 1 for a group that is not a
+    /// gang.
     pub min_count: u32,
 }
 
-/// A PodDisruptionBudget, as its status says.
+/// A PodDisruptionBudget, with the numbers from its status.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Budget {
     pub namespace: Arc<str>,
     pub name: Arc<str>,
-    /// Pods that it covers; `None` covers none.
+    /// Selects the pods that the budget covers. `None` selects no pods.
     pub selector: Option<LabelSelector>,
     /// How many pods may be evicted at the moment.
     pub allowed: u32,
-    /// Its `unhealthyPodEvictionPolicy` is `AlwaysAllow`.
+    /// Whether `unhealthyPodEvictionPolicy` is `AlwaysAllow`.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub always_allows_unhealthy: bool,
 }
 
 impl Budget {
-    /// Does it cover pods of this spec?
+    /// Whether the budget applies to pods with this spec.
     pub fn covers(&self, spec: &PodSpec) -> bool {
         self.namespace == spec.namespace
             && self.selector.as_ref().is_some_and(|selector| selector.matches(&spec.labels))
     }
 }
 
-/// `count` places for pods of this kind are to be kept free.
+/// A CapacityBuffer: capacity for `count` pods with this spec is kept free.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Headroom {
-    /// Namespace and name, for people.
+    /// The namespace and name, for display.
     pub name: Arc<str>,
-    /// What would have room, by place in [`Cluster::specs`].
     pub spec: SpecIx,
     pub count: u32,
 }

@@ -1,53 +1,58 @@
-//! Pods that move without being noticed: Ray workers, which leave when they are asked, and lone replicas, whose successor starts first.
+//! Pods that can be moved without downtime: Ray workers, which leave their node on request, and the pods of
+//! single-replica Deployments, whose replacement is started first (a surge).
 //!
-//! The autoscaler of the workers and that of the nodes may be two processes, so they talk through the annotations below.
+//! The autoscaler of the Ray workers and the autoscaler of the Kubernetes nodes may be separate processes, so they
+//! communicate through the pod annotations that are defined here (ADR 21).
 
 use serde::{Deserialize, Serialize};
 
-/// From the workers' autoscaler: [`BUSY`] or [`IDLE`]. It also says that the pod leaves when it is asked.
+/// Set by the worker autoscaler to [`BUSY`] or [`IDLE`]. Its presence also means that the pod honours [`LEAVE`].
 pub const WORKER: &str = "ostler.dev/worker";
-/// The worker may have tasks, actors or objects.
+/// The value of [`WORKER`] for a worker that may have tasks, actors or objects.
 pub const BUSY: &str = "busy";
-/// It has had none for a while.
+/// The value of [`WORKER`] for a worker that has had no tasks, actors or objects for a while.
 pub const IDLE: &str = "idle";
-/// From the workers' autoscaler: `true` while a busy worker has actors or bundles of a placement group.
+/// Set by the worker autoscaler to `true` while a busy worker has actors or placement group bundles.
 pub const STATEFUL: &str = "ostler.dev/stateful";
-/// The annotations and values that keep Karpenter and Cluster Autoscaler away from a pod's node.
+/// The annotations, with their values, that stop Karpenter and Cluster Autoscaler from removing a pod's node.
 pub const MARKS: [(&str, &str); 2] =
     [("karpenter.sh/do-not-disrupt", "true"), ("cluster-autoscaler.kubernetes.io/safe-to-evict", "false")];
-/// From the workers' autoscaler: which of the [`MARKS`] it has set, divided by commas. All others are the user's.
+/// Set by the worker autoscaler to the comma-separated keys of the [`DO_NOT_DISRUPT_ANNOTATIONS`] that it has added.
+/// Any others were set by the user.
 pub const OWN_MARKS: &str = "ostler.dev/marks";
-/// From the nodes' autoscaler: why the worker is asked to leave its node.
+/// Set by the node autoscaler to request that the worker leave its node. The value is the reason.
 pub const LEAVE: &str = "ostler.dev/leave";
-/// From the nodes' autoscaler: when the node's machine is taken away (RFC 3339).
+/// Set by the node autoscaler to the time at which the node's machine will be reclaimed (RFC 3339).
 pub const LEAVE_BY: &str = "ostler.dev/leave-by";
-/// From the nodes' autoscaler: why it launches no node for this pending worker.
+/// Set by the node autoscaler on a pending worker, to the reason why no node is launched for it.
 pub const NO_NODE: &str = "ostler.dev/no-node";
-/// From the nodes' autoscaler: which node it launches for this pending worker.
+/// Set by the node autoscaler on a pending worker, to the node that is being launched for it.
 pub const NODE_COMING: &str = "ostler.dev/node-coming";
 
-/// Has the workers' autoscaler set this annotation? A user who changes its value makes it their own.
-pub fn is_own_mark(own_marks: &str, key: &str, value: &str) -> bool {
-    MARKS.contains(&(key, value)) && own_marks.split(',').any(|own| own == key)
+/// Whether the worker autoscaler set this annotation. `managed_keys` is the value of [`MANAGED_ANNOTATIONS`]. An
+/// annotation whose value the user has changed counts as the user's.
+pub fn is_own_mark(managed_keys: &str, key: &str, value: &str) -> bool {
+    MARKS.contains(&(key, value)) && managed_keys.split(',').any(|managed| managed == key)
 }
 
 /// A Ray worker that has the annotation [`WORKER`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Worker {
     pub is_busy: bool,
-    /// It has been asked to leave, so it takes no new work, and its autoscaler replaces it.
+    /// Whether the worker was requested to leave. It then accepts no new work, and the worker autoscaler replaces it.
+    #[serde(rename = "is_leaving")]
     pub is_leaving: bool,
-    /// It has the annotation [`STATEFUL`].
+    /// Whether the pod has the annotation [`STATEFUL`].
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub is_stateful: bool,
 }
 
-/// Whether the successor of a Deployment's only pod can be started while that pod runs.
+/// Whether the replacement of a Deployment's only pod can be started while that pod is still running.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Surge {
     Possible,
     Impossible,
-    /// It has been started.
+    /// The replacement has already been requested.
     Begun,
 }

@@ -1,4 +1,4 @@
-//! Nodes, and what a node of a pool will be like.
+//! Kubernetes nodes and their taints, and the template for nodes that have not been launched yet.
 
 use crate::id::NodeId;
 use crate::label::Labels;
@@ -10,44 +10,43 @@ use alloc::vec::Vec;
 use core::fmt;
 use serde::{Deserialize, Serialize};
 
-/// The clocks of a kubelet and of the API server may differ by this much.
-const STILL_BOOTING: Millis = Millis::secs(60);
+/// A change of readiness within this time after a node's creation counts as part of its boot. The margin allows for
+/// clock skew between the kubelet and the API server.
+const BOOT_CLOCK_SKEW: Millis = Millis::secs(60);
 
-/// A node as the scheduler sees it.
+/// A node as kube-scheduler sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KubeNode {
-    /// Its name.
+    /// The name of the node.
     pub id: NodeId,
     pub labels: Labels,
-    /// Its taints, without Ostler's own.
+    /// The node's taints, except those that Ostler has set.
     pub taints: Vec<Taint>,
-    /// It is cordoned (`spec.unschedulable`).
+    /// Whether the node is cordoned (`spec.unschedulable`).
     pub unschedulable: bool,
-    /// What pods may use, including [`super::PODS`]; empty if the node does not report it.
+    /// The resources available to pods, including [`super::PODS`]. Empty if the node reports none.
     pub allocatable: Resources,
-    /// How many volumes can be attached, by driver. Absent drivers have no known limit.
+    /// How many volumes each driver can attach. Drivers that are not listed have no known limit.
     pub attach_limits: BTreeMap<Arc<str>, u32>,
-    /// Its declared features (`status.declaredFeatures`).
+    /// `status.declaredFeatures`.
     pub features: BTreeSet<Arc<str>>,
-    /// Does its kubelet report it as ready? It may still have startup taints.
+    /// Whether the `Ready` condition is true. A ready node may still have startup taints.
     pub ready: bool,
-    /// When it became or ceased to be ready.
+    /// When the `Ready` condition last changed, in either direction.
     pub ready_since: Timestamp,
-    /// When it was made.
     pub created_at: Timestamp,
-    /// Tainted by us for a drain.
+    /// Whether the node has Ostler's drain taint.
     pub draining: bool,
-    /// Why Ostler must not remove it: an annotation, the taint of another autoscaler, or a pod that cannot be read.
+    /// Why Ostler must not remove the node: an annotation, another autoscaler's taint, or a pod that cannot be parsed.
     pub held: Option<Arc<str>>,
 }
 
-/// Keeps pods away that do not tolerate it.
+/// A node taint, which repels pods that do not tolerate it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Taint {
     pub key: Arc<str>,
-    /// Value, empty if none.
+    /// Empty if the taint has no value.
     pub value: Arc<str>,
-    /// What it does.
     pub effect: TaintEffect,
 }
 
@@ -57,7 +56,7 @@ pub struct Taint {
 pub enum TaintEffect {
     /// Keeps new pods away.
     NoSchedule,
-    /// The scheduler avoids the node if possible. This filters nothing.
+    /// The scheduler avoids the node if possible, but does not exclude it.
     PreferNoSchedule,
     /// Keeps new pods away and evicts existing ones.
     NoExecute,
@@ -73,7 +72,7 @@ impl TaintEffect {
         }
     }
 
-    /// The effect with this name in the Kubernetes API.
+    /// Parses the effect's name in the Kubernetes API.
     pub fn parse(name: &str) -> Option<Self> {
         [Self::NoSchedule, Self::PreferNoSchedule, Self::NoExecute]
             .into_iter()
@@ -90,28 +89,30 @@ pub struct NodeTemplate {
     pub startup_taints: Vec<Taint>,
     /// Volumes that can be attached, by the driver's name.
     pub attach_limits: BTreeMap<Arc<str>, u32>,
-    /// What makes a node cost more or less than its price.
+    /// The terms that affect a node's cost besides its price.
     pub terms: super::Terms,
     /// Labels that the provider adds to those of the offering.
     pub provider_labels: Labels,
 }
 
 impl KubeNode {
-    /// Was it ready once, and is no longer? A node that is still booting has not changed since it was created.
+    /// Whether the node was ready once and no longer is. The readiness of a booting node has not changed since its
+    /// creation.
     pub fn is_lost(&self) -> bool {
-        !self.ready && self.ready_since.since(self.created_at) >= STILL_BOOTING
+        !self.ready && self.ready_since.since(self.created_at) >= BOOT_CLOCK_SKEW
     }
 }
 
 impl Taint {
-    /// Kubernetes sets such taints for a node's conditions, and removes them a few seconds after the condition has ended.
+    /// Whether the taint reflects a node condition. Kubernetes removes such taints a few seconds after the condition
+    /// ends.
     pub fn is_of_a_condition(&self) -> bool {
         self.key.starts_with("node.kubernetes.io/")
     }
 }
 
 impl fmt::Display for Taint {
-    /// `dedicated=special:NoSchedule`, as kubectl writes it. Launch hashes contain this text, so it must not change.
+    /// Formats like kubectl: `dedicated=special:NoSchedule`. Launch hashes contain this text, so it must not change.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.key)?;
         if !self.value.is_empty() {

@@ -1,4 +1,4 @@
-//! Pods: what they request, where they run, and whether they may be moved.
+//! Kubernetes pods: their scheduling constraints, their nodes, and the facts that decide whether they may be evicted.
 
 use super::moves::{Surge, Worker};
 use super::selector::{LabelSelector, NodeSelector, NodeSelectorTerm};
@@ -14,58 +14,58 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use serde::{Deserialize, Serialize};
 
-/// Everything that the filters of kube-scheduler consider. Equal pods share one.
+/// The scheduling constraints of a pod. Pods with identical constraints share one spec.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct PodSpec {
     pub namespace: Arc<str>,
-    /// Its labels, which affinity, topology spread and disruption budgets select.
+    /// The pod's labels, which affinity terms, topology spread constraints and PodDisruptionBudgets select.
     pub labels: Labels,
-    /// The effective request, including one of [`super::PODS`].
+    /// The effective resource requests, including one unit of [`super::PODS`].
     pub requests: Resources,
     /// Labels that the node must have (`spec.nodeSelector`).
     pub node_selector: Labels,
     /// Required node affinity.
     pub node_affinity: Option<NodeSelector>,
-    /// Taints that it tolerates.
     pub tolerations: Vec<Toleration>,
-    /// Host ports that it uses.
     pub ports: Vec<HostPort>,
     /// Required pod affinity.
     pub affinity: Vec<AffinityTerm>,
     /// Required pod anti-affinity. It applies in both directions.
     pub anti_affinity: Vec<AffinityTerm>,
-    /// Anti-affinity that applies only while this pod is placed: such pods may join it later. Some schedulers treat
-    /// terms of `anti_affinity` like this.
-    #[serde(default)]
+    /// Anti-affinity that is checked only when this pod is scheduled, so matching pods may join it later. Some
+    /// schedulers treat required anti-affinity this way.
+    #[serde(rename = "avoids", default)]
     pub avoids: Vec<AffinityTerm>,
     /// Topology spread constraints with `DoNotSchedule`.
     pub spread: Vec<Spread>,
-    /// Those with `ScheduleAnyway`, which filter nothing.
+    /// Topology spread constraints with `ScheduleAnyway`, which exclude no node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub soft_spread: Vec<Spread>,
     /// Preferred node affinity.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub preferences: Vec<Preference>,
-    /// The heaviest term of its preferred pod affinity.
+    /// The preferred pod affinity term with the highest weight.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub soft_affinity: Option<AffinityTerm>,
-    /// Preferred pod anti-affinity, the heaviest term first.
+    /// Preferred pod anti-affinity, in order of descending weight.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub soft_anti_affinity: Vec<AffinityTerm>,
-    /// Its volumes, as far as they restrict where it can run.
+    /// The volumes that restrict where the pod can run.
     pub volumes: Vec<VolumeNeed>,
     /// Features that the node must declare.
     pub features: BTreeSet<Arc<str>>,
-    /// Its priority. Pods with a higher one may preempt those with a lower one.
+    /// A pod may preempt pods with a lower priority.
     pub priority: i32,
-    /// It preempts no other pods (`preemptionPolicy: Never`).
+    /// Whether `preemptionPolicy` is `Never`.
     pub never_preempts: bool,
-    /// Its scheduler (`spec.schedulerName`).
+    /// `spec.schedulerName`.
     pub scheduler: Arc<str>,
-    /// The PodGroup with whose other pods it is scheduled (`spec.schedulingGroup`).
+    /// The PodGroup that the pod is scheduled with (`spec.schedulingGroup`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<Arc<str>>,
-    /// Why Ostler cannot tell where it fits, for example because of a shared device. This is reported, never guessed.
+    /// Why Ostler cannot simulate the scheduling of this pod, for example because it uses a shared device. Ostler
+    /// reports such pods instead of guessing.
+    #[serde(rename = "unjudged")]
     pub unjudged: Option<Arc<str>>,
 }
 
@@ -78,16 +78,16 @@ pub struct Preference {
     pub nodes: NodeSelectorTerm,
 }
 
-/// Taints that a pod tolerates.
+/// A pod's toleration of taints.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Toleration {
-    /// Key; `None` is every key (then without a value).
+    /// `None` matches every key, and `value` is then `None` too.
     pub key: Option<Arc<str>>,
-    /// The taint's value must be this; `None` is any (`Exists`).
+    /// `None` matches every value (the operator `Exists`).
     pub value: Option<Arc<str>>,
-    /// Effect; `None` is every effect.
+    /// `None` matches every effect.
     pub effect: Option<super::TaintEffect>,
-    /// The taint's value must be a whole number `Greater` or `Less` than `value` (operators `Gt` and `Lt`).
+    /// Set for the operators `Gt` and `Lt`, which compare the taint's value with `value` as integers.
     pub compare: Option<Compare>,
 }
 
@@ -95,19 +95,19 @@ pub struct Toleration {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Compare {
-    /// The taint's value is above.
+    /// The taint's value must be greater than the toleration's.
     Greater,
-    /// The taint's value is below.
+    /// The taint's value must be less than the toleration's.
     Less,
 }
 
-/// A port of the host.
+/// A `hostPort` of a container.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct HostPort {
-    /// The address; `0.0.0.0` or empty is all of them.
+    /// The `hostIP`. `0.0.0.0` or an empty string means all addresses.
     pub address: Arc<str>,
     pub protocol: Protocol,
-    /// Port, above zero.
+    /// The port number, which is never zero.
     pub port: u16,
 }
 
@@ -115,11 +115,8 @@ pub struct HostPort {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Protocol {
-    /// TCP.
     Tcp,
-    /// UDP.
     Udp,
-    /// SCTP.
     Sctp,
 }
 
@@ -129,26 +126,26 @@ pub enum Protocol {
 /// and `workload-kubernetes` does so for pods from templates.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct AffinityTerm {
-    /// Pods with these labels; `None` is none.
+    /// Selects pods by their labels. `None` selects no pods.
     pub selector: Option<LabelSelector>,
-    /// In these namespaces. If the pod names none, its own is here.
+    /// The namespaces of the selected pods. If the term names none, this holds the pod's own namespace.
     pub namespaces: BTreeSet<Arc<str>>,
-    /// And in namespaces with these labels; `None` adds none.
+    /// Selects further namespaces by their labels. `None` adds none.
     pub namespace_selector: Option<LabelSelector>,
-    /// Nodes with the same value of this label are one place.
+    /// The `topologyKey`. Nodes with the same value of this label form one topology domain.
     pub topology: Arc<str>,
 }
 
 /// A topology spread constraint.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Spread {
-    /// Nodes with the same value of this label are one place.
+    /// The `topologyKey`. Nodes with the same value of this label form one topology domain.
     pub topology: Arc<str>,
-    /// How many more pods a place may have than the one with the fewest.
+    /// How many more matching pods a domain may have than the domain with the fewest.
     pub max_skew: u32,
-    /// With fewer places than this, the fewest counts as zero. Zero turns this off.
+    /// With fewer domains than this, the global minimum counts as zero. Zero disables this rule.
     pub min_domains: u32,
-    /// The pods that are counted, in the same namespace; `None` counts none. Includes `matchLabelKeys`.
+    /// Selects the pods to count, within the same namespace. It includes `matchLabelKeys`. `None` selects no pods.
     pub selector: Option<LabelSelector>,
     /// Only nodes that the pod's node selector and affinity allow count (`nodeAffinityPolicy: Honor`, the default).
     pub honor_affinity: bool,
@@ -156,69 +153,65 @@ pub struct Spread {
     pub honor_taints: bool,
 }
 
-/// A volume, as far as it restricts where its pod can run.
+/// A restriction that a volume puts on where its pod can run.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum VolumeNeed {
-    /// It exists. It can be attached only to some nodes, and counts toward the limit of its driver there.
+    /// A bound PersistentVolume. It can be attached only to some nodes, and counts toward its driver's attach limit.
     Bound {
-        /// Which volume it is, so that pods that share it count once on a node.
+        /// Identifies the volume, so that it counts once on a node even if several pods share it.
         volume: Arc<str>,
-        /// The driver that attaches it; empty if it is not attached.
+        /// The driver that attaches the volume, or empty if the volume needs no attachment.
         driver: Arc<str>,
-        /// Where it can be reached; `None` is everywhere.
+        /// The nodes that can access the volume. `None` means all nodes.
         nodes: Option<NodeSelector>,
-        /// Only one pod may use it (`ReadWriteOncePod`).
+        /// Whether the access mode is `ReadWriteOncePod`.
         exclusive: bool,
     },
-    /// It will be created where the pod is placed (`WaitForFirstConsumer`).
+    /// A claim whose volume will be provisioned where the pod is scheduled (`WaitForFirstConsumer`).
     Unbound {
-        /// The claim, so that it counts once.
+        /// Identifies the claim, so that it counts once on a node.
         claim: Arc<str>,
-        /// The driver that will attach it; empty if that is not known.
+        /// The driver that will attach the volume, or empty if it is unknown.
         driver: Arc<str>,
-        /// Where it can be created (`allowedTopologies`); `None` is everywhere.
+        /// The nodes for which the volume can be provisioned (`allowedTopologies`). `None` means all nodes.
         nodes: Option<NodeSelector>,
-        /// Only one pod may use it (`ReadWriteOncePod`).
+        /// Whether the access mode is `ReadWriteOncePod`.
         exclusive: bool,
     },
     /// The labels of a bound volume restrict it to a zone or region.
     Zone {
-        /// The volume, for people.
+        /// The name of the volume, for display.
         volume: Arc<str>,
-        /// Where it can be reached.
+        /// The nodes that can access the volume.
         nodes: NodeSelector,
     },
-    /// The pod cannot be placed until its claim is repaired: it is missing, has no class, or waits for immediate
-    /// binding.
+    /// The pod cannot be scheduled, because its claim is missing, has no storage class, or waits for immediate binding.
     Missing {
-        /// What is missing, for people.
+        /// A description of the problem, for display.
         what: Arc<str>,
     },
 }
 
-/// One pod.
+/// A pod that is pending, running or terminating.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pod {
-    /// Its name; its namespace is in its spec.
+    /// The name without the namespace, which is in [`PodSpec::namespace`].
     pub name: Arc<str>,
-    /// Its unique id.
     pub uid: Arc<str>,
-    /// Its spec, by place in [`super::Cluster::specs`].
+    /// The index of the pod's spec in [`super::Cluster::specs`].
     pub spec: SpecIx,
-    /// The node that it is bound to.
+    /// The node that the pod is bound to, or `None` if it is unscheduled.
     pub node: Option<NodeId>,
-    /// Where the scheduler will place it once preempted pods are gone (`status.nominatedNodeName`).
+    /// The node that the pod will get once preempted pods have terminated (`status.nominatedNodeName`).
     pub nominated: Option<NodeId>,
-    /// When it was made.
     pub created_at: Timestamp,
-    /// It is being deleted. It uses its node until it is gone, and needs no other.
+    /// Whether the pod is being deleted. A terminating pod still uses its node's resources, and needs no other node.
     pub terminating: bool,
-    /// Why it is pending although there may be room, such as a scheduling gate or a quota. No node is launched for it.
+    /// Why the pod is pending regardless of capacity, such as a scheduling gate or a quota. No node is launched for it.
     pub ignored: Option<Arc<str>>,
-    /// What controls it.
+    /// The pod's controller, or `None` for a bare pod.
     pub owner: Option<Arc<Owner>>,
-    /// What matters for evicting it.
     pub eviction: Eviction,
 }
 
@@ -228,53 +221,55 @@ pub struct Owner {
     /// `ReplicaSet`, `StatefulSet`, `DaemonSet`, `Job`, `Node` (a mirror pod) …
     pub kind: Arc<str>,
     pub name: Arc<str>,
-    /// Unique id.
     pub uid: Arc<str>,
 }
 
-/// What matters for evicting a pod. [`Pod::eviction_blocker`] decides.
+/// The facts from which [`Pod::eviction_blocker`] decides whether a pod may be evicted.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Eviction {
-    /// It has storage that would be lost (`emptyDir` not in memory, `hostPath`).
+    /// Whether the pod has storage that an eviction would lose: a `hostPath`, or an `emptyDir` that is not in memory.
     pub local_storage: bool,
-    /// None of that storage is a `hostPath`.
+    /// Whether all of the pod's local storage is `emptyDir`.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub only_empty_dir: bool,
-    /// It is not ready, and its PodDisruptionBudget always allows the eviction of such pods.
+    /// Whether the pod is not ready and its PodDisruptionBudget always allows the eviction of unhealthy pods.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub is_exempt_from_budget: bool,
-    /// An annotation allows (`true`) or forbids (`false`) eviction.
+    /// Whether an annotation allows (`true`) or forbids (`false`) eviction. `None` without such an annotation.
     pub safe: Option<bool>,
-    /// Do not evict it before this time (`do-not-disrupt` with a duration).
+    /// The earliest time of an eviction, from `do-not-disrupt` with a duration.
     pub not_before: Option<Timestamp>,
-    /// Evict it only at these hours. The window is empty if its annotation cannot be read.
+    /// The hours in which the pod may be evicted. The window has length zero if its annotation cannot be parsed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window: Option<Arc<Window>>,
-    /// Wait until it completes (`safe-to-evict: on-completion`).
+    /// Whether the pod has the annotation `safe-to-evict: on-completion`.
     pub on_completion: bool,
-    /// Its `restartPolicy` is not `Always`.
+    /// Whether `restartPolicy` is not `Always`.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub runs_once: bool,
-    /// How long it may take to stop.
+    /// The termination grace period.
     pub grace: Millis,
-    /// Set for a Ray worker. Its autoscaler's own marks do not count toward `safe`.
+    /// Set for a Ray worker. The do-not-disrupt annotations that the worker autoscaler adds do not affect `safe`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub worker: Option<Worker>,
-    /// Set for the only pod of a Deployment that asks for its successor to start first. Such a pod is never evicted.
+    /// Set for the only pod of a Deployment that requires its replacement to start first. A drain starts the
+    /// replacement instead of evicting the pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub surge: Option<Surge>,
 }
 
-/// The pods of a node are evicted in waves, the smallest first. Each wave waits until the one before it has stopped.
+/// A group of pods that a drain evicts together. Waves are evicted in ascending order, and each waits until the pods of
+/// the previous wave have terminated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Wave {
-    /// The successor of such a pod may start on the same node, where it would run only until the machine ends.
-    may_come_back: bool,
+    /// Pods that tolerate the drain taint are evicted last. Their replacements may start on the same node, where they
+    /// would run only until the machine is terminated.
+    tolerates_drain_taint: bool,
     priority: i32,
 }
 
 impl PodSpec {
-    /// Whether the scheduler may place such a pod on a node that is being drained.
+    /// Whether the scheduler may place a pod with this spec on a node that is being drained.
     pub fn tolerates_a_drain(&self) -> bool {
         self.tolerations.iter().any(|toleration| {
             toleration.key.as_deref().is_none_or(|key| key == super::DRAIN_TAINT)
@@ -282,51 +277,54 @@ impl PodSpec {
         })
     }
 
+    /// The wave in which a drain evicts pods with this spec.
     pub fn wave(&self) -> Wave {
-        Wave { may_come_back: self.tolerates_a_drain(), priority: self.priority }
+        Wave { tolerates_drain_taint: self.tolerates_a_drain(), priority: self.priority }
     }
 
-    /// Within a wave, the pods with the fewest places to go to are first: those that
-    /// depend on other pods or on ports, then the largest.
+    /// The sort key for evictions. Within a wave, the pods that are hardest to reschedule come first: those with
+    /// constraints on other pods or host ports, and then the largest by devices, CPU and memory.
     pub fn eviction_order(&self) -> (Wave, Reverse<(bool, [Quantity; 3])>) {
-        let is_choosy = !(self.anti_affinity.is_empty()
+        let is_constrained = !(self.anti_affinity.is_empty()
             && self.affinity.is_empty()
             && self.spread.is_empty()
             && self.ports.is_empty());
         let devices = self.requests.iter().filter(|(name, _)| name.contains('/')).map(|(_, amount)| amount);
         let size = [devices.max().unwrap_or_default(), self.requests.get("cpu"), self.requests.get("memory")];
-        (self.wave(), Reverse((is_choosy, size)))
+        (self.wave(), Reverse((is_constrained, size)))
     }
 }
 
 impl Pod {
-    /// Is it pending?
+    /// Whether the pod is waiting to be scheduled.
     pub fn waits(&self) -> bool {
         self.node.is_none() && !self.terminating
     }
 
-    /// Does it belong to its node? Mirror pods and pods of DaemonSets do.
+    /// Whether the pod is a DaemonSet pod or a mirror pod. Both are tied to their node, and never move.
     pub fn is_of_node(&self) -> bool {
         self.owner.as_ref().is_some_and(|owner| matches!(&*owner.kind, "DaemonSet" | "Node"))
     }
 
-    /// Would it have to move if its node were removed?
+    /// Whether the pod would need another node if its node were removed.
     pub fn is_movable(&self) -> bool {
         !self.is_of_node() && !self.terminating
     }
 
-    /// The StatefulSet of the pod. It creates a successor only after the pod has stopped.
+    /// The StatefulSet that controls the pod, if any. A StatefulSet creates a replacement only after the pod has
+    /// terminated.
     pub fn stateful_set(&self) -> Option<&Owner> {
         self.owner.as_deref().filter(|owner| &*owner.kind == "StatefulSet")
     }
 
-    /// Whether a drain may be unable to evict this pod until another pod of its node has stopped.
+    /// Whether a drain may be unable to evict this pod until `other`, a pod on the same node, has finished terminating.
+    /// That is the case if `other` belongs to the same StatefulSet or to an earlier wave.
     pub fn waits_for_the_end_of(&self, spec: &PodSpec, other: &Self, other_spec: &PodSpec) -> bool {
         let is_of_same_set = self.stateful_set().is_some() && self.stateful_set() == other.stateful_set();
         other.terminating && !other.is_of_node() && (is_of_same_set || other_spec.wave() < spec.wave())
     }
 
-    /// Has another pod been asked for in its place?
+    /// Whether a replacement for the pod has been requested, by a surge or from the autoscaler of a Ray worker.
     pub fn has_successor(&self) -> bool {
         self.eviction.surge == Some(Surge::Begun)
             || self.eviction.worker.is_some_and(|worker| worker.is_leaving)

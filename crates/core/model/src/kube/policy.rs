@@ -1,4 +1,4 @@
-//! How the nodes of a Kubernetes cluster are scaled: every setting with its unit and default.
+//! The scaling settings that are specific to Kubernetes, with their defaults.
 
 use super::{CostPolicy, DrainBudget, PodSpec, RepairPolicy};
 use crate::gate::Motive;
@@ -20,14 +20,14 @@ pub struct KubePolicy {
     /// How the costs of plans are compared.
     #[serde(default, skip_serializing_if = "super::cost::is_default")]
     pub cost: CostPolicy,
-    /// A node may go if it is used strictly less than this; in percent of what it has.
+    /// A node is a scale-down candidate if its utilization is strictly below this percentage.
     pub utilization_threshold_percent: u32,
-    /// For how long a node must have been unneeded before it goes.
+    /// How long a node must have been unneeded before it is removed.
     pub unneeded: Millis,
-    /// The same for empty nodes; `None` is `unneeded`.
+    /// How long an empty node must have been unneeded before it is removed. `None` means the same as `unneeded`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub empty: Option<Millis>,
-    /// The same for nodes that are not ready.
+    /// How long a node must have been not ready before it is removed.
     pub unready: Millis,
     /// With at most this many unready nodes, each of them may be removed.
     #[serde(default = "default_ok_unready")]
@@ -35,47 +35,49 @@ pub struct KubePolicy {
     /// If more than `ok_unready` nodes and more than this percentage are not ready, none of them is removed.
     #[serde(default = "default_max_unready_percent")]
     pub max_unready_percent: u32,
-    /// After a node was added, none is removed for this long.
+    /// How long scale-down pauses after a node was added.
     pub delay_after_add: Millis,
-    /// After a failed drain, a node is left alone for this long.
+    /// How long a node is not drained again after its drain failed.
     pub delay_after_failure: Millis,
     /// Nodes are launched only for pods that are at least this old.
     pub new_pod_delay: Millis,
-    /// The preferences of pods count as requirements wherever nodes can be had for them.
+    /// Whether the scheduling preferences of pods count as requirements, wherever matching nodes can be launched.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub buy_for_preferences: bool,
-    /// Remove nodes at all.
+    /// Whether scale-down is enabled.
     pub scale_down: bool,
-    /// Also replace nodes by cheaper ones.
+    /// Whether nodes are also replaced by cheaper ones.
     pub consolidate: bool,
-    /// Keep new pods off nodes that should go.
+    /// Whether nodes that should be removed get `PreferNoSchedule` taints, so that new pods are scheduled elsewhere.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub close: bool,
-    /// Have shrinking Deployments delete their pods first on the nodes that should become empty.
+    /// Whether to set `pod-deletion-cost`, so that Deployments scale down first on the nodes that should become empty.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub deletion_costs: bool,
-    /// A replacement must save at least this percentage of what it replaces.
+    /// A replacement must save at least this percentage of the price of the nodes that it replaces.
     pub min_saving_percent: u32,
-    /// The user has not set that percentage, so a smaller saving is enough for nodes whose waste has lasted.
+    /// Whether a smaller saving suffices for nodes that have already wasted more than the cost of moving their pods.
+    /// This is set unless the user has configured `min_saving`.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub takes_small_savings: bool,
     /// Moving a pod costs as much as running it for this long.
     #[serde(default = "default_move_cost", skip_serializing_if = "is_default_move_cost")]
     pub move_cost: Millis,
-    /// Which pending pods stop all removals.
+    /// Which pending pods block scale-down.
     pub while_pending: WhilePending,
-    /// For how long a pending pod keeps nodes that it could use.
+    /// How long a pending pod blocks the removal of nodes that it could run on.
     #[serde(default = "default_pending_hold")]
     pub pending_hold: Millis,
-    /// If the scheduler does not place a pod on nodes of a pool, none is launched there for such pods for this long.
+    /// If the scheduler leaves a pod pending although it should fit on a pool's node, the pool launches no more nodes
+    /// for such pods for this long.
     #[serde(default = "default_not_taken_retry")]
     pub not_taken_retry: Millis,
-    /// For how long a new node may still get the labels that its pool declares, and lose other taints.
+    /// How long a new node may take to get the labels that its pool declares, and to lose undeclared taints.
     #[serde(default = "default_node_settle")]
     pub node_settle: Millis,
-    /// Limits on simultaneous drains. All that apply must allow a drain.
+    /// Limits on drains. A drain begins only if every applicable budget allows it.
     pub budgets: Vec<DrainBudget>,
-    /// Which pods may be moved.
+    /// Which pods may be evicted.
     pub drain: DrainRules,
     /// Which nodes count as broken.
     #[serde(default, skip_serializing_if = "super::cost::is_default")]
@@ -84,25 +86,25 @@ pub struct KubePolicy {
     pub schedulers: BTreeSet<Arc<str>>,
     /// No nodes are launched or kept for pods with a lower priority.
     pub expendable_below: i32,
-    /// Filters that the scheduler's profile has switched off.
+    /// The filter plug-ins that are disabled in the scheduler's profile.
     pub filters_off: BTreeSet<Filter>,
-    /// Headroom of pools.
+    /// The fixed headroom of single pools.
     pub headroom: Vec<PoolHeadroom>,
-    /// Pools that have settings of their own.
+    /// Overrides for single pools or offerings.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub pools: BTreeMap<PoolRef, PoolRules>,
-    /// Only report what would be done.
+    /// Shadow mode: report decisions without acting on them.
     pub shadow: bool,
-    /// The rules of the planner that `cargo xtask ablate` has turned off. This is no setting.
+    /// The planner rules that `cargo xtask ablate` has disabled to measure their effect. Users cannot set this.
     #[serde(skip)]
     pub ablated_rules: Vec<Arc<str>>,
 }
 
-/// When the nodes of one pool are removed.
+/// The scale-down and replacement settings of one pool.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PoolRules {
-    /// None of them is removed.
+    /// Whether scale-down is disabled for the pool.
     pub keep: bool,
     /// Overrides [`KubePolicy::utilization_threshold_percent`].
     pub utilization_threshold_percent: Option<u32>,
@@ -112,15 +114,15 @@ pub struct PoolRules {
     pub consolidate: Option<bool>,
     /// Nodes of this age are replaced.
     pub max_age: Option<Millis>,
-    /// If there is no room for the replacement of a node, the node is removed first.
+    /// Whether a node is drained before its replacement is launched, if there is no room for both.
     pub drain_first: bool,
-    /// So many nodes of the maximum are only for renewals.
+    /// How many nodes of the pool's maximum are reserved for renewing nodes, and not available to pending pods.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub renewal_room: Option<u32>,
-    /// Another autoscaler runs the pool, so Ostler launches nothing for it.
+    /// Whether another autoscaler runs the pool, so that Ostler launches nothing for it.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub is_suspended: bool,
-    /// While one of them has a taint with such a key, none is removed.
+    /// While any node of the pool has a taint with one of these keys, no node of the pool is removed.
     pub rollout_taints: BTreeSet<Arc<str>>,
 }
 
@@ -139,36 +141,36 @@ pub enum Expander {
     MostPods,
 }
 
-/// Which pending pods stop all removals.
+/// Which pending pods block scale-down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum WhilePending {
-    /// Those that fit on an existing node or one that can be launched.
+    /// Only pods that fit on an existing node, or on a node that can be launched.
     #[default]
     Reachable,
-    /// Every one.
+    /// Every pending pod.
     Strict,
 }
 
 /// Which pods may be evicted from nodes that are removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct DrainRules {
-    /// Pods with local storage may be.
+    /// Whether pods with any local storage may be evicted.
     pub evict_local_storage: bool,
-    /// Pods whose local storage is only `emptyDir` may be.
+    /// Whether pods whose only local storage is `emptyDir` may be evicted.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub evict_empty_dir: bool,
-    /// Pods without a controller may be.
+    /// Whether pods without a controller may be evicted.
     pub evict_uncontrolled: bool,
-    /// Pods that run to completion may finish first.
+    /// Whether pods that run to completion block a drain until they have finished.
     pub let_jobs_finish: bool,
-    /// Why the node goes. This depends on the drain, and is no setting.
+    /// Why the node is drained. This is set for each drain, and not by the user.
     #[serde(skip)]
     pub motive: Motive,
 }
 
 impl DrainRules {
-    /// The rules for a pod of this priority. An expendable one keeps its node only if an annotation says so.
+    /// The rules for a pod of this priority. An expendable pod blocks a drain only through its annotations.
     pub const fn for_priority(self, priority: i32, expendable_below: i32) -> Self {
         if priority < expendable_below {
             Self { evict_local_storage: true, evict_uncontrolled: true, let_jobs_finish: false, ..self }
@@ -177,43 +179,43 @@ impl DrainRules {
         }
     }
 
-    /// The rules for a node that goes for this reason.
+    /// The rules for a drain with this motive.
     pub const fn for_motive(self, motive: Motive) -> Self {
         Self { motive, ..self }
     }
 }
 
-/// Why a pod is not evicted.
+/// Why a pod may not be evicted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum EvictionBlocker {
-    /// An annotation forbids it.
+    /// An annotation forbids the eviction.
     NotSafe,
-    /// An annotation allows it only at other hours.
+    /// The pod's `disruption-window` annotation allows eviction only at other hours.
     OutsideWindow,
-    /// That annotation cannot be read.
+    /// The pod's `disruption-window` annotation cannot be parsed.
     BadWindow,
-    /// It must run to completion.
+    /// The pod must run to completion.
     MustComplete,
-    /// No controller would recreate it.
+    /// No controller would recreate the pod.
     Uncontrolled,
-    /// It uses local storage.
+    /// The pod uses local storage.
     LocalStorage,
-    /// A PodDisruptionBudget allows no more.
+    /// A PodDisruptionBudget allows no further disruption.
     Budget,
-    /// More than one PodDisruptionBudget covers it, and the API server never evicts such pods.
+    /// More than one PodDisruptionBudget covers the pod, and the API server never evicts such pods.
     Budgets,
-    /// It is a Ray worker that may have work.
+    /// The pod is a Ray worker that may have work.
     Busy,
-    /// It is a Ray worker that was asked to leave, and still has work.
+    /// The pod is a Ray worker that was requested to leave, and still has work.
     Finishing,
-    /// It is a Ray worker with actors or bundles, which would not survive being asked to leave.
+    /// The pod is a Ray worker with actors or placement group bundles, which would not survive a move.
     Stateful,
-    /// Its successor must start first, and cannot.
+    /// The pod's replacement must start first, but cannot.
     NoSurge,
 }
 
-/// A filter of the scheduler, by the name of its plug-in.
+/// A filter plug-in of kube-scheduler.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Filter {
     NodeUnschedulable,
@@ -235,22 +237,22 @@ const fn default_ok_unready() -> u32 {
     1
 }
 
-/// A scheduler places a pod within seconds after its node is ready.
+/// The scheduler normally binds a pod within seconds of its node becoming ready, so this is ample.
 const fn default_pending_hold() -> Millis {
     Millis::secs(900)
 }
 
-/// By then, the reason may be gone.
+/// After a day, whatever kept the scheduler from placing the pod may have changed.
 const fn default_not_taken_retry() -> Millis {
     Millis::secs(24 * 3600)
 }
 
-/// Controllers that label nodes or take startup taints away need a minute or two.
+/// Controllers that label nodes or remove startup taints need a minute or two.
 const fn default_node_settle() -> Millis {
     Millis::secs(300)
 }
 
-/// As in Karpenter's node repair. If more are unready, the network is probably to blame.
+/// The same threshold as in Karpenter's node repair. If more nodes are unready, a network failure is the likely cause.
 const fn default_max_unready_percent() -> u32 {
     20
 }
@@ -264,7 +266,7 @@ fn is_default_move_cost(cost: &Millis) -> bool {
 }
 
 impl Default for KubePolicy {
-    /// The defaults that `docs/guides/kubernetes.md` sets beside Cluster Autoscaler's and Karpenter's.
+    /// `docs/guides/kubernetes.md` compares these defaults with those of Cluster Autoscaler and Karpenter.
     fn default() -> Self {
         Self {
             expander: Expander::Cost,
@@ -305,36 +307,40 @@ impl Default for KubePolicy {
 }
 
 impl KubePolicy {
-    /// Are nodes launched for pods of this scheduler? GKE's packing profile has the same filters as the default one.
+    /// Whether nodes are launched for pods of this scheduler. GKE's `optimize-utilization` profile counts as the
+    /// default scheduler, because it has the same filters.
     pub fn follows_scheduler(&self, name: &str) -> bool {
         self.schedulers.contains(name)
             || name == "gke.io/optimize-utilization-scheduler"
                 && self.schedulers.contains("default-scheduler")
     }
-    /// The settings for the nodes of an offering, which need not be configured any more.
+
+    /// The overrides for an offering or its pool, if there are any. The offering need not be configured any more.
     pub fn rules(&self, offering: &OfferingId) -> Option<&PoolRules> {
         self.pools.get(offering.as_str()).or_else(|| self.pools.get(offering.presumed_pool()))
     }
 
-    /// For how long a node of the pool must have been unneeded before it goes.
+    /// How long a node of the offering must have been unneeded before it is removed.
     pub fn unneeded_for(&self, offering: &OfferingId, is_empty: bool) -> Millis {
-        let own = self.rules(offering).and_then(|rules| rules.unneeded);
-        own.or(self.empty.filter(|_| is_empty)).unwrap_or(self.unneeded)
+        if let Some(unneeded) = self.rules(offering).and_then(|rules| rules.unneeded) {
+            return unneeded;
+        }
+        if is_empty { self.empty.unwrap_or(self.unneeded) } else { self.unneeded }
     }
 
-    /// Is its priority below `expendable_below`?
+    /// Whether the pod's priority is so low that no node is launched or kept for it.
     pub fn is_expendable(&self, spec: &PodSpec) -> bool {
         spec.priority < self.expendable_below
     }
 
-    /// Are these too many of so many nodes to believe that all of them are broken?
+    /// Whether so many nodes are lost that a network partition is more likely than failures of single nodes.
     pub const fn is_too_many_lost(&self, lost: usize, nodes: usize) -> bool {
         lost > self.ok_unready as usize && lost * 100 > self.max_unready_percent as usize * nodes
     }
 }
 
 impl Filter {
-    /// All of them, in the order in which the scheduler asks.
+    /// All filters, in the order in which the scheduler runs them.
     pub const ALL: [Self; 13] = [
         Self::NodeUnschedulable,
         Self::NodeName,
@@ -372,7 +378,7 @@ impl Filter {
 }
 
 impl EvictionBlocker {
-    /// The stable code.
+    /// The name that users see. It is stable across releases.
     pub const fn code(self) -> &'static str {
         match self {
             Self::NotSafe => "not_safe_to_evict",

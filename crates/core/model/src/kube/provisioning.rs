@@ -1,47 +1,45 @@
-//! ProvisioningRequests: room for a group of pods that do not exist yet, for all of them or for none.
+//! Cluster Autoscaler's ProvisioningRequests: all-or-nothing requests for capacity for pods that do not exist yet.
 
 use crate::index::SpecIx;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
-/// A request that is not finished.
+/// A ProvisioningRequest that Ostler still has to act on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProvisioningRequest {
-    /// Its unique id.
     pub uid: Arc<str>,
-    /// What it needs now.
     pub stage: RequestStage,
-    /// The pods that are still to come: a place in [`super::Cluster::specs`], and how many.
+    /// The pods that have yet to be created, as an index into [`super::Cluster::specs`] and a count.
     pub pod_sets: Vec<(SpecIx, u32)>,
 }
 
-/// What a request needs.
+/// What Ostler has to do next for a ProvisioningRequest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RequestStage {
-    /// Room on the nodes that are up.
+    /// Check for capacity on the running nodes.
     CheckCapacity,
-    /// Room, on new nodes if necessary.
+    /// Provide the capacity, launching nodes if necessary.
     ScaleUp,
-    /// It was provisioned, and its room is kept.
+    /// Keep the capacity reserved, because the request has been provisioned.
     Booked,
-    /// Its room is no longer kept, and its status does not say so yet.
+    /// Update the request's status, which does not show yet that its booking has expired.
     Expired,
 }
 
-/// The answer to a request.
+/// The status that Ostler reports for a ProvisioningRequest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Provisioning {
-    /// Not all of its pods can get room, so none do.
+    /// There is no capacity for all of the pods, so none is reserved.
     NoCapacity,
-    /// Its pods would not fit even if the cluster were empty and every pool at its maximum.
+    /// The pods would not fit even if the cluster were empty and every pool at its maximum.
     Impossible,
-    /// Nodes are starting for it.
+    /// Nodes are starting for the request.
     Launching,
-    /// Its room is on nodes that are up.
+    /// The capacity is available on running nodes.
     Provisioned,
-    /// Its room is no longer kept.
+    /// The capacity is no longer reserved.
     Expired,
 }

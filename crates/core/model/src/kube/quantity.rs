@@ -1,23 +1,25 @@
-//! Quantities as Kubernetes writes them. Finer than nano is rounded up, as the API server does.
+//! Parses Kubernetes quantities, such as `500m` or `16Gi`. Like the API server, it rounds up to whole billionths.
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// The largest amount that Kubernetes holds, in whole units; a larger one counts as this.
+/// The largest quantity that Kubernetes represents, in whole units. Larger quantities are capped to it.
 const UNITS_MAX: i128 = i64::MAX as i128;
+/// Billionths in one unit.
 pub const NANO: i128 = 1_000_000_000;
-/// Digits beyond these change nothing but could overflow.
+/// Numbers with more digits are rejected. Further digits could not change the value, but could cause an overflow.
 const DIGITS_MAX: usize = 60;
-/// So many digits hold every amount up to [`UNITS_MAX`], and leave room for a power of two of sixty.
+/// The significant digits that are used. They cover every amount up to [`UNITS_MAX`], and can still be multiplied by
+/// 2⁶⁰ (`Ei`) in an `i128`.
 const DIGITS_KEPT: usize = 19;
 
-/// One amount in billionths of a unit.
+/// Parses a quantity into billionths of a unit.
 ///
 /// # Errors
-/// The text is no quantity.
+/// Returns a message if the text is not a quantity.
 pub fn nanos(text: &str) -> Result<i128, String> {
-    let bad = || format!("{text:?} is not an amount");
+    let invalid = || format!("{text:?} is not an amount");
     let (negative, rest) = match text.as_bytes().first() {
         Some(b'-') => (true, &text[1..]),
         Some(b'+') => (false, &text[1..]),
@@ -28,21 +30,21 @@ pub fn nanos(text: &str) -> Result<i128, String> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let digits = whole.len() + fraction.len();
     if digits == 0 || digits > DIGITS_MAX || fraction.contains('.') {
-        return Err(bad());
+        return Err(invalid());
     }
-    let value = scaled(whole, fraction, scale(suffix).ok_or_else(bad)?);
+    let value = apply_scale(whole, fraction, parse_scale(suffix).ok_or_else(invalid)?);
     Ok(if negative { -value } else { value })
 }
 
-/// What a suffix such as `Gi` multiplies by, in billionths. It is for those who read the number in their own way.
+/// The factor of a suffix such as `Gi`, in billionths, for callers that parse the number themselves.
 pub fn suffix(text: &str) -> Option<i128> {
-    scale(text).map(|scale| scaled("1", "", scale))
+    parse_scale(text).map(|scale| apply_scale("1", "", scale))
 }
 
-/// Reads an amount of a resource that a person has written, such as `4`, `500m` or `16Gi`, in whole units.
+/// Parses an amount from a user's configuration, such as `4`, `500m` or `16Gi`, into units.
 ///
 /// # Errors
-/// It is invalid or ambiguous. The text continues a sentence that begins with the name of the field.
+/// Returns a message if the amount is invalid or ambiguous. The message is meant to follow the name of the field.
 pub fn quantity(resource: &str, text: &str) -> Result<f64, String> {
     const MIB: f64 = 1024.0 * 1024.0;
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
@@ -50,7 +52,10 @@ pub fn quantity(resource: &str, text: &str) -> Result<f64, String> {
     let factor = suffix(unit).map(in_units);
     let amount = nanos(digits).ok().filter(|&nanos| nanos >= 0).map(in_units);
     let is_bytes = matches!(resource, "memory" | "ephemeral-storage");
-    match (amount, factor, unit.strip_suffix('B').filter(|prefix| matches!(*prefix, "M" | "G" | "T"))) {
+    // Kubernetes has no suffixes `MB`, `GB` or `TB`, but users often write them.
+    let byte_prefix = unit.strip_suffix('B').filter(|prefix| matches!(*prefix, "M" | "G" | "T"));
+    match (amount, factor, byte_prefix) {
+        // Less than 1 MiB of memory or storage is almost always a missing unit, or `m` written for `Mi`.
         (Some(amount), Some(factor), _) if is_bytes && amount > 0.0 && amount * factor < MIB => {
             let meant = if unit == "m" { "Mi" } else { "Gi" };
             let bytes = amount * factor;
@@ -66,19 +71,20 @@ pub fn quantity(resource: &str, text: &str) -> Result<f64, String> {
     }
 }
 
+/// Converts billionths to units.
 fn in_units(nanos: i128) -> f64 {
     // A float holds a large whole number exactly, but not a billion times that number.
     if nanos % NANO == 0 { (nanos / NANO) as f64 } else { nanos as f64 / NANO as f64 }
 }
 
-/// How a suffix scales: by a power of two or of ten.
+/// The factor of a suffix, as the exponent of a power of two or of ten.
 #[derive(Clone, Copy)]
 enum Scale {
     Two(u32),
     Ten(i32),
 }
 
-fn scale(suffix: &str) -> Option<Scale> {
+fn parse_scale(suffix: &str) -> Option<Scale> {
     Some(match suffix {
         "" => Scale::Ten(0),
         "n" => Scale::Ten(-9),
@@ -100,26 +106,36 @@ fn scale(suffix: &str) -> Option<Scale> {
     })
 }
 
-/// `whole.fraction` times the scale, in billionths, rounded up, and at most [`UNITS_MAX`] units.
-fn scaled(whole: &str, fraction: &str, scale: Scale) -> i128 {
-    let (mut power, two) = match scale {
-        Scale::Ten(power) => (power.clamp(-200, 200) + 9, 0),
-        Scale::Two(two) => (9, two),
+/// Multiplies `whole.fraction` by the scale. The result is in billionths, rounded up, and capped at [`UNITS_MAX`]
+/// units.
+fn apply_scale(whole: &str, fraction: &str, scale: Scale) -> i128 {
+    // Adding 9 to the decimal exponent converts units to billionths.
+    let (mut decimal_exponent, binary_exponent) = match scale {
+        Scale::Ten(exponent) => (exponent.clamp(-200, 200) + 9, 0),
+        Scale::Two(exponent) => (9, exponent),
     };
-    let digits: Vec<u8> =
-        whole.bytes().chain(fraction.bytes()).map(|b| b - b'0').skip_while(|&d| d == 0).collect();
+
+    // Read the significant digits as an integer, and move the decimal point into the exponent.
+    let digits: Vec<u8> = whole
+        .bytes()
+        .chain(fraction.bytes())
+        .map(|byte| byte - b'0')
+        .skip_while(|&digit| digit == 0)
+        .collect();
     let (kept, cut) = digits.split_at(digits.len().min(DIGITS_KEPT));
-    power += cut.len() as i32 - fraction.len() as i32; // both are below DIGITS_MAX
-    let mut over = cut.iter().any(|&d| d != 0);
-    let mut value = kept.iter().fold(0i128, |value, &d| value * 10 + i128::from(d)) << two;
-    for _ in 0..power.max(0) {
+    decimal_exponent += cut.len() as i32 - fraction.len() as i32; // Both lengths are at most DIGITS_MAX.
+    let mut has_remainder = cut.iter().any(|&digit| digit != 0);
+    let mut value =
+        kept.iter().fold(0i128, |value, &digit| value * 10 + i128::from(digit)) << binary_exponent;
+
+    for _ in 0..decimal_exponent.max(0) {
         value = value.saturating_mul(10);
     }
-    for _ in power..0 {
-        over |= value % 10 != 0;
+    for _ in decimal_exponent..0 {
+        has_remainder |= value % 10 != 0;
         value /= 10;
     }
-    (value + i128::from(over && value < i128::MAX)).min(UNITS_MAX * NANO)
+    (value + i128::from(has_remainder && value < i128::MAX)).min(UNITS_MAX * NANO)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! When a node that is Ready counts as broken, and how many may be before Ostler stops replacing them.
+//! The settings for node repair: when a `Ready` node counts as broken, and when Ostler stops replacing broken nodes.
 
 use crate::time::Millis;
 use alloc::collections::BTreeSet;
@@ -8,25 +8,25 @@ use serde::{Deserialize, Serialize};
 /// The settings for broken nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RepairPolicy {
-    /// A node is broken if it offers fewer devices than it once did.
+    /// Whether a node is broken if it offers fewer devices, such as GPUs, than it once did.
     pub devices: bool,
     /// A node is broken if it has one of these conditions, each written as `TYPE=STATUS`.
     pub conditions: BTreeSet<Arc<str>>,
-    /// For how long it must have been broken before it is replaced.
+    /// How long a node must have been broken before it is replaced.
     pub after: Millis,
     /// If several nodes and more than this percentage are broken, none of them is replaced.
     pub max_broken_percent: u32,
 }
 
 impl Default for RepairPolicy {
-    /// An upgrade of a driver takes its devices away for some minutes.
+    /// The default waits ten minutes, because a driver upgrade removes a node's devices for several minutes.
     fn default() -> Self {
         Self { devices: true, conditions: BTreeSet::new(), after: Millis::secs(600), max_broken_percent: 20 }
     }
 }
 
 impl RepairPolicy {
-    /// Do so many broken nodes point to a common cause, which new nodes would have too?
+    /// Whether so many nodes are broken that a common cause is likely, which would affect new nodes too.
     pub const fn is_too_many(&self, broken: usize, nodes: usize) -> bool {
         broken > 1 && broken * 100 > self.max_broken_percent as usize * nodes
     }

@@ -1,30 +1,28 @@
-//! Selectors of nodes and of pods, with every operator that Kubernetes has.
+//! Kubernetes node selectors and label selectors, with all of their operators.
 
 use crate::label::Labels;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
-/// Any of the terms must hold; without terms none does (a required node affinity of no terms matches nothing).
+/// A node selector, which matches if any of its terms does. As in Kubernetes, one without terms matches no node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct NodeSelector(pub Vec<NodeSelectorTerm>);
 
-/// All requirements must hold; a term without any holds nowhere.
+/// A term that matches if all of its requirements do. As in Kubernetes, one without requirements matches no node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct NodeSelectorTerm {
-    /// On labels and on fields alike, in the order in which they are written.
+    /// The term's `matchExpressions` and `matchFields`, in their original order.
     pub requirements: Vec<NodeRequirement>,
 }
 
 /// One condition on one label or field of a node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeRequirement {
-    /// The label or field.
     pub field: Field,
-    /// How it is compared.
     pub operator: NodeOperator,
-    /// With these; one whole number for `Gt` and `Lt`, none for `Exists` and `DoesNotExist`.
+    /// The operands: a single integer for `Gt` and `Lt`, and none for `Exists` and `DoesNotExist`.
     pub values: Vec<Arc<str>>,
 }
 
@@ -38,23 +36,20 @@ pub enum Field {
     Name,
 }
 
-/// How a [`NodeRequirement`] compares.
+/// The operator of a [`NodeRequirement`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeOperator {
-    /// Is one of the values.
     In,
-    /// Is missing or none of the values.
+    /// Also matches if the label is missing.
     NotIn,
-    /// Is there.
     Exists,
-    /// Is missing.
     DoesNotExist,
-    /// Is a whole number above the value.
+    /// The label is an integer greater than the operand.
     Gt,
-    /// Is a whole number below the value.
+    /// The label is an integer less than the operand.
     Lt,
-    /// An operator that this version does not know. See [`PodSpec::unjudged`](super::PodSpec::unjudged).
+    /// An operator that this version does not know. See [`PodSpec::unsupported`](super::PodSpec::unsupported).
     Unknown,
 }
 
@@ -76,39 +71,33 @@ impl NodeOperator {
 /// Selects pods or namespaces by their labels. All conditions must hold; an empty selector selects everything.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct LabelSelector {
-    /// These labels have these values.
+    /// `matchLabels`.
     pub labels: Labels,
-    /// And these conditions hold.
+    /// `matchExpressions`.
     pub requirements: Vec<LabelRequirement>,
 }
 
 /// One condition on one label of a pod or namespace.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LabelRequirement {
-    /// The label.
     pub key: Arc<str>,
-    /// How it is compared.
     pub operator: LabelOperator,
-    /// With these.
     pub values: Vec<Arc<str>>,
 }
 
-/// How a [`LabelRequirement`] compares.
+/// The operator of a [`LabelRequirement`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LabelOperator {
-    /// Is one of the values.
     In,
-    /// Is missing or none of the values.
+    /// Also matches if the label is missing.
     NotIn,
-    /// Is there.
     Exists,
-    /// Is missing.
     DoesNotExist,
 }
 
 impl LabelSelector {
-    /// Do these labels satisfy all of it?
+    /// Whether the labels satisfy all of `matchLabels` and `matchExpressions`.
     pub fn matches(&self, labels: &Labels) -> bool {
         self.labels.iter().all(|(key, value)| labels.get(key) == Some(value))
             && self.requirements.iter().all(|requirement| requirement.matches(labels))
@@ -116,7 +105,6 @@ impl LabelSelector {
 }
 
 impl LabelRequirement {
-    /// Do these labels satisfy it?
     pub fn matches(&self, labels: &Labels) -> bool {
         let value = labels.get(&self.key);
         match self.operator {

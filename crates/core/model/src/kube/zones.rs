@@ -1,30 +1,31 @@
-//! Other labels for a node's zone and region. Storage drivers set their own, and their volumes select nodes by them.
+//! Derives the other zone and region labels of a node from its `topology.kubernetes.io/zone` label. Storage drivers set
+//! their own zone labels and select nodes by them, so Ostler has to predict those labels for new nodes.
 
 use super::{Cluster, Field, PodSpec, VolumeNeed, ZONE};
 use crate::label::Labels;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 
-const OLD_ZONE: &str = "failure-domain.beta.kubernetes.io/zone";
+const LEGACY_ZONE: &str = "failure-domain.beta.kubernetes.io/zone";
 const REGIONS: [&str; 2] = ["topology.kubernetes.io/region", "failure-domain.beta.kubernetes.io/region"];
 
 /// Whether a label holds the zone of a node, as `topology.ebs.csi.aws.com/zone` does.
 pub fn is_zone_label(key: &str) -> bool {
-    key == OLD_ZONE || key.starts_with("topology.") && key.ends_with("/zone")
+    key == LEGACY_ZONE || key.starts_with("topology.") && key.ends_with("/zone")
 }
 
-/// The labels that follow from a node's zone, as far as the pods of a cluster depend on them.
+/// The keys of the zone and region labels that a cluster's pods depend on.
 #[derive(Debug, Clone, Default)]
 pub struct ZoneLabels(BTreeSet<Arc<str>>);
 
 impl ZoneLabels {
-    /// Those that pods or their volumes name.
+    /// Collects the zone and region labels that the cluster's pods or their volumes refer to.
     pub fn of(cluster: &Cluster) -> Self {
-        let follows = |key: &&Arc<str>| is_zone_label(key) || REGIONS.contains(&&***key);
-        Self(cluster.specs.iter().flat_map(node_keys).filter(follows).cloned().collect())
+        let is_derived = |key: &&Arc<str>| is_zone_label(key) || REGIONS.contains(&&***key);
+        Self(cluster.specs.iter().flat_map(node_label_keys).filter(is_derived).cloned().collect())
     }
 
-    /// Those that a node with these labels does not have yet, with the values that it would get.
+    /// Returns the collected labels that are not in `labels`, with values derived from the node's zone.
     pub fn missing(&self, labels: &Labels) -> Labels {
         let Some(zone) = labels.get(ZONE) else { return Labels::new() };
         let with_value = |key: &Arc<str>| {
@@ -35,24 +36,26 @@ impl ZoneLabels {
     }
 }
 
-/// The labels of nodes that decide where such a pod can run.
-fn node_keys(spec: &PodSpec) -> impl Iterator<Item = &Arc<str>> {
-    let of_volumes = spec.volumes.iter().filter_map(|volume| match volume {
+/// The keys of the node labels that restrict where a pod with this spec can run.
+fn node_label_keys(spec: &PodSpec) -> impl Iterator<Item = &Arc<str>> {
+    let volume_selectors = spec.volumes.iter().filter_map(|volume| match volume {
         VolumeNeed::Bound { nodes, .. } | VolumeNeed::Unbound { nodes, .. } => nodes.as_ref(),
-        // The scheduler accepts the standard labels for these.
+        // For a volume's zone labels, the scheduler also accepts the standard node labels.
         VolumeNeed::Zone { .. } | VolumeNeed::Missing { .. } => None,
     });
-    let terms = spec.node_affinity.iter().chain(of_volumes).flat_map(|selector| &selector.0);
-    let required = terms.flat_map(|term| &term.requirements).filter_map(|one| match &one.field {
-        Field::Label(key) => Some(key),
-        Field::Name => None,
-    });
-    let places = spec.spread.iter().map(|spread| &spread.topology);
-    let places = places.chain(spec.affinity.iter().map(|term| &term.topology));
-    required.chain(spec.node_selector.keys()).chain(places)
+    let terms = spec.node_affinity.iter().chain(volume_selectors).flat_map(|selector| &selector.0);
+    let required_keys =
+        terms.flat_map(|term| &term.requirements).filter_map(|requirement| match &requirement.field {
+            Field::Label(key) => Some(key),
+            Field::Name => None,
+        });
+    let spread_keys = spec.spread.iter().map(|constraint| &constraint.topology);
+    let affinity_keys = spec.affinity.iter().map(|term| &term.topology);
+    required_keys.chain(spec.node_selector.keys()).chain(spread_keys).chain(affinity_keys)
 }
 
-/// Azure and Google Cloud name a zone like `westeurope-1` and `us-central1-a`, and AWS like `eu-west-1b`.
+/// Extracts the region from a zone name such as `westeurope-1` (Azure), `us-central1-a` (Google Cloud) or `eu-west-1b`
+/// (AWS).
 fn region(zone: &str) -> Option<&str> {
     let (start, end) = zone.rsplit_once('-')?;
     if end.len() == 1 { Some(start) } else { zone.strip_suffix(|c: char| c.is_ascii_lowercase()) }

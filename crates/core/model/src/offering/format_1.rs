@@ -1,6 +1,7 @@
-//! An offering as stores, recordings and plans have it. The names and the order of these fields are released.
+//! The serialized form of an [`Offering`] in stores, recordings and plans. The names and the order of its fields are
+//! released, and must not change.
 //!
-//! The format knows no pools. Each offering repeats the settings of its pool, some of them inside `node`.
+//! This format has no separate pool object. Each offering repeats the settings of its pool, some of them inside `node`.
 
 use super::Offering;
 use crate::id::{OfferingId, PoolName, ProviderId, WorkloadId};
@@ -18,6 +19,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
+/// An offering together with the settings of its pool. [`Offering`] and [`Pool`] document the fields.
 #[derive(Serialize, Deserialize)]
 pub(super) struct StoredOffering {
     id: OfferingId,
@@ -33,10 +35,12 @@ pub(super) struct StoredOffering {
     price: Price,
     launch_hash: String,
     instance_type: String,
+    /// `None` for a plain pool of Ray or Polars.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     node: Option<StoredNode>,
 }
 
+/// The Kubernetes node template, and the settings of a pool that has several offerings.
 #[derive(Default, Serialize, Deserialize)]
 struct StoredNode {
     taints: Vec<Taint>,
@@ -44,6 +48,7 @@ struct StoredNode {
     attach_limits: BTreeMap<Arc<str>, u32>,
     #[serde(default, skip_serializing_if = "is_default")]
     terms: Terms,
+    /// The name of the pool, or `None` for a plain pool. `group_max` and `group_min` are the pool's bounds.
     group: Option<PoolName>,
     group_max: Option<u32>,
     #[serde(default, skip_serializing_if = "is_default")]
@@ -64,7 +69,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// For Ray and Polars, the maximum of a pool is stored as a limit on a resource of which each machine has one.
+/// Returns `count` units of the synthetic resource [`MACHINES`], of which each machine has one.
 fn machines(count: u32) -> Resources {
     [(MACHINES, Quantity::units(count.into()))].into_iter().collect()
 }
@@ -81,7 +86,7 @@ impl From<Offering> for StoredOffering {
             startup_taints: template.startup_taints,
             attach_limits: template.attach_limits,
             terms: template.terms,
-            group: (!is_plain).then_some(pool.name),
+            group: if is_plain { None } else { Some(pool.name) },
             group_max: pool.max,
             group_min: pool.min,
             capacity_type: offering.capacity_type,
@@ -90,6 +95,7 @@ impl From<Offering> for StoredOffering {
             provider_labels: template.provider_labels,
             is_sold_out: offering.is_sold_out,
         };
+        // For Ray and Polars, the format stores the pool's maximum as a limit on the resource `machines`.
         if !is_kubernetes && let Some(max) = node.group_max.take() {
             node.limits = machines(max);
             node.capacity = machines(1);
@@ -108,7 +114,7 @@ impl From<Offering> for StoredOffering {
             price: offering.price,
             launch_hash: offering.launch_hash,
             instance_type: offering.instance_type,
-            node: (is_kubernetes || !is_plain).then_some(node),
+            node: if is_kubernetes || !is_plain { Some(node) } else { None },
         }
     }
 }
@@ -117,6 +123,7 @@ impl From<StoredOffering> for Offering {
     fn from(stored: StoredOffering) -> Self {
         let mut is_kubernetes = stored.node.is_some();
         let mut node = stored.node.unwrap_or_default();
+        // A capacity of one `machines` marks a Ray or Polars pool, whose maximum is stored as a limit.
         if node.capacity_type.is_some() && node.capacity == machines(1) {
             let max = core::mem::take(&mut node.limits).get(MACHINES);
             node.group_max = u32::try_from(max.as_ten_thousandths() / 10_000).ok();
@@ -161,7 +168,7 @@ impl From<StoredOffering> for Offering {
             instance_type: stored.instance_type,
             capacity_type: node.capacity_type,
             is_sold_out: node.is_sold_out,
-            node: is_kubernetes.then(|| Box::new(template)),
+            node: if is_kubernetes { Some(Box::new(template)) } else { None },
         }
     }
 }

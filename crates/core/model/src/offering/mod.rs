@@ -1,4 +1,4 @@
-//! One kind of machine that a pool may launch.
+//! Offerings: the kinds of machine that a pool can launch.
 
 mod format_1;
 
@@ -13,45 +13,47 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use serde::{Deserialize, Serialize};
 
-/// Machines of one size and price, such as an instance type in one zone as spot capacity.
+/// One kind of machine with one price, such as an instance type in one zone as spot capacity.
 ///
-/// Planning does not need to know how the provider makes such a machine. The daemon finds that in the configuration.
+/// The provider's launch parameters are not included, because planning does not need them. The daemon reads them from
+/// the configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "format_1::StoredOffering", into = "format_1::StoredOffering")]
 pub struct Offering {
     pub id: OfferingId,
-    /// An offering holds its pool, because the planner remembers it after it has left the configuration.
+    /// The pool is shared rather than named, because the planner remembers offerings that have been removed from the
+    /// configuration.
     pub pool: Arc<Pool>,
-    /// What each machine offers to work.
+    /// The resources of each machine that are available to the workload.
     pub resources: Resources,
-    /// What each machine counts toward the pool's `limits`, where that is more than `resources`.
+    /// The amounts that each machine counts toward the pool's `limits`, where they exceed `resources`.
     pub capacity: Resources,
     pub labels: Labels,
-    /// The fewest workers of this offering.
+    /// The minimum number of workers of this offering.
     pub min: u32,
-    /// The most workers of this offering. A head does not count.
+    /// The maximum number of workers of this offering. A Ray head does not count.
     pub max: u32,
-    /// What one machine costs for an hour; zero if no price is configured.
+    /// The hourly price of one machine, or zero if no price is configured.
     pub price: Price,
-    /// Identifies the launch configuration. Machines with another hash are outdated.
+    /// A hash of the launch configuration. Machines that were launched with another hash are outdated.
     pub launch_hash: String,
-    /// The provider's machine type; empty if it is not known.
+    /// The provider's machine type, or empty if it is unknown.
     pub instance_type: String,
-    /// `spot`, `on-demand` or `reserved`. Only the offerings of a pool with `requirements` have this.
+    /// `spot`, `on-demand` or `reserved`. Set only for the offerings of a pool with `requirements`.
     pub capacity_type: Option<Arc<str>>,
-    /// The provider says that it has no such machines at the moment, so they are asked for last.
+    /// Whether the provider reports no capacity for this offering at present. Sold-out offerings are tried last.
     pub is_sold_out: bool,
-    /// What the scheduler of Kubernetes sees of its nodes. `None` for other workloads.
+    /// The taints and volume limits of the offering's Kubernetes nodes. `None` for Ray and Polars.
     pub node: Option<Box<NodeTemplate>>,
 }
 
 impl Offering {
-    /// The offering of a plain pool, as yet without a size or room for a machine.
+    /// Creates the only offering of a plain pool, with no resources and a maximum of zero.
     pub fn only_one_of(pool: Pool) -> Self {
         Self::new(pool.name.as_str().into(), Arc::new(pool))
     }
 
-    /// An offering as yet without a size or room for a machine.
+    /// Creates an offering with no resources and a maximum of zero.
     pub fn new(id: OfferingId, pool: Arc<Pool>) -> Self {
         Self {
             id,
@@ -70,12 +72,13 @@ impl Offering {
         }
     }
 
-    /// Changes the pool for this offering alone. The caller must change it alike for the pool's other offerings.
+    /// Gives mutable access to this offering's copy of the pool. The caller must make the same change for the pool's
+    /// other offerings.
     pub fn pool_mut(&mut self) -> &mut Pool {
         Arc::make_mut(&mut self.pool)
     }
 
-    /// Renames a plain pool together with its offering.
+    /// Sets the offering's id. A plain pool has the same name as its offering, so it is renamed too.
     pub fn rename(&mut self, name: &str) {
         self.id = name.into();
         if self.pool.is_plain() {
@@ -83,39 +86,43 @@ impl Offering {
         }
     }
 
+    /// Whether the offering was selected from the instance type catalogue by the pool's `requirements`.
     pub fn is_from_catalogue(&self) -> bool {
         self.pool.kind == PoolKind::Catalogue
     }
 
+    /// Whether `capacity_type` is `spot`. Unlike [`Self::spot_market`], this ignores labels.
     pub fn is_spot(&self) -> bool {
         self.capacity_type.as_deref() == Some("spot")
     }
 
-    /// A listed offering is a spot market if it has Karpenter's label for that.
+    /// The spot market of the offering, or `None` if it is not spot capacity. An offering without a `capacity_type`
+    /// counts as spot if its label `karpenter.sh/capacity-type` says so.
     pub fn spot_market(&self) -> Option<&str> {
         let capacity_type = self.capacity_type.as_ref().or_else(|| self.labels.get(CAPACITY_TYPE))?;
         (&**capacity_type == "spot").then(|| self.id.market())
     }
 
-    /// What one machine counts toward the pool's limit on a resource.
+    /// The amount that one machine counts toward the pool's limit on a resource.
     pub fn capacity(&self, resource: &str) -> Quantity {
         self.capacity.get(resource).max(self.resources.get(resource))
     }
 }
 
 impl OfferingId {
-    /// Offerings that differ only in a label of the user's have one market.
+    /// The id without its `+…` suffix. Offerings that differ only in a user-defined label share one market.
     pub fn market(&self) -> &str {
         self.as_str().split_once('+').map_or(self.as_str(), |(market, _)| market)
     }
 }
 
 impl PoolRef {
-    /// Whether a setting under this name applies to the offering.
+    /// Whether this is the name of the offering or of its pool.
     pub fn selects(&self, offering: &Offering) -> bool {
         self.is_either(&offering.id, &offering.pool.name)
     }
 
+    /// Like [`Self::selects`], for callers that have only the names.
     pub fn is_either(&self, offering: &OfferingId, pool: &PoolName) -> bool {
         self.as_str() == offering.as_str() || self.as_str() == pool.as_str()
     }
