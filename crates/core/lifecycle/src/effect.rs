@@ -1,68 +1,64 @@
-//! The effect that a record requires. It follows from the record alone.
+//! Effects: the calls to a provider or a workload that an instance record requires. The effect is derived from the
+//! record alone, so it can be repeated after a crash.
 
 use crate::instance::Instance;
-use crate::state::State;
+use crate::state::{State, StateName};
 use ostler_model::{
     Backoff, CloudId, EndCause, InstanceId, LaunchToken, Millis, NodeId, OfferingId, Timestamp,
 };
 use serde::{Deserialize, Serialize};
 
-/// Something to do for a record. Repeating it is harmless: `instance` and `epoch` identify it, and a launch also
-/// carries a token that the provider knows.
+/// A call that has to be made for an instance record. Repeating it is harmless: `instance` and `epoch` identify it, and
+/// a launch also carries an idempotency token for the provider.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Effect {
-    /// The record.
     pub instance: InstanceId,
+    #[serde(rename = "pool")]
     pub pool: OfferingId,
-    /// The transition of the record that requires it.
+    /// The record's [epoch](Instance::epoch) in the state that requires the effect.
     pub epoch: u32,
-    /// Not before this time.
+    /// The earliest time to run the effect, which includes the backoff after earlier failures.
     pub not_before: Timestamp,
-    /// What to do.
+    #[serde(rename = "act")]
     pub act: Act,
 }
 
-/// What to do.
+/// The call that an [`Effect`] makes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "act")]
 pub enum Act {
-    /// Ask the provider for a machine.
+    /// Request a machine from the provider.
     Launch {
-        /// Makes it idempotent.
+        /// Makes the launch idempotent.
         token: LaunchToken,
-        /// How often it has been asked for.
+        /// The number of this launch attempt, starting at 1.
         attempt: u32,
     },
-    /// Prepare the machine.
+    /// Set the machine up.
     Install {
-        /// The machine.
         cloud: CloudId,
-        /// The attempt that it comes from.
+        /// The launch attempt that created the machine.
         attempt: u32,
     },
-    /// Ask the workload to let the node go.
+    /// Request the workload to drain the node.
     Drain {
         node: NodeId,
         cause: EndCause,
-        /// By when its work should have left.
+        /// When the node's work must have finished or moved. `None` leaves the timing to the workload.
         deadline: Option<Timestamp>,
     },
-    /// Ask the workload to take the drain of the node back.
+    /// Request the workload to cancel the drain of the node.
     Undrain { node: NodeId },
-    /// Ask the provider to end the machine.
-    Terminate {
-        /// The machine.
-        cloud: CloudId,
-        cause: EndCause,
-    },
+    /// Request the provider to terminate the machine.
+    Terminate { cloud: CloudId, cause: EndCause },
 }
 
-/// After a failed termination or drain. A machine costs money while it exists, so its termination is retried at least
-/// once a minute.
+/// The backoff after a failed termination or drain. A machine costs money while it exists, so retries are at most a
+/// minute apart.
 const BACKOFF: Backoff = Backoff { first: Millis::secs(1), most: Millis::secs(60) };
 
-/// Earlier drains within this time count as attempts of the same one.
-const DRAIN_AGAIN_WITHIN: Millis = Millis::secs(600);
+/// An earlier drain request within this time counts as a failed attempt of the current one.
+const DRAIN_RETRY_WINDOW: Millis = Millis::secs(600);
 
 /// The effect that this record requires, if any.
 pub fn due_effect(instance: &Instance) -> Option<Effect> {
@@ -94,16 +90,19 @@ pub fn due_effect(instance: &Instance) -> Option<Effect> {
     })
 }
 
-/// How long to wait before a failed effect is repeated.
+/// The delay before the record's effect runs, from the number of failed attempts in its history.
 fn backoff(instance: &Instance) -> Millis {
-    use crate::state::StateName::{DrainRequested, Terminating, TerminationFailed, UndrainRequested};
+    let state = instance.state().name();
     let since = instance.since();
-    let refused = instance.history().iter().filter(|entered| match instance.state().name() {
-        Terminating => entered.state == TerminationFailed,
-        again @ (DrainRequested | UndrainRequested) => {
-            entered.state == again && entered.at < since && since.since(entered.at) <= DRAIN_AGAIN_WITHIN
-        }
-        _ => false,
-    });
-    BACKOFF.after(u32::try_from(refused.count()).unwrap_or(u32::MAX))
+    let history = instance.history().iter();
+    let failures = match state {
+        StateName::Terminating => history.filter(|entry| entry.state == StateName::TerminationFailed).count(),
+        StateName::DrainRequested | StateName::UndrainRequested => history
+            .filter(|entry| {
+                entry.state == state && entry.at < since && since.since(entry.at) <= DRAIN_RETRY_WINDOW
+            })
+            .count(),
+        _ => 0,
+    };
+    BACKOFF.after(u32::try_from(failures).unwrap_or(u32::MAX))
 }

@@ -1,92 +1,76 @@
-//! What can happen to an instance: facts in the past tense, each with one sentence.
+//! The events that change the state of an instance record. `transition.rs` defines in which states each event is legal.
 
 use alloc::string::String;
 use core::fmt;
 use ostler_model::{CloudId, EndCause, Failure, NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// A fact about one instance.
+/// Something that has happened to an instance, or that the planner has decided for it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "event")]
 pub enum Event {
-    /// The turn of a queued instance came: the provider is to be asked, with a new attempt number.
+    /// A new launch attempt begins for a queued instance.
     LaunchRequested {
-        /// The pool's launch hash at that time.
+        /// The offering's current launch hash.
         launch_hash: String,
     },
-    /// The provider did not answer in time: back to the queue.
+    /// The launch request timed out, so the instance returns to the queue.
     LaunchRequeued,
-    /// Nothing needs the queued instance any longer.
-    Withdrawn {
-        /// Why not.
-        cause: EndCause,
-    },
-    /// The provider lists a machine for it.
-    Allocated {
-        /// The machine.
-        cloud: CloudId,
-    },
-    /// The provider calls the machine by another id now, as some do once it has started.
+    /// The launch was cancelled before a machine was created.
+    Withdrawn { cause: EndCause },
+    /// The provider lists a machine for the instance.
+    Allocated { cloud: CloudId },
+    /// The machine's id has changed, which happens with some providers once the machine has started.
     Renamed {
         /// The new id.
         cloud: CloudId,
     },
-    /// The provider refused.
-    LaunchFailed {
-        /// What it said.
-        failure: Failure,
-    },
-    /// The machine's node did not come up in time.
+    /// The provider refused the launch.
+    LaunchFailed { failure: Failure },
+    /// The machine's node did not join in time.
     AllocationTimedOut,
-    /// Preparing the machine began.
+    /// Ostler begins to set the machine up.
     InstallStarted,
-    /// The machine could not be prepared.
-    InstallFailed {
-        /// What went wrong.
-        failure: Failure,
-    },
-    /// The workload's node on the machine is up.
+    /// Setting up the machine failed.
+    InstallFailed { failure: Failure },
+    /// The machine's node is up.
     NodeUp { node: NodeId },
-    /// The workload is to be asked to let the node go.
+    /// The planner has decided to drain the node.
     DrainRequested {
         cause: EndCause,
-        /// By when its work should have left.
+        /// When the node's work must have finished or moved. `None` leaves the timing to the workload.
         deadline: Option<Timestamp>,
-        /// The node, if it has registered but never counted as up.
+        /// Set to the node if it has registered but has never been up, so that the record does not name it yet.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         starting: Option<NodeId>,
     },
-    /// The workload refused to let the node go, did nothing about it in time, or took its drain back: it goes on
-    /// working.
+    /// The node stays in service, because the workload rejected the drain, did not begin it in time, or cancelled it.
     DrainCancelled,
-    /// The workload says that the node takes no more work.
+    /// The workload reports that the node accepts no new work.
     NodeDraining,
-    /// The node is wanted again: the workload is to be asked to take the drain back.
+    /// The planner has decided to cancel the drain, because the node should stay.
     UndrainRequested,
-    /// The workload's node is gone.
+    /// The node is drained, dead or lost.
     NodeGone {
-        /// How it went.
+        /// Used only if the record has no removal cause yet.
         cause: EndCause,
     },
-    /// The machine is to be ended.
+    /// The planner has decided to terminate the machine.
     TerminationRequested {
-        /// Why; what the record already says comes first.
+        /// Used only if the record has no removal cause yet.
         cause: EndCause,
     },
-    /// The provider did not end the machine.
-    TerminationFailed {
-        /// What it said.
-        failure: Failure,
-    },
-    /// The provider no longer lists the machine, or another record owns it.
+    /// The provider failed to terminate the machine.
+    TerminationFailed { failure: Failure },
+    /// The provider no longer lists the machine, or another record now owns it.
     MachineGone {
-        /// Why; what the record already says comes first.
+        /// Used only if the record has no removal cause yet.
         cause: EndCause,
     },
 }
 
 impl Event {
-    /// The stable spelling, as in journals.
+    /// The name in journals. It is stable across releases.
     pub const fn code(&self) -> &'static str {
         match self {
             Self::LaunchRequested { .. } => "launch_requested",

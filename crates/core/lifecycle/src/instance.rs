@@ -1,4 +1,4 @@
-//! The record.
+//! The instance record, which tracks one machine from the decision to launch it until its termination.
 
 use crate::state::{State, StateName};
 use alloc::string::String;
@@ -9,25 +9,29 @@ use ostler_model::{
 };
 use serde::{Deserialize, Serialize};
 
-/// Entries of a record's history that are kept. A life has about ten; a machine that a provider refuses to end
-/// goes round Terminating and TerminationFailed for as long as it refuses, and must not grow the record.
+/// The maximum length of a record's history. A normal lifecycle has about ten entries, but a record alternates between
+/// `Terminating` and `TerminationFailed` for as long as the provider refuses the termination.
 pub const HISTORY_MAX: usize = 32;
 
-/// The record of one machine, from the decision to launch it to its end. It is cheap to clone.
+/// The stored record of one machine. It is copy-on-write, and therefore cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Instance(pub(crate) Arc<Fields>);
 
+/// The data of an [`Instance`], whose accessors document the fields.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Fields {
     pub(crate) id: InstanceId,
+    /// `None` if the name is the same as `id`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) name: Option<InstanceId>,
     pub(crate) serial: u64,
-    pub(crate) pool: OfferingId,
+    #[serde(rename = "pool")]
+    pub(crate) offering: OfferingId,
     pub(crate) kind: NodeKind,
     pub(crate) launch_hash: String,
-    pub(crate) launched_for: Option<LaunchCause>,
+    #[serde(rename = "launched_for")]
+    pub(crate) launch_cause: Option<LaunchCause>,
     pub(crate) attempt: u32,
     pub(crate) epoch: u32,
     pub(crate) state: State,
@@ -37,16 +41,16 @@ pub(crate) struct Fields {
     pub(crate) failed_termination: Option<FailedTermination>,
 }
 
-/// Why a machine still exists that should be gone. It outlasts the attempts, each of which is a new state.
+/// Why a machine has not been terminated yet. It is kept outside of the state, because each retry changes the state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailedTermination {
     /// When the first attempt began.
     pub since: Timestamp,
-    /// How the last one ended.
+    /// The error of the latest failed attempt.
     pub failure: Failure,
 }
 
-/// When a state was entered.
+/// A state that a record has entered, and when.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entered {
     pub state: StateName,
@@ -54,45 +58,51 @@ pub struct Entered {
 }
 
 impl Instance {
-    /// A new record in [`State::Queued`].
-    pub fn queued(id: InstanceId, serial: u64, pool: OfferingId, cause: LaunchCause, now: Timestamp) -> Self {
-        Self::born(id, serial, pool, NodeKind::Worker, Some(cause), State::Queued, now)
+    /// Creates a record in [`State::Queued`], for a machine that is to be launched.
+    pub fn queued(
+        id: InstanceId,
+        serial: u64,
+        offering: OfferingId,
+        cause: LaunchCause,
+        now: Timestamp,
+    ) -> Self {
+        Self::new(id, serial, offering, NodeKind::Worker, Some(cause), State::Queued, now)
     }
 
-    /// A record in [`State::Allocated`] for a machine that exists without one. Its launch hash is unknown and left
-    /// empty, which never counts as outdated.
+    /// Creates a record in [`State::Allocated`], for an existing machine that has no record. The launch hash is unknown
+    /// and left empty, so the machine never counts as outdated.
     pub fn adopted(
         id: InstanceId,
         serial: u64,
-        pool: OfferingId,
+        offering: OfferingId,
         kind: NodeKind,
         cloud: CloudId,
         now: Timestamp,
     ) -> Self {
-        Self::born(id, serial, pool, kind, None, State::Allocated { cloud }, now)
+        Self::new(id, serial, offering, kind, None, State::Allocated { cloud }, now)
     }
 
-    /// The same for a machine that was launched for another record, and goes by the id of that.
+    /// Sets the [name](Self::name) of an adopted machine that was originally launched for another record.
     #[must_use]
     pub fn named(mut self, name: Option<&InstanceId>) -> Self {
         Arc::make_mut(&mut self.0).name = name.filter(|name| *name != self.id()).cloned();
         self
     }
 
-    /// The provider has launched another offering of the pool than the one that was asked for.
+    /// Records that the provider launched a different offering of the pool than the requested one.
     pub fn correct_offering(&mut self, offering: OfferingId) {
-        Arc::make_mut(&mut self.0).pool = offering;
+        Arc::make_mut(&mut self.0).offering = offering;
     }
 
-    /// The same for a machine that goes on under a new record, and is outdated when it would have been under the old one.
+    /// Copies the launch hash from a machine's previous record, so that the machine can still become outdated.
     #[must_use]
     pub fn launched_with(mut self, launch_hash: &str) -> Self {
         Arc::make_mut(&mut self.0).launch_hash = launch_hash.into();
         self
     }
 
-    /// Replaces times after `now` by `now`. They were taken before the clock was set back, and timeouts that start at
-    /// them would last too long.
+    /// Replaces timestamps in the future with `now`. Such timestamps remain after the clock was set back, and would
+    /// make timeouts last too long. A drain deadline is moved back by the same amount.
     pub fn not_after(&mut self, now: Timestamp) {
         let ahead = self.0.since.since(now);
         if ahead.0 == 0 {
@@ -100,25 +110,25 @@ impl Instance {
         }
         let fields = Arc::make_mut(&mut self.0);
         fields.since = now;
-        for entered in &mut fields.history {
-            entered.at = entered.at.min(now);
+        for entry in &mut fields.history {
+            entry.at = entry.at.min(now);
         }
         if let State::DrainRequested { deadline: Some(deadline), .. } = &mut fields.state {
             *deadline = *deadline - ahead;
         }
     }
 
-    /// Leaves out a span that just went by unobserved: nothing became overdue in it.
+    /// Excludes a period in which Ostler was not running from the timeout of the current state.
     pub fn skip(&mut self, span: Millis, now: Timestamp) {
         Arc::make_mut(&mut self.0).since = now.min(self.0.since + span);
     }
 
-    fn born(
+    fn new(
         id: InstanceId,
         serial: u64,
-        pool: OfferingId,
+        offering: OfferingId,
         kind: NodeKind,
-        launched_for: Option<LaunchCause>,
+        launch_cause: Option<LaunchCause>,
         state: State,
         now: Timestamp,
     ) -> Self {
@@ -127,10 +137,10 @@ impl Instance {
             id,
             name: None,
             serial,
-            pool,
+            offering,
             kind,
             launch_hash: String::new(),
-            launched_for,
+            launch_cause,
             attempt: 0,
             epoch: 0,
             state,
@@ -140,68 +150,80 @@ impl Instance {
         }))
     }
 
-    /// Its id.
     #[inline]
     pub fn id(&self) -> &InstanceId {
         &self.0.id
     }
-    /// What its worker is called: the id of the record that the machine was launched for.
+
+    /// The name of the machine's worker: the id of the record that the machine was launched for. It differs from
+    /// [`Self::id`] only for an adopted machine.
     pub fn name(&self) -> &InstanceId {
         self.0.name.as_ref().unwrap_or(&self.0.id)
     }
-    /// Position in the order of creation, unique within the workload.
+
+    /// A number that increases with each new record of the workload.
     #[inline]
     pub fn serial(&self) -> u64 {
         self.0.serial
     }
-    /// Its pool.
+
     #[inline]
     pub fn offering(&self) -> &OfferingId {
-        &self.0.pool
+        &self.0.offering
     }
-    /// Head or worker.
+
+    /// Whether the machine is a head or a worker.
     #[inline]
     pub fn kind(&self) -> NodeKind {
         self.0.kind
     }
-    /// The pool's launch hash when it was last asked for; empty before that and for an adopted machine.
+
+    /// The offering's launch hash at the latest launch attempt. It is empty before the first attempt, and if it is
+    /// unknown for an adopted machine.
     pub fn launch_hash(&self) -> &str {
         &self.0.launch_hash
     }
-    /// Why it was launched; `None` for an adopted machine.
+
+    /// Why the machine was launched. `None` for an adopted machine.
     #[inline]
     pub fn launched_for(&self) -> Option<LaunchCause> {
-        self.0.launched_for
+        self.0.launch_cause
     }
-    /// How often the provider has been asked; 0 before the first time.
+
+    /// The number of launch attempts so far.
     #[inline]
     pub fn attempt(&self) -> u32 {
         self.0.attempt
     }
-    /// The number of its transitions. Effects and their reports refer to it.
+
+    /// The number of transitions so far. Effects and their reports carry the epoch, so that stale ones can be ignored.
     #[inline]
     pub fn epoch(&self) -> u32 {
         self.0.epoch
     }
-    /// Where it is.
+
     #[inline]
     pub fn state(&self) -> &State {
         &self.0.state
     }
-    /// Since when it is there.
+
+    /// When the record entered its current state.
     #[inline]
     pub fn since(&self) -> Timestamp {
         self.0.since
     }
-    /// The last [`HISTORY_MAX`] states with the time of entry, the present one last.
+
+    /// The last [`HISTORY_MAX`] states, ending with the current one.
     pub fn history(&self) -> &[Entered] {
         &self.0.history
     }
-    /// Set from the first failed attempt to terminate its machine.
+
+    /// Set once an attempt to terminate the machine has failed.
     pub fn failed_termination(&self) -> Option<&FailedTermination> {
         self.0.failed_termination.as_ref()
     }
-    /// The token of its present attempt.
+
+    /// The idempotency token of the current launch attempt.
     pub fn token(&self) -> LaunchToken {
         LaunchToken::of(&self.0.id, self.0.attempt)
     }

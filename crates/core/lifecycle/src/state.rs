@@ -1,108 +1,64 @@
-//! The states, each with the data that is valid only in it.
+//! The states of an instance record. Each state holds the data that is valid only in that state.
 
 use core::fmt;
 use ostler_model::{CloudId, EndCause, Failure, NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// Where an instance is in its life.
+/// The lifecycle state of an instance.
+///
+/// In all variants, `cloud` is the provider's id of the machine, `node` is the workload's id of its node, and `cause`
+/// is why the machine is being removed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "name")]
 pub enum State {
-    /// We decided to have it; the provider has not been asked.
+    /// Ostler has decided to launch a machine, but has not requested it yet.
     Queued,
-    /// The provider has been asked.
+    /// The launch has been requested from the provider.
     Requested,
-    /// It exists; the workload does not see it yet.
-    Allocated {
-        /// The machine.
-        cloud: CloudId,
-    },
-    /// It is being prepared.
-    Installing {
-        /// The machine.
-        cloud: CloudId,
-    },
-    /// The workload's node on it is up.
-    Running {
-        /// The machine.
-        cloud: CloudId,
-        node: NodeId,
-    },
-    /// The workload is asked to let the node go.
+    /// The machine exists, but its node has not joined the workload yet.
+    Allocated { cloud: CloudId },
+    /// Ostler is setting the machine up.
+    Installing { cloud: CloudId },
+    /// The machine's node is up.
+    Running { cloud: CloudId, node: NodeId },
+    /// Ostler has requested the workload to drain the node.
     DrainRequested {
-        /// The machine.
         cloud: CloudId,
         node: NodeId,
-        /// Why it should go.
         cause: EndCause,
-        /// By when its work should have left; `None` leaves it to the workload.
+        /// When the node's work must have finished or moved. `None` leaves the timing to the workload.
         deadline: Option<Timestamp>,
     },
-    /// The node takes no more work.
+    /// The node accepts no new work.
     Draining {
-        /// The machine.
         cloud: CloudId,
-        /// The node, if it ever came up.
+        /// `None` if the node never came up.
         node: Option<NodeId>,
-        /// Why it goes.
         cause: EndCause,
     },
-    /// The workload is asked to take the drain back: the node is wanted again.
-    UndrainRequested {
-        /// The machine.
-        cloud: CloudId,
-        node: NodeId,
-    },
-    /// The node is gone, the machine is still there.
-    Drained {
-        /// The machine.
-        cloud: CloudId,
-        /// Why it went.
-        cause: EndCause,
-    },
-    /// The provider is asked to end the machine.
-    Terminating {
-        /// The machine.
-        cloud: CloudId,
-        /// Why it ends.
-        cause: EndCause,
-    },
-    /// It is no more.
+    /// Ostler has requested the workload to cancel the drain, because the node should stay.
+    UndrainRequested { cloud: CloudId, node: NodeId },
+    /// The node is drained or gone, but the machine still exists.
+    Drained { cloud: CloudId, cause: EndCause },
+    /// Ostler has requested the provider to terminate the machine.
+    Terminating { cloud: CloudId, cause: EndCause },
+    /// The machine no longer exists. This state is final.
     Terminated {
-        /// The machine, if there ever was one.
+        /// `None` if the launch was cancelled before a machine was created.
         cloud: Option<CloudId>,
-        /// Why it ended.
         cause: EndCause,
     },
-    /// The provider refused to make it.
-    AllocationFailed {
-        /// What it said.
-        failure: Failure,
-    },
-    /// It was made, and its node never came up.
-    AllocationTimedOut {
-        /// The machine.
-        cloud: CloudId,
-    },
-    /// It could not be prepared.
-    InstallFailed {
-        /// The machine.
-        cloud: CloudId,
-        /// What went wrong.
-        failure: Failure,
-    },
-    /// The provider did not end it.
-    TerminationFailed {
-        /// The machine.
-        cloud: CloudId,
-        /// Why it should end.
-        cause: EndCause,
-        /// What the provider said.
-        failure: Failure,
-    },
+    /// The provider refused the launch. This state is final.
+    AllocationFailed { failure: Failure },
+    /// The machine was created, but its node did not join in time.
+    AllocationTimedOut { cloud: CloudId },
+    /// Setting up the machine failed.
+    InstallFailed { cloud: CloudId, failure: Failure },
+    /// The provider failed to terminate the machine. The termination will be retried.
+    TerminationFailed { cloud: CloudId, cause: EndCause, failure: Failure },
 }
 
-/// A state without its data.
+/// A [`State`] without its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum StateName {
@@ -124,7 +80,7 @@ pub enum StateName {
 }
 
 impl StateName {
-    /// All of them, in the order of a life.
+    /// All states: those of the normal lifecycle in order, and then the failure states.
     pub const ALL: [Self; 15] = [
         Self::Queued,
         Self::Requested,
@@ -143,12 +99,12 @@ impl StateName {
         Self::TerminationFailed,
     ];
 
-    /// Nothing ever happens to it again.
+    /// Whether no transition leaves this state.
     pub const fn is_final(self) -> bool {
         matches!(self, Self::Terminated | Self::AllocationFailed)
     }
 
-    /// The stable spelling, as in journals and `status`.
+    /// The name in journals and in `ostler status`. It is stable across releases.
     pub const fn code(self) -> &'static str {
         match self {
             Self::Queued => "queued",
@@ -169,7 +125,8 @@ impl StateName {
         }
     }
 
-    /// What Ray calls it, or what is nearest: a drain is never taken back there.
+    /// The name of the state in Ray's autoscaler. Ray never cancels a drain, so `UndrainRequested` maps to the closest
+    /// one.
     pub const fn ray(self) -> &'static str {
         match self {
             Self::Queued => "QUEUED",
@@ -197,7 +154,6 @@ impl fmt::Display for StateName {
 }
 
 impl State {
-    /// Which state it is.
     pub const fn name(&self) -> StateName {
         match self {
             Self::Queued => StateName::Queued,
@@ -218,7 +174,7 @@ impl State {
         }
     }
 
-    /// The machine, while there is one.
+    /// The provider's id of the machine. `None` before the machine exists and after it is terminated.
     pub const fn cloud(&self) -> Option<&CloudId> {
         match self {
             Self::Allocated { cloud }
@@ -236,8 +192,8 @@ impl State {
         }
     }
 
-    /// The same state under another id of the machine, if there is one.
-    pub(crate) fn renamed(&self, id: &CloudId) -> Option<Self> {
+    /// Returns a copy of the state with another machine id, or `None` if the state has no machine.
+    pub(crate) fn with_cloud_id(&self, id: &CloudId) -> Option<Self> {
         let mut state = self.clone();
         let (Self::Allocated { cloud }
         | Self::Installing { cloud }
@@ -257,7 +213,7 @@ impl State {
         Some(state)
     }
 
-    /// The workload's node, while it matters.
+    /// The workload's id of the node, from when the node is up until it is drained.
     pub const fn node(&self) -> Option<&NodeId> {
         match self {
             Self::Running { node, .. }
@@ -268,7 +224,7 @@ impl State {
         }
     }
 
-    /// Why it ends, once that is settled.
+    /// Why the machine is being removed, or `None` if no removal has been decided.
     pub const fn end_cause(&self) -> Option<EndCause> {
         match self {
             Self::DrainRequested { cause, .. }

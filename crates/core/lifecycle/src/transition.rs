@@ -1,4 +1,5 @@
-//! The table of legal transitions. Everything that is not in it is illegal.
+//! The table of legal state transitions of an instance record. Any combination of state and event that is not listed is
+//! an error.
 
 use crate::event::Event;
 use crate::instance::{Entered, FailedTermination, HISTORY_MAX, Instance};
@@ -7,14 +8,13 @@ use alloc::sync::Arc;
 use core::fmt;
 use ostler_model::{EndCause, InstanceId, Timestamp};
 
-/// An event that cannot happen in this state. The record is unchanged.
+/// The error for an event that is not legal in the record's current state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IllegalTransition {
-    /// The record.
     pub instance: InstanceId,
-    /// Where it is.
+    /// The record's current state.
     pub from: StateName,
-    /// What was said to have happened.
+    /// The [code](Event::code) of the rejected event.
     pub event: &'static str,
 }
 
@@ -26,18 +26,19 @@ impl fmt::Display for IllegalTransition {
 impl core::error::Error for IllegalTransition {}
 
 impl Instance {
-    /// Applies one event: the only way a state changes.
+    /// Applies an event to the record. This is the only way to change its state.
     ///
     /// # Errors
-    /// [`IllegalTransition`] if the table has no such edge; the record is then unchanged.
+    /// Returns [`IllegalTransition`] and leaves the record unchanged if the event is not legal in the current state.
     pub fn transition(&mut self, event: &Event, now: Timestamp) -> Result<(), IllegalTransition> {
-        let Some(next) = next(&self.0.state, event, self.was_starting()) else {
+        let Some(next) = next_state(&self.0.state, event, self.was_starting()) else {
             return Err(IllegalTransition {
                 instance: self.0.id.clone(),
                 from: self.0.state.name(),
                 event: event.code(),
             });
         };
+
         let fields = Arc::make_mut(&mut self.0);
         if let Event::LaunchRequested { launch_hash } = event {
             fields.attempt += 1;
@@ -49,8 +50,10 @@ impl Instance {
         }
         fields.state = next;
         fields.epoch += 1;
+
+        // A new machine id does not restart the state's timeout, and adds nothing to the history.
         if let Event::Renamed { .. } = event {
-            return Ok(()); // it is where it was
+            return Ok(());
         }
         // A clock that was set back must not make a later state look older than an earlier one.
         fields.since = now.max(fields.since);
@@ -61,49 +64,49 @@ impl Instance {
         Ok(())
     }
 
-    /// Did its drain, if it has one, begin before its node had come up?
+    /// Whether the node had not come up yet when its current drain began. If that drain is cancelled, the record
+    /// returns to `Allocated` rather than `Running`.
     fn was_starting(&self) -> bool {
         use StateName::{Allocated, DrainRequested, Draining, Installing, UndrainRequested};
-        let mut states = self.0.history.iter().rev().map(|entered| entered.state);
+        let mut states = self.0.history.iter().rev().map(|entry| entry.state);
         let before = states.find(|state| !matches!(state, DrainRequested | Draining | UndrainRequested));
         matches!(before, Some(Allocated | Installing))
     }
 }
 
-/// The state after an event, `None` if it cannot happen.
-fn next(state: &State, event: &Event, was_starting: bool) -> Option<State> {
+/// The state after an event, or `None` if the event is not legal in `state`.
+fn next_state(state: &State, event: &Event, was_starting: bool) -> Option<State> {
     use Event as E;
     use State as S;
     Some(match (event, state) {
-        // A queued instance's turn came.
+        // A launch attempt begins.
         (E::LaunchRequested { .. }, S::Queued) => S::Requested,
-        // The request was not answered in time, and is made again later.
+        // The launch request timed out, and will be retried.
         (E::LaunchRequeued, S::Requested) => S::Queued,
-        // Nobody needs it, and the provider has not been asked.
+        // The instance is no longer needed, and its launch has not been requested yet.
         (E::Withdrawn { cause }, S::Queued)
-        // The provider has cancelled a launch that nothing needed. Ray has no such transition.
+        // The provider has cancelled a launch that was no longer needed. Ray has no such transition.
         | (E::Withdrawn { cause: cause @ EndCause::PendingIdle }, S::Requested) => {
             S::Terminated { cloud: None, cause: *cause }
         }
-        // The machine that was asked for is there.
+        // The provider lists the requested machine.
         (E::Allocated { cloud }, S::Requested) => S::Allocated { cloud: cloud.clone() },
-        // The machine is the same, its id is not.
-        (E::Renamed { cloud }, _) => state.renamed(cloud)?,
-        // The provider refused. If the machine is still needed, there will be a new record.
+        // The provider has changed the machine's id.
+        (E::Renamed { cloud }, _) => state.with_cloud_id(cloud)?,
+        // The provider refused the launch. If a machine is still needed, the planner creates a new record.
         (E::LaunchFailed { failure }, S::Requested) => S::AllocationFailed { failure: failure.clone() },
-        // The machine is there, and its node never came up.
+        // The machine exists, but its node did not join in time.
         (E::AllocationTimedOut, S::Allocated { cloud }) => S::AllocationTimedOut { cloud: cloud.clone() },
-        // The machine is up and gets its software.
+        // The machine is up, and Ostler begins to set it up.
         (E::InstallStarted, S::Allocated { cloud }) => S::Installing { cloud: cloud.clone() },
-        // The software could not be put on it.
         (E::InstallFailed { failure }, S::Installing { cloud }) => {
             S::InstallFailed { cloud: cloud.clone(), failure: failure.clone() }
         }
-        // The workload sees the node.
+        // The workload reports the node as up.
         (E::NodeUp { node }, S::Allocated { cloud } | S::Installing { cloud }) => {
             S::Running { cloud: cloud.clone(), node: node.clone() }
         }
-        // It should go; the workload decides whether it may.
+        // Ostler requests a drain, which the workload may still reject.
         (E::DrainRequested { cause, deadline, .. }, S::Running { cloud, node })
         | (
             E::DrainRequested { cause, deadline, starting: Some(node) },
@@ -111,7 +114,7 @@ fn next(state: &State, event: &Event, was_starting: bool) -> Option<State> {
         ) => {
             S::DrainRequested { cloud: cloud.clone(), node: node.clone(), cause: *cause, deadline: *deadline }
         }
-        // The workload refused the drain, did nothing about it, or cancelled it. The machine is what it was before.
+        // The workload rejected, ignored or cancelled the drain, so the record returns to its state before the drain.
         (
             E::DrainCancelled,
             S::DrainRequested { cloud, node, .. }
@@ -124,7 +127,7 @@ fn next(state: &State, event: &Event, was_starting: bool) -> Option<State> {
                 S::Running { cloud: cloud.clone(), node: node.clone() }
             }
         }
-        // It is needed again, or marked for a drain that is not wanted. Repeated if it fails.
+        // The node is needed again, or is marked for a drain that Ostler does not want. A failed request is repeated.
         (
             E::UndrainRequested,
             S::Running { cloud, node }
@@ -132,7 +135,7 @@ fn next(state: &State, event: &Event, was_starting: bool) -> Option<State> {
             | S::Draining { cloud, node: Some(node), .. }
             | S::UndrainRequested { cloud, node },
         ) => S::UndrainRequested { cloud: cloud.clone(), node: node.clone() },
-        // The workload drains it, because Ostler asked for it or by itself.
+        // The workload is draining the node, at Ostler's request or on its own.
         (
             E::NodeDraining,
             S::Allocated { cloud } | S::Running { cloud, .. } | S::DrainRequested { cloud, .. },
@@ -141,7 +144,7 @@ fn next(state: &State, event: &Event, was_starting: bool) -> Option<State> {
             node: state.node().cloned(),
             cause: state.end_cause().unwrap_or(EndCause::NodeDraining),
         },
-        // The node is gone, the machine is left over.
+        // The node is drained, dead or lost, but the machine still exists.
         (
             E::NodeGone { cause },
             S::Allocated { cloud }

@@ -1,4 +1,4 @@
-//! Every state × every event, against the edges of Ray 2.60.0.
+//! Applies every event in every state, and compares the transitions with those of Ray 2.60.0.
 
 use expect_test::expect;
 use ostler_lifecycle::{Event, Instance, StateName, due_effect};
