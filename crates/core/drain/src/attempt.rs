@@ -1,76 +1,101 @@
-//! A request that is repeated until it has its effect: the eviction of a pod, or a write to a node.
+//! The retry state of one request to the API server: the eviction of a pod, or a write to a node.
+//!
+//! At most one request is in flight at a time. Each response starts a delay, after which the request is sent again if
+//! it is still needed. After a failure, the delay is an exponential backoff. After a success, it gives the watch cache
+//! time to show the result.
 
 use alloc::string::String;
 use ostler_model::{Backoff, Millis, Timestamp};
 
-/// An eviction cannot be undone, so it needs newer pods and nodes than a plan does.
+/// The maximum age of the cached pods and nodes on which an eviction may be based. An eviction cannot be undone, so it
+/// needs fresher data than a plan does.
 pub const CACHE_AGE_MAX: Millis = Millis::secs(3);
-/// A budget may allow an eviction at any moment, and the drain has a deadline.
+/// Evictions are retried quickly, because a PodDisruptionBudget may allow one at any moment and the drain has a
+/// deadline.
 pub(crate) const EVICTION_BACKOFF: Backoff = Backoff { first: Millis::secs(1), most: Millis::secs(10) };
-/// A missing permission or an admission rule stays until somebody changes it.
+/// Writes to a node are retried slowly, because a missing permission or an admission rule stays until somebody fixes
+/// it.
 pub(crate) const WRITE_BACKOFF: Backoff = Backoff { first: Millis::secs(5), most: Millis::secs(120) };
-/// An accepted request is repeated if the cluster still does not show its effect after this time.
-const SHOWS_WITHIN: Millis = Millis::secs(10);
+/// An accepted request is sent again if its result is still not visible after this time.
+const RESEND_ACCEPTED_AFTER: Millis = Millis::secs(10);
 
-/// What the API server has made of a request.
+/// The API server's response to a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
     Accepted,
-    /// The pod no longer exists, which the cache will soon show.
+    /// The pod no longer exists, although it is still in the cache.
     Gone,
+    /// The request was rejected, for example by a PodDisruptionBudget.
     Refused {
         why: String,
+        /// The delay that the API server has requested, if any.
         retry_after: Option<Millis>,
     },
-    /// The request may or may not have had its effect.
+    /// It is unknown whether the request took effect, for example after a timeout.
     Lost {
         why: String,
     },
 }
 
+/// Tracks one request across its retries.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Attempt {
-    pub(crate) is_under_way: bool,
-    last: Option<Answer>,
-    answered_at: Timestamp,
-    pause: Millis,
-    failures: u32,
+    /// Whether the request has been sent and its response is outstanding.
+    pub(crate) is_in_flight: bool,
+    last_response: Option<Answer>,
+    responded_at: Timestamp,
+    /// How long after `responded_at` the request may be sent again.
+    retry_delay: Millis,
+    consecutive_failures: u32,
 }
 
 impl Attempt {
-    /// A clock that is set back ends the pause.
-    pub(crate) fn is_resting(&self, now: Timestamp) -> bool {
-        (self.answered_at..self.answered_at + self.pause).contains(&now)
+    /// Whether the delay after the last response is still running. Setting the clock back ends the delay.
+    pub(crate) fn is_backing_off(&self, now: Timestamp) -> bool {
+        (self.responded_at..self.responded_at + self.retry_delay).contains(&now)
     }
 
-    pub(crate) fn is_due(&self, now: Timestamp) -> bool {
-        !self.is_under_way && !self.is_resting(now)
+    /// Whether the request may be sent now.
+    pub(crate) fn can_send(&self, now: Timestamp) -> bool {
+        !self.is_in_flight && !self.is_backing_off(now)
     }
 
     pub(crate) fn was_accepted(&self) -> bool {
-        self.last == Some(Answer::Accepted)
+        self.last_response == Some(Answer::Accepted)
     }
 
+    /// Whether the request may have taken effect, even if the cache does not show that yet.
     pub(crate) fn may_be_accepted(&self, now: Timestamp) -> bool {
-        let is_in_doubt = matches!(self.last, Some(Answer::Lost { .. })) && self.is_resting(now);
-        self.is_under_way || self.was_accepted() || is_in_doubt
+        let is_outcome_unknown =
+            matches!(self.last_response, Some(Answer::Lost { .. })) && self.is_backing_off(now);
+        self.is_in_flight || self.was_accepted() || is_outcome_unknown
     }
 
-    pub(crate) fn failure(&self) -> Option<&str> {
-        match self.last.as_ref()? {
+    /// The error message of the last response, if the request was refused or lost.
+    pub(crate) fn last_error(&self) -> Option<&str> {
+        match self.last_response.as_ref()? {
             Answer::Refused { why, .. } | Answer::Lost { why } => Some(why),
             Answer::Accepted | Answer::Gone => None,
         }
     }
 
-    pub(crate) fn note(&mut self, answer: Answer, backoff: Backoff, now: Timestamp) {
-        let failures = if answer == Answer::Accepted { 0 } else { self.failures.saturating_add(1) };
-        let pause = match &answer {
-            Answer::Accepted => SHOWS_WITHIN,
-            Answer::Refused { retry_after: Some(asked), .. } => backoff.most.min(*asked),
-            Answer::Refused { .. } | Answer::Gone => backoff.after(failures),
-            Answer::Lost { .. } => backoff.after(failures).max(CACHE_AGE_MAX),
+    /// Records a response, and starts the delay until the request may be sent again.
+    pub(crate) fn record_response(&mut self, response: Answer, backoff: Backoff, now: Timestamp) {
+        let consecutive_failures =
+            if response == Answer::Accepted { 0 } else { self.consecutive_failures.saturating_add(1) };
+        let retry_delay = match &response {
+            Answer::Accepted => RESEND_ACCEPTED_AFTER,
+            Answer::Refused { retry_after: Some(requested), .. } => backoff.most.min(*requested),
+            Answer::Refused { .. } | Answer::Gone => backoff.after(consecutive_failures),
+            // Wait at least until the cache would show the result, in case the request did take effect.
+            Answer::Lost { .. } => backoff.after(consecutive_failures).max(CACHE_AGE_MAX),
         };
-        *self = Self { is_under_way: false, last: Some(answer), answered_at: now, pause, failures };
+        *self = Self {
+            is_in_flight: false,
+            last_response: Some(response),
+            responded_at: now,
+            retry_delay,
+            consecutive_failures,
+        };
     }
 }

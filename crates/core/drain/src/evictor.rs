@@ -1,18 +1,22 @@
-//! Decides the next steps of all drains.
+//! Decides the next steps of all drains in a cluster.
 //!
-//! Pods leave in [waves](ostler_model::kube::Wave). Within a wave, those with the fewest places to go to are first, because
-//! the scheduler takes them in that order and the plan counts on it. A drain is cancelled if a pod arrives that must stay, or
-//! if it makes no progress for its timeout.
+//! Each call of [`Evictor::step`] selects the drains that may proceed, cancels those that have failed, updates the
+//! annotations of the others, and evicts the next pods. A drain fails if a pod appears that must not be evicted, if new
+//! pods keep arriving, or if it makes no progress within its timeout.
 //!
-//! On a machine that will be taken away, pods that may not be moved run to the end. The others are evicted together, because
-//! there may be time for only one grace period.
+//! The pods of a node are evicted in [waves](ostler_model::kube::EvictionWave). Within a wave, the pods that are
+//! hardest to reschedule are evicted first, because the scheduler places pods in the order of their arrival, and the
+//! planner has assumed this order.
+//!
+//! An interrupted machine, which its provider will reclaim, may have time for only one grace period. So its pods are
+//! all evicted together, except that pods that may not be evicted keep running until the end.
 
 use crate::attempt::{Answer, EVICTION_BACKOFF, WRITE_BACKOFF};
-use crate::facts::{Cluster, Drain, DrainPod, Marks};
 use crate::progress::Progress;
-use crate::replicas::Replicas;
+use crate::replicas::ReplicaCounts;
 use crate::settings::Settings;
-use crate::survey::{Survey, survey};
+use crate::state::{Cluster, Drain, DrainPod, Marks};
+use crate::status::{Survey, survey};
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -21,85 +25,94 @@ use alloc::vec::Vec;
 use ostler_model::kube::moves::Surge;
 use ostler_model::{EndCause, Millis, Motive, NodeId, Timestamp};
 
-/// So many nodes have pods evicted at one time. Those that will be taken away do not wait for a turn.
-const NODES_AT_ONCE: usize = 20;
-const EVICTIONS_AT_ONCE: usize = 32;
-const WRITES_AT_ONCE: usize = 20;
-/// Each step evicts this part of the pods that are due, or all that are equal to the first. Its requests arrive in any order.
-const ROUNDS: usize = 16;
-/// An idle Ray worker that has not left after this time has no autoscaler that listens, and is evicted.
-const WORKER_LEAVES_WITHIN: Millis = Millis::secs(30);
-/// On a machine that will be taken away, a pod is evicted at the latest this long before its grace period must begin.
-const SPARE: Millis = Millis::secs(5);
+/// The maximum number of nodes whose pods are evicted at the same time. Interrupted machines are exempt.
+const CONCURRENT_NODES_MAX: usize = 20;
+/// The maximum number of eviction requests in flight.
+const CONCURRENT_EVICTIONS_MAX: usize = 32;
+/// The maximum number of annotation writes in flight.
+const CONCURRENT_WRITES_MAX: usize = 20;
+/// Each step evicts about 1/16 of the evictable pods. The requests of one step reach the API server in any order, so
+/// small batches are what preserves the eviction order.
+const BATCH_DIVISOR: usize = 16;
+/// An idle Ray worker that is still there this long after the drain began is evicted, because no autoscaler seems to be
+/// acting on the request to move it.
+const WORKER_MOVE_TIMEOUT: Millis = Millis::secs(30);
+/// On an interrupted machine, a pod is evicted at the latest this long before its grace period would no longer fit.
+const INTERRUPTION_MARGIN: Millis = Millis::secs(5);
 
-/// The nodes whose drains may go on, each with the cause in its record.
+/// The nodes whose drains the engine allows to proceed, each with the removal cause from its instance record.
 pub type Permits = BTreeMap<NodeId, EndCause>;
 
-/// What to do now. The caller reports the result of each step with [`Evictor::note`], except for [`Step::AskToLeave`].
+/// A request for the caller to send to the API server. The caller passes the response to [`Evictor::record_response`],
+/// except for [`Step::RequestMove`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    Evict {
-        node: NodeId,
-        pod: Box<DrainPod>,
-    },
-    /// Start the successor of a single replica, or tell a Ray worker of the drain. This is repeated while it applies.
-    AskToLeave {
-        node: NodeId,
-        pod: Box<DrainPod>,
-    },
-    /// Write the roster, and take the node out of load balancers if the marks say so.
-    Mark {
-        node: NodeId,
-        marks: Marks,
-    },
-    /// Put the node back into service.
-    Cancel {
-        node: NodeId,
-        why: String,
-    },
+    /// Evict the pod through the Eviction API.
+    Evict { node: NodeId, pod: Box<DrainPod> },
+    /// Move the pod without evicting it: start the replacement of a single-replica Deployment's pod, or notify a Ray
+    /// worker of the drain. This step is repeated for as long as it applies.
+    AskToLeave { node: NodeId, pod: Box<DrainPod> },
+    /// Write the roster to the node, and exclude the node from load balancers if `excluded_at` is set.
+    Mark { node: NodeId, marks: Marks },
+    /// Cancel the drain, and return the node to service.
+    Cancel { node: NodeId, why: String },
 }
 
-/// What it remembers only spares requests and time, so a new one can go on with any drain.
+/// Runs the drains of one cluster. Its state only saves requests and time, so a new evictor can continue any drain.
 #[derive(Debug, Clone, Default)]
 pub struct Evictor {
+    /// The settings that were passed to the current step.
     settings: Settings,
     drains: BTreeMap<NodeId, Progress>,
-    replicas: Replicas,
+    replicas: ReplicaCounts,
+}
+
+/// A pod that may be evicted now, with the status of its node.
+#[derive(Clone, Copy)]
+struct Candidate<'s, 'd> {
+    status: &'s Survey<'d>,
+    pod: &'d DrainPod,
 }
 
 impl Evictor {
-    /// Decides the next steps. `drains` are all marked nodes. Unless the cluster `is_current`, only machines that will be
-    /// taken away are drained.
+    /// Returns the requests to send now.
+    ///
+    /// `drains` must include every node that has drain annotations. If the caller's cache is stale (`is_cache_fresh` is
+    /// false), only interrupted machines are drained.
     pub fn step(
         &mut self,
         settings: &Settings,
         mut drains: Vec<Drain>,
         cluster: &dyn Cluster,
-        permits: &Permits,
-        is_current: bool,
+        permitted: &Permits,
+        is_cache_fresh: bool,
         now: Timestamp,
     ) -> Vec<Step> {
         self.settings = *settings;
-        let shown = self.observe(&mut drains);
+        let observed_annotations = self.sync_progress(&mut drains);
 
-        let mut nodes = survey(&drains, cluster, settings, now);
-        nodes.retain(|node| is_permitted(node.drain, permits) && (is_current || ends_anyway(node)));
-        nodes.sort_by_key(|node| (!ends_anyway(node), node.drain.marks.until, &node.drain.node));
-        self.take_turns(&mut nodes, now);
-        self.count_replicas(&nodes, &drains, cluster, now);
+        // Select the drains that may proceed: interruptions first, and then by deadline.
+        let mut statuses = survey(&drains, cluster, settings, now);
+        statuses.retain(|status| {
+            is_permitted(status.drain, permitted) && (is_cache_fresh || status.is_interrupted())
+        });
+        statuses
+            .sort_by_key(|status| (!status.is_interrupted(), status.drain.marks.until, &status.drain.node));
+        let statuses = self.limit_concurrent_drains(statuses, now);
+        self.count_replicas(&statuses, &drains, cluster, now);
 
         let mut steps = Vec::new();
-        nodes.retain(|node| self.goes_on(node, &mut steps, now));
-        for node in &nodes {
-            self.mark(node, &shown[&node.drain.node], &mut steps, now);
-            ask_to_leave(node, &mut steps);
+        let statuses = self.cancel_failed_drains(statuses, &mut steps, now);
+        for status in &statuses {
+            self.update_annotations(status, &observed_annotations[&status.drain.node], &mut steps, now);
+            request_moves(status.drain, &mut steps);
         }
-        self.evict(&nodes, &mut steps, now);
+        self.evict_next_batch(&statuses, &mut steps, now);
         steps
     }
 
-    /// Takes note of the result of a step.
-    pub fn note(&mut self, step: &Step, answer: Answer, now: Timestamp) {
+    /// Records the API server's response to a step.
+    pub fn note(&mut self, step: &Step, response: Answer, now: Timestamp) {
         let (Step::Evict { node, .. }
         | Step::AskToLeave { node, .. }
         | Step::Mark { node, .. }
@@ -108,110 +121,142 @@ impl Evictor {
 
         match step {
             Step::Evict { pod, .. } => {
-                let marks = &progress.marks;
-                if answer == Answer::Accepted && marks.motive.is_choice() && marks.roster.had_at_first(pod) {
-                    progress.renewed_at = Some(now);
+                // Evicting one of the node's original pods is progress, which gives a discretionary drain more time.
+                let annotations = &progress.desired;
+                if response == Answer::Accepted
+                    && annotations.motive.is_choice()
+                    && annotations.roster.is_original(pod)
+                {
+                    progress.timeout_reset_at = Some(now);
                 }
-                progress.evictions.entry(pod.pod.uid.clone()).or_default().note(
-                    answer,
-                    EVICTION_BACKOFF,
-                    now,
-                );
+                let attempt = progress.evictions.entry(pod.pod.uid.clone()).or_default();
+                attempt.record_response(response, EVICTION_BACKOFF, now);
             }
-            Step::Mark { .. } => progress.marking.note(answer, WRITE_BACKOFF, now),
-            Step::Cancel { .. } => progress.cancelling.note(answer, WRITE_BACKOFF, now),
+            Step::Mark { .. } => progress.annotation_write.record_response(response, WRITE_BACKOFF, now),
+            Step::Cancel { .. } => progress.cancellation.record_response(response, WRITE_BACKOFF, now),
             Step::AskToLeave { .. } => {}
         }
     }
 
-    /// Gives each drain its newest roster, and returns the marks that the nodes show.
-    fn observe(&mut self, drains: &mut [Drain]) -> BTreeMap<NodeId, Marks> {
-        let shown: BTreeMap<_, _> =
+    /// Updates the remembered state of each drain, and replaces the drain's roster with the newer one from memory.
+    /// Returns the annotations as they were observed on the nodes.
+    fn sync_progress(&mut self, drains: &mut [Drain]) -> BTreeMap<NodeId, Marks> {
+        let observed: BTreeMap<_, _> =
             drains.iter().map(|drain| (drain.node.clone(), drain.marks.clone())).collect();
-        self.drains
-            .retain(|node, known| shown.get(node).is_some_and(|marks| marks.began == known.marks.began));
+
+        // Forget the drains that have ended. A different start time means a new drain of the same node.
+        self.drains.retain(|node, progress| {
+            observed.get(node).is_some_and(|annotations| annotations.began == progress.desired.began)
+        });
 
         for drain in drains {
-            let new = || Progress { marks: drain.marks.clone(), ..Progress::default() };
-            let progress = self.drains.entry(drain.node.clone()).or_insert_with(new);
-            progress.observe(&drain.marks, &drain.pods);
-            drain.marks.roster.clone_from(&progress.marks.roster);
+            let progress =
+                self.drains.entry(drain.node.clone()).or_insert_with(|| Progress::new(&drain.marks));
+            progress.sync(&drain.marks, &drain.pods);
+            drain.marks.roster.clone_from(&progress.desired.roster);
         }
-        shown
+        observed
     }
 
-    fn progress(&mut self, node: &Survey<'_>) -> &mut Progress {
-        self.drains.entry(node.drain.node.clone()).or_default()
+    fn progress_mut(&mut self, status: &Survey<'_>) -> &mut Progress {
+        self.drains.entry(status.drain.node.clone()).or_default()
     }
 
-    /// Leaves out the nodes that wait for their turn. Neither that wait nor one for pods to stop counts toward a timeout.
-    fn take_turns(&mut self, nodes: &mut Vec<Survey<'_>>, now: Timestamp) {
-        let mut turns = 0;
-        nodes.retain(|node| {
-            let only_waits = Progress::only_waits(node);
-            let needs_a_turn = !only_waits && !ends_anyway(node) && !node.leaving.is_empty();
-            turns += usize::from(needs_a_turn);
-
-            let lacks_a_turn = needs_a_turn && turns > NODES_AT_ONCE;
-            if only_waits || lacks_a_turn {
-                self.progress(node).renewed_at = Some(now);
+    /// Returns the drains that proceed in this step. Drains beyond [`CONCURRENT_NODES_MAX`] stay queued.
+    fn limit_concurrent_drains<'d>(&mut self, statuses: Vec<Survey<'d>>, now: Timestamp) -> Vec<Survey<'d>> {
+        let mut active = Vec::with_capacity(statuses.len());
+        let mut evicting_nodes = 0;
+        for status in statuses {
+            let is_only_waiting = only_waits_for_terminations(&status);
+            let needs_slot = !is_only_waiting && !status.is_interrupted() && !status.remaining.is_empty();
+            if needs_slot {
+                evicting_nodes += 1;
             }
-            !lacks_a_turn
-        });
+            let is_queued = needs_slot && evicting_nodes > CONCURRENT_NODES_MAX;
+
+            // The timeout is meant for pods that cannot be evicted, so neither kind of waiting counts toward it.
+            if is_only_waiting || is_queued {
+                self.progress_mut(&status).timeout_reset_at = Some(now);
+            }
+            if !is_queued {
+                active.push(status);
+            }
+        }
+        active
     }
 
+    /// Recounts the ready replicas of the apps on the draining nodes. A pod whose eviction may have been accepted does
+    /// not count as ready.
     fn count_replicas(
         &mut self,
-        nodes: &[Survey<'_>],
+        statuses: &[Survey<'_>],
         drains: &[Drain],
         cluster: &dyn Cluster,
         now: Timestamp,
     ) {
         let attempts = self.drains.values().flat_map(|progress| &progress.evictions);
-        let evicted: BTreeSet<&str> =
+        let evicted_uids: BTreeSet<&str> =
             attempts.filter(|(_, attempt)| attempt.may_be_accepted(now)).map(|(uid, _)| &**uid).collect();
 
-        let pods = nodes.iter().filter(|node| !ends_anyway(node)).flat_map(Survey::running);
-        self.replicas.observe(cluster, pods, drains, |uid| evicted.contains(uid), now);
+        let pods = statuses.iter().filter(|status| !status.is_interrupted()).flat_map(Survey::running_pods);
+        self.replicas.update(cluster, pods, drains, |uid| evicted_uids.contains(uid), now);
     }
 
-    /// Cancels the drain if it has failed, and returns whether it goes on.
-    fn goes_on(&mut self, node: &Survey<'_>, steps: &mut Vec<Step>, now: Timestamp) -> bool {
-        if !self.progress(node).cancelling.is_due(now) {
-            return false;
+    /// Adds a [`Step::Cancel`] for each drain that has failed, and returns the drains that continue.
+    fn cancel_failed_drains<'d>(
+        &mut self,
+        statuses: Vec<Survey<'d>>,
+        steps: &mut Vec<Step>,
+        now: Timestamp,
+    ) -> Vec<Survey<'d>> {
+        let mut continuing = Vec::with_capacity(statuses.len());
+        for status in statuses {
+            // Nothing is evicted while an earlier cancellation is in flight or backing off.
+            if !self.progress_mut(&status).cancellation.can_send(now) {
+                continue;
+            }
+            match self.failure_reason(&status, now) {
+                Some(reason) => {
+                    self.progress_mut(&status).cancellation.is_in_flight = true;
+                    steps.push(Step::Cancel { node: status.drain.node.clone(), why: reason });
+                }
+                None => continuing.push(status),
+            }
         }
-        let Some(why) = self.failure(node, now) else { return true };
-
-        self.progress(node).cancelling.is_under_way = true;
-        steps.push(Step::Cancel { node: node.drain.node.clone(), why });
-        false
+        continuing
     }
 
-    fn failure(&self, node: &Survey<'_>, now: Timestamp) -> Option<String> {
-        let may_stay = !ends_anyway(node);
-        if may_stay && node.protection.is_some() {
-            return node.protection.clone();
-        }
-        if may_stay && let Some(pod) = node.leaving.iter().find(|pod| !node.drain.marks.roster.has(pod)) {
-            return Some(format!("new pods keep starting on it, such as {pod}"));
+    /// Returns why the drain has failed, or `None` if it can continue.
+    fn failure_reason(&self, status: &Survey<'_>, now: Timestamp) -> Option<String> {
+        // Cancelling would not save the pods of an interrupted machine, so its drain can fail only by timing out.
+        if !status.is_interrupted() {
+            if status.blocking_reason.is_some() {
+                return status.blocking_reason.clone();
+            }
+            // A remaining pod is unlisted only if the roster is full.
+            if let Some(pod) = status.remaining.iter().find(|pod| !status.drain.marks.roster.contains(pod)) {
+                return Some(format!("new pods keep starting on it, such as {pod}"));
+            }
         }
 
-        let progress = self.drains.get(&node.drain.node)?;
-        if !progress.is_out_of_time(self.settings.timeout, now) {
+        let progress = self.drains.get(&status.drain.node)?;
+        if !progress.has_timed_out(self.settings.timeout, now) {
             return None;
         }
-        if let Some(why) = node.leaving.iter().find_map(|pod| self.obstacle(node, pod)) {
-            return Some(why);
+
+        // Report the most specific reason for the timeout. A node that only has terminating pods left does not fail.
+        if let Some(reason) = status.remaining.iter().find_map(|pod| self.timeout_reason(status, pod)) {
+            return Some(reason);
         }
-        match node.leaving.first() {
-            Some(pod) => Some(format!("{pod} could not be evicted in time")),
-            None => node.needed_successor.clone().filter(|_| may_stay),
+        if let Some(pod) = status.remaining.first() {
+            return Some(format!("{pod} could not be evicted in time"));
         }
+        if status.is_interrupted() { None } else { status.replacement_needed_reason.clone() }
     }
 
-    /// Why the pod has not left.
-    fn obstacle(&self, node: &Survey<'_>, pod: &DrainPod) -> Option<String> {
-        if self.waits_for_a_replica(node, pod) {
+    /// Returns why the pod is still on its node after the timeout, if that is known.
+    fn timeout_reason(&self, status: &Survey<'_>, pod: &DrainPod) -> Option<String> {
+        if self.must_wait_for_replica(status, pod) {
             return Some(format!("{pod} is the last ready replica, and no other became ready in time"));
         }
         if pod.pod.eviction.surge.is_some() {
@@ -220,119 +265,185 @@ impl Evictor {
         if pod.pod.eviction.worker.is_some_and(|worker| worker.is_busy) {
             return Some(format!("{pod} is a Ray worker that is still at work"));
         }
-        let why = self.drains.get(&node.drain.node)?.evictions.get(&pod.pod.uid)?.failure()?;
-        Some(format!("{pod} could not be evicted in time: {why}"))
+        let error = self.drains.get(&status.drain.node)?.evictions.get(&pod.pod.uid)?.last_error()?;
+        Some(format!("{pod} could not be evicted in time: {error}"))
     }
 
-    fn mark(&mut self, node: &Survey<'_>, shown: &Marks, steps: &mut Vec<Step>, now: Timestamp) {
-        let needs_traffic = !ends_anyway(node) && node.running().any(|pod| self.replicas.needs_traffic(pod));
-        let writes = self.drains.values().filter(|progress| progress.marking.is_under_way).count();
+    /// Adds a [`Step::Annotate`] if the annotations that are `observed` on the node are out of date.
+    fn update_annotations(
+        &mut self,
+        status: &Survey<'_>,
+        observed: &Marks,
+        steps: &mut Vec<Step>,
+        now: Timestamp,
+    ) {
+        let needs_traffic =
+            !status.is_interrupted() && status.running_pods().any(|pod| self.replicas.needs_traffic(pod));
+        let writes_in_flight =
+            self.drains.values().filter(|progress| progress.annotation_write.is_in_flight).count();
 
-        let progress = self.progress(node);
-        if !needs_traffic && shown.began.is_some() {
-            progress.marks.excluded_at.get_or_insert(now);
+        // Exclude the node from load balancers as soon as no app depends on it for traffic.
+        let progress = self.progress_mut(status);
+        if !needs_traffic && observed.began.is_some() {
+            progress.desired.excluded_at.get_or_insert(now);
         }
-        if writes < WRITES_AT_ONCE
-            && let Some(marks) = progress.begin_marking(shown, now)
+
+        if writes_in_flight < CONCURRENT_WRITES_MAX
+            && let Some(annotations) = progress.start_annotation_write(observed, now)
         {
-            steps.push(Step::Mark { node: node.drain.node.clone(), marks });
+            steps.push(Step::Mark { node: status.drain.node.clone(), marks: annotations });
         }
     }
 
-    fn evict(&mut self, nodes: &[Survey<'_>], steps: &mut Vec<Step>, now: Timestamp) {
-        let due = nodes.iter().flat_map(|node| self.due(node, now).into_iter().map(move |pod| (node, pod)));
-        let (urgent, mut others): (Vec<_>, Vec<_>) = due.partition(|(node, _)| ends_anyway(node));
-
-        others.sort_by_cached_key(|(_, pod)| pod.spec.eviction_order());
-        let last = others.get(others.len() / ROUNDS).map(|(_, pod)| pod.spec.eviction_order());
-        let round = others.into_iter().take_while(|(_, pod)| Some(pod.spec.eviction_order()) <= last);
+    /// Adds a [`Step::Evict`] for each pod of the next batch, as far as the limit on requests in flight allows.
+    fn evict_next_batch(&mut self, statuses: &[Survey<'_>], steps: &mut Vec<Step>, now: Timestamp) {
+        let batch = self.next_batch(statuses, now);
 
         let attempts = self.drains.values().flat_map(|progress| progress.evictions.values());
-        let mut under_way = attempts.filter(|attempt| attempt.is_under_way).count();
-        for (node, pod) in urgent.into_iter().chain(round) {
-            // The earlier evictions of this round may have left it as the last replica.
-            if under_way >= EVICTIONS_AT_ONCE || self.waits_for_a_replica(node, pod) {
+        let mut in_flight = attempts.filter(|attempt| attempt.is_in_flight).count();
+        for Candidate { status, pod } in batch {
+            // Check the replicas again, because earlier evictions of this batch may have left this pod as the last one.
+            if in_flight >= CONCURRENT_EVICTIONS_MAX || self.must_wait_for_replica(status, pod) {
                 continue;
             }
-            if !self.progress(node).may_have_evicted(&pod.pod.uid, now) {
-                self.replicas.lose(pod);
+            // `count_replicas` has already subtracted the pods whose eviction may have been accepted.
+            if !self.progress_mut(status).may_have_evicted(&pod.pod.uid, now) {
+                self.replicas.record_eviction(pod);
             }
 
-            let attempt = self.progress(node).evictions.entry(pod.pod.uid.clone()).or_default();
-            if !attempt.is_under_way {
-                attempt.is_under_way = true;
-                under_way += 1;
-                steps.push(Step::Evict { node: node.drain.node.clone(), pod: Box::new(pod.clone()) });
+            let attempt = self.progress_mut(status).evictions.entry(pod.pod.uid.clone()).or_default();
+            if !attempt.is_in_flight {
+                attempt.is_in_flight = true;
+                in_flight += 1;
+                steps.push(Step::Evict { node: status.drain.node.clone(), pod: Box::new(pod.clone()) });
             }
         }
     }
 
-    /// The pods of a node that may be evicted now. Those whose request is under way count, so that later ones wait for them.
-    fn due<'d>(&self, node: &Survey<'d>, now: Timestamp) -> Vec<&'d DrainPod> {
-        let marks = &node.drain.marks;
-        let wave = node.leaving.iter().chain(&node.stopping).map(|pod| pod.spec.wave()).min();
-        let mut pods = node.leaving.clone();
-        pods.retain(|pod| marks.roster.has(pod) && (ends_anyway(node) || Some(pod.spec.wave()) == wave));
+    /// Selects the pods to evict in this step: all evictable pods of interrupted machines, followed by the first few of
+    /// the other nodes in eviction order.
+    fn next_batch<'s, 'd>(&self, statuses: &'s [Survey<'d>], now: Timestamp) -> Vec<Candidate<'s, 'd>> {
+        let mut batch = Vec::new();
+        let mut regular = Vec::new();
+        for status in statuses {
+            let list = if status.is_interrupted() { &mut batch } else { &mut regular };
+            for pod in self.evictable_pods(status, now) {
+                list.push(Candidate { status, pod });
+            }
+        }
 
-        let lowest = node.daemons.iter().map(|pod| pod.spec.priority).min();
-        let is_next = |pod: &DrainPod| match marks.machine_ends_at() {
-            Some(_) => wave.is_none() || must_stop_now(marks, pod, now),
-            None => node.is_empty() && Some(pod.spec.priority) == lowest,
-        };
-        pods.extend(node.daemons.iter().filter(|pod| pod.gone_by.is_none() && is_next(pod)));
+        // Out of 40 pods, take the first three, and any others that tie with the third.
+        regular.sort_by_cached_key(|candidate| candidate.pod.spec.eviction_order());
+        if let Some(last) = regular.get(regular.len() / BATCH_DIVISOR) {
+            let cutoff = last.pod.spec.eviction_order();
+            batch.extend(
+                regular.into_iter().take_while(|candidate| candidate.pod.spec.eviction_order() <= cutoff),
+            );
+        }
+        batch
+    }
 
-        let attempts = &self.drains[&node.drain.node].evictions;
+    /// The pods of a node that may be evicted now. Pods whose eviction is in flight are included, so that pods later in
+    /// the eviction order wait for them.
+    fn evictable_pods<'d>(&self, status: &Survey<'d>, now: Timestamp) -> Vec<&'d DrainPod> {
+        let annotations = &status.drain.marks;
+
+        // A wave lasts until its last pod has terminated. An interrupted machine has no time for waves.
+        let current_wave =
+            status.remaining.iter().chain(&status.terminating).map(|pod| pod.spec.wave()).min();
+        let mut pods = status.remaining.clone();
         pods.retain(|pod| {
-            let is_resting = attempts.get(&pod.pod.uid).is_some_and(|attempt| attempt.is_resting(now));
-            !is_resting && !self.leaves_by_itself(marks, pod, now) && !self.waits_for_a_replica(node, pod)
+            annotations.roster.contains(pod)
+                && (status.is_interrupted() || Some(pod.spec.wave()) == current_wave)
+        });
+
+        // DaemonSet pods follow once all other pods are gone, the lowest priority first. On an interrupted machine,
+        // they are evicted together, and earlier if their grace period would otherwise not fit.
+        let lowest_priority = status.daemon_pods.iter().map(|pod| pod.spec.priority).min();
+        for &pod in &status.daemon_pods {
+            let is_next = if status.is_interrupted() {
+                current_wave.is_none() || must_evict_now(annotations, pod, now)
+            } else {
+                status.is_empty() && Some(pod.spec.priority) == lowest_priority
+            };
+            if is_next && pod.gone_by.is_none() {
+                pods.push(pod);
+            }
+        }
+
+        let attempts = &self.drains[&status.drain.node].evictions;
+        pods.retain(|pod| {
+            let is_backing_off =
+                attempts.get(&pod.pod.uid).is_some_and(|attempt| attempt.is_backing_off(now));
+            !is_backing_off
+                && !self.moves_without_eviction(annotations, pod, now)
+                && !self.must_wait_for_replica(status, pod)
         });
         pods
     }
 
-    fn waits_for_a_replica(&self, node: &Survey<'_>, pod: &DrainPod) -> bool {
-        let marks = &node.drain.marks;
-        self.settings.spares_the_app(pod, marks.motive)
-            && self.replicas.is_last(pod)
-            && !(marks.goes_first && self.replicas.others_lack_room(pod))
+    /// Whether the pod must stay until another replica of its app is ready.
+    fn must_wait_for_replica(&self, status: &Survey<'_>, pod: &DrainPod) -> bool {
+        let annotations = &status.drain.marks;
+        // With `drain_first`, the replacement node is launched only after this drain, so waiting for it would deadlock.
+        let would_deadlock = annotations.goes_first && self.replicas.are_others_unschedulable(pod);
+        self.settings.must_keep_ready_replica(pod, annotations.motive)
+            && self.replicas.is_last_ready(pod)
+            && !would_deadlock
     }
 
-    fn leaves_by_itself(&self, marks: &Marks, pod: &DrainPod, now: Timestamp) -> bool {
+    /// Whether the pod is still expected to leave through [`Step::RequestMove`], and must therefore not be evicted yet.
+    fn moves_without_eviction(&self, annotations: &Marks, pod: &DrainPod, now: Timestamp) -> bool {
         if pod.pod.eviction.worker.is_some() {
-            let patience = WORKER_LEAVES_WITHIN.min(Millis(self.settings.timeout.0 / 2));
-            let has_work = self.settings.blocker(pod, Motive::Saving, now).is_some();
-            return has_work || marks.began.is_some_and(|began| now.since(began) < patience);
+            // Wait for a Ray worker that has work. An idle one gets some time to leave, but at most half of the drain's
+            // timeout.
+            let move_timeout = WORKER_MOVE_TIMEOUT.min(Millis(self.settings.timeout.0 / 2));
+            let has_work = self.settings.eviction_blocker(pod, Motive::Saving, now).is_some();
+            return has_work
+                || annotations.began.is_some_and(|started_at| now.since(started_at) < move_timeout);
         }
         matches!(pod.pod.eviction.surge, Some(Surge::Possible | Surge::Begun))
-            && !must_stop_now(marks, pod, now)
+            && !must_evict_now(annotations, pod, now)
     }
 }
 
-/// The engine hears of an annotation only with its next observation, which may wait for a burst of changes to end.
-fn is_permitted(drain: &Drain, permits: &Permits) -> bool {
-    permits.get(&drain.node).is_some_and(|cause| !(drain.is_held && cause.is_voluntary()))
+/// Whether the engine permits the drain, and no annotation on the node vetoes it.
+///
+/// The annotation is checked here too, because the engine learns of it only with its next observation, which may be
+/// delayed by a burst of changes.
+fn is_permitted(drain: &Drain, permitted: &Permits) -> bool {
+    permitted.get(&drain.node).is_some_and(|cause| !(drain.is_held && cause.is_voluntary()))
 }
 
-fn ends_anyway(node: &Survey<'_>) -> bool {
-    node.drain.marks.machine_ends_at().is_some()
+/// Whether the drain can do nothing until some of the node's original pods have finished terminating.
+fn only_waits_for_terminations(status: &Survey<'_>) -> bool {
+    !status.is_interrupted()
+        && status.terminating.iter().any(|pod| status.drain.marks.roster.is_original(pod))
+        && status.remaining.iter().all(|pod| status.waits_for_terminating_pod(pod))
 }
 
-fn must_stop_now(marks: &Marks, pod: &DrainPod, now: Timestamp) -> bool {
-    marks.machine_ends_at().is_some_and(|end| end <= now + pod.pod.eviction.grace + SPARE)
+/// Whether the machine will be reclaimed so soon that the pod must be evicted now to get its full grace period.
+fn must_evict_now(annotations: &Marks, pod: &DrainPod, now: Timestamp) -> bool {
+    annotations
+        .machine_ends_at()
+        .is_some_and(|interruption_at| interruption_at <= now + pod.pod.eviction.grace + INTERRUPTION_MARGIN)
 }
 
-/// A drain by choice asks no worker whose work would suffer.
-fn ask_to_leave(node: &Survey<'_>, steps: &mut Vec<Step>) {
-    for pod in node.drain.pods.iter().filter(|pod| pod.gone_by.is_none()) {
-        let is_asked = match (pod.pod.eviction.worker, node.drain.marks.motive) {
+/// Adds a [`Step::RequestMove`] for each pod that can move without an eviction. A discretionary drain skips the Ray
+/// workers whose work would be harmed by the move.
+fn request_moves(drain: &Drain, steps: &mut Vec<Step>) {
+    for pod in drain.pods.iter().filter(|pod| pod.gone_by.is_none()) {
+        let should_request = match (pod.pod.eviction.worker, drain.marks.motive) {
             (None, _) => pod.pod.eviction.surge == Some(Surge::Possible),
             (Some(worker), Motive::Saving) => !worker.is_leaving && !worker.is_busy,
             (Some(worker), Motive::Renewal) => !worker.is_leaving && !worker.is_stateful,
             (Some(worker), Motive::Order) => !worker.is_leaving,
-            // An earlier request had no deadline, and may have been put off.
+            // Repeat the request for an interruption, because an earlier one had no deadline and may have been
+            // deferred.
             (Some(_), Motive::Notice) => true,
         };
-        if is_asked {
-            steps.push(Step::AskToLeave { node: node.drain.node.clone(), pod: Box::new(pod.clone()) });
+        if should_request {
+            steps.push(Step::AskToLeave { node: drain.node.clone(), pod: Box::new(pod.clone()) });
         }
     }
 }

@@ -1,63 +1,75 @@
-//! What the evictor remembers of one drain, and when that drain has run out of time.
+//! The evictor's in-memory state of one drain: its requests to the API server, and its timeout.
+//!
+//! The evictor keeps the annotations that the node should have, and writes them whenever the observed ones differ. A
+//! drain times out once its deadline has passed and it has made no progress for a whole timeout.
 
 use crate::attempt::Attempt;
-use crate::facts::{DrainPod, Marks};
-use crate::survey::Survey;
+use crate::state::{DrainPod, Marks};
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use ostler_model::{Millis, Timestamp};
 
+/// What the evictor remembers about one drain between two steps.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Progress {
-    /// The marks that the node should have.
-    pub(crate) marks: Marks,
-    /// The marks that were last sent.
-    pub(crate) sent: Option<Marks>,
-    pub(crate) marking: Attempt,
-    pub(crate) cancelling: Attempt,
-    /// By the unique id of the pod.
+    /// The annotations that the node should have.
+    pub(crate) desired: Marks,
+    /// The annotations in the latest write request.
+    last_sent: Option<Marks>,
+    /// The request that writes the annotations.
+    pub(crate) annotation_write: Attempt,
+    /// The request that cancels the drain.
+    pub(crate) cancellation: Attempt,
+    /// The eviction requests, by pod UID.
     pub(crate) evictions: BTreeMap<Arc<str>, Attempt>,
-    /// When the timeout last began anew.
-    pub(crate) renewed_at: Option<Timestamp>,
+    /// When the timeout last restarted, because the drain made progress or had to wait. `None` if it never did.
+    pub(crate) timeout_reset_at: Option<Timestamp>,
 }
 
 impl Progress {
-    /// Takes over what the node shows. The roster is ahead of that until it has been written.
-    pub(crate) fn observe(&mut self, shown: &Marks, pods: &[DrainPod]) {
-        let roster = core::mem::take(&mut self.marks.roster);
-        self.marks =
-            Marks { roster, excluded_at: shown.excluded_at.or(self.marks.excluded_at), ..shown.clone() };
-        self.marks.roster.add_arrivals(pods);
+    /// Starts tracking a drain whose node has these annotations.
+    pub(crate) fn new(annotations: &Marks) -> Self {
+        Self { desired: annotations.clone(), ..Self::default() }
+    }
+
+    /// Updates the state from the node's observed annotations and its current pods.
+    pub(crate) fn sync(&mut self, observed: &Marks, pods: &[DrainPod]) {
+        // The roster and `excluded_at` are decided in memory first, so the node may not show them yet.
+        let roster = core::mem::take(&mut self.desired.roster);
+        let excluded_at = observed.excluded_at.or(self.desired.excluded_at);
+        self.desired = Marks { roster, excluded_at, ..observed.clone() };
+
+        self.desired.roster.add_arrivals(pods);
         self.evictions.retain(|uid, _| pods.iter().any(|pod| pod.pod.uid == *uid));
     }
 
-    /// The timeout is for pods that do not leave, so it does not run while the drain only waits for pods to stop.
-    pub(crate) fn only_waits(node: &Survey<'_>) -> bool {
-        node.drain.marks.machine_ends_at().is_none()
-            && node.stopping.iter().any(|pod| node.drain.marks.roster.had_at_first(pod))
-            && node.leaving.iter().all(|pod| node.is_held_up(pod))
+    /// Whether the deadline has passed, and the timeout was not reset within the last `timeout`.
+    pub(crate) fn has_timed_out(&self, timeout: Millis, now: Timestamp) -> bool {
+        now >= self.desired.until
+            && self.timeout_reset_at.is_none_or(|reset_at| now.since(reset_at) >= timeout)
     }
 
-    pub(crate) fn is_out_of_time(&self, timeout: Millis, now: Timestamp) -> bool {
-        now >= self.marks.until && self.renewed_at.is_none_or(|at| now.since(at) >= timeout)
-    }
-
+    /// Whether an eviction of the pod with this UID may have been accepted.
     pub(crate) fn may_have_evicted(&self, uid: &str, now: Timestamp) -> bool {
         self.evictions.get(uid).is_some_and(|attempt| attempt.may_be_accepted(now))
     }
 
-    /// Returns the marks to write now, if the node shows other ones.
-    pub(crate) fn begin_marking(&mut self, shown: &Marks, now: Timestamp) -> Option<Marks> {
-        if *shown == self.marks || self.marking.is_under_way {
-            return None;
-        }
-        let has_news = self.marking.was_accepted() && self.sent.as_ref() != Some(&self.marks);
-        if self.marking.is_resting(now) && !has_news {
+    /// Returns the annotations to write, and marks that write as in flight. Returns `None` if the node is up to date,
+    /// or if the write has to wait.
+    pub(crate) fn start_annotation_write(&mut self, observed: &Marks, now: Timestamp) -> Option<Marks> {
+        if *observed == self.desired || self.annotation_write.is_in_flight {
             return None;
         }
 
-        self.marking.is_under_way = true;
-        self.sent = Some(self.marks.clone());
-        self.sent.clone()
+        // The delay after a successful write only prevents sending the same annotations again.
+        let changed_since_success =
+            self.annotation_write.was_accepted() && self.last_sent.as_ref() != Some(&self.desired);
+        if self.annotation_write.is_backing_off(now) && !changed_since_success {
+            return None;
+        }
+
+        self.annotation_write.is_in_flight = true;
+        self.last_sent = Some(self.desired.clone());
+        self.last_sent.clone()
     }
 }

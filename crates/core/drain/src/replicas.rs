@@ -1,18 +1,22 @@
-//! What the other replicas of its app allow to be done to a pod and its node.
+//! Keeps apps available during drains, even if they have no PodDisruptionBudget.
 //!
-//! A drain by choice never evicts the last ready replica of an app that has several. It waits for another one. And a node
-//! stays in load balancers for as long as such an app, or one whose successor starts first, is ready on no node that stays.
+//! This module counts the ready replicas of each app that has a pod on a draining node. The counts enforce two rules:
+//!
+//! - A discretionary drain never evicts the last ready replica of an app that has several. It waits until another
+//!   replica is ready.
+//! - A node stays in load balancers while one of its apps is ready only on draining nodes. This applies to apps with
+//!   several replicas, and to single-replica Deployments whose replacement starts first.
 
-use crate::facts::{App, Cluster, Drain, DrainPod};
 use crate::settings::Settings;
+use crate::state::{App, Cluster, Drain, DrainPod, Replica};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::{Millis, Motive, NodeId, Timestamp};
 
-/// A replica that has found no node in this time has no room.
-const PLACED_WITHIN: Millis = Millis::secs(10);
+/// A replica that is still unscheduled at this age counts as unschedulable.
+const UNSCHEDULABLE_AFTER: Millis = Millis::secs(10);
 
-/// The first of these pods that a drain would have to wait for, because no other replica of its app is ready.
+/// Returns the first of `pods` that a drain would have to wait for, because no other replica of its app is ready.
 pub fn last_ready_replica<'p>(
     pods: &'p [DrainPod],
     cluster: &dyn Cluster,
@@ -20,30 +24,35 @@ pub fn last_ready_replica<'p>(
     motive: Motive,
     now: Timestamp,
 ) -> Option<&'p DrainPod> {
-    let mut replicas = Replicas::default();
-    replicas.observe(cluster, pods.iter(), &[], |_| false, now);
-    pods.iter().find(|pod| settings.spares_the_app(pod, motive) && replicas.is_last(pod))
+    let mut replicas = ReplicaCounts::default();
+    replicas.update(cluster, pods.iter(), &[], |_| false, now);
+    pods.iter().find(|pod| settings.must_keep_ready_replica(pod, motive) && replicas.is_last_ready(pod))
 }
 
-/// What is known of the apps that have a pod on a draining node.
+/// The availability of each app that has a pod on a draining node.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Replicas(BTreeMap<App, Count>);
+pub(crate) struct ReplicaCounts(BTreeMap<App, Availability>);
 
+/// The state of the replicas of one app.
 #[derive(Debug, Clone, Default)]
-struct Count {
-    /// It was seen to have several. For a moment after an eviction, an app has one pod fewer.
+struct Availability {
+    /// Whether the app was ever observed with more than one pod. This stays set, because an app has one pod fewer for a
+    /// moment after each eviction.
     has_several: bool,
-    /// Pods that are ready, and are not being evicted.
+    /// The number of pods that are ready and are not being evicted.
     ready: usize,
-    /// One of them is on a node that is not being drained.
+    /// Whether one of the ready pods is on a node that is not being drained.
     is_served_elsewhere: bool,
-    /// It has pods that are not ready, and the scheduler has found a node for none of them.
-    lacks_room: bool,
+    /// Whether the app has pods that are not ready, and all of those are unschedulable.
+    others_unschedulable: bool,
 }
 
-impl Replicas {
-    /// `is_evicted` says whether the eviction of a pod may have been accepted, although the pod does not show it yet.
-    pub(crate) fn observe<'p>(
+impl ReplicaCounts {
+    /// Recounts the replicas of the apps that `pods` belong to, and forgets all other apps.
+    ///
+    /// `is_evicted` takes a pod's UID, and returns whether its eviction may have been accepted although the cache does
+    /// not show that yet.
+    pub(crate) fn update<'p>(
         &mut self,
         cluster: &dyn Cluster,
         pods: impl Iterator<Item = &'p DrainPod>,
@@ -57,46 +66,56 @@ impl Replicas {
             return;
         }
 
-        let draining: BTreeSet<&NodeId> = drains.iter().map(|drain| &drain.node).collect();
-        for (app, pods) in cluster.replicas(&apps) {
-            let (ready, others): (Vec<_>, Vec<_>) =
-                pods.iter().partition(|pod| pod.is_ready && !is_evicted(&pod.uid));
+        let draining_nodes: BTreeSet<&NodeId> = drains.iter().map(|drain| &drain.node).collect();
+        for (app, replicas) in cluster.replicas(&apps) {
+            let (ready, not_ready): (Vec<_>, Vec<_>) =
+                replicas.iter().partition(|replica| replica.is_ready && !is_evicted(&replica.uid));
 
-            let count = self.0.entry(app).or_default();
-            count.has_several |= ready.len() + others.len() > 1;
-            count.ready = ready.len();
-            count.is_served_elsewhere =
-                ready.iter().filter_map(|pod| pod.node.as_ref()).any(|node| !draining.contains(node));
-            count.lacks_room = !others.is_empty()
-                && others.iter().all(|pod| pod.node.is_none() && now.since(pod.created_at) >= PLACED_WITHIN);
+            let availability = self.0.entry(app).or_default();
+            availability.has_several |= replicas.len() > 1;
+            availability.ready = ready.len();
+            availability.is_served_elsewhere = ready
+                .iter()
+                .filter_map(|replica| replica.node.as_ref())
+                .any(|node| !draining_nodes.contains(node));
+            availability.others_unschedulable =
+                !not_ready.is_empty() && not_ready.iter().all(|replica| is_unschedulable(replica, now));
         }
     }
 
-    fn count(&self, pod: &DrainPod) -> Option<&Count> {
+    fn availability(&self, pod: &DrainPod) -> Option<&Availability> {
         self.0.get(pod.app.as_ref()?)
     }
 
-    /// Would the app be left without a ready replica?
-    pub(crate) fn is_last(&self, pod: &DrainPod) -> bool {
-        pod.is_ready && self.count(pod).is_some_and(|count| count.has_several && count.ready <= 1)
+    /// Whether the pod is the only ready replica of an app that has several.
+    pub(crate) fn is_last_ready(&self, pod: &DrainPod) -> bool {
+        pod.is_ready && self.availability(pod).is_some_and(|app| app.has_several && app.ready <= 1)
     }
 
-    /// Can no other replica be started while this one runs?
-    pub(crate) fn others_lack_room(&self, pod: &DrainPod) -> bool {
-        self.count(pod).is_some_and(|count| count.lacks_room)
+    /// Whether all replicas of the pod's app that are not ready are unschedulable, so that waiting for them is
+    /// pointless.
+    pub(crate) fn are_others_unschedulable(&self, pod: &DrainPod) -> bool {
+        self.availability(pod).is_some_and(|app| app.others_unschedulable)
     }
 
-    /// Would the app have a gap if load balancers left the pod's node out now?
+    /// Whether the pod's app would have downtime if the pod's node were removed from load balancers now.
     pub(crate) fn needs_traffic(&self, pod: &DrainPod) -> bool {
-        let Some(count) = self.count(pod) else { return false };
-        let expects_no_gap = count.has_several || pod.pod.eviction.surge.is_some();
-        pod.is_ready && expects_no_gap && !count.is_served_elsewhere
+        let Some(app) = self.availability(pod) else { return false };
+        let expects_no_downtime = app.has_several || pod.pod.eviction.surge.is_some();
+        pod.is_ready && expects_no_downtime && !app.is_served_elsewhere
     }
 
-    /// The pod is being evicted.
-    pub(crate) fn lose(&mut self, pod: &DrainPod) {
-        if let Some(count) = pod.app.as_ref().filter(|_| pod.is_ready).and_then(|app| self.0.get_mut(app)) {
-            count.ready = count.ready.saturating_sub(1);
+    /// Subtracts a pod that is about to be evicted from the ready replicas of its app.
+    pub(crate) fn record_eviction(&mut self, pod: &DrainPod) {
+        if pod.is_ready
+            && let Some(app) = &pod.app
+            && let Some(availability) = self.0.get_mut(app)
+        {
+            availability.ready = availability.ready.saturating_sub(1);
         }
     }
+}
+
+fn is_unschedulable(replica: &Replica, now: Timestamp) -> bool {
+    replica.node.is_none() && now.since(replica.created_at) >= UNSCHEDULABLE_AFTER
 }

@@ -1,35 +1,38 @@
-//! The settings of drains, and the decisions that need no more than one pod or one node.
+//! The settings of drains, and the decisions that depend only on those settings and a single pod or node: whether a
+//! drain may begin, and how long the machine of an empty node must keep running.
 
-use crate::facts::DrainPod;
-use crate::survey::Survey;
+use crate::state::DrainPod;
+use crate::status::Survey;
 use alloc::format;
 use alloc::string::String;
 use ostler_model::kube::{CLOSED_TAINTS, DrainRules, EvictionBlocker};
 use ostler_model::{Millis, Motive, Policy, Timestamp};
 
-/// A machine that will be taken away waits no longer than this for the scheduler to see its taint.
-const NOTICE_SETTLE_MAX: Millis = Millis::secs(2);
+/// The upper limit of [`Settings::settle`] for an interrupted machine, which has little time left.
+const INTERRUPTION_SETTLE_MAX: Millis = Millis::secs(2);
 
+/// The settings for all drains of one cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Settings {
+    /// Which pods may be evicted.
     pub rules: DrainRules,
-    /// Pods of a lower priority keep no node.
+    /// Pods with a lower priority are expendable: they block a drain only through their annotations.
     pub expendable_below: i32,
-    /// Whether Ostler may set the taints of a closed node.
+    /// Whether Ostler may set the `PreferNoSchedule` taints [`CLOSED_TAINTS`].
     pub close: bool,
-    /// How long the scheduler is given to see the taint of a drain.
+    /// How long to wait after tainting a node, so that the scheduler notices the taint.
     pub settle: Millis,
-    /// How long a drain may go without progress.
+    /// How long a drain may make no progress before it is cancelled.
     pub timeout: Millis,
     pub farewell: Farewell,
 }
 
-/// How long the machine of an empty node is kept for what still uses it.
+/// How long the machine of an empty node keeps running, so that load balancers and volumes can be released cleanly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Farewell {
-    /// After the node was taken out of load balancers, so that they can stop sending traffic.
+    /// The delay after the node was excluded from load balancers, in which they stop sending traffic.
     pub load_balancers: Millis,
-    /// After the last pod has left, if volumes are attached or DaemonSet pods have to stop.
+    /// The delay after the last pod has left, if volumes are still attached or DaemonSet pods have to terminate.
     pub detach: Millis,
 }
 
@@ -39,7 +42,8 @@ impl Default for Settings {
             rules: DrainRules { let_jobs_finish: true, ..DrainRules::default() },
             expendable_below: i32::MIN,
             close: true,
-            // The scheduler sees a taint within milliseconds, but a binding that it has already decided takes longer.
+            // The scheduler notices a taint within milliseconds, but a binding that it has already decided takes
+            // longer.
             settle: Millis::secs(2),
             timeout: Millis::secs(600),
             farewell: Farewell::default(),
@@ -48,24 +52,26 @@ impl Default for Settings {
 }
 
 impl Settings {
-    pub fn of(policy: &Policy, settle: Millis, farewell: Farewell) -> Self {
-        let general = Self { settle, farewell, timeout: policy.drain_grace, ..Self::default() };
+    /// Takes the eviction rules and the timeout from a workload's policy.
+    pub fn of(policy: &Policy, settle: Millis, delays: Farewell) -> Self {
+        let general = Self { settle, farewell: delays, timeout: policy.drain_grace, ..Self::default() };
         let Some(kube) = policy.kubernetes() else { return general };
         Self { rules: kube.drain, expendable_below: kube.expendable_below, close: kube.close, ..general }
     }
 
-    /// The taints with `PreferNoSchedule` that are set together with that of a drain. They steer most pods away that
+    /// The `PreferNoSchedule` taints to set together with the drain taint. They steer away most of the pods that
     /// tolerate `NoSchedule`.
     pub const fn soft_taints(&self) -> &'static [&'static str] {
         if self.close { &CLOSED_TAINTS } else { &[] }
     }
 
-    /// The time from the taint to the last check of the node's pods.
+    /// The delay between tainting a node and the last check of its pods before the drain begins.
     pub fn settle_for(&self, motive: Motive) -> Millis {
-        if motive == Motive::Notice { self.settle.min(NOTICE_SETTLE_MAX) } else { self.settle }
+        if motive == Motive::Notice { self.settle.min(INTERRUPTION_SETTLE_MAX) } else { self.settle }
     }
 
-    /// Returns why a drain must not begin on a node with this pod.
+    /// Returns why a drain must not begin on a node that runs this pod, or `None` if the pod is no obstacle.
+    /// `must_be_empty` is set if the node is being removed because it was empty.
     pub fn objection(
         &self,
         pod: &DrainPod,
@@ -73,38 +79,46 @@ impl Settings {
         must_be_empty: bool,
         now: Timestamp,
     ) -> Option<String> {
+        // An interrupted machine is lost anyway, so its drain always begins.
         if motive == Motive::Notice {
             return None;
         }
         if must_be_empty && pod.pod.is_movable() {
             return Some(format!("{pod} was placed on it"));
         }
-        self.blocker(pod, motive, now).map(|blocker| format!("{pod} cannot be evicted: {blocker}"))
+        self.eviction_blocker(pod, motive, now).map(|blocker| format!("{pod} cannot be evicted: {blocker}"))
     }
 
-    pub(crate) fn blocker(&self, pod: &DrainPod, motive: Motive, now: Timestamp) -> Option<EvictionBlocker> {
+    /// Returns why the pod may not be evicted in a drain with this motive, or `None` if it may.
+    pub(crate) fn eviction_blocker(
+        &self,
+        pod: &DrainPod,
+        motive: Motive,
+        now: Timestamp,
+    ) -> Option<EvictionBlocker> {
         let rules = self.rules.for_motive(motive).for_priority(pod.spec.priority, self.expendable_below);
         pod.pod.eviction_blocker(&rules, now)
     }
 
-    /// Whether a drain must leave the pod's app a ready replica.
-    pub(crate) fn spares_the_app(&self, pod: &DrainPod, motive: Motive) -> bool {
+    /// Whether a drain with this motive must leave the pod's app at least one ready replica.
+    pub(crate) fn must_keep_ready_replica(&self, pod: &DrainPod, motive: Motive) -> bool {
         motive.is_choice() && pod.spec.priority >= self.expendable_below
     }
 }
 
 impl Farewell {
-    /// When the machine of a node may be terminated that has been empty since then.
-    pub fn ends_at(&self, node: &Survey<'_>, has_volumes: bool, empty_since: Timestamp) -> Timestamp {
-        // Nothing is detached from a node without a kubelet until its machine is terminated.
-        if node.drain.is_silent || node.drain.marks.began.is_none() {
+    /// The earliest time at which the machine of an empty node may be terminated. `Timestamp(0)` means immediately.
+    pub fn ends_at(&self, status: &Survey<'_>, has_volumes: bool, empty_since: Timestamp) -> Timestamp {
+        // Waiting does not help an unreachable node, whose volumes are detached only when its machine is terminated. A
+        // drain from Ostler's first release, which has no start time, does not wait either.
+        if status.drain.is_silent || status.drain.marks.began.is_none() {
             return Timestamp(0);
         }
 
-        let without_traffic = node.drain.marks.excluded_at.unwrap_or(empty_since) + self.load_balancers;
-        if has_volumes || !node.daemons.is_empty() {
-            return without_traffic.max(empty_since + self.detach);
+        let traffic_stops_at = status.drain.marks.excluded_at.unwrap_or(empty_since) + self.load_balancers;
+        if has_volumes || !status.daemon_pods.is_empty() {
+            return traffic_stops_at.max(empty_since + self.detach);
         }
-        without_traffic
+        traffic_stops_at
     }
 }

@@ -1,4 +1,4 @@
-//! The steps of one drain, in the cases that whole scenarios rarely reach.
+//! Tests of the evictor on a single node, for cases that whole simulated scenarios rarely reach.
 
 use ostler_drain::{
     Answer, App, Cluster, Drain, DrainPod, Evictor, Marks, Replica, Roster, Settings, Step, survey,
@@ -79,7 +79,8 @@ impl Node {
         }
     }
 
-    /// Takes a step after so many seconds. Returns the evicted pods, which are gone at once, or why the drain is cancelled.
+    /// Takes a step after so many seconds. Returns the evicted pods, which are gone at once, or why the drain is
+    /// cancelled.
     fn after(&mut self, seconds: u64) -> Vec<String> {
         self.now = self.now + Millis::secs(seconds);
         let mut evictor = std::mem::take(&mut self.evictor);
