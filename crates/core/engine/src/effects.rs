@@ -1,41 +1,114 @@
-//! Which effects are outstanding. In memory only: after a restart every effect that a record calls for is run
-//! again, and does nothing the second time.
+//! Dispatches the effects, such as launches and drains, that a workload's committed records require.
+//!
+//! Each effect is identified by its record and that record's epoch, and is dispatched once its backoff has ended. The
+//! engine remembers dispatched effects only in memory. After a restart it dispatches all of them again, which is
+//! harmless because effects are idempotent.
 
-use alloc::collections::BTreeMap;
+use crate::output::{Output, Source};
+use crate::workload_session::WorkloadSession;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use ostler_lifecycle::{Effect, Instance, due_effect};
-use ostler_model::{InstanceId, Timestamp};
+use ostler_lifecycle::{Effect, Instance, StateName, due_effect};
+use ostler_model::{InstanceId, Millis, ProviderId, Timestamp};
 
-/// Effects that were handed out, by record, with the transition that called for each.
+/// The shortest interval between two early polls of a provider.
+const EARLY_POLL_INTERVAL_MIN: Millis = Millis::secs(1);
+/// A launch that was requested this long ago no longer causes early polls.
+const EARLY_POLL_WINDOW: Millis = Millis::secs(60);
+
+/// Remembers which effects have been dispatched, so that each is dispatched only once.
 #[derive(Debug, Default)]
-pub(crate) struct Effects {
-    handed_out: BTreeMap<InstanceId, u32>,
+pub(crate) struct EffectTracker {
+    /// For each record with a dispatched effect, the epoch of that effect.
+    dispatched: BTreeMap<InstanceId, u32>,
 }
 
-/// What to do now, and when to look again.
-pub(crate) struct Due {
-    pub(crate) now: Vec<Effect>,
-    pub(crate) next: Option<Timestamp>,
+/// The result of [`EffectTracker::take_due`].
+struct DueEffects {
+    /// The effects to dispatch now.
+    ready: Vec<Effect>,
+    /// When the next backoff ends. `None` if no effect is backing off.
+    next_due_at: Option<Timestamp>,
 }
 
-impl Effects {
-    /// Effects that the records call for and that were not handed out yet.
-    pub(crate) fn due<'i>(&mut self, records: impl Iterator<Item = &'i Instance>, now: Timestamp) -> Due {
-        let mut due = Due { now: Vec::new(), next: None };
-        let mut current = BTreeMap::new();
+impl EffectTracker {
+    /// Returns the effects that the records require and that have not been dispatched, and marks them as dispatched.
+    fn take_due<'i>(&mut self, records: impl Iterator<Item = &'i Instance>, now: Timestamp) -> DueEffects {
+        let mut due = DueEffects { ready: Vec::new(), next_due_at: None };
+        let mut dispatched = BTreeMap::new();
         for effect in records.filter_map(due_effect) {
-            let known = self.handed_out.get(&effect.instance) == Some(&effect.epoch);
-            if !known && effect.not_before > now {
-                due.next = Some(due.next.map_or(effect.not_before, |next| next.min(effect.not_before)));
+            let was_dispatched = self.dispatched.get(&effect.instance) == Some(&effect.epoch);
+            if !was_dispatched && effect.not_before > now {
+                due.next_due_at =
+                    Some(due.next_due_at.map_or(effect.not_before, |at| at.min(effect.not_before)));
                 continue;
             }
-            current.insert(effect.instance.clone(), effect.epoch);
-            if !known {
-                due.now.push(effect);
+            dispatched.insert(effect.instance.clone(), effect.epoch);
+            if !was_dispatched {
+                due.ready.push(effect);
             }
         }
-        // Whatever a record no longer calls for is forgotten.
-        self.handed_out = current;
+
+        // Replacing the map forgets the effects that no record requires any longer.
+        self.dispatched = dispatched;
         due
+    }
+}
+
+impl WorkloadSession {
+    /// Outputs the effects that are due, and a wake-up for the next one. Shadow mode dispatches no effects, not even
+    /// those that had begun before it was enabled.
+    pub(crate) fn dispatch_effects(&mut self, now: Timestamp, outputs: &mut Vec<Output>) {
+        if self.setup.policy.is_shadow() {
+            return;
+        }
+
+        // Move the tracker out for the call, because the filter borrows the whole session.
+        let mut tracker = core::mem::take(&mut self.effects);
+        let due = tracker.take_due(self.records.values().filter(|record| self.may_act_on(record)), now);
+        self.effects = tracker;
+
+        for effect in due.ready {
+            outputs.push(Output::Run { workload: self.setup.workload.clone(), effect });
+        }
+        if let Some(next_due_at) = due.next_due_at {
+            outputs.push(Output::WakeAt(next_due_at));
+        }
+        self.poll_providers_early(now, outputs);
+    }
+
+    /// Polls providers ahead of their interval while launches are queued. Queued launches wait until the machines of
+    /// earlier launches are listed, so this speeds up a large scale-up.
+    fn poll_providers_early(&mut self, now: Timestamp, outputs: &mut Vec<Output>) {
+        if self.next_early_poll_at.is_some_and(|at| now < at) {
+            return;
+        }
+        // If no early poll was scheduled, this call only schedules the first one.
+        let is_poll_due = self.next_early_poll_at.take().is_some();
+
+        let recent_launches = self.records.values().filter(|record| {
+            record.state().name() == StateName::Requested && now.since(record.since()) < EARLY_POLL_WINDOW
+        });
+        let Some(latest_launch_at) = recent_launches.clone().map(Instance::since).max() else { return };
+        if !self.records.values().any(|record| record.state().name() == StateName::Queued) {
+            return;
+        }
+
+        if is_poll_due {
+            let mut providers: BTreeSet<&ProviderId> = BTreeSet::new();
+            for offering in &self.setup.offerings {
+                if recent_launches.clone().any(|record| *record.offering() == offering.id) {
+                    providers.insert(&offering.pool.provider);
+                }
+            }
+            for provider in providers {
+                outputs.push(Output::Look(Source::Provider(provider.clone())));
+            }
+        }
+
+        // Poll less often the longer the launches take: 10 seconds after the latest launch, wait another 5.
+        let next_poll_at = now + EARLY_POLL_INTERVAL_MIN.max(Millis(now.since(latest_launch_at).0 / 2));
+        self.next_early_poll_at = Some(next_poll_at);
+        outputs.push(Output::WakeAt(next_poll_at));
     }
 }

@@ -1,208 +1,243 @@
-//! The loop.
+//! The engine's handling of inputs, which drives each workload through the same cycle:
+//!
+//! 1. The workload's instance records are loaded from the store, and the workload and its providers are polled.
+//! 2. When something has changed, the engine takes a snapshot and requests a plan.
+//! 3. The engine audits the plan, and requests a commit.
+//! 4. After the commit, the engine dispatches the effects that the records require, and publishes the status.
+//!
+//! Each workload has at most one load, plan or commit in progress. Inputs that arrive meanwhile are stored for the next
+//! cycle. Before each input, the engine checks for clock jumps, so that a suspended host does not make timeouts expire.
 
 use crate::input::{Input, Setup};
-use crate::listings::Vetting;
+use crate::listings::ListingValidator;
 use crate::output::{Alarm, Declined, Output, Source};
 use crate::workload_session::{Stage, WorkloadSession};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use ostler_lifecycle::{Act, StateName};
+use ostler_lifecycle::{Act, Instance, due_effect};
 use ostler_model::{
     CloudInstance, CloudPhase, EffectOutcome, EffectReport, EndCause, InstanceId, Millis, NodeId, Observed,
-    Offering, ProviderId, Scale, Timestamp, WorkloadId,
+    Offering, ProviderId, Scale, Timestamp, WorkloadId, WorkloadState,
 };
-use ostler_planner::Plan;
+use ostler_planner::{Listings, Plan};
 
-/// Decides when to plan, and hands out effects once their plan is committed.
+/// Clocks that differ by less than this count as equal.
+pub(crate) const CLOCK_TOLERANCE: Millis = Millis::secs(1);
+/// Inputs arrive every few seconds, so a gap this long means that the host was suspended or its clock was set forward.
+const SUSPEND_THRESHOLD: Millis = Millis::secs(60);
+/// A longer gap between inputs counts as a stall, in which a Polars scheduler may have timed out on a request.
+const STALL_THRESHOLD: Millis = Millis::secs(10);
+
+/// Decides when to plan each workload, and dispatches effects once their plan is committed.
 #[derive(Debug, Default)]
 pub struct Engine {
     sessions: BTreeMap<WorkloadId, WorkloadSession>,
-    listings: BTreeMap<ProviderId, Observed<Vec<CloudInstance>>>,
-    vetting: Vetting,
-    /// The latest time that it was given.
-    latest: Timestamp,
-    /// Observations that began earlier are ignored: the clock was set since, or the host was suspended.
-    believes_since: Timestamp,
+    /// The latest validated listing of each provider.
+    listings: Listings,
+    validator: ListingValidator,
+    /// The engine's current time. It moves backward only when the engine handles a clock jump.
+    last_input_at: Timestamp,
+    /// When the latest clock jump or suspension was detected. Polls that began earlier are ignored.
+    last_clock_jump_at: Timestamp,
 }
 
-/// Clocks that differ by less count as equal.
-pub(crate) const ADJUSTMENT: Millis = Millis::secs(1);
-/// Inputs come every few seconds. After a longer silence, the host was suspended or its clock was set forward.
-const ASLEEP: Millis = Millis::secs(60);
-/// After a silence this long, a Polars scheduler may have given up on a request.
-const DEAF: Millis = Millis::secs(10);
-
 impl Engine {
-    /// An engine that knows nothing yet; begin with [`Input::Configured`].
+    /// Creates an engine without workloads. The first input should be [`Input::Configured`].
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The records of a workload, for status pages and tests.
-    pub fn records(&self, workload: &WorkloadId) -> impl Iterator<Item = &ostler_lifecycle::Instance> {
+    /// The committed instance records of a workload.
+    pub fn records(&self, workload: &WorkloadId) -> impl Iterator<Item = &Instance> {
         self.sessions.get(workload).into_iter().flat_map(|session| session.records.values())
     }
 
-    /// The machines of the newest listings, vetted or not.
+    /// The machines in the latest listings, including listings that have not been validated yet.
     pub fn listed_machines(&self) -> impl Iterator<Item = &CloudInstance> {
-        let waiting = self.vetting.waiting.values().map(|(look, _)| look);
-        waiting.chain(self.listings.values()).flat_map(|look| look.result.iter().flatten())
+        let listings = self.validator.pending_listings().chain(self.listings.values());
+        listings.flat_map(|listing| listing.result.iter().flatten())
     }
 
-    /// The listings that have been vetted since the last call.
+    /// The listings that have been validated since the previous call.
     pub fn take_vetted(&mut self) -> impl Iterator<Item = (&ProviderId, &Observed<Vec<CloudInstance>>)> {
-        let providers = core::mem::take(&mut self.vetting.unreported);
+        let providers = self.validator.take_updated_providers();
         self.listings.iter().filter(move |(provider, _)| providers.contains(*provider))
     }
 
-    /// The Kubernetes nodes from which pods may be evicted now, and why. A veto takes effect here with the input that
-    /// brings it, without waiting for a plan or for a write to the node.
+    /// The Kubernetes nodes whose pods may be evicted now, each with its removal cause.
+    ///
+    /// The result reflects the latest input, so a veto stops evictions without waiting for a plan or a write to the
+    /// node.
     pub fn permitted_drains(&self, workload: &WorkloadId) -> BTreeMap<NodeId, EndCause> {
-        self.sessions.get(workload).map(|session| session.permitted_drains(self.latest)).unwrap_or_default()
+        let session = self.sessions.get(workload);
+        session.map(|session| session.permitted_drains(self.last_input_at)).unwrap_or_default()
     }
 
-    /// The other spot offerings that the provider may launch for this record.
-    pub fn alternatives(&mut self, workload: &WorkloadId, record: &InstanceId) -> Vec<Offering> {
-        let session = self.sessions.get_mut(workload);
-        session.map(|session| session.alternatives(self.latest, &self.listings, record)).unwrap_or_default()
+    /// The other spot offerings that the provider may launch for an instance instead of the requested one.
+    pub fn alternatives(&mut self, workload: &WorkloadId, instance: &InstanceId) -> Vec<Offering> {
+        let Some(session) = self.sessions.get_mut(workload) else { return Vec::new() };
+        session.spot_alternatives(self.last_input_at, &self.listings, instance)
     }
 
-    /// The newest look at a workload.
-    pub fn state(&self, workload: &WorkloadId) -> Option<&Observed<ostler_model::WorkloadState>> {
-        self.sessions.get(workload)?.state.as_ref()
+    /// The latest observation of a workload.
+    pub fn state(&self, workload: &WorkloadId) -> Option<&Observed<WorkloadState>> {
+        self.sessions.get(workload)?.observation.as_ref()
     }
 
-    /// The scale of a Polars cluster; `None` before its records have been read.
+    /// The worker counts to report to a Polars scheduler. `None` for other workloads, and until the records are loaded.
     pub fn scale(&self, now: Timestamp, workload: &WorkloadId) -> Option<Scale> {
-        let session = self.sessions.get(workload).filter(|session| session.loaded)?;
-        session.setup.policy.polars()?;
+        let session = self.sessions.get(workload)?;
+        if !session.is_loaded || session.setup.policy.polars().is_none() {
+            return None;
+        }
+
         let status = session.target_status(now, &session.memory, &self.listings);
         let scale = status.scale();
-        if session.reconciled || session.memory.serial > 0 || session.memory.polars.target.is_some() {
+        if session.is_reconciled || session.memory.serial > 0 || session.memory.polars.target.is_some() {
             return Some(scale);
         }
-        // With a new store, only the providers know how many workers there are. A scheduler keeps the first number it reads.
-        let machines = self.listings.values().flat_map(|look| look.result.iter().flatten());
-        let unowned: BTreeSet<_> = status.unowned().into_iter().map(|one| (one.cloud, one.pool)).collect();
-        let found = machines
-            .filter(|one| !unowned.contains(&(one.id.clone(), one.pool.clone())))
-            .filter(|one| {
-                one.workload == *workload && one.phase != CloudPhase::Stopping && one.notice.is_none()
+
+        // The store is new, so only the providers know how many workers exist. A scheduler keeps the first number that
+        // it reads, so count the listed workers instead of reporting too few.
+        let unowned: BTreeSet<_> =
+            status.unowned().into_iter().map(|machine| (machine.cloud, machine.pool)).collect();
+        let machines = self.listings.values().flat_map(|listing| listing.result.iter().flatten());
+        let listed_workers = machines
+            .filter(|machine| !unowned.contains(&(machine.id.clone(), machine.pool.clone())))
+            .filter(|machine| {
+                machine.workload == *workload
+                    && machine.phase != CloudPhase::Stopping
+                    && machine.notice.is_none()
             })
             .count();
-        let desired = scale.desired.max(u32::try_from(found).unwrap_or(u32::MAX));
+        let desired = scale.desired.max(u32::try_from(listed_workers).unwrap_or(u32::MAX));
         Some(Scale { desired, ..scale })
     }
 
-    /// Handles one input, and returns what to do.
+    /// Handles one input, and returns the work that the caller must start.
     pub fn handle(&mut self, now: Timestamp, input: Input) -> Vec<Output> {
         let mut outputs = self.handle_without_planning(now, input);
-        self.plan_what_is_due(self.latest, &mut outputs);
+        self.start_due_plans(self.last_input_at, &mut outputs);
         outputs
     }
 
-    /// For a caller that will soon [`handle`](Self::handle) another input, so that one plan serves both.
+    /// Like [`Self::handle`], but requests no plan. Use it if another input will follow soon, so that one plan covers
+    /// both.
     pub fn handle_without_planning(&mut self, now: Timestamp, input: Input) -> Vec<Output> {
         let mut outputs = Vec::new();
-        let now = self.tell_time(now);
+        let now = self.advance_clock(now);
+
         match input {
-            Input::Configured(setups) => self.configured(setups, &mut outputs),
+            Input::Configured(setups) => self.apply_configuration(setups, &mut outputs),
             Input::Loaded { workload, version, instances, memory } => {
                 if let Some(session) = self.sessions.get_mut(&workload) {
-                    session.version = version;
-                    session.records = instances.into_iter().map(|i| (i.id().clone(), i)).collect();
-                    session.remember(memory);
-                    if !session.loaded {
-                        session.was_deaf(now);
-                    }
-                    session.correct_times(now);
-                    session.restart_timeouts(now);
-                    session.loaded = true;
-                    session.stage = Stage::Idle;
-                    session.dirty = true;
-                    session.reconciled = false;
+                    session.load(now, version, instances, memory);
                 }
             }
-            Input::Observed { look: Observed { at, .. }, .. }
-            | Input::Listed { look: Observed { at, .. }, .. }
-                if at < self.believes_since || at.since(now) > ADJUSTMENT => {}
-            Input::Observed { workload, look } => {
-                if let Some(session) = self.sessions.get_mut(&workload) {
-                    session.seen(now, look);
+            Input::Observed { workload, look: observation } => {
+                if self.is_current_poll(observation.at, now)
+                    && let Some(session) = self.sessions.get_mut(&workload)
+                {
+                    session.record_observation(now, observation);
                 }
             }
-            Input::Listed { provider, look, caveats } => {
-                _ = self.vetting.waiting.insert(provider, (look, caveats))
+            Input::Listed { provider, look: listing, caveats } => {
+                if self.is_current_poll(listing.at, now) {
+                    self.validator.enqueue(provider, listing, caveats);
+                }
             }
-            Input::Planned { workload, plan } => self.planned(now, &workload, plan, &mut outputs),
-            Input::PlanFailed { workload, message } => self.plan_failed(workload, message, &mut outputs),
-            Input::Committed { workload, version } => self.committed(now, &workload, version, &mut outputs),
+            Input::Planned { workload, plan } => self.handle_plan(now, &workload, plan, &mut outputs),
+            Input::PlanFailed { workload, message } => {
+                self.handle_plan_failure(workload, message, &mut outputs)
+            }
+            Input::Committed { workload, version } => {
+                self.handle_commit(now, &workload, version, &mut outputs)
+            }
             Input::CommitRefused { workload } => {
                 if let Some(session) = self.sessions.get_mut(&workload) {
-                    session.take_back();
+                    session.abort_commit();
                     outputs.push(Output::Load { workload });
                 }
             }
             Input::Asked { workload, request } => match self.sessions.get_mut(&workload) {
-                Some(session) if session.takes(&request.ask) => session.ask(now, request, &mut outputs),
+                Some(session) if session.accepts_request(&request.ask) => {
+                    session.enqueue_request(now, request, &mut outputs);
+                }
                 _ => outputs.push(Output::Reply { id: request.id, answer: Err(Declined::Unavailable) }),
             },
-            Input::EffectEnded { workload, report } => self.effect_ended(&workload, report, &mut outputs),
-            Input::Tick => {
-                for session in self.sessions.values_mut() {
-                    // While records are read again, those at hand are known to be old.
-                    if session.reconciled && !matches!(session.stage, Stage::Loading) {
-                        run_due(now, session, &mut outputs);
-                    }
-                    session.dirty = true;
-                }
+            Input::EffectEnded { workload, report } => {
+                self.handle_effect_report(&workload, report, &mut outputs)
             }
+            Input::Tick => self.handle_tick(now, &mut outputs),
         }
-        self.vetting.vet(now, &mut self.sessions, &mut self.listings);
-        for session in self.sessions.values_mut().filter(|session| matches!(session.stage, Stage::Idle)) {
-            session.answer(now, &self.listings, &mut outputs);
+
+        // Any input can unblock queued work: listings wait for records to load, and requests wait for an idle session.
+        self.validator.validate_pending(now, &mut self.sessions, &mut self.listings);
+        for session in self.sessions.values_mut() {
+            if matches!(session.stage, Stage::Idle) {
+                session.process_requests(now, &self.listings, &mut outputs);
+            }
         }
         outputs
     }
 
-    /// After the clock was set or the host was suspended, corrects what is remembered and observes everything again, as
-    /// after a restart.
-    fn tell_time(&mut self, now: Timestamp) -> Timestamp {
-        let slept = now.since(self.latest);
-        if slept > DEAF {
-            self.sessions.values_mut().for_each(|session| session.stalled(self.latest));
+    /// Advances the engine's time to `now`, and returns the time to use for this input.
+    ///
+    /// If the clock has jumped or the host was suspended, the engine corrects its stored timestamps and discards all
+    /// observations, as after a restart.
+    fn advance_clock(&mut self, now: Timestamp) -> Timestamp {
+        let gap = now.since(self.last_input_at);
+        let has_stalled = gap > STALL_THRESHOLD;
+        if has_stalled {
+            for session in self.sessions.values_mut() {
+                session.record_stall(self.last_input_at);
+            }
         }
 
-        let awake = slept < ASLEEP || self.latest == Timestamp(0);
-        if awake && self.latest.since(now) < ADJUSTMENT {
-            if slept > DEAF {
-                self.sessions.values_mut().for_each(|session| session.was_deaf(now));
+        let is_first_input = self.last_input_at == Timestamp(0);
+        let jumped_forward = gap >= SUSPEND_THRESHOLD && !is_first_input;
+        let jumped_backward = self.last_input_at.since(now) >= CLOCK_TOLERANCE;
+        if jumped_forward || jumped_backward {
+            self.listings.clear();
+            self.validator = ListingValidator::default();
+            for session in self.sessions.values_mut() {
+                session.reset_after_clock_jump(now, gap);
             }
-            self.latest = self.latest.max(now);
-            return self.latest;
+            self.last_input_at = now;
+            self.last_clock_jump_at = now;
+            return now;
         }
-        self.listings.clear();
-        self.vetting = Vetting::default();
-        self.sessions.values_mut().for_each(|session| session.start_again(now, slept));
-        (self.latest, self.believes_since) = (now, now);
-        now
+
+        if has_stalled {
+            for session in self.sessions.values_mut() {
+                session.record_missed_requests(now);
+            }
+        }
+        // Ignore a small step backward, so that the engine's time stays monotonic.
+        self.last_input_at = self.last_input_at.max(now);
+        self.last_input_at
     }
 
-    fn configured(&mut self, setups: Vec<Setup>, outputs: &mut Vec<Output>) {
-        self.sessions.retain(|workload, session| {
-            let stays = setups.iter().any(|setup| setup.workload == *workload);
-            if !stays {
-                session.decline_all(outputs);
-            }
-            stays
-        });
+    /// Whether a poll began after the latest clock jump. A start time in the future is from before the clock was set
+    /// back.
+    fn is_current_poll(&self, started_at: Timestamp, now: Timestamp) -> bool {
+        started_at >= self.last_clock_jump_at && started_at.since(now) <= CLOCK_TOLERANCE
+    }
+
+    /// Removes, updates and adds sessions to match the configured workloads.
+    fn apply_configuration(&mut self, setups: Vec<Setup>, outputs: &mut Vec<Output>) {
+        let is_configured = |workload: &WorkloadId| setups.iter().any(|setup| setup.workload == *workload);
+        for (_, mut session) in self.sessions.extract_if(.., |workload, _| !is_configured(workload)) {
+            session.decline_all_requests(outputs);
+        }
+
         for setup in setups {
             match self.sessions.get_mut(&setup.workload) {
                 Some(session) => {
                     session.configure(setup);
-                    session.dirty = true;
+                    session.is_dirty = true;
                 }
                 None => {
                     let workload = setup.workload.clone();
@@ -213,45 +248,43 @@ impl Engine {
         }
     }
 
-    /// Audits a plan and has it committed. A plan that breaks a promise is dropped, and the next one waits for
-    /// something new.
-    fn planned(&mut self, now: Timestamp, workload: &WorkloadId, plan: Plan, outputs: &mut Vec<Output>) {
+    /// Audits a finished plan and requests its commit. A plan that violates an invariant is dropped, and the next plan
+    /// waits for a new input.
+    fn handle_plan(&mut self, now: Timestamp, workload: &WorkloadId, plan: Plan, outputs: &mut Vec<Output>) {
         let Some(session) = self.sessions.get_mut(workload) else { return };
-        let stage = core::mem::replace(&mut session.stage, Stage::Idle);
-        let snapshot = match stage {
+        let snapshot = match core::mem::replace(&mut session.stage, Stage::Idle) {
             Stage::Planning(snapshot) if snapshot.now == plan.report.at => snapshot,
-            _ => {
-                session.stage = stage; // the answer is late
+            stage => {
+                // The plan is for a snapshot that the session has since abandoned.
+                session.stage = stage;
                 return;
             }
         };
-        if session.gives_way(now, &plan, &self.listings, outputs) {
+        if session.preempt_plan_for_requests(now, &plan, &self.listings, outputs) {
             return;
         }
-        session.planned(now, snapshot.now, plan.is_quiet(&snapshot.memory));
+        session.throttle_next_plan(now, snapshot.now, plan.is_quiet(&snapshot.memory));
+
         let findings = ostler_audit::check(&snapshot, &plan);
         if !findings.is_empty() {
-            let workload = workload.clone();
-            outputs.push(Output::Alarm(Alarm::PlanDropped { workload, findings }));
-        } else if plan.is_empty() {
-            session.drop_reports(&snapshot);
-            // After a restart, this is the first moment to repeat effects: those that were overdue have a new attempt
-            // now.
-            session.reconciled = true;
-            run_due(now, session, outputs);
-            outputs.push(Output::Publish { workload: workload.clone(), plan: Arc::new(plan) });
+            outputs.push(Output::Alarm(Alarm::PlanDropped { workload: workload.clone(), findings }));
+            return;
+        }
+
+        let plan = Arc::new(plan);
+        if plan.is_empty() {
+            session.finish_pass(now, &snapshot, plan, outputs);
         } else {
-            let plan = Arc::new(plan);
             outputs.push(Output::Commit {
                 workload: workload.clone(),
                 expected_version: session.version,
                 plan: plan.clone(),
             });
-            session.stage = Stage::Committing(plan, snapshot);
+            session.stage = Stage::CommittingPlan { plan, snapshot };
         }
     }
 
-    fn plan_failed(&mut self, workload: WorkloadId, message: String, outputs: &mut Vec<Output>) {
+    fn handle_plan_failure(&mut self, workload: WorkloadId, message: String, outputs: &mut Vec<Output>) {
         if let Some(session) = self.sessions.get_mut(&workload)
             && matches!(session.stage, Stage::Planning(_))
         {
@@ -260,111 +293,83 @@ impl Engine {
         }
     }
 
-    fn committed(&mut self, now: Timestamp, workload: &WorkloadId, version: u64, outputs: &mut Vec<Output>) {
+    /// Applies a successful commit to the session, and starts the work that was waiting for the commit.
+    fn handle_commit(
+        &mut self,
+        now: Timestamp,
+        workload: &WorkloadId,
+        version: u64,
+        outputs: &mut Vec<Output>,
+    ) {
         let Some(session) = self.sessions.get_mut(workload) else { return };
-        let stage = core::mem::replace(&mut session.stage, Stage::Idle);
-        if let Stage::Accepting(plan, answered) = stage {
-            session.accepted(&plan, version, answered, outputs);
-            session.correct_times(now);
-            return;
+        match core::mem::replace(&mut session.stage, Stage::Idle) {
+            Stage::CommittingRequests { plan, replies } => {
+                session.finish_requests(&plan, version, replies, outputs);
+                session.correct_timestamps(now);
+            }
+            Stage::CommittingPlan { plan, snapshot } => {
+                session.apply_commit(&plan, version);
+                session.correct_timestamps(now);
+                session.finish_pass(now, &snapshot, plan, outputs);
+            }
+            // No commit was in progress.
+            stage => session.stage = stage,
         }
-        let Stage::Committing(plan, snapshot) = stage else {
-            session.stage = stage;
-            return;
-        };
-        session.apply(&plan, version);
-        session.correct_times(now);
-        session.drop_reports(&snapshot);
-        session.reconciled = true;
-        run_due(now, session, outputs);
-        outputs.push(Output::Publish { workload: workload.clone(), plan });
     }
 
-    /// Has the source observed that the effect has changed. A report about an earlier transition of the record is
-    /// ignored.
-    fn effect_ended(&mut self, workload: &WorkloadId, report: EffectReport, outputs: &mut Vec<Output>) {
+    /// Stores the result of an effect for the next plan, and requests a poll of the source that the effect has changed.
+    fn handle_effect_report(
+        &mut self,
+        workload: &WorkloadId,
+        report: EffectReport,
+        outputs: &mut Vec<Output>,
+    ) {
         let Some(session) = self.sessions.get_mut(workload) else { return };
-        let effect = session.records.get(&report.instance).and_then(ostler_lifecycle::due_effect);
-        let Some(effect) = effect.filter(|effect| effect.epoch == report.epoch) else { return };
-        let offering = session.setup.offerings.iter().find(|offering| offering.id == effect.pool);
-        match (&effect.act, offering) {
-            (Act::Drain { .. } | Act::Undrain { .. }, _) => {
-                outputs.push(Output::Look(Source::Workload(workload.clone())))
-            }
-            (_, Some(offering)) => {
-                outputs.push(Output::Look(Source::Provider(offering.pool.provider.clone())))
-            }
-            (_, None) => {}
+        let Some(effect) = session.records.get(&report.instance).and_then(due_effect) else { return };
+        // The report is stale if the record has made another transition since the effect began.
+        if effect.epoch != report.epoch {
+            return;
         }
+
+        if matches!(effect.act, Act::Drain { .. } | Act::Undrain { .. }) {
+            outputs.push(Output::Look(Source::Workload(workload.clone())));
+        } else if let Some(offering) =
+            session.setup.offerings.iter().find(|offering| offering.id == effect.pool)
+        {
+            outputs.push(Output::Look(Source::Provider(offering.pool.provider.clone())));
+        }
+
         match report.outcome {
-            // It means something only together with a later observation.
+            // An accepted drain or launch matters only together with the next poll, which will trigger the plan.
             EffectOutcome::Done if matches!(effect.act, Act::Drain { .. }) => session.push_report(report),
-            EffectOutcome::Done => {}
-            // It means something only together with the next listing.
             EffectOutcome::Launched { .. } => session.push_report(report),
+            EffectOutcome::Done => {}
             EffectOutcome::LaunchCancelled | EffectOutcome::DrainRejected(_) | EffectOutcome::Failed(_) => {
                 session.push_report(report);
-                session.dirty = true;
+                session.is_dirty = true;
             }
         }
     }
 
-    /// Plans each workload that has changed, is idle, and whose sources have all been observed once.
-    fn plan_what_is_due(&mut self, now: Timestamp, outputs: &mut Vec<Output>) {
+    /// Dispatches the effects whose backoff has ended, and marks every workload for a new plan.
+    fn handle_tick(&mut self, now: Timestamp, outputs: &mut Vec<Output>) {
         for session in self.sessions.values_mut() {
-            let idle = matches!(session.stage, Stage::Idle);
-            let listed = |provider| self.listings.contains_key(provider);
-            if idle && session.wants_plan(now) && session.state.is_some() && session.providers().all(listed) {
-                (session.dirty, session.again) = (false, false);
-                session.skip_ids_in_doubt(&self.listings);
-                let snapshot = Arc::new(session.snapshot(now, &self.listings));
-                session.stage = Stage::Planning(snapshot.clone());
+            // While the records are being reloaded, those in memory are known to be stale.
+            if session.is_reconciled && !matches!(session.stage, Stage::Loading) {
+                session.dispatch_effects(now, outputs);
+            }
+            session.is_dirty = true;
+        }
+    }
+
+    /// Requests a plan for each idle workload that needs one, once the workload and all its providers have been polled.
+    fn start_due_plans(&mut self, now: Timestamp, outputs: &mut Vec<Output>) {
+        for session in self.sessions.values_mut() {
+            let is_due = matches!(session.stage, Stage::Idle) && session.needs_plan(now);
+            if is_due && session.has_polled_all_sources(&self.listings) {
+                let snapshot = session.start_planning(now, &self.listings);
                 outputs.push(Output::Plan { snapshot });
             }
         }
     }
-}
-
-/// Runs the effects that the committed records require. In shadow mode none are run, not even if they had begun before.
-fn run_due(now: Timestamp, session: &mut WorkloadSession, outputs: &mut Vec<Output>) {
-    if session.setup.policy.is_shadow() {
-        return;
-    }
-    let mut effects = core::mem::take(&mut session.effects);
-    let due = effects.due(session.records.values().filter(|record| session.may_act_on(record)), now);
-    session.effects = effects;
-    for effect in due.now {
-        outputs.push(Output::Run { workload: session.setup.workload.clone(), effect });
-    }
-    if let Some(next) = due.next {
-        outputs.push(Output::WakeAt(next));
-    }
-    list_early(now, session, outputs);
-}
-
-/// Queued launches wait until earlier ones are listed. Meanwhile the providers of those are listed before their next
-/// poll, less often the longer it takes.
-fn list_early(now: Timestamp, session: &mut WorkloadSession, outputs: &mut Vec<Output>) {
-    const SOON: Millis = Millis::secs(1);
-    const SLOW: Millis = Millis::secs(60);
-    if session.list_at.is_some_and(|at| now < at) {
-        return;
-    }
-    let (is_due, records) = (session.list_at.take().is_some(), session.records.values());
-    let awaited =
-        records.clone().filter(|i| i.state().name() == StateName::Requested && now.since(i.since()) < SLOW);
-    let Some(newest) = awaited.clone().map(|i| i.since()).max() else { return };
-    if !records.clone().any(|i| i.state().name() == StateName::Queued) {
-        return;
-    }
-    let offerings = session
-        .setup
-        .offerings
-        .iter()
-        .filter(|offering| is_due && awaited.clone().any(|i| *i.offering() == offering.id));
-    let providers: BTreeSet<&ProviderId> = offerings.map(|offering| &offering.pool.provider).collect();
-    outputs.extend(providers.into_iter().map(|provider| Output::Look(Source::Provider(provider.clone()))));
-    let next = now + SOON.max(Millis(now.since(newest).0 / 2));
-    session.list_at = Some(next);
-    outputs.push(Output::WakeAt(next));
 }

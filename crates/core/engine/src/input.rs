@@ -1,4 +1,5 @@
-//! Everything that can wake the engine.
+//! The inputs of the engine: configuration changes, poll results, requests, timer ticks, and the results of the work
+//! that the engine has requested with an [`Output`](crate::Output).
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -9,115 +10,81 @@ use ostler_model::{
 };
 use ostler_planner::{Action, Memory, Plan};
 
-/// Something that happened.
-#[allow(clippy::large_enum_variant, reason = "one at a time, and moved once")]
+/// An event that the caller passes to [`Engine::handle`](crate::Engine::handle).
+#[allow(clippy::large_enum_variant, reason = "inputs are handled one at a time, and moved only once")]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Input {
-    /// The configuration was read, for the first time or again. Nothing is decided any longer for workloads that have
-    /// left it, and their machines stay.
+    /// The configuration was loaded or reloaded. The engine stops managing the workloads that are no longer in it, and
+    /// leaves their machines running.
     Configured(Vec<Setup>),
-    /// The store answered a [`Load`](crate::Output::Load).
+    /// The result of an [`Output::Load`](crate::Output::Load).
     Loaded {
-        /// Whose records.
         workload: WorkloadId,
+        /// The store version, which the next commit must expect.
         version: u64,
-        /// The records.
         instances: Vec<Instance>,
-        /// What the planner remembered.
+        /// The planner's stored state.
         memory: Memory,
     },
-    /// A workload was looked at.
-    Observed {
-        workload: WorkloadId,
-        /// What was seen; `at` is when the look began.
-        look: Observed<WorkloadState>,
-    },
-    /// A provider was listed.
-    Listed {
-        provider: ProviderId,
-        /// What was seen; `at` is when the look began.
-        look: Observed<Vec<CloudInstance>>,
-        caveats: Caveats,
-    },
-    /// A plan is ready.
-    Planned {
-        /// Whose.
-        workload: WorkloadId,
-        plan: Plan,
-    },
-    /// Planning failed because of a fault in Ostler. Nothing is decided until something new is observed.
-    PlanFailed {
-        /// Whose.
-        workload: WorkloadId,
-        /// What happened.
-        message: String,
-    },
-    /// The plan is on disk.
+    /// A poll of a workload has finished.
+    Observed { workload: WorkloadId, look: Observed<WorkloadState> },
+    /// A poll of a provider's machines has finished.
+    Listed { provider: ProviderId, look: Observed<Vec<CloudInstance>>, caveats: Caveats },
+    /// The result of an [`Output::Plan`](crate::Output::Plan).
+    Planned { workload: WorkloadId, plan: Plan },
+    /// The planner failed with an internal error. The engine plans again only after another observation or tick.
+    PlanFailed { workload: WorkloadId, message: String },
+    /// An [`Output::Commit`](crate::Output::Commit) has succeeded.
     Committed {
-        /// Whose.
         workload: WorkloadId,
-        /// The new version.
+        /// The new store version.
         version: u64,
     },
-    /// The plan was not saved: another process wrote first, or the store failed. The records are read again, and
-    /// everything is decided anew.
-    CommitRefused {
-        /// Whose.
-        workload: WorkloadId,
-    },
-    /// An effect ended.
-    EffectEnded {
-        /// Whose.
-        workload: WorkloadId,
-        /// How.
-        report: EffectReport,
-    },
-    /// A request from outside. Answered by a [`Reply`](crate::Output::Reply) once its effect is on disk.
-    Asked {
-        /// Of whom.
-        workload: WorkloadId,
-        request: Request,
-    },
-    /// Time passed.
+    /// An [`Output::Commit`](crate::Output::Commit) has failed, because another process wrote first or the store had an
+    /// error. The engine reloads the records and plans again.
+    CommitRefused { workload: WorkloadId },
+    /// The result of an [`Output::Run`](crate::Output::Run).
+    EffectEnded { workload: WorkloadId, report: EffectReport },
+    /// A scheduler or an operator has sent a request. The engine [replies](crate::Output::Reply) once the resulting
+    /// change is committed.
+    Asked { workload: WorkloadId, request: Request },
+    /// A timer has fired, such as one from [`Output::WakeAt`](crate::Output::WakeAt).
     Tick,
 }
 
-/// Why a listing cannot be taken as it is.
+/// The ways in which a provider's listing may be incomplete. The engine resolves them with the instance records.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Caveats {
-    /// Machines with the right tags that are not where the configuration puts them.
+    /// Machines that have the workload's tags, but are outside of the configured groups or locations.
     pub strays: Vec<CloudInstance>,
-    /// The provider can leave machines out without an error.
+    /// Whether the provider can omit machines without reporting an error.
     pub may_omit_machines: bool,
 }
 
-/// What a request asks for.
+/// The content of a [`Request`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Ask {
-    /// A Polars scheduler wants a number of workers.
+    /// A Polars scheduler requests a number of workers.
     ScaleTo(ScaleRequest),
-    /// An operator does something by hand.
+    /// An operator requests a manual action, such as pausing scaling or draining a node.
     Action(Action),
 }
 
-/// A request of a scheduler or an operator.
+/// A request from a scheduler or an operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Request {
-    /// The daemon's number for it, never reused.
+    /// A number that the daemon assigns to match the reply, and never reuses.
     pub id: u64,
-    /// What it asks for.
     pub ask: Ask,
-    /// When the caller stops waiting. A request that is older has no effect.
+    /// When the client stops waiting. A request that is still queued at that time is declined.
     pub give_up_at: Timestamp,
 }
 
-/// One workload of the configuration.
+/// The configuration of one workload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Setup {
-    /// Its name.
     pub workload: WorkloadId,
-    /// How it wants to be scaled.
     pub policy: Policy,
-    /// Its pools, in order.
+    /// The offerings of all pools, in the order of the configuration.
     pub offerings: Vec<Offering>,
 }

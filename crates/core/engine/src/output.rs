@@ -1,4 +1,4 @@
-//! What the engine asks the daemon to do.
+//! The outputs of the engine: the work that it requests from its caller, which is the daemon or the simulator.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -8,90 +8,69 @@ use ostler_lifecycle::Effect;
 use ostler_model::{ProviderId, Timestamp, WorkloadId};
 use ostler_planner::{Plan, ScaleRefusal, Snapshot};
 
-/// Something to do, in this order. Each results in an [`Input`](crate::Input), except where noted.
+/// Work for the caller, to be started in the order in which it is returned. The caller reports each result as an
+/// [`Input`](crate::Input), unless the variant says otherwise.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {
-    /// Read the records of a workload, and retry until it works.
+    /// Read the workload's instance records and planner state from the store, retrying until that succeeds.
     Load { workload: WorkloadId },
-    /// Plan this, on any thread.
-    Plan {
-        /// The question.
-        snapshot: Arc<Snapshot>,
-    },
-    /// Write this plan, all of it or nothing, if the records still have this version.
+    /// Run the planner on the snapshot. Any thread may do this.
+    Plan { snapshot: Arc<Snapshot> },
+    /// Write the plan to the store in one transaction.
     Commit {
-        /// Whose.
         workload: WorkloadId,
-        /// The version that it was planned from.
+        /// The store version that the plan is based on. The commit must fail if the store has another version.
         expected_version: u64,
-        /// What to write.
         plan: Arc<Plan>,
     },
-    /// Carry out this effect. It is committed, and repeating it is harmless.
-    Run {
-        /// Whose.
-        workload: WorkloadId,
-        effect: Effect,
-    },
-    /// Report to the workload and to people. Results in no input.
+    /// Carry out an effect, such as a launch. Its record is already committed, and repeating the effect is harmless.
+    Run { workload: WorkloadId, effect: Effect },
+    /// Publish the status to the workload and to users. No input follows.
     Publish {
-        /// Whose.
         workload: WorkloadId,
-        /// What was decided (empty of steps if nothing had to be), and the whole picture.
+        /// The decisions, if there were any, and the full status report.
         plan: Arc<Plan>,
     },
-    /// Answer a request. Its effect is on disk, or nothing has changed. Results in no input.
+    /// Reply to a [`Request`](crate::Request), whose change has been committed or which changed nothing. No input
+    /// follows.
     Reply {
-        /// The request's number.
+        /// The id of the request.
         id: u64,
-        /// Accepted, or why not.
         answer: Result<(), Declined>,
     },
-    /// Observe this now, because it has just changed.
+    /// Poll the source now instead of at its next interval, because it has probably just changed.
     Look(Source),
-    /// Give a [`Tick`](crate::Input::Tick) at this time.
+    /// Send an [`Input::Tick`](crate::Input::Tick) at this time.
     WakeAt(Timestamp),
-    /// Report a fault in Ostler. Results in no input.
+    /// Report an internal error. No input follows.
     Alarm(Alarm),
 }
 
-/// Why a request is not accepted.
+/// Why a [`Request`](crate::Request) was not accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Declined {
-    /// It cannot be done as it is.
+    /// The planner refused a scheduler's scale request.
     Refused(ScaleRefusal),
-    /// The action is not possible, for this reason.
+    /// An operator's action is not possible, for this reason.
     Impossible(&'static str),
-    /// It could not be saved in time, or the workload is no longer configured. Ask again.
+    /// The request could not be committed in time, or the workload does not accept it at present. The client may retry.
     Unavailable,
-    /// Too many wait already. Ask again later.
+    /// Too many requests are queued. The client should retry later.
     Overloaded,
 }
 
-/// Something that is observed.
+/// A workload or provider that the caller polls.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Source {
-    /// A workload.
     Workload(WorkloadId),
-    /// A provider.
     Provider(ProviderId),
 }
 
-/// A fault in Ostler itself, which cost one pass of one workload.
+/// An internal error of Ostler that made one planning pass of one workload fail.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Alarm {
-    /// The plan would have broken promises and was dropped.
-    PlanDropped {
-        /// Whose.
-        workload: WorkloadId,
-        /// Which promises, and how.
-        findings: Vec<Finding>,
-    },
-    /// Planning failed.
-    PlanFailed {
-        /// Whose.
-        workload: WorkloadId,
-        /// What happened.
-        message: String,
-    },
+    /// The audit found that the plan would violate invariants, so the plan was dropped.
+    PlanDropped { workload: WorkloadId, findings: Vec<Finding> },
+    /// The planner did not return a plan.
+    PlanFailed { workload: WorkloadId, message: String },
 }

@@ -1,164 +1,215 @@
-//! Requests of schedulers and operators: judged in order, committed together, and answered once that is on disk. They wait
-//! for a plan or commit in progress, but not for machines.
+//! Handles the requests of Polars schedulers and of operators.
+//!
+//! Requests are queued while a load, plan or commit is in progress. The whole queue is then evaluated in order, and the
+//! resulting changes are written in one commit. Replies are sent after that commit, without waiting for any machine to
+//! start or stop. If the commit fails, the requests return to the queue.
 
 use crate::input::{Ask, Request};
 use crate::output::{Declined, Output};
 use crate::workload_session::{Stage, WorkloadSession};
+use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_lifecycle::StateName;
 use ostler_model::Timestamp;
 use ostler_planner::{Listings, Plan, TargetStatus};
 
-/// Waiting requests of one workload. A scheduler sends one at a time, so more than these are its fault.
+/// The maximum number of queued requests of one workload. A scheduler sends one request at a time, so only a faulty
+/// client reaches this limit.
 const REQUESTS_MAX: usize = 256;
 
-/// A request, and its answer once what it changes is on disk.
+/// An evaluated request whose reply waits for the commit. The request is kept, so that it can be queued again.
 #[derive(Debug)]
-pub(crate) struct Answered {
+pub(crate) struct PendingReply {
     request: Request,
-    answer: Result<(), Declined>,
+    result: Result<(), Declined>,
+}
+
+/// The result of evaluating one request.
+struct Evaluation {
+    result: Result<(), Declined>,
+    /// The change to commit before replying. `None` if the request changes nothing.
+    plan: Option<Plan>,
 }
 
 impl WorkloadSession {
-    /// Only Polars clusters are scaled by request, and nothing is accepted during `ostler down`.
-    pub(crate) fn takes(&self, ask: &Ask) -> bool {
+    /// Whether the workload accepts this kind of request. Only Polars clusters accept scale requests, and no request is
+    /// accepted during `ostler down`.
+    pub(crate) fn accepts_request(&self, kind: &Ask) -> bool {
         let policy = &self.setup.policy;
-        policy.shutdown.is_none() && (matches!(ask, Ask::Action(_)) || policy.polars().is_some())
+        policy.shutdown.is_none() && (matches!(kind, Ask::Action(_)) || policy.polars().is_some())
     }
 
-    /// Adds a request to the queue.
-    pub(crate) fn ask(&mut self, now: Timestamp, request: Request, outputs: &mut Vec<Output>) {
-        self.drop_late(now, outputs);
+    /// Adds a request to the queue, or declines it if the queue is full.
+    pub(crate) fn enqueue_request(&mut self, now: Timestamp, request: Request, outputs: &mut Vec<Output>) {
+        self.decline_expired_requests(now, outputs);
         if self.requests.len() < REQUESTS_MAX {
             self.requests.push_back(request);
         } else {
-            reply(request.id, Err(Declined::Overloaded), outputs);
+            decline(&request, Declined::Overloaded, outputs);
         }
     }
 
-    /// Judges all waiting requests, each on top of the earlier ones, and has the result committed. Call it only while
-    /// nothing is in progress.
-    pub(crate) fn answer(&mut self, now: Timestamp, listings: &Listings, outputs: &mut Vec<Output>) {
-        self.drop_late(now, outputs);
-        let mut whole: Option<Plan> = None;
-        let mut answered = Vec::new();
+    /// Evaluates all queued requests, and requests one commit for their changes. The session must be idle.
+    pub(crate) fn process_requests(
+        &mut self,
+        now: Timestamp,
+        listings: &Listings,
+        outputs: &mut Vec<Output>,
+    ) {
+        self.decline_expired_requests(now, outputs);
+
+        let mut combined: Option<Plan> = None;
+        let mut replies = Vec::new();
         while let Some(request) = self.requests.pop_front() {
-            let memory = whole.as_ref().and_then(|plan| plan.memory.as_ref()).unwrap_or(&self.memory);
-            let (answer, plan) = judge(&self.target_status(now, memory, listings), &request.ask);
-            whole = join(whole, plan);
-            answered.push(Answered { request, answer });
+            // Each request is evaluated on top of the changes of the earlier ones.
+            let memory = combined.as_ref().and_then(|plan| plan.memory.as_ref()).unwrap_or(&self.memory);
+            let evaluation = evaluate(&self.target_status(now, memory, listings), &request.ask);
+            combined = merge_plans(combined, evaluation.plan);
+            replies.push(PendingReply { request, result: evaluation.result });
         }
-        match whole {
-            Some(plan) => {
-                let plan = Arc::new(plan);
-                let (workload, expected_version) = (self.setup.workload.clone(), self.version);
-                outputs.push(Output::Commit { workload, expected_version, plan: plan.clone() });
-                self.stage = Stage::Accepting(plan, answered);
-                self.stalled_at = None;
-            }
-            None => answered.into_iter().for_each(|one| reply(one.request.id, one.answer, outputs)),
-        }
+
+        let Some(plan) = combined else {
+            send_replies(replies, outputs);
+            return;
+        };
+        let plan = Arc::new(plan);
+        outputs.push(Output::Commit {
+            workload: self.setup.workload.clone(),
+            expected_version: self.version,
+            plan: plan.clone(),
+        });
+        self.stage = Stage::CommittingRequests { plan, replies };
+        // Earlier stalls cannot have delayed these replies.
+        self.stalled_at = None;
     }
 
-    /// Drops a finished plan if requests have arrived since it was begun, because it does not know them. This happens
-    /// twice in a row only to save a worker, or a stream of requests would stop all planning.
-    pub(crate) fn gives_way(
+    /// Processes the requests that arrived while `plan` was being made. Returns `true` if they change anything, in
+    /// which case the caller must drop the plan, because it does not account for them.
+    pub(crate) fn preempt_plan_for_requests(
         &mut self,
         now: Timestamp,
         plan: &Plan,
         listings: &Listings,
         outputs: &mut Vec<Output>,
     ) -> bool {
-        let before = core::mem::take(&mut self.gave_way);
-        if self.requests.is_empty() || before && !self.may_end_a_kept_worker(plan) {
+        let was_previous_preempted = core::mem::take(&mut self.was_plan_preempted);
+        if self.requests.is_empty() {
             return false;
         }
-        self.answer(now, listings, outputs);
-        self.gave_way = matches!(self.stage, Stage::Accepting(..));
-        self.dirty |= self.gave_way;
-        self.gave_way
+        // A steady stream of requests must not stop all planning. So two plans in a row are dropped only to save a
+        // worker.
+        if was_previous_preempted && !self.may_terminate_kept_worker(plan) {
+            return false;
+        }
+
+        self.process_requests(now, listings, outputs);
+        if !matches!(self.stage, Stage::CommittingRequests { .. }) {
+            return false;
+        }
+        self.was_plan_preempted = true;
+        self.is_dirty = true;
+        true
     }
 
-    /// Does the plan terminate a worker, while a waiting request keeps one that the last request did not?
-    fn may_end_a_kept_worker(&self, plan: &Plan) -> bool {
-        let kept = self.memory.polars.target.as_ref().map(|target| &target.request.keep);
-        let keeps_more = |request: &Request| match &request.ask {
-            Ask::ScaleTo(new) => new.keep.iter().any(|name| kept.is_none_or(|kept| !kept.contains(name))),
+    /// Whether the plan terminates some worker, while a queued request keeps a worker that the last accepted request
+    /// did not.
+    fn may_terminate_kept_worker(&self, plan: &Plan) -> bool {
+        let already_kept = self.memory.polars.target.as_ref().map(|target| &target.request.keep);
+        let keeps_new_worker = |request: &Request| match &request.ask {
+            Ask::ScaleTo(scale) => {
+                scale.keep.iter().any(|name| already_kept.is_none_or(|kept| !kept.contains(name)))
+            }
             Ask::Action(_) => false,
         };
         plan.changed.iter().any(|record| record.state().name() == StateName::Terminating)
-            && self.requests.iter().any(keeps_more)
+            && self.requests.iter().any(keeps_new_worker)
     }
 
-    /// The effect of the requests is on disk.
-    pub(crate) fn accepted(
+    /// Applies the committed changes of a batch of requests, and sends the replies.
+    pub(crate) fn finish_requests(
         &mut self,
         plan: &Plan,
         version: u64,
-        answered: Vec<Answered>,
+        replies: Vec<PendingReply>,
         outputs: &mut Vec<Output>,
     ) {
-        self.apply(plan, version);
-        self.dirty = true;
-        answered.into_iter().for_each(|one| reply(one.request.id, one.answer, outputs));
+        self.apply_commit(plan, version);
+        self.is_dirty = true;
+        send_replies(replies, outputs);
     }
 
-    /// The commit failed. The requests go back into the queue and are judged again once the records have been read.
-    pub(crate) fn take_back(&mut self) {
-        if let Stage::Accepting(_, answered) = core::mem::replace(&mut self.stage, Stage::Loading) {
-            for one in answered.into_iter().rev() {
-                self.requests.push_front(one.request);
+    /// Abandons the commit in progress, and enters [`Stage::Loading`]. Requests that were part of the commit return to
+    /// the front of the queue, and are evaluated again once the records have been reloaded.
+    pub(crate) fn abort_commit(&mut self) {
+        if let Stage::CommittingRequests { replies, .. } = core::mem::replace(&mut self.stage, Stage::Loading)
+        {
+            for reply in replies.into_iter().rev() {
+                self.requests.push_front(reply.request);
             }
         }
     }
 
-    /// The workload has left the configuration.
-    pub(crate) fn decline_all(&mut self, outputs: &mut Vec<Output>) {
-        self.take_back();
-        self.requests.drain(..).for_each(|request| reply(request.id, Err(Declined::Unavailable), outputs));
+    /// Declines every request that has no reply yet, because the workload was removed from the configuration.
+    pub(crate) fn decline_all_requests(&mut self, outputs: &mut Vec<Output>) {
+        self.abort_commit();
+        for request in self.requests.drain(..) {
+            decline(&request, Declined::Unavailable, outputs);
+        }
     }
 
-    fn drop_late(&mut self, now: Timestamp, outputs: &mut Vec<Output>) {
-        if self.requests.iter().any(|request| request.give_up_at <= now) {
-            self.was_deaf(now);
+    /// Declines the queued requests whose clients have stopped waiting.
+    fn decline_expired_requests(&mut self, now: Timestamp, outputs: &mut Vec<Output>) {
+        let is_expired = |request: &Request| request.give_up_at <= now;
+        if !self.requests.iter().any(is_expired) {
+            return;
         }
-        self.requests.retain(|request| {
-            let late = request.give_up_at <= now;
-            if late {
-                reply(request.id, Err(Declined::Unavailable), outputs);
+        self.record_missed_requests(now);
+
+        let mut unexpired = VecDeque::new();
+        for request in self.requests.drain(..) {
+            if is_expired(&request) {
+                decline(&request, Declined::Unavailable, outputs);
+            } else {
+                unexpired.push_back(request);
             }
-            !late
-        });
+        }
+        self.requests = unexpired;
     }
 }
 
-/// The answer, and what to commit before it is given.
-fn judge(status: &TargetStatus<'_>, ask: &Ask) -> (Result<(), Declined>, Option<Plan>) {
-    match ask {
+fn evaluate(status: &TargetStatus<'_>, kind: &Ask) -> Evaluation {
+    match kind {
         Ask::ScaleTo(request) => {
             let verdict = status.accept(request);
-            (verdict.answer.map_err(Declined::Refused), verdict.plan)
+            Evaluation { result: verdict.answer.map_err(Declined::Refused), plan: verdict.plan }
         }
         Ask::Action(action) => match status.act(action) {
-            Ok(plan) => (Ok(()), Some(plan)),
-            Err(why) => (Err(Declined::Impossible(why)), None),
+            Ok(plan) => Evaluation { result: Ok(()), plan: Some(plan) },
+            Err(reason) => Evaluation { result: Err(Declined::Impossible(reason)), plan: None },
         },
     }
 }
 
-/// Joins two plans that only change the memory: the later memory, and the notes of both.
-fn join(first: Option<Plan>, second: Option<Plan>) -> Option<Plan> {
-    match (first, second) {
-        (Some(mut first), Some(second)) => {
-            first.memory = second.memory;
-            first.notes.extend(second.notes);
-            Some(first)
+/// Merges the plans of two consecutive requests, which change only the planner's state. The result has the later state,
+/// and the notes of both.
+fn merge_plans(earlier: Option<Plan>, later: Option<Plan>) -> Option<Plan> {
+    match (earlier, later) {
+        (Some(mut earlier), Some(later)) => {
+            earlier.memory = later.memory;
+            earlier.notes.extend(later.notes);
+            Some(earlier)
         }
-        (first, second) => first.or(second),
+        (earlier, later) => earlier.or(later),
     }
 }
 
-fn reply(id: u64, answer: Result<(), Declined>, outputs: &mut Vec<Output>) {
-    outputs.push(Output::Reply { id, answer });
+fn send_replies(replies: Vec<PendingReply>, outputs: &mut Vec<Output>) {
+    for reply in replies {
+        outputs.push(Output::Reply { id: reply.request.id, answer: reply.result });
+    }
+}
+
+fn decline(request: &Request, reason: Declined, outputs: &mut Vec<Output>) {
+    outputs.push(Output::Reply { id: request.id, answer: Err(reason) });
 }

@@ -1,9 +1,17 @@
-//! What the engine knows of one workload.
+//! The engine's state for one workload: its committed records, its latest observation, and the work in progress.
+//!
+//! A session collects inputs between plans, and turns them into the [`Snapshot`] for the next plan. A changed input
+//! triggers a plan at once. Unchanged polls also trigger plans, so that timers can expire, but those plans are
+//! throttled to a small share of the time.
+//!
+//! The session's handling of requests is in `requests.rs`, and its dispatching of effects in `effects.rs`.
 
-use crate::effects::Effects;
-use crate::engine::ADJUSTMENT;
+use crate::effects::EffectTracker;
+use crate::engine::CLOCK_TOLERANCE;
 use crate::input::{Request, Setup};
-use crate::requests::Answered;
+use crate::node_matching::match_nodes_to_machines;
+use crate::output::Output;
+use crate::requests::PendingReply;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -12,293 +20,425 @@ use core::cell::LazyCell;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{
     CloudInstance, EffectOutcome, EffectReport, EndCause, InstanceId, Millis, NodeId, Observed, Offering,
-    ProviderId, Timestamp, WorkloadState,
+    ProviderId, Timestamp, WorkloadId, WorkloadState,
 };
 use ostler_planner::{ActiveDrain, Listings, Memory, OpenClaims, Plan, Shortlist, Snapshot, TargetStatus};
 
-/// One workload: its records, the freshest look at it, and what is under way.
+/// The maximum number of effect reports that wait for a plan. Beyond it the oldest is dropped, which at worst makes its
+/// record wait for a timeout.
+const REPORTS_MAX: usize = 10_000;
+/// While nothing changes, the pause after a plan is this many times as long as the plan took. A plan of a few
+/// milliseconds therefore runs after every poll. A large cluster is planned less often, which delays its timers of
+/// several minutes by some seconds.
+const THROTTLE_FACTOR: u64 = 200;
+/// The longest pause between plans, so that one slow plan on a busy host does not delay the next by minutes.
+const THROTTLE_MAX: Millis = Millis::secs(30);
+/// How many serial numbers are skipped if the store may have been restored from a backup. This is more than the number
+/// of machines that are launched between a backup and its restore.
+const SERIALS_TO_SKIP: u64 = 100_000;
+
+/// Everything that the engine knows about one workload.
 #[derive(Debug)]
 pub(crate) struct WorkloadSession {
-    /// With the caps of operators.
+    /// The configuration, with the offerings narrowed to the shortlist and limited by the operators' caps.
     pub(crate) setup: Setup,
-    /// The pools without those caps.
-    pub(crate) configured: Vec<Offering>,
-    /// What the pools of `setup` have been narrowed for.
+    /// All offerings as they are configured.
+    pub(crate) configured_offerings: Vec<Offering>,
+    /// The demand for which the offerings in `setup` were last narrowed.
     shortlist: Shortlist,
+    /// The spot alternatives of the launches that have no machine yet.
     open_claims: OpenClaims,
+
+    /// The store version of `records` and `memory`.
     pub(crate) version: u64,
+    /// The committed instance records.
     pub(crate) records: BTreeMap<InstanceId, Instance>,
+    /// The planner's state.
     pub(crate) memory: Memory,
-    pub(crate) state: Option<Observed<WorkloadState>>,
-    /// The session that the last successful look showed.
-    seen_session: Option<String>,
-    pub(crate) reports: Vec<EffectReport>,
-    pub(crate) effects: Effects,
-    /// When to list providers before their next poll.
-    pub(crate) list_at: Option<Timestamp>,
+    /// Whether the records have been loaded at least once.
+    pub(crate) is_loaded: bool,
+    /// Whether a plan has compared the records with an observation since the last load or clock jump. No effect is
+    /// dispatched before that.
+    pub(crate) is_reconciled: bool,
+
+    /// The latest poll of the workload.
+    pub(crate) observation: Option<Observed<WorkloadState>>,
+    /// The [`WorkloadState::session`] of the latest successful poll, which identifies the cluster's control plane.
+    observed_session: Option<String>,
+    /// The results of effects, for the next plan.
+    reports: Vec<EffectReport>,
+    pub(crate) effects: EffectTracker,
+    /// When providers are next polled ahead of their interval. `None` if no early poll is scheduled.
+    pub(crate) next_early_poll_at: Option<Timestamp>,
+
     pub(crate) stage: Stage,
-    /// How far the cluster's clock is ahead of ours, as far as that shows.
-    pub(crate) ahead: Millis,
-    /// A plan has held the records against a look since they were read.
-    pub(crate) reconciled: bool,
-    /// Something was seen that the last snapshot did not hold.
-    pub(crate) dirty: bool,
-    /// What was seen last was seen again: only time has passed.
-    pub(crate) again: bool,
-    /// Time alone is worth a plan from then on.
-    pub(crate) rests_until: Timestamp,
-    /// How long the host slept while the records were being read or written.
-    slept: Option<Millis>,
-    /// Until then, requests may have been missed.
-    deaf_until: Timestamp,
-    /// When the process first stalled after the last request. Only that stall can have held up its answer.
+    /// Whether something has changed since the last snapshot.
+    pub(crate) is_dirty: bool,
+    /// Whether a poll has returned an unchanged result since the last snapshot, so that only time has passed.
+    has_unchanged_poll: bool,
+    /// Unchanged polls trigger no plan before this time.
+    throttled_until: Timestamp,
+
+    /// How far the Kubernetes cluster's clock is known to be ahead of Ostler's.
+    cluster_clock_skew: Millis,
+    /// Time in which the host was suspended, and which has yet to be excluded from timeouts. The correction waits while
+    /// the records are being loaded or committed.
+    unobserved_time: Option<Millis>,
+    /// A scheduler's requests may have been missed until this time.
+    missed_requests_until: Timestamp,
+    /// When the process first stalled after the latest request. Only that stall can have delayed the reply.
     pub(crate) stalled_at: Option<Timestamp>,
-    /// Its records have been read once.
-    pub(crate) loaded: bool,
-    /// Requests that wait for their turn, in the order in which they came.
+
+    /// The queued requests, in the order of their arrival.
     pub(crate) requests: VecDeque<Request>,
-    /// The last plan was dropped for the sake of requests: the next one goes first.
-    pub(crate) gave_way: bool,
+    /// Whether the previous plan was dropped in favour of requests, so that the next plan has priority.
+    pub(crate) was_plan_preempted: bool,
 }
 
-/// What is under way for a workload; at most one thing is.
+/// The operation that is in progress for a workload. There is at most one at a time.
 #[derive(Debug)]
 pub(crate) enum Stage {
-    /// Its records are being read.
+    /// The records are being loaded from the store.
     Loading,
-    /// Nothing.
     Idle,
-    /// A snapshot is being planned.
+    /// The planner is working on this snapshot.
     Planning(Arc<Snapshot>),
-    /// A plan is being written.
-    Committing(Arc<Plan>, Arc<Snapshot>),
-    /// What requests change is being written.
-    Accepting(Arc<Plan>, Vec<Answered>),
+    /// A plan from the planner is being committed.
+    CommittingPlan {
+        plan: Arc<Plan>,
+        snapshot: Arc<Snapshot>,
+    },
+    /// The changes of a batch of requests are being committed, after which the replies are sent.
+    CommittingRequests {
+        plan: Arc<Plan>,
+        replies: Vec<PendingReply>,
+    },
 }
 
-/// Reports that wait for a plan are bounded: beyond this the oldest goes. A report that is lost costs a
-/// timeout, no more.
-const REPORTS_MAX: usize = 10_000;
-/// While nothing new is seen, planning takes one part in so many of the time. A plan of a few milliseconds is made
-/// with every look, one of a large cluster less often: its timers are late by seconds, and count minutes.
-const REST: u64 = 200;
-/// A plan that took long, perhaps because the host was busy, must not put off the next one for minutes.
-const REST_MAX: Millis = Millis::secs(30);
-/// More machines than are launched between a backup and its restore.
-const IDS_IN_DOUBT: u64 = 100_000;
-
 impl WorkloadSession {
+    /// Creates a session that waits for its records to be loaded.
     pub(crate) fn new(setup: Setup) -> Self {
         Self {
-            configured: setup.offerings.clone(),
+            configured_offerings: setup.offerings.clone(),
+            setup,
             shortlist: Shortlist::default(),
             open_claims: OpenClaims::default(),
-            setup,
             version: 0,
             records: BTreeMap::new(),
             memory: Memory::default(),
-            state: None,
-            seen_session: None,
+            is_loaded: false,
+            is_reconciled: false,
+            observation: None,
+            observed_session: None,
             reports: Vec::new(),
-            effects: Effects::default(),
-            list_at: None,
+            effects: EffectTracker::default(),
+            next_early_poll_at: None,
             stage: Stage::Loading,
-            ahead: Millis(0),
-            reconciled: false,
-            dirty: false,
-            again: false,
-            rests_until: Timestamp(0),
-            slept: None,
-            deaf_until: Timestamp(0),
+            is_dirty: false,
+            has_unchanged_poll: false,
+            throttled_until: Timestamp(0),
+            cluster_clock_skew: Millis(0),
+            unobserved_time: None,
+            missed_requests_until: Timestamp(0),
             stalled_at: None,
-            loaded: false,
             requests: VecDeque::new(),
-            gave_way: false,
+            was_plan_preempted: false,
         }
     }
 
+    /// Replaces the workload's configuration after a reload.
     pub(crate) fn configure(&mut self, setup: Setup) {
-        self.configured.clone_from(&setup.offerings);
+        self.configured_offerings.clone_from(&setup.offerings);
         self.setup = setup;
-        self.cap_pools();
+        self.reset_offerings();
     }
 
-    pub(crate) fn remember(&mut self, memory: Memory) {
-        let before = core::mem::replace(&mut self.memory, memory);
-        self.memory.missed_requests(self.deaf_until);
-        if let Some(since) = self.stalled_at {
-            self.memory.stalled(since);
+    /// Replaces the records and the planner's state with those that were loaded from the store.
+    pub(crate) fn load(&mut self, now: Timestamp, version: u64, instances: Vec<Instance>, memory: Memory) {
+        self.version = version;
+        self.records = instances.into_iter().map(|instance| (instance.id().clone(), instance)).collect();
+        self.set_memory(memory);
+
+        // A scheduler may have sent requests while Ostler was not running.
+        if !self.is_loaded {
+            self.record_missed_requests(now);
         }
-        if before.overrides.caps != self.memory.overrides.caps {
-            self.cap_pools();
+        self.correct_timestamps(now);
+        self.restart_expired_timeouts(now);
+
+        self.is_loaded = true;
+        self.stage = Stage::Idle;
+        self.is_dirty = true;
+        self.is_reconciled = false;
+    }
+
+    /// Applies a plan that the store has committed as `version`.
+    pub(crate) fn apply_commit(&mut self, plan: &Plan, version: u64) {
+        self.version = version;
+        for instance in &plan.changed {
+            self.records.insert(instance.id().clone(), instance.clone());
+        }
+        for id in &plan.forgotten {
+            self.records.remove(id);
+        }
+        if let Some(memory) = &plan.memory {
+            self.set_memory(memory.clone());
         }
     }
 
-    fn cap_pools(&mut self) {
+    /// Replaces the planner's state, and applies the stalls and missed requests that the new state may not include yet.
+    fn set_memory(&mut self, memory: Memory) {
+        let previous = core::mem::replace(&mut self.memory, memory);
+        self.memory.missed_requests(self.missed_requests_until);
+        if let Some(stalled_at) = self.stalled_at {
+            self.memory.stalled(stalled_at);
+        }
+        if previous.overrides.caps != self.memory.overrides.caps {
+            self.reset_offerings();
+        }
+    }
+
+    /// Rebuilds the offerings from the configuration and the operators' caps. The next snapshot narrows them again.
+    fn reset_offerings(&mut self) {
         self.shortlist = Shortlist::default();
         self.setup.offerings =
-            self.configured.iter().map(|offering| self.memory.overrides.capped(offering)).collect();
+            self.configured_offerings.iter().map(|offering| self.memory.overrides.capped(offering)).collect();
     }
 
-    /// Nothing lies in the future after the clock was set back, and time that nobody observed counts toward no timeout.
-    pub(crate) fn correct_times(&mut self, now: Timestamp) {
-        self.records.values_mut().for_each(|record| record.not_after(now));
+    /// Corrects the timestamps in the records and the planner's state for clock jumps.
+    pub(crate) fn correct_timestamps(&mut self, now: Timestamp) {
+        // After the clock was set back, no timestamp may stay in the future.
+        for record in self.records.values_mut() {
+            record.not_after(now);
+        }
         self.memory.not_after(now);
-        let Some(slept) = self.slept.take() else { return };
-        self.records.values_mut().for_each(|record| record.skip(slept, now));
-        self.memory.skip(slept, now);
+
+        // Time in which Ostler was not running counts toward no timeout.
+        if let Some(unobserved_time) = self.unobserved_time.take() {
+            for record in self.records.values_mut() {
+                record.skip(unobserved_time, now);
+            }
+            self.memory.skip(unobserved_time, now);
+        }
     }
 
-    /// Timeouts that can end running work start again if they ran out unobserved. The clock may just have been set forward.
-    pub(crate) fn restart_timeouts(&mut self, now: Timestamp) {
+    /// Restarts the timeouts that have expired by the time of a load and that could terminate running work. They may
+    /// have expired only because the clock was set forward.
+    fn restart_expired_timeouts(&mut self, now: Timestamp) {
         let policy = &self.setup.policy;
-        for record in self.records.values_mut().filter(|record| record.state().name() == StateName::Allocated)
-        {
+        for record in self.records.values_mut() {
             let waited = now.since(record.since());
-            if waited > policy.start_timeout(record.offering()) {
+            if record.state().name() == StateName::Allocated
+                && waited > policy.start_timeout(record.offering())
+            {
                 record.skip(waited, now);
             }
         }
         self.memory.restart_timeouts(policy, now);
     }
 
-    /// A request may be on its way to the store, so this also applies to the next memory.
-    pub(crate) fn stalled(&mut self, since: Timestamp) {
+    /// Records that the process stalled at `since`, which may have delayed the reply to a scheduler's request.
+    pub(crate) fn record_stall(&mut self, since: Timestamp) {
+        // A request may be in the middle of its commit, so `set_memory` applies the stall to the next state too.
         self.stalled_at.get_or_insert(since);
         self.memory.stalled(since);
     }
 
-    /// Requests may have been missed until now, so a plan that is in progress may rest on an outdated one.
-    pub(crate) fn was_deaf(&mut self, now: Timestamp) {
-        self.deaf_until = now;
+    /// Records that a scheduler's requests may have been missed until `now`.
+    pub(crate) fn record_missed_requests(&mut self, now: Timestamp) {
+        self.missed_requests_until = now;
         self.memory.missed_requests(now);
+
+        // Abandon a plan in progress, because it may be based on an outdated request.
         if self.memory.polars.target.is_some() && matches!(self.stage, Stage::Planning(_)) {
-            (self.stage, self.dirty) = (Stage::Idle, true);
+            self.stage = Stage::Idle;
+            self.is_dirty = true;
         }
     }
 
-    /// Goes on from the records alone, as after a restart. Nothing was observed for as long as it `slept`.
-    pub(crate) fn start_again(&mut self, now: Timestamp, slept: Millis) {
-        self.slept = Some(Millis(self.slept.unwrap_or_default().0.saturating_add(slept.0)));
+    /// Discards all observations and continues from the committed records, as after a restart. `gap` is how far the
+    /// clock has jumped forward, and zero if it was set back.
+    pub(crate) fn reset_after_clock_jump(&mut self, now: Timestamp, gap: Millis) {
+        // A load or commit in progress will replace the records, so they are corrected when it has finished.
+        self.unobserved_time = Some(Millis(self.unobserved_time.unwrap_or_default().0.saturating_add(gap.0)));
         if matches!(self.stage, Stage::Idle | Stage::Planning(_)) {
-            self.correct_times(now);
+            self.correct_timestamps(now);
         }
-        self.was_deaf(now);
-        (self.state, self.seen_session) = (None, None);
-        self.ahead = Millis(0);
+        self.record_missed_requests(now);
+
+        self.observation = None;
+        self.observed_session = None;
+        self.cluster_clock_skew = Millis(0);
         self.reports.clear();
-        self.effects = Effects::default();
-        self.list_at = None;
-        self.rests_until = now;
-        self.reconciled = false;
-        self.dirty = true;
+        self.effects = EffectTracker::default();
+        self.next_early_poll_at = None;
+
+        self.throttled_until = now;
+        self.is_reconciled = false;
+        self.is_dirty = true;
         if matches!(self.stage, Stage::Planning(_)) {
             self.stage = Stage::Idle;
         }
     }
 
-    /// Providers that must have been looked at once before anything is decided.
+    /// The providers of the workload's offerings, possibly with duplicates.
     pub(crate) fn providers(&self) -> impl Iterator<Item = &ProviderId> {
         self.setup.offerings.iter().map(|offering| &offering.pool.provider)
     }
 
-    /// A store that has just been read may be an old copy, and only listings show which ids were used since. If one
-    /// fails, new ids start well beyond them.
-    pub(crate) fn skip_ids_in_doubt(&mut self, listings: &Listings) {
-        let fails = |provider: &ProviderId| listings.get(provider).is_some_and(|look| look.result.is_err());
-        if !self.reconciled && self.version > 0 && self.providers().any(fails) {
-            self.memory.serial += IDS_IN_DOUBT;
+    /// Whether the workload and each of its providers have been polled at least once, successfully or not.
+    pub(crate) fn has_polled_all_sources(&self, listings: &Listings) -> bool {
+        self.observation.is_some() && self.providers().all(|provider| listings.contains_key(provider))
+    }
+
+    /// Stores the result of a poll of the workload.
+    pub(crate) fn record_observation(&mut self, now: Timestamp, mut observation: Observed<WorkloadState>) {
+        let is_unchanged =
+            self.observation.as_ref().is_some_and(|previous| has_same_version(previous, &observation));
+        self.record_poll(is_unchanged);
+        self.correct_cluster_clock(now, &mut observation, is_unchanged);
+        if let Ok(state) = &observation.result {
+            self.observed_session = Some(state.session.clone());
+        }
+        self.observation = Some(observation);
+    }
+
+    /// Shifts the timestamps of a Kubernetes cluster back if its clock is ahead. Otherwise recent events would lie in
+    /// the future, and no node would become old enough to be removed until Ostler's clock had caught up.
+    fn correct_cluster_clock(
+        &mut self,
+        now: Timestamp,
+        observation: &mut Observed<WorkloadState>,
+        is_unchanged: bool,
+    ) {
+        let Ok(WorkloadState { cluster: Some(cluster), .. }) = &mut observation.result else { return };
+
+        // Measuring the skew reads every pod, so skip that for an unchanged cluster, which is polled every second.
+        if !is_unchanged {
+            self.cluster_clock_skew = self.cluster_clock_skew.max(cluster.latest().since(now));
+        }
+        if self.cluster_clock_skew > CLOCK_TOLERANCE {
+            Arc::make_mut(cluster).set_back(self.cluster_clock_skew);
         }
     }
 
-    /// Takes in a look at the workload.
-    pub(crate) fn seen(&mut self, now: Timestamp, mut look: Observed<WorkloadState>) {
-        let version = |look: &Observed<WorkloadState>| match &look.result {
-            // Zero counts nothing.
-            Ok(state) if state.version != 0 => Some((state.version, state.session.clone())),
-            _ => None,
-        };
-        let known = self.state.as_ref().and_then(version);
-        let as_before = known.is_some() && known == version(&look);
-        self.noticed(as_before);
-        self.by_our_clock(now, &mut look, as_before);
-        if let Ok(state) = &look.result {
-            self.seen_session = Some(state.session.clone());
+    /// Notes that one of the workload's providers has a new listing.
+    pub(crate) fn record_listing(&mut self, is_unchanged: bool) {
+        // An unchanged listing matters only while a machine is starting or being removed. All other timers are served
+        // by the polls of the workload.
+        let mut states = self.records.values().map(|record| record.state().name());
+        if !is_unchanged || states.any(|state| state != StateName::Running && !state.is_final()) {
+            self.record_poll(is_unchanged);
         }
-        self.state = Some(look);
     }
 
-    /// May the effect of this record run now? It was decided for the cluster in the memory, and Ostler may since have
-    /// been given another address.
+    fn record_poll(&mut self, is_unchanged: bool) {
+        if is_unchanged {
+            self.has_unchanged_poll = true;
+        } else {
+            self.is_dirty = true;
+        }
+    }
+
+    /// Whether something has changed, or an unchanged poll has arrived and the throttle has ended.
+    pub(crate) fn needs_plan(&self, now: Timestamp) -> bool {
+        self.is_dirty || (self.has_unchanged_poll && now >= self.throttled_until)
+    }
+
+    /// Enters [`Stage::Planning`], and returns the snapshot to plan.
+    pub(crate) fn start_planning(&mut self, now: Timestamp, listings: &Listings) -> Arc<Snapshot> {
+        self.is_dirty = false;
+        self.has_unchanged_poll = false;
+        self.skip_possibly_used_serials(listings);
+
+        let snapshot = Arc::new(self.take_snapshot(now, listings));
+        self.stage = Stage::Planning(snapshot.clone());
+        snapshot
+    }
+
+    /// Avoids reusing instance ids. A store that has just been loaded may be an old backup, and only the listings show
+    /// which ids were used since. So if a listing has failed, new ids start far beyond the stored ones.
+    fn skip_possibly_used_serials(&mut self, listings: &Listings) {
+        let has_failed =
+            |provider: &ProviderId| listings.get(provider).is_some_and(|listing| listing.result.is_err());
+        if !self.is_reconciled && self.version > 0 && self.providers().any(has_failed) {
+            self.memory.serial += SERIALS_TO_SKIP;
+        }
+    }
+
+    /// Sets when an unchanged poll may next trigger a plan. Only a plan that changed nothing (`is_quiet`) causes a
+    /// pause.
+    pub(crate) fn throttle_next_plan(&mut self, now: Timestamp, plan_started_at: Timestamp, is_quiet: bool) {
+        let pause = Millis(now.since(plan_started_at).0.saturating_mul(THROTTLE_FACTOR)).min(THROTTLE_MAX);
+        self.throttled_until = if is_quiet { now + pause } else { now };
+    }
+
+    /// Completes a pass whose plan was committed or had nothing to commit: dispatches effects and publishes the status.
+    pub(crate) fn finish_pass(
+        &mut self,
+        now: Timestamp,
+        snapshot: &Snapshot,
+        plan: Arc<Plan>,
+        outputs: &mut Vec<Output>,
+    ) {
+        self.drop_processed_reports(snapshot);
+        // After a restart, effects are repeated only from here on, because the plan has given overdue ones a new
+        // attempt.
+        self.is_reconciled = true;
+        self.dispatch_effects(now, outputs);
+        outputs.push(Output::Publish { workload: self.setup.workload.clone(), plan });
+    }
+
+    /// Whether the effect of a record may run now. The effect was decided for the cluster in the planner's state, but
+    /// Ostler may since have been pointed at another cluster.
     pub(crate) fn may_act_on(&self, record: &Instance) -> bool {
         match record.state().name() {
+            // A termination involves only the provider, so it does not depend on the cluster.
             StateName::Terminating => true,
-            // A new machine would join the other cluster.
+            // The observed cluster may be a different one, which a new machine would join.
             _ if self.memory.identity.disputed => false,
             StateName::Requested => true,
-            // A setup would take a busy machine from its cluster, and a drain would hit a node of the same name.
-            _ => self.memory.session.is_empty() || self.seen_session.as_ref() == Some(&self.memory.session),
+            // In another cluster, a setup would take a busy machine away from its own cluster, and a drain would hit an
+            // unrelated node of the same name.
+            _ => {
+                self.memory.session.is_empty() || self.observed_session.as_ref() == Some(&self.memory.session)
+            }
         }
     }
 
     /// See [`Engine::permitted_drains`](crate::Engine::permitted_drains).
     pub(crate) fn permitted_drains(&self, now: Timestamp) -> BTreeMap<NodeId, EndCause> {
-        let policy = self.setup.policy.kubernetes().filter(|policy| !policy.shadow);
-        let Some(policy) = policy else { return BTreeMap::new() };
-        let cluster = self.state.as_ref().and_then(|look| look.result.as_ref().ok()?.cluster.as_deref());
+        let mut permitted = BTreeMap::new();
+        let Some(policy) = self.setup.policy.kubernetes() else { return permitted };
+        if policy.shadow {
+            return permitted;
+        }
+
+        // This runs after every input, so index the nodes only if there is a drain.
+        let state = self.observation.as_ref().and_then(|observation| observation.result.as_ref().ok());
+        let cluster = state.and_then(|state| state.cluster.as_deref());
         let nodes: LazyCell<BTreeMap<_, _>, _> = LazyCell::new(|| {
             cluster.iter().flat_map(|cluster| &cluster.nodes).map(|node| (&node.id, node)).collect()
         });
 
-        let is_permitted = |drain: &ActiveDrain<'_>| match nodes.get(drain.node) {
-            _ if !self.may_act_on(drain.record) => false,
-            Some(node) => drain.veto(policy, &self.memory.overrides, node, now).is_none(),
-            None => !drain.cause.is_voluntary(),
-        };
-        let drains = self.records.values().filter_map(ActiveDrain::of).filter(is_permitted);
-        drains.map(|drain| (drain.node.clone(), drain.cause)).collect()
-    }
-
-    /// What has just happened would otherwise be in the future until our clock has caught up, and nothing would be old
-    /// enough to go.
-    fn by_our_clock(&mut self, now: Timestamp, look: &mut Observed<WorkloadState>, as_before: bool) {
-        let Some(cluster) = look.result.as_mut().ok().and_then(|state| state.cluster.as_mut()) else {
-            return;
-        };
-        // This reads every pod, and the same cluster is observed every second.
-        if !as_before {
-            self.ahead = self.ahead.max(cluster.latest().since(now));
+        for drain in self.records.values().filter_map(ActiveDrain::of) {
+            if !self.may_act_on(drain.record) {
+                continue;
+            }
+            let is_permitted = match nodes.get(drain.node) {
+                Some(node) => drain.veto(policy, &self.memory.overrides, node, now).is_none(),
+                // Without the node, a veto cannot be ruled out. So continue only the drains that nobody can veto.
+                None => !drain.cause.is_voluntary(),
+            };
+            if is_permitted {
+                permitted.insert(drain.node.clone(), drain.cause);
+            }
         }
-        if self.ahead > ADJUSTMENT {
-            Arc::make_mut(cluster).set_back(self.ahead);
-        }
+        permitted
     }
 
-    /// The same listing as before matters only to machines that come or go. The workload is observed often enough for timers.
-    pub(crate) fn listed(&mut self, as_before: bool) {
-        let mut states = self.records.values().map(|record| record.state().name());
-        if !as_before || states.any(|state| state != StateName::Running && !state.is_final()) {
-            self.noticed(as_before);
-        }
-    }
-
-    /// Something was seen: as before, or not.
-    fn noticed(&mut self, as_before: bool) {
-        *(if as_before { &mut self.again } else { &mut self.dirty }) = true;
-    }
-
-    /// Is it time for a plan?
-    pub(crate) fn wants_plan(&self, now: Timestamp) -> bool {
-        self.dirty || (self.again && now >= self.rests_until)
-    }
-
-    /// A plan that was begun then changes something, or not.
-    pub(crate) fn planned(&mut self, now: Timestamp, begun: Timestamp, quiet: bool) {
-        let rest = Millis(now.since(begun).0.saturating_mul(REST)).min(REST_MAX);
-        self.rests_until = if quiet { now + rest } else { now };
-    }
-
-    /// Where it stands with this memory, which may be newer than its own.
+    /// A view of the workload for evaluating requests. `memory` may be newer than the session's own, if it includes the
+    /// changes of earlier requests in the same batch.
     pub(crate) fn target_status<'a>(
         &'a self,
         now: Timestamp,
@@ -315,10 +455,11 @@ impl WorkloadSession {
             memory,
             instances,
             listings,
-            state: self.state.as_ref(),
+            state: self.observation.as_ref(),
         }
     }
 
+    /// Stores the result of an effect for the next plan.
     pub(crate) fn push_report(&mut self, report: EffectReport) {
         if self.reports.len() == REPORTS_MAX {
             self.reports.remove(0);
@@ -326,56 +467,40 @@ impl WorkloadSession {
         self.reports.push(report);
     }
 
-    /// Drops the reports that a plan has seen. The report of an accepted launch or drain stays until its record moves on,
-    /// because the observation that shows it may come later. After a restart, both are requested and reported again.
-    pub(crate) fn drop_reports(&mut self, seen: &Snapshot) {
-        let unobserved = seen.state.as_ref().is_none_or(|look| look.result.is_err());
-        if unobserved && seen.policy.shutdown.is_none() {
-            return; // such a plan decides nothing
+    /// Drops the effect reports that the plan for this snapshot has processed.
+    fn drop_processed_reports(&mut self, snapshot: &Snapshot) {
+        // Without a successful observation, a plan decides nothing, except during `ostler down`.
+        let is_unobserved = snapshot.state.as_ref().is_none_or(|observation| observation.result.is_err());
+        if is_unobserved && snapshot.policy.shutdown.is_none() {
+            return;
         }
+
         let key = |report: &EffectReport| (report.instance.clone(), report.epoch, report.at);
-        let seen: BTreeSet<_> = seen.reports.iter().map(key).collect();
-        let records = &self.records;
-        let waits = |report: &EffectReport| {
-            let record = records.get(&report.instance).filter(|record| record.epoch() == report.epoch);
-            matches!(
-                (&report.outcome, record.map(|record| record.state().name())),
-                (EffectOutcome::Launched { .. }, Some(_))
-                    | (EffectOutcome::Done, Some(StateName::DrainRequested))
-            )
-        };
-        self.reports.retain(|report| waits(report) || !seen.contains(&key(report)));
+        let processed: BTreeSet<_> = snapshot.reports.iter().map(key).collect();
+        self.reports
+            .retain(|report| awaits_observation(report, &self.records) || !processed.contains(&key(report)));
     }
 
-    pub(crate) fn alternatives(
+    /// See [`Engine::alternatives`](crate::Engine::alternatives).
+    pub(crate) fn spot_alternatives(
         &mut self,
         now: Timestamp,
         listings: &Listings,
-        record: &InstanceId,
+        instance: &InstanceId,
     ) -> Vec<Offering> {
-        let offering = self.records.get(record).map(Instance::offering);
-        let is_spot = self.setup.offerings.iter().any(|one| Some(&one.id) == offering && one.is_spot());
-        if is_spot && self.open_claims.of(record).is_none() {
-            let snapshot = self.snapshot(now, listings);
-            self.open_claims.update(&self.configured, &snapshot);
+        let requested = self.records.get(instance).map(Instance::offering);
+        let is_spot =
+            self.setup.offerings.iter().any(|offering| Some(&offering.id) == requested && offering.is_spot());
+        if is_spot && self.open_claims.of(instance).is_none() {
+            let snapshot = self.take_snapshot(now, listings);
+            self.open_claims.update(&self.configured_offerings, &snapshot);
         }
-        self.open_claims.of(record).unwrap_or_default().to_vec()
+        self.open_claims.of(instance).unwrap_or_default().to_vec()
     }
 
-    pub(crate) fn snapshot(
-        &mut self,
-        now: Timestamp,
-        listings: &BTreeMap<ProviderId, Observed<Vec<CloudInstance>>>,
-    ) -> Snapshot {
+    /// Copies everything that the planner needs. If the demand has changed, the offerings are narrowed again.
+    fn take_snapshot(&mut self, now: Timestamp, listings: &Listings) -> Snapshot {
         let workload = &self.setup.workload;
-        let ours = |look: &Observed<Vec<CloudInstance>>| Observed {
-            at: look.at,
-            result: look.result.as_ref().map_err(Clone::clone).map(|machines| {
-                let mut ours = Vec::with_capacity(machines.len());
-                ours.extend(machines.iter().filter(|machine| machine.workload == *workload).cloned());
-                ours
-            }),
-        };
         let mut instances: Vec<Instance> = self.records.values().cloned().collect();
         instances.sort_by_cached_key(Instance::serial);
         let mut snapshot = Snapshot {
@@ -383,38 +508,76 @@ impl WorkloadSession {
             workload: workload.clone(),
             policy: self.setup.policy.clone(),
             offerings: Vec::new(),
-            state: self.state.clone(),
-            listings: listings.iter().map(|(provider, look)| (provider.clone(), ours(look))).collect(),
+            state: self.observation.clone(),
+            listings: listings
+                .iter()
+                .map(|(provider, listing)| (provider.clone(), filter_listing(listing, workload)))
+                .collect(),
             reports: self.reports.clone(),
             instances,
             memory: self.memory.clone(),
         };
-        if let Some(offerings) = self.shortlist.update(&self.configured, &snapshot) {
+
+        // The shortlist depends on the rest of the snapshot, so the offerings are filled in last.
+        if let Some(offerings) = self.shortlist.update(&self.configured_offerings, &snapshot) {
             self.setup.offerings =
                 offerings.iter().map(|offering| self.memory.overrides.capped(offering)).collect();
         }
         snapshot.offerings = self.setup.policy.offerings_at(&self.setup.offerings, now);
 
-        // A request from before that time may have been stored and yet answered with an error. Then the scheduler puts the
-        // workers back to use without another request.
-        if self.memory.polars.target.as_ref().is_some_and(|target| target.accepted_at <= self.deaf_until) {
+        // A request from before `missed_requests_until` may have been stored although the scheduler got an error. The
+        // scheduler then uses the workers again without sending another request.
+        if let Some(target) = &self.memory.polars.target
+            && target.accepted_at <= self.missed_requests_until
+        {
             snapshot.memory.missed_requests(now);
         }
-        crate::joined::name_machines(&mut snapshot);
+
+        match_nodes_to_machines(&mut snapshot);
         snapshot
     }
+}
 
-    /// Takes over what a plan wrote.
-    pub(crate) fn apply(&mut self, plan: &Plan, version: u64) {
-        self.version = version;
-        for instance in &plan.changed {
-            self.records.insert(instance.id().clone(), instance.clone());
+/// Whether two polls returned the same version of a workload's state. A version of zero means that it is unknown.
+fn has_same_version(previous: &Observed<WorkloadState>, current: &Observed<WorkloadState>) -> bool {
+    match (&previous.result, &current.result) {
+        (Ok(previous), Ok(current)) => {
+            previous.version != 0
+                && previous.version == current.version
+                && previous.session == current.session
         }
-        for id in &plan.forgotten {
-            self.records.remove(id);
-        }
-        if let Some(memory) = &plan.memory {
-            self.remember(memory.clone());
-        }
+        _ => false,
     }
+}
+
+/// Whether the report is of an accepted launch or drain whose record has not made its next transition yet.
+///
+/// Such a report is kept, because the poll that shows its result may come later. It need not be stored: after a
+/// restart, the effect runs and is reported again.
+fn awaits_observation(report: &EffectReport, records: &BTreeMap<InstanceId, Instance>) -> bool {
+    let Some(record) = records.get(&report.instance) else { return false };
+    if record.epoch() != report.epoch {
+        return false;
+    }
+    match report.outcome {
+        EffectOutcome::Launched { .. } => true,
+        EffectOutcome::Done => record.state().name() == StateName::DrainRequested,
+        _ => false,
+    }
+}
+
+/// Copies a listing with only the machines of one workload.
+fn filter_listing(
+    listing: &Observed<Vec<CloudInstance>>,
+    workload: &WorkloadId,
+) -> Observed<Vec<CloudInstance>> {
+    let result = match &listing.result {
+        Ok(machines) => {
+            let mut filtered = Vec::with_capacity(machines.len());
+            filtered.extend(machines.iter().filter(|machine| machine.workload == *workload).cloned());
+            Ok(filtered)
+        }
+        Err(failure) => Err(failure.clone()),
+    };
+    Observed { at: listing.at, result }
 }

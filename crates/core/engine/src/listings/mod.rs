@@ -1,7 +1,11 @@
-//! Checks what a provider lists against the records, before any plan relies on it.
+//! Validates each provider's listing against the instance records before any plan uses it.
+//!
+//! Validation makes three corrections. It adds the workload's own machines that were found outside of the configured
+//! groups (`strays.rs`). It treats the listing as failed if suspiciously many machines are missing
+//! (`missing_machines.rs`). It also replaces creation times that lie in the future.
 
+mod missing_machines;
 mod strays;
-mod vanishing;
 
 pub use strays::add_own_strays;
 
@@ -9,71 +13,101 @@ use crate::input::Caveats;
 use crate::workload_session::WorkloadSession;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use missing_machines::MissingMachineGuard;
 use ostler_lifecycle::Instance;
 use ostler_model::{CloudInstance, Observed, ProviderId, Timestamp, WorkloadId};
 use ostler_planner::Listings;
-use vanishing::Vanishing;
 
+/// The result of one poll of a provider.
+type Listing = Observed<Vec<CloudInstance>>;
+
+/// Holds new listings until they can be validated, and the state that validation keeps for each provider.
 #[derive(Debug, Default)]
-pub(crate) struct Vetting {
-    /// The newest listing of each provider that has not been vetted yet.
-    pub(crate) waiting: BTreeMap<ProviderId, (Observed<Vec<CloudInstance>>, Caveats)>,
-    /// The providers with a vetted listing that the caller has not taken note of.
-    pub(crate) unreported: BTreeSet<ProviderId>,
-    vanishing: BTreeMap<ProviderId, Vanishing>,
+pub(crate) struct ListingValidator {
+    /// The latest listing of each provider that has not been validated yet.
+    pending: BTreeMap<ProviderId, PendingListing>,
+    /// The providers that have had a listing validated since the last [`Self::take_updated_providers`].
+    updated_providers: BTreeSet<ProviderId>,
+    guards: BTreeMap<ProviderId, MissingMachineGuard>,
 }
 
-impl Vetting {
-    /// Moves the waiting listings to `listings`. One with caveats waits until the records have been read.
-    pub(crate) fn vet(
+#[derive(Debug)]
+struct PendingListing {
+    listing: Listing,
+    caveats: Caveats,
+}
+
+impl ListingValidator {
+    /// Stores a listing for validation, replacing an older pending listing of the same provider.
+    pub(crate) fn enqueue(&mut self, provider: ProviderId, listing: Listing, caveats: Caveats) {
+        self.pending.insert(provider, PendingListing { listing, caveats });
+    }
+
+    pub(crate) fn pending_listings(&self) -> impl Iterator<Item = &Listing> {
+        self.pending.values().map(|pending| &pending.listing)
+    }
+
+    /// Returns the providers that have had a listing validated since the previous call.
+    pub(crate) fn take_updated_providers(&mut self) -> BTreeSet<ProviderId> {
+        core::mem::take(&mut self.updated_providers)
+    }
+
+    /// Validates the pending listings, moves them into `listings`, and notifies the sessions that use their providers.
+    pub(crate) fn validate_pending(
         &mut self,
         now: Timestamp,
         sessions: &mut BTreeMap<WorkloadId, WorkloadSession>,
         listings: &mut Listings,
     ) {
-        let is_loaded = sessions.values().all(|session| session.loaded);
+        // Caveats are resolved with the records, so a listing with caveats waits until all records have been loaded.
+        let are_all_loaded = sessions.values().all(|session| session.is_loaded);
         let ready =
-            self.waiting.extract_if(.., |_, (_, caveats)| is_loaded || *caveats == Caveats::default());
+            self.pending.extract_if(.., |_, pending| are_all_loaded || pending.caveats == Caveats::default());
 
-        for (provider, (mut look, caveats)) in ready {
-            if let Ok(machines) = &mut look.result {
+        for (provider, PendingListing { mut listing, caveats }) in ready {
+            if let Ok(machines) = &mut listing.result {
                 let records = sessions.values().flat_map(|session| session.records.values());
                 add_own_strays(machines, caveats.strays, records);
             }
             if caveats.may_omit_machines {
-                let records = sessions.values().flat_map(|session| records_of(session, &provider));
-                self.vanishing.entry(provider.clone()).or_default().vet(&mut look, records, now);
+                let records = sessions.values().flat_map(|session| records_of_provider(session, &provider));
+                self.guards.entry(provider.clone()).or_default().validate(&mut listing, records, now);
             }
-            by_our_clock(now, listings.get(&provider), &mut look);
+            let previous = listings.get(&provider);
+            clamp_creation_times(&mut listing, previous, now);
 
-            let as_before = listings.get(&provider).is_some_and(|known| known.result == look.result);
-            for session in
-                sessions.values_mut().filter(|session| session.providers().any(|one| *one == provider))
-            {
-                session.listed(as_before);
+            let is_unchanged = previous.is_some_and(|previous| previous.result == listing.result);
+            for session in sessions.values_mut() {
+                if session.providers().any(|used| *used == provider) {
+                    session.record_listing(is_unchanged);
+                }
             }
-            self.unreported.insert(provider.clone());
-            listings.insert(provider, look);
+            self.updated_providers.insert(provider.clone());
+            listings.insert(provider, listing);
         }
     }
 }
 
-fn records_of<'s>(session: &'s WorkloadSession, provider: &ProviderId) -> impl Iterator<Item = &'s Instance> {
-    let offerings = session.configured.iter().filter(|offering| offering.pool.provider == *provider);
-    let offerings: BTreeSet<_> = offerings.map(|offering| &offering.id).collect();
-    session.records.values().filter(move |record| offerings.contains(record.offering()))
+/// The session's records whose offering is configured with this provider.
+fn records_of_provider<'s>(
+    session: &'s WorkloadSession,
+    provider: &ProviderId,
+) -> impl Iterator<Item = &'s Instance> {
+    let offerings =
+        session.configured_offerings.iter().filter(|offering| offering.pool.provider == *provider);
+    let offering_ids: BTreeSet<_> = offerings.map(|offering| &offering.id).collect();
+    session.records.values().filter(move |record| offering_ids.contains(record.offering()))
 }
 
-/// The clock of a provider may be ahead of ours. A machine was made when it was first listed at the latest, or nothing on
-/// it would ever be overdue.
-fn by_our_clock(
-    now: Timestamp,
-    known: Option<&Observed<Vec<CloudInstance>>>,
-    look: &mut Observed<Vec<CloudInstance>>,
-) {
-    for machine in look.result.iter_mut().flatten().filter(|machine| machine.created_at > Some(now)) {
-        let mut known = known.iter().filter_map(|look| look.result.as_ref().ok()).flatten();
-        let before = known.find(|before| before.id == machine.id && before.pool == machine.pool);
-        machine.created_at = before.and_then(|before| before.created_at).or(Some(now));
+/// Replaces each creation time that lies in the future with the time at which the machine was first listed. The
+/// provider's clock may be ahead of Ostler's, and timeouts that start in the future would not expire.
+fn clamp_creation_times(listing: &mut Listing, previous: Option<&Listing>, now: Timestamp) {
+    let Ok(machines) = &mut listing.result else { return };
+    let previous_machines = previous.and_then(|previous| previous.result.as_deref().ok()).unwrap_or_default();
+
+    for machine in machines.iter_mut().filter(|machine| machine.created_at > Some(now)) {
+        let earlier =
+            previous_machines.iter().find(|earlier| earlier.id == machine.id && earlier.pool == machine.pool);
+        machine.created_at = earlier.and_then(|earlier| earlier.created_at).or(Some(now));
     }
 }

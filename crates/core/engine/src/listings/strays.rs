@@ -1,13 +1,16 @@
-//! Machines that are not where the configuration puts them, such as in an Auto Scaling group that no pool names. Their tags do not say
-//! whether they are another cluster's or are left from an earlier configuration, but the records do.
+//! Handles strays: machines that have a workload's tags but are outside of the configured groups, such as in an Auto
+//! Scaling group that no pool names.
+//!
+//! A stray either belongs to another cluster, or is left over from an earlier configuration of this one. Its tags
+//! cannot distinguish the two cases, so a stray is added to the listing only if an instance record shows that Ostler
+//! launched it.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
 use ostler_model::CloudInstance;
 
-/// Adds the strays that were launched for one of these records to a listing. An adopted record proves nothing, because earlier
-/// releases adopted the members of other clusters' groups.
+/// Adds the strays that were launched for one of `records` to a listing's `machines`, and sorts the result by id.
 pub fn add_own_strays<'r>(
     machines: &mut Vec<CloudInstance>,
     mut strays: Vec<CloudInstance>,
@@ -16,13 +19,16 @@ pub fn add_own_strays<'r>(
     if strays.is_empty() {
         return;
     }
-    let launched: BTreeSet<_> =
+
+    // The record of an adopted machine is no proof, because earlier releases adopted members of other clusters' groups.
+    let launched_names: BTreeSet<_> =
         records.filter(|record| record.launched_for().is_some()).map(Instance::name).collect();
-    let listed: BTreeSet<_> = machines.iter().map(|machine| &machine.id).collect();
+    let listed_ids: BTreeSet<_> = machines.iter().map(|machine| &machine.id).collect();
     strays.retain(|stray| {
-        let is_own = stray.launched_for.as_ref().is_some_and(|(name, _)| launched.contains(name));
-        is_own && !listed.contains(&stray.id)
+        let is_own = stray.launched_for.as_ref().is_some_and(|(name, _)| launched_names.contains(name));
+        is_own && !listed_ids.contains(&stray.id)
     });
+
     machines.append(&mut strays);
     machines.sort_by(|a, b| a.id.cmp(&b.id));
 }

@@ -1,6 +1,6 @@
-//! Clocks that are wrong, and time in which nobody looked.
+//! Tests of clock skew, clock jumps and suspended hosts.
 
-use crate::script::{Loop, machine};
+use crate::harness::{Loop, machine};
 use ostler_lifecycle::Instance;
 use ostler_model::kube::{Cluster, KubeNode};
 use ostler_model::{CloudInstance, Millis, NodeKind, Timestamp, WorkloadState};

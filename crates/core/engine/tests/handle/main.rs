@@ -1,16 +1,16 @@
-//! Inputs in, outputs out, as text: `>` is what happened, the lines below it are what the engine asks for.
+//! Tests of `Engine::handle`, as transcripts: a line with `>` is an input, and the lines below it are the outputs.
 
 mod clocks;
-mod joined;
+mod harness;
+mod node_matching;
 mod requests;
-mod script;
 
 use expect_test::expect;
+use harness::{Loop, failure, machine, node, setup};
 use ostler_engine::Input;
 use ostler_lifecycle::Instance;
 use ostler_model::{EffectOutcome, NodeKind, NodeStatus, Timestamp};
 use ostler_planner::{Reason, Step};
-use script::{Loop, failure, machine, node, setup};
 
 /// A loop in which one launch is committed and handed out: record `i-00000000-1`, epoch 1.
 fn with_a_launch() -> Loop {

@@ -1,6 +1,6 @@
-//! Requests from outside: the answer comes after the commit of what they change, and waits for nothing else.
+//! Tests of requests from schedulers and operators. A reply waits for the commit of its change, and for nothing else.
 
-use super::script::{Loop, failure};
+use super::harness::{Loop, failure};
 use expect_test::expect;
 use ostler_engine::Input;
 

@@ -1,4 +1,4 @@
-//! Drives an engine and writes down what it asks for.
+//! A test harness that feeds inputs to an engine, and records its outputs as a transcript.
 
 use expect_test::Expect;
 use ostler_engine::{Alarm, Ask, Engine, Input, Output, Request, Setup, Source};

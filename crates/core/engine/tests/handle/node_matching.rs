@@ -1,6 +1,6 @@
-//! Kubernetes nodes that do not name their machine.
+//! Tests of matching Kubernetes nodes to their machines by node name.
 
-use crate::script::{Loop, machine, node};
+use crate::harness::{Loop, machine, node};
 use ostler_model::{CloudInstance, Node, NodeStatus, WorkloadState};
 
 /// The machine that the planner finds under the node `n`, if the provider says that `listed` has joined as that node.
