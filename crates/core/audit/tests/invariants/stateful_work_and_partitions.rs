@@ -1,4 +1,4 @@
-//! Drains without a deadline, and nodes that are out of touch.
+//! Tests of the invariants that protect stateful work from drains, and nodes from removal during a network partition.
 
 use super::*;
 use ostler_model::kube::Owner;

@@ -1,4 +1,4 @@
-//! A small cluster, and ways to forge its plan.
+//! A snapshot of a small cluster, and helpers that alter its plan to violate an invariant.
 
 use super::*;
 use ostler_model::{Offering, Pool};

@@ -1,8 +1,8 @@
-//! Every promise finds the plan that breaks it, and says nothing of the good one.
+//! Tests that each invariant rejects a plan that was altered to violate it, and accepts the original plan.
 
 mod evidence;
 mod fixture;
-mod gate;
+mod stateful_work_and_partitions;
 
 use expect_test::{Expect, expect};
 use fixture::*;
@@ -33,7 +33,12 @@ fn a_good_plan_is_clean_and_does_something() {
 
 #[test]
 fn every_promise_has_a_test_here() {
-    let source = [include_str!("main.rs"), include_str!("evidence.rs"), include_str!("gate.rs")].concat();
+    let source = [
+        include_str!("main.rs"),
+        include_str!("evidence.rs"),
+        include_str!("stateful_work_and_partitions.rs"),
+    ]
+    .concat();
     for promise in ostler_audit::PROMISES {
         assert!(source.contains(&format!("[{}]", promise.code)), "{} is never broken", promise.code);
     }

@@ -1,4 +1,4 @@
-//! Decisions about machines that may be running in another cluster.
+//! Tests of the invariants that protect machines that may be running in another cluster.
 
 use crate::fixture::*;
 use expect_test::expect;

@@ -1,0 +1,66 @@
+//! The invariant `busy_nodes_stay`: a busy node is removed only for a cause that allows it, and is always drained
+//! first.
+
+use crate::replay::{ReplayedPlan, Transition};
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use ostler_lifecycle::{Event, State};
+use ostler_model::{EndCause, InstanceId, NodeStatus};
+
+/// Reports busy nodes that are drained as if they were idle, and running machines that are terminated without a drain.
+pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
+    replay.transitions().filter_map(|transition| check_transition(replay, transition)).collect()
+}
+
+fn check_transition(replay: &ReplayedPlan<'_>, transition: Transition<'_>) -> Option<String> {
+    let id = &transition.step.instance;
+    let policy = &replay.snapshot.policy;
+    match (transition.event, transition.from) {
+        // Consolidating a Ray node is safe only if it runs nothing but tasks, and no deadline cuts them short.
+        (
+            Event::DrainRequested { cause: EndCause::Consolidated, deadline, .. },
+            State::Running { node, .. },
+        ) if policy.ray().is_some() => {
+            let has_only_tasks = replay.nodes.get(node).is_some_and(|node| node.only_tasks.is_some());
+            if policy.consolidates_tasks() && has_only_tasks && deadline.is_none() {
+                return None;
+            }
+            Some(format!("{id} would be consolidated, although that could cost work"))
+        }
+        (Event::DrainRequested { cause, .. }, State::Running { node, .. }) => {
+            let is_busy = replay.nodes.get(node).is_some_and(|node| node.status == NodeStatus::Running);
+            if !is_busy || may_drain_busy_node(replay, id, *cause) {
+                return None;
+            }
+            Some(format!("{id} is busy and would be drained as {cause}"))
+        }
+        // Polars workers are not drained, because the scheduler's request says which of them may be removed.
+        (Event::TerminationRequested { .. }, State::Running { .. }) if policy.polars().is_some() => None,
+        (Event::TerminationRequested { cause: EndCause::Shutdown }, _) if replay.shutdown_is_due() => None,
+        // Otherwise, a machine may be terminated only after its node has been observed as drained or gone.
+        (Event::TerminationRequested { cause }, State::Running { .. } | State::Draining { .. }) => {
+            Some(format!("{id} runs and would be terminated as {cause} without a drain"))
+        }
+        _ => None,
+    }
+}
+
+/// Whether the cause justifies draining a node that has work.
+fn may_drain_busy_node(replay: &ReplayedPlan<'_>, id: &InstanceId, cause: EndCause) -> bool {
+    match cause {
+        EndCause::MaxPerPool
+        | EndCause::MaxTotal
+        | EndCause::Outdated
+        | EndCause::Expired
+        | EndCause::Broken
+        | EndCause::PoolGone
+        | EndCause::Asked
+        | EndCause::Shutdown => true,
+        // These causes move the pods of a Kubernetes node to other nodes.
+        EndCause::Underused | EndCause::Consolidated | EndCause::Unready => true,
+        // The provider's listing must confirm the interruption.
+        EndCause::Reclaimed => replay.before.get(id).is_some_and(|record| replay.notice(record).is_some()),
+        _ => false,
+    }
+}

@@ -1,0 +1,111 @@
+//! The invariant `drain_budgets_kept`: the Kubernetes drains that Ostler chooses to begin stay within every drain
+//! budget.
+
+use crate::replay::{ReplayedPlan, Transition};
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use ostler_lifecycle::{Event, Instance, StateName};
+use ostler_model::kube::{DrainBudget, DrainReason, Share};
+use ostler_model::{EndCause, Labels, NodeId};
+
+/// A drain that the plan begins, and that budgets apply to.
+struct NewDrain<'a> {
+    node: &'a NodeId,
+    reason: DrainReason,
+}
+
+/// The counts of one budget for one value of its `per` label.
+#[derive(Default)]
+struct Usage {
+    nodes: u64,
+    /// Drains from before the plan that count against the budget.
+    earlier_drains: u64,
+    new_drains: u64,
+}
+
+/// Reports each budget that the plan's new drains exceed.
+pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
+    let Some((policy, cluster)) = replay.snapshot.kubernetes() else { return Vec::new() };
+    let new_drains: Vec<NewDrain<'_>> = replay.transitions().filter_map(budgeted_drain).collect();
+    if new_drains.is_empty() {
+        return Vec::new();
+    }
+
+    let now = replay.snapshot.now;
+    let node_labels: BTreeMap<&NodeId, &Labels> =
+        cluster.nodes.iter().map(|node| (&node.id, &node.labels)).collect();
+    policy
+        .budgets
+        .iter()
+        .filter(|budget| {
+            budget.windows.is_empty() || budget.windows.iter().any(|window| window.contains(now))
+        })
+        .filter_map(|budget| check_budget(replay, budget, &new_drains, &node_labels))
+        .collect()
+}
+
+/// Returns the drain that a transition begins, unless an operator, an interruption or `ostler down` has forced it.
+fn budgeted_drain(transition: Transition<'_>) -> Option<NewDrain<'_>> {
+    let Event::DrainRequested { cause, .. } = transition.event else { return None };
+    if matches!(cause, EndCause::Asked | EndCause::Reclaimed | EndCause::Shutdown) {
+        return None;
+    }
+    Some(NewDrain { node: transition.from.node()?, reason: (*cause).into() })
+}
+
+/// Returns a message if the new drains exceed the budget, for any value of its `per` label.
+fn check_budget(
+    replay: &ReplayedPlan<'_>,
+    budget: &DrainBudget,
+    new_drains: &[NewDrain<'_>],
+    node_labels: &BTreeMap<&NodeId, &Labels>,
+) -> Option<String> {
+    let domain = |labels: &Labels| budget.per.as_ref().and_then(|key| labels.get(key)).cloned();
+    let selected_labels = |node: &NodeId| node_labels.get(node).filter(|labels| budget.selects(labels));
+    let mut usages: BTreeMap<Option<Arc<str>>, Usage> = BTreeMap::new();
+
+    // Count the selected nodes and their drains in progress. A draining node may already be empty, so those drains are
+    // counted only for a budget that covers empty nodes.
+    let counts_ongoing_drains = budget.within.is_none() && budget.covers(DrainReason::Empty);
+    for record in replay.after.values() {
+        let Some(labels) = record.state().node().and_then(selected_labels) else { continue };
+        let usage = usages.entry(domain(labels)).or_default();
+        usage.nodes += 1;
+        let was_draining = replay.before.get(record.id()).is_some_and(|before| is_draining(before));
+        if counts_ongoing_drains && was_draining && is_draining(record) {
+            usage.earlier_drains += 1;
+        }
+    }
+
+    // A budget with `within` counts the drains that began recently instead.
+    for drain in &replay.snapshot.memory.kube.recent_drains {
+        if budget.counts(drain, replay.snapshot.now) {
+            usages.entry(domain(&drain.labels)).or_default().earlier_drains += 1;
+        }
+    }
+
+    for drain in new_drains.iter().filter(|drain| budget.covers(drain.reason)) {
+        if let Some(labels) = selected_labels(drain.node) {
+            usages.entry(domain(labels)).or_default().new_drains += 1;
+        }
+    }
+
+    for usage in usages.into_values() {
+        let most = match budget.nodes {
+            Share::Count(count) => count.into(),
+            Share::Percent(percent) => (usage.nodes * u64::from(percent)).div_ceil(100),
+        };
+        let drains = usage.earlier_drains + usage.new_drains;
+        if usage.new_drains > 0 && drains > most {
+            return Some(format!("{drains} drains, a budget allows {most}"));
+        }
+    }
+    None
+}
+
+fn is_draining(record: &Instance) -> bool {
+    record.state().name() == StateName::Draining
+}

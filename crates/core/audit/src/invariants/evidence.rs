@@ -1,0 +1,132 @@
+//! The invariant `ends_need_evidence`: a machine without a node is terminated or set up only if there is evidence that
+//! it belongs to the observed cluster (ADR 16). Otherwise it may be a busy node of another cluster.
+//!
+//! The invariant also forbids draining a machine that its provider could not terminate afterwards.
+
+use super::ownership::is_own_name;
+use crate::replay::{ReplayedPlan, Transition};
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use ostler_lifecycle::{Event, Instance, State};
+use ostler_model::{CloudInstance, CloudPhase, ClusterMark, EndCause};
+
+/// Reports steps that lack evidence, and records that the plan treats as confirmed without evidence.
+pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
+    if replay.snapshot.policy.shutdown.is_some() || replay.snapshot.policy.polars().is_some() {
+        return Vec::new();
+    }
+    let mut violations: Vec<String> =
+        replay.transitions().filter_map(|transition| check_transition(replay, transition)).collect();
+
+    // A machine that Ostler found rather than launched must stay in the `unconfirmed` set until there is evidence.
+    let unconfirmed_before = &replay.snapshot.memory.identity.unconfirmed;
+    let unconfirmed_after = &replay.memory_after().identity.unconfirmed;
+    let newly_found = replay.new_records().filter(|record| record.launched_for().is_none());
+    let previously_unconfirmed = unconfirmed_before.iter().filter_map(|id| replay.after.get(id));
+    for record in newly_found.chain(previously_unconfirmed) {
+        if !unconfirmed_after.contains(record.id())
+            && let Some(machine) = replay.machine(record)
+            && !has_evidence(replay, record, machine)
+        {
+            violations.push(format!(
+                "{} would count as this cluster's, and nothing ties its machine to it",
+                record.id()
+            ));
+        }
+    }
+    violations
+}
+
+fn check_transition(replay: &ReplayedPlan<'_>, transition: Transition<'_>) -> Option<String> {
+    let Transition { step, event, from } = transition;
+    let id = &step.instance;
+    let machine = replay.machines.get(&(from.cloud()?, &step.pool))?;
+
+    if let Event::DrainRequested { cause, .. } = event
+        && *cause != EndCause::Reclaimed
+        && machine.cannot_end.is_some()
+    {
+        return Some(format!("{id} would be drained, and its provider cannot remove it"));
+    }
+
+    let memory = replay.memory_after();
+    if !assumes_no_node(event, from) || memory.is_adopted(&machine.id) || replay.has_node(machine) {
+        return None;
+    }
+
+    // The provider reports a node for the machine. That node is probably in another cluster, unless other machines of
+    // the same offering have joined this one.
+    if let Some(node) = &machine.joined_as
+        && !replay.machines.values().any(|other| other.pool == step.pool && replay.has_node(other))
+    {
+        return Some(format!("{id} has joined some cluster as {node}, and would be removed by {event}"));
+    }
+
+    // A machine that has never started cannot be running in any cluster.
+    let never_started = *event == Event::AllocationTimedOut && machine.phase == CloudPhase::Pending;
+    (memory.identity.unconfirmed.contains(id) && !never_started)
+        .then(|| format!("{id} may belong to another cluster, and would be removed by {event}"))
+}
+
+/// Whether the event gives up, sets up or terminates a machine on the assumption that it has no node.
+fn assumes_no_node(event: &Event, from: &State) -> bool {
+    if !matches!(from, State::Allocated { .. } | State::Installing { .. }) {
+        return false;
+    }
+    match event {
+        Event::AllocationTimedOut | Event::InstallStarted => true,
+        Event::TerminationRequested { cause } => *cause != EndCause::Reclaimed,
+        _ => false,
+    }
+}
+
+/// Whether anything shows that a machine belongs to the observed cluster.
+fn has_evidence(replay: &ReplayedPlan<'_>, record: &Instance, machine: &CloudInstance) -> bool {
+    let had_earlier_record = replay.before.values().any(|old| {
+        old.state().cloud() == Some(&machine.id)
+            && old.id() != record.id()
+            && old.offering() == record.offering()
+    });
+    // Use the stored session rather than the observed one, which counts only once the planner has accepted it.
+    let memory = replay.memory_after();
+    let mark_suffix = format!("-{}", memory.mark.unwrap_or_else(|| ClusterMark::of(&memory.session)));
+    let name = machine.launched_for.as_ref().map(|(name, _)| name);
+
+    replay.has_node(machine)
+        || name.is_some_and(|name| name.as_str().ends_with(&mark_suffix))
+        || is_confirmed_by_provider(replay, machine)
+        || record.launched_for().is_some()
+        || had_earlier_record
+        || memory.is_adopted(&machine.id)
+        || name.is_some_and(|name| is_own_name(replay, name))
+        || replay.machines.values().any(|other| has_same_origin(machine, other) && replay.has_node(other))
+}
+
+/// Whether the machine's provider suffices as evidence. Either its machines get a record only with proof of ownership,
+/// or an Ostler has launched the machine and no other cluster's Ostler can reach the provider.
+fn is_confirmed_by_provider(replay: &ReplayedPlan<'_>, machine: &CloudInstance) -> bool {
+    let ownership = &replay.snapshot.policy.ownership;
+    for (provider, listing) in &replay.snapshot.listings {
+        if listing.result.iter().flatten().any(|listed| listed == machine) {
+            return ownership.needs_proof(provider, machine)
+                || machine.launched_for.is_some() && !ownership.reachable.contains(provider);
+        }
+    }
+    false
+}
+
+/// Whether `other` was launched from the same store as `machine`. For a machine in a named group, or one whose name
+/// does not identify a store, the same offering is enough.
+fn has_same_origin(machine: &CloudInstance, other: &CloudInstance) -> bool {
+    match store_seed(machine) {
+        Some(seed) if !machine.in_named_group => store_seed(other) == Some(seed),
+        _ => other.pool == machine.pool,
+    }
+}
+
+/// The eight hex digits after `i-` in a machine's instance name, which all machines of one store share.
+fn store_seed(machine: &CloudInstance) -> Option<&str> {
+    let (name, _) = machine.launched_for.as_ref()?;
+    name.as_str().strip_prefix("i-")?.split('-').next().filter(|seed| seed.len() == 8)
+}

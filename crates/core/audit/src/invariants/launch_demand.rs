@@ -1,0 +1,87 @@
+//! The invariant `launches_owed`: every launch is justified by observed demand, a minimum or a setting.
+//!
+//! The check is coarse. It verifies that demand of the launch's kind exists, but not that the amount matches.
+
+use crate::replay::ReplayedPlan;
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::cell::LazyCell;
+use ostler_lifecycle::Instance;
+use ostler_model::{LaunchCause, NodeId, WorkloadState};
+
+/// Reports new records whose launch cause has no matching demand, and launches for a minimum that exceed that minimum.
+pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
+    let Some(state) = replay.state else { return Vec::new() };
+    let policy = &replay.snapshot.policy;
+    // This may scan all pods, so evaluate it only if a launch needs it.
+    let has_pending_work = LazyCell::new(|| has_pending_work(replay, state));
+
+    let mut violations = Vec::new();
+    for record in replay.new_records() {
+        let is_justified = match record.launched_for() {
+            // An adopted machine is not a launch, and minimums are checked below.
+            None | Some(LaunchCause::Min) => true,
+            Some(LaunchCause::Demand) => *has_pending_work,
+            Some(LaunchCause::Gang) => !state.demand.gangs.is_empty(),
+            Some(LaunchCause::Floor) => !state.demand.floors.is_empty(),
+            Some(LaunchCause::Headroom) => {
+                let is_configured = policy.auto_headroom.is_some() || !policy.pool_headroom().is_empty();
+                policy.kubernetes().is_some() || is_configured && !policy.is_ray_exact()
+            }
+            Some(LaunchCause::Replacement) => policy.kubernetes().is_some() || policy.consolidates_tasks(),
+            Some(LaunchCause::Target) => {
+                // If an offering with a minimum is unavailable, another one is launched in its place with this cause.
+                let has_min =
+                    replay.snapshot.offerings.iter().any(|offering| offering.min.max(offering.pool.min) > 0);
+                let polars = &replay.snapshot.memory.polars;
+                has_min || polars.target.is_some() || polars.found.is_some()
+            }
+        };
+        if !is_justified {
+            violations.push(format!("{} is for demand that nobody asked", record.id()));
+        }
+    }
+
+    let launched_for_min: Vec<&Instance> =
+        replay.new_records().filter(|record| record.launched_for() == Some(LaunchCause::Min)).collect();
+    for offering in &replay.snapshot.offerings {
+        let count = launched_for_min.iter().filter(|record| record.offering() == &offering.id).count();
+        let min = offering.min.max(offering.pool.min);
+        if count as u64 > u64::from(min) {
+            violations.push(format!("{count} machines of pool {} for a minimum of {min}", offering.id));
+        }
+    }
+    violations
+}
+
+/// Whether any task or pod needs a node, because it is pending or because its node is about to be removed.
+fn has_pending_work(replay: &ReplayedPlan<'_>, state: &WorkloadState) -> bool {
+    if state.demand.tasks.iter().any(|task| task.count > 0) {
+        return true;
+    }
+
+    // Find termination notices through the nodes, because their machines may not have records yet.
+    let mut departing: BTreeSet<&NodeId> =
+        state.nodes.iter().filter(|node| replay.node_has_notice(node)).map(|node| &node.id).collect();
+    let Some(cluster) = &state.cluster else { return !departing.is_empty() };
+
+    // On Kubernetes, also count the nodes that Ostler, an operator or `ostler handover` is removing.
+    let to_drain = &replay.snapshot.memory.overrides.to_drain;
+    for record in replay.before.values() {
+        if let Some(node) = record.state().node()
+            && (record.state().end_cause().is_some() || to_drain.contains(record.id()))
+        {
+            departing.insert(node);
+        }
+    }
+    for request in cluster.questions.values().filter(|request| request.launches_first) {
+        departing.extend(&request.nodes);
+    }
+
+    cluster.pods.iter().any(|pod| match &pod.node {
+        Some(node) => pod.is_movable() && departing.contains(node),
+        None => true,
+    })
+}

@@ -1,0 +1,106 @@
+//! The invariant `minimum_kept`: removing idle or underused machines never takes a pool below its minimum.
+
+use crate::replay::{ReplayedPlan, Transition};
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use ostler_lifecycle::{Event, State, StateName};
+use ostler_model::{EndCause, NodeId, OfferingId};
+
+/// Reports the offerings and pools that the plan scales down to below their minimum.
+pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
+    let scaled_down: BTreeSet<&OfferingId> =
+        replay.transitions().filter(is_scale_down).map(|transition| &transition.step.pool).collect();
+    // If the minimums add up to more than `max_workers`, the maximum takes precedence.
+    let are_minimums_capped =
+        replay.snapshot.policy.max_workers.is_some_and(|max| total_min(replay) > u64::from(max));
+    if scaled_down.is_empty() || are_minimums_capped {
+        return Vec::new();
+    }
+
+    let remaining = count_remaining_machines(replay);
+    let mut violations = Vec::new();
+    for offering in &replay.snapshot.offerings {
+        let left = remaining.get(&offering.id).copied().unwrap_or(0);
+        if scaled_down.contains(&offering.id) && left < u64::from(offering.min.min(offering.max)) {
+            violations.push(format!(
+                "pool {} would be left with {left}, its minimum is {}",
+                offering.id, offering.min
+            ));
+        }
+    }
+    violations.extend(check_pool_minimums(replay, &remaining));
+    violations
+}
+
+/// Checks the minimums of pools with `requirements`, which apply to all of a pool's offerings together.
+fn check_pool_minimums(
+    replay: &ReplayedPlan<'_>,
+    remaining: &BTreeMap<&OfferingId, u64>,
+) -> BTreeSet<String> {
+    let mut violations = BTreeSet::new();
+    for transition in replay.transitions().filter(is_scale_down) {
+        if transition.from.name() != StateName::Running {
+            continue;
+        }
+        let Some(offering) = replay.offering(&transition.step.pool) else { continue };
+
+        let pool_name = offering.pool.name.as_str();
+        let min = offering.pool.min;
+        let left: u64 =
+            remaining.iter().filter(|(id, _)| id.presumed_pool() == pool_name).map(|(_, count)| count).sum();
+        // A pool whose minimum equals its maximum may drop one node below it, to make room for another offering.
+        let allowed_shortfall = u64::from(offering.pool.max == Some(min));
+        if left + allowed_shortfall < u64::from(min) {
+            violations.insert(format!("pool {} would be left with {left}, its minimum is {min}", pool_name));
+        }
+    }
+    violations
+}
+
+/// Whether the transition begins to remove a machine because it is idle or underused. The later steps of a removal do
+/// not count, because they no longer reduce the pool's size.
+fn is_scale_down(transition: &Transition<'_>) -> bool {
+    let cause = match (transition.event, transition.from) {
+        (Event::DrainRequested { cause, .. } | Event::Withdrawn { cause }, _) => cause,
+        (
+            Event::TerminationRequested { cause },
+            State::Allocated { .. } | State::Installing { .. } | State::Running { .. },
+        ) => cause,
+        _ => return false,
+    };
+    cause.is_idle() || matches!(cause, EndCause::PendingIdle | EndCause::Underused | EndCause::Consolidated)
+}
+
+/// Counts the machines of each offering that are starting or running after the plan.
+fn count_remaining_machines<'r>(replay: &'r ReplayedPlan<'_>) -> BTreeMap<&'r OfferingId, u64> {
+    use StateName::{Allocated, Installing, Queued, Requested, Running, UndrainRequested};
+    let mut remaining = BTreeMap::new();
+    let mut nodes_with_record: BTreeSet<&NodeId> = BTreeSet::new();
+    for record in replay.after.values() {
+        nodes_with_record.extend(record.state().node());
+        if matches!(
+            record.state().name(),
+            Queued | Requested | Allocated | Installing | Running | UndrainRequested
+        ) {
+            *remaining.entry(record.offering()).or_insert(0) += 1;
+        }
+    }
+
+    // Nodes without a record, such as the Ray head, also count toward the minimum.
+    for node in
+        replay.nodes.values().filter(|node| node.status.is_up() && !nodes_with_record.contains(&node.id))
+    {
+        let head_offering = if node.head { replay.snapshot.policy.head_pool() } else { None };
+        if let Some(offering) = node.pool.as_ref().or(head_offering) {
+            *remaining.entry(offering).or_insert(0) += 1;
+        }
+    }
+    remaining
+}
+
+/// The sum of the minimums of all offerings.
+fn total_min(replay: &ReplayedPlan<'_>) -> u64 {
+    replay.snapshot.offerings.iter().map(|offering| u64::from(offering.min)).sum()
+}

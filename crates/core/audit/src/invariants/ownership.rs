@@ -1,0 +1,82 @@
+//! The invariant `machines_are_ours`: a machine gets an instance record only with proof that it belongs to this cluster
+//! (ADR 14).
+//!
+//! Ostler terminates only machines that have a record, and a stored record later counts as proof. So the proof has to
+//! be checked when the machine first gets its record.
+
+use crate::replay::{MachineKey, ReplayedPlan};
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use ostler_lifecycle::Instance;
+use ostler_model::{CloudInstance, ClusterMark, InstanceId, NodeStatus};
+
+/// Reports machines of shared providers that the plan assigns to a record without proof of ownership.
+pub(crate) fn check(replay: &ReplayedPlan<'_>) -> Vec<String> {
+    let ownership = &replay.snapshot.policy.ownership;
+    if ownership.shared.is_empty() {
+        return Vec::new();
+    }
+
+    let already_recorded: BTreeSet<_> =
+        replay.before.values().filter_map(|record| machine_key(record)).collect();
+    let mut newly_recorded = BTreeMap::new();
+    for record in &replay.plan.changed {
+        if let Some(key) = machine_key(record)
+            && !already_recorded.contains(&key)
+        {
+            newly_recorded.insert(key, record);
+        }
+    }
+
+    let mut violations = Vec::new();
+    for (provider, listing) in &replay.snapshot.listings {
+        for machine in listing.result.iter().flatten() {
+            if ownership.needs_proof(provider, machine)
+                && let Some(record) = newly_recorded.get(&(&machine.id, &machine.pool))
+                && !has_proof(replay, machine)
+            {
+                violations.push(format!(
+                    "{} would take machine {}, which may be another cluster's",
+                    record.id(),
+                    machine.id
+                ));
+            }
+        }
+    }
+    violations
+}
+
+fn machine_key(record: &Instance) -> Option<MachineKey<'_>> {
+    Some((record.state().cloud()?, record.offering()))
+}
+
+/// Whether the machine has a name from this cluster, was adopted by an operator, or has joined this cluster.
+fn has_proof(replay: &ReplayedPlan<'_>, machine: &CloudInstance) -> bool {
+    machine.launched_for.as_ref().is_some_and(|(name, _)| is_own_name(replay, name))
+        || replay.snapshot.memory.overrides.adopted.contains(&machine.id)
+        || has_joined(replay, machine)
+}
+
+/// Whether a live node of a Ray or Kubernetes cluster reports that it runs on the machine.
+fn has_joined(replay: &ReplayedPlan<'_>, machine: &CloudInstance) -> bool {
+    let mut live_nodes = replay.nodes.values().filter(|node| node.status != NodeStatus::Dead);
+    replay.snapshot.policy.polars().is_none()
+        && live_nodes.any(|node| node.cloud.as_ref() == Some(&machine.id))
+}
+
+/// Whether an instance name belongs to this cluster: it starts with the store's seed, ends with the cluster's mark,
+/// appears in the Polars scheduler's request, or is the name of an existing record.
+pub(super) fn is_own_name(replay: &ReplayedPlan<'_>, name: &InstanceId) -> bool {
+    let memory = &replay.snapshot.memory;
+    let session = replay.state.map_or(&memory.session, |state| &state.session);
+    let session_mark = if session.is_empty() { None } else { Some(ClusterMark::of(session)) };
+    let mark = replay.snapshot.policy.ownership.mark.or(session_mark);
+    let request = memory.polars.target.as_ref().map(|target| &target.request);
+
+    name.as_str().starts_with(&format!("i-{:08x}-", memory.seed as u32))
+        || mark.is_some_and(|mark| name.as_str().ends_with(&format!("-{mark}")))
+        || request.is_some_and(|request| request.keep.contains(name) || request.delete.contains(name))
+        || replay.before.values().any(|record| record.name() == name)
+}
