@@ -66,7 +66,7 @@ pub enum Prospect {
 /// The tag values that a machine needs for Ostler to adopt it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Adoption {
-    /// Identifies where the offering's provider looks for its machines.
+    /// The provider's `site` setting, which identifies the Ostler installation that owns the machine.
     pub site: String,
     pub workload: WorkloadId,
     pub offering: OfferingId,
