@@ -1,20 +1,27 @@
-//! What machines have and cost, where the configuration leaves it out and the provider knows it.
+//! Fills in the sizes and prices that the configuration leaves out. A provider reports both for an offering as an
+//! [`Offer`]; this module remembers the offers, and applies them to the configuration.
 
 use ostler_catalogue::ray_resources;
 use ostler_config::{Configuration, WorkloadKind};
-use ostler_model::{Failure, OfferingId, WorkloadId};
+use ostler_model::{Failure, Offering, OfferingId, WorkloadId};
 use ostler_provider::Offer;
 use std::collections::BTreeMap;
 
-/// By pool.
-pub(crate) type Offers = BTreeMap<(WorkloadId, OfferingId), Offer>;
+/// Identifies an offering across all workloads.
+type OfferingKey = (WorkloadId, OfferingId);
 
-/// The configuration with what the providers know.
-pub(crate) fn complete(mut config: Configuration, offers: &Offers) -> Configuration {
+/// The known offer of each offering.
+pub(crate) type Offers = BTreeMap<OfferingKey, Offer>;
+
+/// The results of asking the providers for offers, by workload and offering.
+pub type OfferAnswers = BTreeMap<(WorkloadId, OfferingId), Result<Offer, Failure>>;
+
+/// Returns the configuration with the sizes and prices of `offers` wherever it has none of its own.
+pub(crate) fn apply_offers(mut config: Configuration, offers: &Offers) -> Configuration {
     for workload in &mut config.workloads {
-        // Nodes of Kubernetes say what they have, and for Polars it does not matter.
+        // Only Ray needs the sizes. Kubernetes nodes report their own resources, and Polars does not use them.
         let is_ray = matches!(workload.kind, WorkloadKind::Ray(_));
-        for offering in workload.offerings.iter_mut().map(|one| &mut one.offering) {
+        for offering in workload.offerings.iter_mut().map(|configured| &mut configured.offering) {
             let Some(offer) = offers.get(&(workload.id.clone(), offering.id.clone())) else { continue };
             if is_ray && offering.resources.0.is_empty() {
                 offering.resources =
@@ -23,61 +30,76 @@ pub(crate) fn complete(mut config: Configuration, offers: &Offers) -> Configurat
         }
 
         let id = workload.id.clone();
-        workload.learn_prices(|pool| Some(offers.get(&(id.clone(), pool.clone()))?.price));
+        workload.learn_prices(|offering| Some(offers.get(&(id.clone(), offering.clone()))?.price));
     }
     config
 }
 
-/// What the providers have told, and why they could not.
+/// The offers that providers have reported so far, and the failures of the latest refresh.
 #[derive(Debug, Clone, Default)]
 pub struct KnownOffers {
     pub(crate) offers: Offers,
-    failures: BTreeMap<(WorkloadId, OfferingId), Failure>,
+    failures: BTreeMap<OfferingKey, Failure>,
 }
 
 impl KnownOffers {
-    /// Takes in new answers. What is missing from them stays as it was known: without a size, a pool gets no work.
-    /// Returns whether a size or a price has changed.
-    pub fn update(&mut self, answers: OfferAnswers) -> bool {
-        let before = self.offers.clone();
+    /// Merges the results of a refresh. Returns whether a size or a price has changed.
+    ///
+    /// A size or price that is missing from the results keeps its known value, because an offering without a size would
+    /// get no work.
+    pub fn update(&mut self, results: OfferAnswers) -> bool {
+        let previous = self.offers.clone();
         self.failures.clear();
-        for (pool, answer) in answers {
-            match answer {
+        for (key, result) in results {
+            match result {
+                // A price of zero, or zero CPUs, means that the provider does not know the price, or the size.
                 Ok(new) => {
-                    let old = self.offers.entry(pool).or_default();
-                    let price = if new.price.is_zero() { old.price } else { new.price };
-                    let size = if new.cpus == 0 { old.clone() } else { new };
-                    *old = Offer { price, ..size };
+                    let known = self.offers.entry(key).or_default();
+                    let price = if new.price.is_zero() { known.price } else { new.price };
+                    let size = if new.cpus == 0 { known.clone() } else { new };
+                    *known = Offer { price, ..size };
                 }
-                Err(failure) => drop(self.failures.insert(pool, failure)),
+                Err(failure) => {
+                    self.failures.insert(key, failure);
+                }
             }
         }
-        self.offers != before
+        self.offers != previous
     }
 
-    /// Forgets the pools whose machines are of another kind in the new configuration.
+    /// After a reload, forgets the offerings that were removed, or that now launch another kind of machine.
     pub fn reconfigure(&mut self, old: &Configuration, new: &Configuration) {
-        let kind = |config: &Configuration, (workload, id): &(WorkloadId, OfferingId)| {
-            let mut pools =
-                config.workloads.iter().filter(|one| one.id == *workload).flat_map(|one| &one.offerings);
-            let pool = &pools.find(|one| one.offering.id == *id)?.offering;
-            Some((pool.pool.provider.clone(), pool.instance_type.clone(), pool.launch_hash.clone()))
-        };
-        self.offers.retain(|pool, _| kind(old, pool) == kind(new, pool));
-        self.failures.retain(|pool, _| kind(old, pool) == kind(new, pool));
+        self.offers.retain(|key, _| is_same_machine(old, new, key));
+        self.failures.retain(|key, _| is_same_machine(old, new, key));
     }
 
-    /// The failures, for `ostler status`.
+    /// A warning for each failure of the latest refresh, for `ostler status`.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
-        self.failures.iter().map(|(key @ (workload, pool), failure)| {
+        self.failures.iter().map(|(key @ (workload, offering), failure)| {
             let meanwhile = if self.offers.contains_key(key) { " The last known ones stay in use." } else { "" };
-            format!("Cannot look up the size and price of pool {pool} of workload {workload}: {failure}.{meanwhile}")
+            format!("Cannot look up the size and price of pool {offering} of workload {workload}: {failure}.{meanwhile}")
         })
     }
 }
 
-/// The result of asking for each pool.
-pub type OfferAnswers = BTreeMap<(WorkloadId, OfferingId), Result<Offer, Failure>>;
+/// Whether an offering has the same provider, instance type and launch settings in both configurations, or is in
+/// neither.
+fn is_same_machine(old: &Configuration, new: &Configuration, key: &OfferingKey) -> bool {
+    match (find_offering(old, key), find_offering(new, key)) {
+        (Some(old), Some(new)) => {
+            old.pool.provider == new.pool.provider
+                && old.instance_type == new.instance_type
+                && old.launch_hash == new.launch_hash
+        }
+        (None, None) => true,
+        _ => false,
+    }
+}
+
+fn find_offering<'c>(config: &'c Configuration, (workload, id): &OfferingKey) -> Option<&'c Offering> {
+    let offerings = &crate::find_workload(config, workload)?.offerings;
+    offerings.iter().map(|configured| &configured.offering).find(|offering| offering.id == *id)
+}
 
 #[cfg(test)]
 mod tests {
@@ -100,9 +122,9 @@ mod tests {
         assert_eq!((&known.offers[&pool()], known.warnings().count()), (&offer, 0));
     }
 
-    /// What is written counts.
+    /// A size or price in the configuration takes precedence over the provider's.
     #[test]
-    fn offers_stand_in_for_what_is_missing() {
+    fn offers_fill_in_only_missing_sizes_and_prices() {
         let config = configuration(
             "workloads: {w: {kind: ray, address: '127.0.0.1:1', pools: {\
              a: {provider: aws, max: 3, instance_type: m5.large}, b: {provider: aws, max: 3, resources: {CPU: 1}, price: 2}}}}\n\
@@ -111,12 +133,15 @@ mod tests {
         let offer =
             Offer { cpus: 2, gpus: 1, accelerator: Some("L4".into()), memory: 8 << 30, price: Price(96_000) };
         let offers = ["a", "b"].map(|pool| (("w".into(), pool.into()), offer.clone())).into();
-        let pools = complete(config, &offers).workloads.remove(0).offerings;
-        let told: Vec<_> = pools
+        let pools = apply_offers(config, &offers).workloads.remove(0).offerings;
+        let descriptions: Vec<_> = pools
             .iter()
-            .map(|one| format!("{} for {}", one.offering.resources, one.offering.price))
+            .map(|configured| format!("{} for {}", configured.offering.resources, configured.offering.price))
             .collect();
-        assert_eq!(told, ["CPU 2, GPU 1, accelerator_type:L4 1, memory 6012954213 for 0.096", "CPU 1 for 2"]);
+        assert_eq!(
+            descriptions,
+            ["CPU 2, GPU 1, accelerator_type:L4 1, memory 6012954213 for 0.096", "CPU 1 for 2"]
+        );
     }
 
     #[test]
@@ -129,7 +154,10 @@ mod tests {
         );
         let offers = [(("w".into(), "a".into()), Offer { price: Price(96_000), ..Offer::default() })].into();
 
-        let pools = complete(config, &offers).workloads.remove(0).offerings;
-        assert_eq!(Vec::from_iter(pools.iter().map(|one| one.offering.price.0)), [96_000, 192_000]);
+        let pools = apply_offers(config, &offers).workloads.remove(0).offerings;
+        assert_eq!(
+            Vec::from_iter(pools.iter().map(|configured| configured.offering.price.0)),
+            [96_000, 192_000]
+        );
     }
 }

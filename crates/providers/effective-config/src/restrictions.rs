@@ -1,15 +1,20 @@
-//! How providers overrule the configuration of their pools. The planner must know that before it plans a launch.
+//! Applies the restrictions with which a provider overrules the configuration of its pools, such as a minimum size that
+//! the provider enforces itself. They arrive with the provider's listing, and must reach the planner before it plans a
+//! launch.
 
-use ostler_config::{Configuration, Following};
+use ostler_config::Configuration;
 use ostler_engine::Setup;
 use ostler_model::{Labels, Offering, WorkloadPolicy};
 use ostler_provider::{Listing, Minimums, Suspended, WithheldLabels};
 
-/// See the fields of [`Listing`].
+/// The restrictions of one or more providers, as their [`Listing`]s report them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Restrictions {
+    /// The offerings that a provider itself keeps at a minimum number of machines. Terminating more would fail.
     minimums: Minimums,
+    /// The pools that another autoscaler runs at present. Ostler launches nothing for them.
     suspended: Suspended,
+    /// The labels that a provider leaves off a pool's new nodes at present.
     withheld_labels: WithheldLabels,
 }
 
@@ -22,16 +27,22 @@ impl Restrictions {
         }
     }
 
-    /// The provider learns only with its next listing that a new pool is still Karpenter's. A shadow plans for all pools.
+    /// Suspends the pools whose NodePools Karpenter still runs, if the configuration takes its pools from NodePools.
+    ///
+    /// The provider reports the same, but for a new pool only with its next listing, which could be too late.
     pub fn of_followed(config: &Configuration) -> Self {
-        let is_live = |following: &&Following| config.access_to(&following.provider).may_write();
-        let Some(following) = config.following.as_ref().filter(is_live) else { return Self::default() };
+        let Some(following) = &config.following else { return Self::default() };
+        // Shadow mode launches nothing, so it may plan for all pools.
+        if !config.access_to(&following.provider).may_write() {
+            return Self::default();
+        }
 
         let pools =
             following.with_karpenter.iter().map(|pool| (following.workload.clone(), pool.as_str().into()));
         Self { suspended: pools.collect(), ..Self::default() }
     }
 
+    /// Combines two sets of restrictions. If both have a minimum or labels for the same pool, those of `other` win.
     #[must_use]
     pub fn merged(mut self, other: Self) -> Self {
         self.minimums.extend(other.minimums);
@@ -40,7 +51,8 @@ impl Restrictions {
         self
     }
 
-    /// Changes a workload to how its providers will treat it. Launch hashes stay, so that no node becomes outdated.
+    /// Changes a workload's policy and offerings to match what its providers will really do. Launch hashes are left
+    /// unchanged, so that a restriction never makes existing nodes count as outdated.
     pub fn apply(&self, setup: &mut Setup) {
         if let WorkloadPolicy::Kubernetes(policy) = &mut setup.policy.workload {
             for (_, pool) in self.suspended.iter().filter(|(workload, _)| *workload == setup.workload) {
@@ -48,34 +60,38 @@ impl Restrictions {
             }
         }
         for offering in &mut setup.offerings {
-            self.restrict(offering);
+            self.apply_to_offering(offering);
         }
     }
 
-    fn restrict(&self, offering: &mut Offering) {
+    fn apply_to_offering(&self, offering: &mut Offering) {
         let workload = offering.pool.workload.clone();
-        let pool = (workload.clone(), offering.pool.name.clone());
+        let pool_key = (workload.clone(), offering.pool.name.clone());
 
+        // A provider can raise the configured minimum, but not lower it.
         if let Some(&minimum) = self.minimums.get(&(workload, offering.id.clone())) {
             offering.min = offering.min.max(minimum);
         }
-        if self.suspended.contains(&pool) {
+        // A suspended pool gets no launches, not even to reach its minimum.
+        if self.suspended.contains(&pool_key) {
             offering.min = 0;
             offering.pool_mut().min = 0;
         }
-        if let Some(labels) = self.withheld_labels.get(&pool) {
-            withhold(offering, labels);
+        if let Some(labels) = self.withheld_labels.get(&pool_key) {
+            withhold_labels(offering, labels);
         }
     }
 }
 
-fn withhold(offering: &mut Offering, labels: &Labels) {
+/// Makes the planner expect an empty value on new nodes for each of `labels` that the offering has with the same value.
+fn withhold_labels(offering: &mut Offering, labels: &Labels) {
     for (key, value) in labels.iter() {
         if offering.labels.get(key) != Some(value) {
             continue;
         }
 
-        // If the label were only removed, the planner would learn it again from the older nodes.
+        // Removing the label is not enough, because the planner would learn it again from the offering's existing
+        // nodes.
         offering.labels.remove(key);
         offering.node.get_or_insert_default().provider_labels.insert(key.clone(), "".into());
     }
