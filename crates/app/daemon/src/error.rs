@@ -1,29 +1,29 @@
-//! Why the daemon stops.
+//! The errors that stop the daemon, or keep it from starting.
 
 use ostler_store::{LeaderError, StoreError};
 
-/// The daemon cannot go on. Nothing was launched or lost by it.
+/// A fatal error of the daemon or of a command. The failure itself launches no machine and loses none.
 #[derive(Debug, thiserror::Error)]
 pub enum DaemonError {
     /// The store cannot be opened or read.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// Another Ostler holds the store, or took it over.
+    /// Another Ostler process is the store's leader, or has taken the leadership over.
     #[error(transparent)]
     Leader(#[from] LeaderError),
-    /// Something of the configuration cannot be used as it is.
+    /// A part of the configuration, such as a provider or a workload, cannot be used. The text is the whole message.
     #[error("{0}")]
     Unusable(String),
-    /// The API cannot listen.
+    /// The HTTP API cannot listen on its address.
     #[error(
         "the API cannot listen on {address}: {reason}. Is another Ostler running? Choose another address with `--listen` or `api.listen` [OSTLER-D001]"
     )]
     Listen {
         address: std::net::SocketAddr,
-        /// What the system says.
+        /// The operating system's error message.
         reason: String,
     },
-    /// A part that must not end ended.
+    /// A thread, channel or lease that the daemon cannot run without has ended. The text names it.
     #[error("{0} stopped unexpectedly. This is a bug in Ostler [OSTLER-D002]")]
-    Part(&'static str),
+    ComponentStopped(&'static str),
 }

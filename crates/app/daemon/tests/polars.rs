@@ -1,5 +1,5 @@
-//! The scaling service of a Polars cluster on a provider that hangs, or that chooses itself which machine ends: the
-//! real daemon with its real store and sockets. Only the provider is made for the test.
+//! Tests the Polars scaling service with a provider that hangs, or that chooses itself which machine to terminate. The
+//! daemon, its store and its sockets are real; only the provider is a fake.
 
 use async_trait::async_trait;
 use ostler_config::{Configuration, Overrides, load};
@@ -24,18 +24,19 @@ use std::time::{Duration, Instant};
 use tokio::sync::{oneshot, watch};
 use tonic::transport::{Channel, Endpoint};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Machines in memory. While it hangs no call of it is ever answered.
+/// A fake provider that keeps its machines in memory. While `hangs` is set, its calls block. With `chooses`, it
+/// declares that it chooses the machines to terminate.
 #[derive(Debug)]
-struct Scripted {
+struct HangingProvider {
     hangs: watch::Sender<bool>,
     chooses: bool,
     machines: Mutex<BTreeMap<CloudId, CloudInstance>>,
     open_launches: Mutex<Vec<OpenLaunch>>,
 }
 
-impl Scripted {
+impl HangingProvider {
     fn new(hangs: bool, chooses: bool) -> Arc<Self> {
         Arc::new(Self {
             hangs: watch::Sender::new(hangs),
@@ -45,8 +46,8 @@ impl Scripted {
         })
     }
 
-    /// A call that is caught fails once the provider has recovered, as if its deadline had come just then.
-    async fn answers(&self) -> Result<(), ProviderError> {
+    /// Blocks while the provider hangs. A blocked call fails when the provider recovers, as if it had just timed out.
+    async fn wait_while_hanging(&self) -> Result<(), ProviderError> {
         if !*self.hangs.borrow() {
             return Ok(());
         }
@@ -58,14 +59,14 @@ impl Scripted {
         self.machines.lock().expect("nobody panics")
     }
 
-    /// Names of the workers.
+    /// The names of the workers, which are the ids of their instance records.
     fn names(&self) -> Vec<String> {
         self.machines().values().filter_map(|m| Some(m.launched_for.as_ref()?.0.to_string())).collect()
     }
 }
 
 #[async_trait]
-impl Provider for Scripted {
+impl Provider for HangingProvider {
     fn capabilities(&self) -> Capabilities {
         Capabilities {
             joins_by_itself: true,
@@ -78,7 +79,7 @@ impl Provider for Scripted {
     }
 
     async fn list(&self) -> Result<Listing, ProviderError> {
-        self.answers().await?;
+        self.wait_while_hanging().await?;
         let open_launches = self.open_launches.lock().expect("nobody panics").clone();
         Ok(Listing {
             instances: self.machines().values().cloned().collect(),
@@ -88,7 +89,7 @@ impl Provider for Scripted {
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
-        self.answers().await?;
+        self.wait_while_hanging().await?;
         let id = CloudId::from(token.as_str());
         let machine = CloudInstance {
             id: id.clone(),
@@ -116,17 +117,17 @@ impl Provider for Scripted {
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
-        self.answers().await?;
+        self.wait_while_hanging().await?;
         self.machines().remove(id);
         Ok(())
     }
 }
 
-/// The real service, and the provider of the test.
+/// Creates the real scaling service, but the test's fake provider.
 #[derive(Debug)]
-struct Outside(RealOutside, Arc<Scripted>);
+struct TestFactory(RealOutside, Arc<HangingProvider>);
 
-impl Connect for Outside {
+impl Connect for TestFactory {
     fn provider(
         &self,
         _: &Configuration,
@@ -141,7 +142,7 @@ impl Connect for Outside {
     }
 }
 
-/// A daemon on threads of its own, as the binary runs it.
+/// A daemon that runs on threads of its own, as it does in the `ostler` binary.
 struct Daemon {
     rest: SocketAddr,
     grpc: SocketAddr,
@@ -151,7 +152,7 @@ struct Daemon {
 }
 
 impl Daemon {
-    fn start(provider: &Arc<Scripted>, dir: &Path) -> Self {
+    fn start(provider: &Arc<HangingProvider>, dir: &Path) -> Self {
         let (rest, grpc) = (free_address(), free_address());
         let text = format!(
             "
@@ -171,7 +172,7 @@ providers: {{here: {{type: process, command: 'true'}}}}
         let read = |_: &Path| Err("no files here".to_owned());
         let loaded = load(&text, &dir.join("ostler.yaml"), &|_| None, &read, &Overrides::default());
         let config = loaded.expect("no mistakes").configuration;
-        let outside = Outside(RealOutside::default(), provider.clone());
+        let factory = TestFactory(RealOutside::default(), provider.clone());
         let (path, rescue) = (dir.join("s.db"), dir.join("rescue"));
         let (stop, stopped) = oneshot::channel::<()>();
         let status = Arc::new(OnceLock::new());
@@ -183,7 +184,7 @@ providers: {{here: {{type: process, command: 'true'}}}}
                 let mut store = SqliteStore::open(&path, 1000).expect("a store");
                 let term = ostler_daemon::acquire(&mut store, lease).await.expect("it is ours");
                 let connections =
-                    Arc::new(Connections::new(Arc::new(outside), config).expect("it can be used"));
+                    Arc::new(Connections::new(Arc::new(factory), config).expect("it can be used"));
                 let reloads = tokio::sync::mpsc::channel(1).1; // it does not change
                 let (store, claims, heartbeat) = (Box::new(store), Claims::default(), Heartbeat::default());
                 let record = None;
@@ -200,25 +201,25 @@ providers: {{here: {{type: process, command: 'true'}}}}
     async fn rest(&self, method: &str, path: &str, body: &str) -> (u16, String) {
         let kind = if body.is_empty() { "" } else { "application/json" };
         let asked = http(self.rest, method, path, kind, body);
-        tokio::time::timeout(PATIENCE, asked).await.expect("an answer in time").expect("an answer")
+        tokio::time::timeout(TIMEOUT, asked).await.expect("an answer in time").expect("an answer")
     }
 
     async fn client(&self) -> ScalingServiceClient<Channel> {
         let endpoint =
-            Endpoint::from_shared(format!("http://{}", self.grpc)).expect("a URI").timeout(PATIENCE);
-        let begun = Instant::now();
+            Endpoint::from_shared(format!("http://{}", self.grpc)).expect("a URI").timeout(TIMEOUT);
+        let start = Instant::now();
         loop {
             let listens = tokio::net::TcpStream::connect(self.rest).await.is_ok();
             match endpoint.connect().await {
                 Ok(channel) if listens => return ScalingServiceClient::new(channel),
-                other => assert!(begun.elapsed() < PATIENCE, "REST: {listens}, gRPC: {other:?}"),
+                other => assert!(start.elapsed() < TIMEOUT, "REST: {listens}, gRPC: {other:?}"),
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
 
-    /// Desired and available, over REST and over gRPC alike.
-    async fn shown(&self, client: &mut ScalingServiceClient<Channel>) -> (u64, u64) {
+    /// Reads the desired and the available number of workers over REST, and checks that gRPC responds too.
+    async fn read_scale(&self, client: &mut ScalingServiceClient<Channel>) -> (u64, u64) {
         let (status, body) = self.rest("GET", "/scale_config", "").await;
         assert_eq!(status, 200, "{body}");
         let number = |key: &str| {
@@ -226,31 +227,32 @@ providers: {{here: {{type: process, command: 'true'}}}}
             rest.split([',', '}']).next().and_then(|text| text.parse::<u64>().ok()).expect("a number")
         };
         let stream = client.scale_config(proto::ScaleConfigRequest {}).await.expect("a stream");
-        let first = tokio::time::timeout(PATIENCE, stream.into_inner().message()).await.expect("at once");
+        let first = tokio::time::timeout(TIMEOUT, stream.into_inner().message()).await.expect("at once");
         assert!(first.expect("no error").is_some());
         (number("desired"), number("available"))
     }
 
-    /// Waits until it has made so many further plans.
-    async fn plans(&self, count: usize) {
+    /// Waits until the daemon has made `count` more plans.
+    async fn wait_for_plans(&self, count: usize) {
         let newest = || Some(self.status.get()?.status().workloads.pop()?.report?.at);
         for _ in 0..count {
-            let (before, begun) = (newest(), Instant::now());
+            let (before, start) = (newest(), Instant::now());
             while newest() == before {
-                assert!(begun.elapsed() < PATIENCE, "it plans no more");
+                assert!(start.elapsed() < TIMEOUT, "it plans no more");
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         }
     }
 
-    async fn until_shown(&self, client: &mut ScalingServiceClient<Channel>, wanted: (u64, u64)) {
-        let begun = Instant::now();
+    /// Waits until the desired and the available number of workers are `wanted`.
+    async fn wait_for_scale(&self, client: &mut ScalingServiceClient<Channel>, wanted: (u64, u64)) {
+        let start = Instant::now();
         loop {
-            let shown = self.shown(client).await;
-            if shown == wanted {
+            let scale = self.read_scale(client).await;
+            if scale == wanted {
                 return;
             }
-            assert!(begun.elapsed() < PATIENCE, "{shown:?} instead of {wanted:?}");
+            assert!(start.elapsed() < TIMEOUT, "{scale:?} instead of {wanted:?}");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
@@ -268,62 +270,66 @@ fn amount(amount: u32) -> proto::ScaleToRequest {
     proto::ScaleToRequest { amount, ..Default::default() }
 }
 
-/// `make bench-polars` measures how long the answers take.
-async fn answers_at_once(daemon: &Daemon, client: &mut ScalingServiceClient<Channel>) {
+/// Sends 200 scale requests, and checks that each is accepted and that the new target can be read at once.
+/// `make bench-polars` measures the latency.
+async fn check_requests_are_accepted(daemon: &Daemon, client: &mut ScalingServiceClient<Channel>) {
     for n in 0..100 {
         let body = format!("{{\"amount\": {}}}", 4 + n % 5);
         assert_eq!(daemon.rest("POST", "/scale_to", &body).await, (204, String::new()));
         client.scale_to(amount(9 + n % 7)).await.expect("accepted");
-        assert_eq!(daemon.shown(client).await.0, u64::from(9 + n % 7), "the newest target at once");
+        assert_eq!(daemon.read_scale(client).await.0, u64::from(9 + n % 7), "the newest target at once");
     }
 }
 
 #[tokio::test]
 async fn a_provider_that_hangs_delays_no_answer() {
     let dir = tempfile::tempdir().expect("a directory");
-    // From the first moment: nothing has ever been listed.
-    let provider = Scripted::new(true, false);
+    // The provider hangs from the start, so it has never been listed.
+    let provider = HangingProvider::new(true, false);
     let daemon = Daemon::start(&provider, dir.path());
     let mut client = daemon.client().await;
-    assert_eq!(daemon.shown(&mut client).await, (0, 0));
-    answers_at_once(&daemon, &mut client).await;
+    assert_eq!(daemon.read_scale(&mut client).await, (0, 0));
+    check_requests_are_accepted(&daemon, &mut client).await;
     client.scale_to(amount(3)).await.expect("accepted");
     provider.hangs.send_replace(false);
-    daemon.until_shown(&mut client, (3, 3)).await;
-    // With workers, and with launches and ends that are never answered.
+    daemon.wait_for_scale(&mut client, (3, 3)).await;
+    // The provider hangs while workers exist, so launches and terminations get no response.
     provider.hangs.send_replace(true);
     client.scale_to(amount(1)).await.expect("accepted");
-    answers_at_once(&daemon, &mut client).await;
-    // Another life of Ostler meanwhile: target and workers are there from the records.
+    check_requests_are_accepted(&daemon, &mut client).await;
+    // Ostler restarts while the provider hangs, and restores the target and the workers from its store.
     client.scale_to(amount(5)).await.expect("accepted");
     drop(daemon);
     let daemon = Daemon::start(&provider, dir.path());
     let mut client = daemon.client().await;
-    assert_eq!(daemon.shown(&mut client).await.0, 5);
-    answers_at_once(&daemon, &mut client).await;
+    assert_eq!(daemon.read_scale(&mut client).await.0, 5);
+    check_requests_are_accepted(&daemon, &mut client).await;
     client.scale_to(amount(2)).await.expect("accepted");
     provider.hangs.send_replace(false);
     // A request for fewer workers counts for 15 s. If the recovery takes longer, the scheduler asks again.
-    if tokio::time::timeout(Duration::from_secs(15), daemon.until_shown(&mut client, (2, 2))).await.is_err() {
+    if tokio::time::timeout(Duration::from_secs(15), daemon.wait_for_scale(&mut client, (2, 2)))
+        .await
+        .is_err()
+    {
         client.scale_to(amount(2)).await.expect("accepted");
-        daemon.until_shown(&mut client, (2, 2)).await;
+        daemon.wait_for_scale(&mut client, (2, 2)).await;
     }
-    // A worker no longer counts once its end is decided, which is before the provider hears of it.
-    let begun = Instant::now();
+    // A worker stops counting as soon as its termination is planned, so wait for the provider to catch up.
+    let start = Instant::now();
     while provider.names().len() != 2 {
-        assert!(begun.elapsed() < PATIENCE, "{:?}", provider.names());
+        assert!(start.elapsed() < TIMEOUT, "{:?}", provider.names());
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
 #[tokio::test]
-async fn a_provider_that_chooses_itself_is_not_asked_to_spare_anybody() {
+async fn workers_to_keep_is_refused_if_the_provider_chooses_which_machine_to_terminate() {
     let dir = tempfile::tempdir().expect("a directory");
-    let provider = Scripted::new(false, true);
+    let provider = HangingProvider::new(false, true);
     let daemon = Daemon::start(&provider, dir.path());
     let mut client = daemon.client().await;
     client.scale_to(amount(3)).await.expect("accepted");
-    daemon.until_shown(&mut client, (3, 3)).await;
+    daemon.wait_for_scale(&mut client, (3, 3)).await;
     let names = provider.names();
     let keep = format!("{{\"amount\": 1, \"workers_to_keep\": [\"{}\"]}}", names[0]);
     for _ in 0..3 {
@@ -338,16 +344,16 @@ async fn a_provider_that_chooses_itself_is_not_asked_to_spare_anybody() {
         let status = client.scale_to(request).await.expect_err("refused");
         assert_eq!(status.code(), tonic::Code::FailedPrecondition, "{status}");
     }
-    // The first may have begun before the requests, and the third sees what the second has done.
-    daemon.plans(3).await;
-    assert_eq!(daemon.shown(&mut client).await, (3, 3));
+    // Wait for three plans: the first may have begun before the requests, and the third sees the second's effects.
+    daemon.wait_for_plans(3).await;
+    assert_eq!(daemon.read_scale(&mut client).await, (3, 3));
     assert_eq!(provider.names(), names);
-    // More may be asked for with somebody kept, and less with nobody.
+    // A scale-up may name workers to keep, and a scale-down is accepted if it names none.
     let more = keep.replace("\"amount\": 1", "\"amount\": 4");
     assert_eq!(daemon.rest("POST", "/scale_to", &more).await.0, 204);
-    daemon.until_shown(&mut client, (4, 4)).await;
+    daemon.wait_for_scale(&mut client, (4, 4)).await;
     assert_eq!(daemon.rest("POST", "/scale_to", "{\"amount\": 1}").await.0, 204);
-    daemon.until_shown(&mut client, (1, 1)).await;
+    daemon.wait_for_scale(&mut client, (1, 1)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -360,11 +366,11 @@ providers: {here: {type: process, command: 'true'}}
     let loaded = load(text, Path::new("/x/ostler.yaml"), &|_| None, &read, &Overrides::default());
     let open =
         |workload: &str| OpenLaunch { workload: workload.into(), pool: "worker".into(), token: "i.1".into() };
-    let provider = Scripted::new(false, false);
+    let provider = HangingProvider::new(false, false);
     provider.open_launches.lock().expect("nobody panics").extend([open("ours"), open("theirs")]);
 
-    let outside = Arc::new(Outside(RealOutside::default(), provider));
-    let connections = Connections::new(outside, loaded.expect("no mistakes").configuration).expect("usable");
+    let factory = Arc::new(TestFactory(RealOutside::default(), provider));
+    let connections = Connections::new(factory, loaded.expect("no mistakes").configuration).expect("usable");
     let listed = async || connections.list_all().await.expect("a listing")["here"].open_launches.clone();
     assert_eq!(listed().await, [open("ours"), open("theirs")]);
 

@@ -1,4 +1,5 @@
-//! Creates the real clients of workloads and providers, and decides which of them may write.
+//! Creates the real clients of workloads and providers from the configuration. This is the one place that decides which
+//! clients may write; all others are wrapped so that they cannot.
 
 use crate::clients::connections::{Connect, Connected, Providers};
 use crate::clients::{kubernetes, providers};
@@ -14,32 +15,34 @@ use ostler_model::{Access, ProviderId, WorkloadId};
 use ostler_provider::{Provider, ReadOnlyProvider};
 use ostler_workload::ReadOnlyWorkload;
 use ostler_workload_polars::{self as polars, PolarsWorkload};
-use ostler_workload_ray::{Config as RayClient, RayWorkload, Token, TokenSource};
+use ostler_workload_ray::{Config as RayClientConfig, RayWorkload, Token, TokenSource};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Connects to what the configuration names. Every client gets its [`Access`] here.
+/// The production implementation of [`Connect`]. Every client gets its [`Access`] here.
 #[derive(Debug, Clone, Default)]
 pub struct RealOutside {
-    polars: ostler_workload_polars::Sockets,
+    /// The listening sockets of the Polars scaling services, shared by all the services that this factory starts.
+    polars_sockets: ostler_workload_polars::Sockets,
     purpose: Purpose,
 }
 
+/// The command for which clients are created, which decides their access.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Purpose {
-    /// The clients of shadows are read-only, and all others may write.
+    /// Normal operation. Clients are read-only in shadow mode, and may write otherwise.
     #[default]
     Scale,
-    /// All clients are read-only.
+    /// `ostler check --live`. All clients are read-only.
     Check,
-    /// Only the providers may write.
+    /// The trial launches of `ostler check`. Providers may write, and workloads are read-only.
     TryLaunches,
 }
 
 impl RealOutside {
-    pub(crate) fn to(purpose: Purpose) -> Self {
+    pub(crate) fn new(purpose: Purpose) -> Self {
         Self { purpose, ..Self::default() }
     }
 }
@@ -47,27 +50,26 @@ impl RealOutside {
 impl Connect for RealOutside {
     fn provider(
         &self,
-        all: &Configuration,
+        config: &Configuration,
         id: &ProviderId,
         running: &Providers,
     ) -> Result<Arc<dyn Provider>, DaemonError> {
-        let config = all
-            .providers
-            .get(id)
-            .ok_or_else(|| DaemonError::Unusable(format!("provider {id} is not configured [OSTLER-D009]")))?;
+        let Some(settings) = config.providers.get(id) else {
+            return Err(DaemonError::Unusable(format!("provider {id} is not configured [OSTLER-D009]")));
+        };
         let access = match self.purpose {
-            Purpose::Scale => all.access_to(id),
+            Purpose::Scale => config.access_to(id),
             Purpose::Check => Access::ReadOnly,
             Purpose::TryLaunches => Access::ReadWrite,
         };
 
-        let provider = providers::open(all, id, config, running, access)
+        let provider = providers::open(config, id, settings, running, access)
             .map_err(|error| DaemonError::Unusable(format!("provider {id}: {error}")))?;
         Ok(if access.may_write() { provider } else { Arc::new(ReadOnlyProvider::new(provider)) })
     }
 
-    fn workload(&self, all: &Configuration, id: &WorkloadId) -> Result<Connected, DaemonError> {
-        let Some(workload) = all.workloads.iter().find(|workload| workload.id == *id) else {
+    fn workload(&self, config: &Configuration, id: &WorkloadId) -> Result<Connected, DaemonError> {
+        let Some(workload) = config.workloads.iter().find(|workload| workload.id == *id) else {
             return Err(DaemonError::Unusable(format!("workload {id} is not configured [OSTLER-D009]")));
         };
         let access = match self.purpose {
@@ -75,20 +77,25 @@ impl Connect for RealOutside {
             Purpose::Check | Purpose::TryLaunches => Access::ReadOnly,
         };
 
-        let (mut connected, warning) = match &workload.kind {
-            WorkloadKind::Ray(ray) => (ray_workload(id, ray, all, access)?, None),
-            WorkloadKind::Polars(polars, probe) => self.polars_workload(workload, polars, probe)?,
-            WorkloadKind::Kubernetes(kind) => (kubernetes::workload(workload, kind, access)?, None),
+        let (mut client, warning) = match &workload.kind {
+            WorkloadKind::Ray(ray) => (connect_ray(id, ray, config, access)?, None),
+            WorkloadKind::Polars(polars, probe) => self.start_polars_service(workload, polars, probe)?,
+            WorkloadKind::Kubernetes(kind) => (kubernetes::connect_workload(workload, kind, access)?, None),
         };
         if !access.may_write() {
-            connected.workload = Arc::new(ReadOnlyWorkload::new(connected.workload, warning));
+            client.workload = Arc::new(ReadOnlyWorkload::new(client.workload, warning));
         }
-        Ok(connected)
+        Ok(client)
     }
 }
 
-/// What the service is told. Tokens and secret paths follow their files.
-fn polars_config(config: &PolarsConfig, probe: &Probe) -> Result<polars::Config, polars::PolarsError> {
+/// Converts the settings of a Polars workload to those of its scaling service. The service reads the token and the
+/// secret path again when their files change.
+fn polars_service_config(
+    config: &PolarsConfig,
+    probe: &Probe,
+) -> Result<polars::Config, polars::PolarsError> {
+    // The path of the REST endpoint is either a secret from a file, or a plain setting.
     let rest = config.rest.as_ref().map(|rest| match &rest.secret_path_file {
         Some(file) => polars::Rest::secret(rest.listen, file.clone()),
         None => {
@@ -96,17 +103,20 @@ fn polars_config(config: &PolarsConfig, probe: &Probe) -> Result<polars::Config,
             Ok(polars::Rest { listen: rest.listen, path: Followed::fixed(path), secret: false })
         }
     });
+
+    // The probe tells the service when a machine's worker is ready.
     let port = probe.port.unwrap_or_default();
     let kind = match probe.probe {
         ProbeKind::Running => polars::ProbeKind::Running,
         ProbeKind::Tcp => polars::ProbeKind::Tcp(port),
         ProbeKind::Http => polars::ProbeKind::Http(port, probe.path.clone()),
         ProbeKind::Command => polars::ProbeKind::Command(match probe.command.clone() {
-            Some(Command::Words(words)) => words,
+            Some(Command::Words(argv)) => argv,
             Some(Command::Shell(text)) => vec!["/bin/sh".to_owned(), "-c".to_owned(), text],
             None => Vec::new(),
         }),
     };
+
     Ok(polars::Config {
         rest: rest.transpose()?,
         grpc: config.grpc.as_ref().map(|grpc| grpc.listen),
@@ -125,8 +135,9 @@ fn polars_config(config: &PolarsConfig, probe: &Probe) -> Result<polars::Config,
 }
 
 impl RealOutside {
-    /// The workload, and a warning if it does without its scaling service.
-    fn polars_workload(
+    /// Starts the scaling service that a Polars scheduler calls. Also returns a warning if the service cannot listen
+    /// and runs without its endpoints, which only shadow mode allows.
+    fn start_polars_service(
         &self,
         workload: &WorkloadConfig,
         config: &PolarsConfig,
@@ -135,14 +146,18 @@ impl RealOutside {
         let id = &workload.id;
         let unusable = |error| DaemonError::Unusable(format!("workload {id}: {error}"));
         let start = |config| {
-            let providers = workload.offerings.iter().map(|one| one.offering.pool.provider.clone()).collect();
-            PolarsWorkload::start(config, providers, &self.polars)
+            let providers = workload
+                .offerings
+                .iter()
+                .map(|configured| configured.offering.pool.provider.clone())
+                .collect();
+            PolarsWorkload::start(config, providers, &self.polars_sockets)
         };
-        let config = polars_config(config, probe).map_err(unusable)?;
+        let config = polars_service_config(config, probe).map_err(unusable)?;
 
         let is_shadow = self.purpose == Purpose::Scale && workload.policy.is_shadow();
         let (service, warning) = match start(config.clone()) {
-            // The autoscaler that the scheduler talks to has this address.
+            // In shadow mode, the address probably belongs to the autoscaler that the scheduler really uses.
             Err(polars::PolarsError::Listen { address, reason }) if is_shadow => {
                 let warning = format!(
                     "Workload {id} gets no requests for workers, because the shadow cannot listen on {address}: {reason}. \
@@ -151,7 +166,7 @@ impl RealOutside {
                 tracing::warn!("{warning}");
                 (start(polars::Config { rest: None, grpc: None, ..config }), Some(warning))
             }
-            started => (started, None),
+            result => (result, None),
         };
         let connected = Connected {
             workload: Arc::new(service.map_err(unusable)?),
@@ -163,36 +178,49 @@ impl RealOutside {
     }
 }
 
-fn ray_workload(
+/// Creates the client for a Ray cluster's GCS.
+fn connect_ray(
     id: &WorkloadId,
     ray: &RayConfig,
     config: &Configuration,
     access: Access,
 ) -> Result<Connected, DaemonError> {
-    let (client, mut environment) = ray_client(id, ray, config, access)?;
+    let RayConnection { client_config, mut environment } = ray_connection(id, ray, config, access)?;
     environment.insert("RAY_ADDRESS".to_owned(), ray.address.clone());
-    // The same after a restart. Two Ostlers never share a store.
+
+    // The owner identifies this Ostler to the cluster. It stays the same after a restart, and is unique because two
+    // Ostlers never share a store.
     let owner = format!("{} (store {})", host_name(), config.store.path.display());
     Ok(Connected {
-        workload: Arc::new(RayWorkload::new(RayClient { owner: Some(owner), ..client })),
+        workload: Arc::new(RayWorkload::new(RayClientConfig { owner: Some(owner), ..client_config })),
         kind: "ray",
         environment,
         name_variable: None,
     })
 }
 
-/// How the cluster is reached, and what a machine needs to prove who it is.
-pub(crate) fn ray_client(
+/// How Ostler and new machines connect to a Ray cluster.
+pub(crate) struct RayConnection {
+    pub(crate) client_config: RayClientConfig,
+    /// The environment variables with which a new machine authenticates: its token and its certificates.
+    environment: BTreeMap<String, String>,
+}
+
+/// Resolves the address, the token and the TLS settings of a Ray workload.
+pub(crate) fn ray_connection(
     id: &WorkloadId,
     ray: &RayConfig,
     config: &Configuration,
     access: Access,
-) -> Result<(RayClient, BTreeMap<String, String>), DaemonError> {
+) -> Result<RayConnection, DaemonError> {
     let token =
         token_source(&ray.auth).map_err(|error| DaemonError::Unusable(format!("workload {id}: {error}")))?;
     let mut environment = token.variables();
-    environment.extend(ray.tls.iter().flat_map(tls_variables));
-    let client = RayClient {
+    if let Some(tls) = &ray.tls {
+        environment.extend(tls_variables(tls));
+    }
+
+    let client_config = RayClientConfig {
         token,
         tls: ray.tls.clone(),
         access,
@@ -200,12 +228,12 @@ pub(crate) fn ray_client(
         metrics_address: Some(
             ray.metrics_port.map_or_else(|| config.api.listen.to_string(), |port| format!(":{port}")),
         ),
-        ..RayClient::new(ray.address.clone())
+        ..RayClientConfig::new(ray.address.clone())
     };
-    Ok((client, environment))
+    Ok(RayConnection { client_config, environment })
 }
 
-/// What tells a machine of a cluster with encrypted connections where its certificates are.
+/// The environment variables that make Ray on a new machine use TLS, and say where its certificates are.
 fn tls_variables(tls: &RayTls) -> [(String, String); 4] {
     let path = |path: &Path| path.to_string_lossy().into_owned();
     let variables = [
@@ -217,6 +245,7 @@ fn tls_variables(tls: &RayTls) -> [(String, String); 4] {
     variables.map(|(name, value)| (name.to_owned(), value))
 }
 
+/// Where the client gets Ray's authentication token. An environment variable is read here, once.
 fn token_source(auth: &RayAuth) -> Result<TokenSource, ostler_workload::WorkloadError> {
     Ok(match auth {
         RayAuth::None => TokenSource::Nowhere,

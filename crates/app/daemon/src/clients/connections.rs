@@ -1,12 +1,16 @@
-//! The connections to workloads and providers, as the configuration names them.
+//! Holds the current configuration, and a client for each provider and workload in it. All tasks of the daemon share
+//! one [`Connections`], and look a client up each time they need it, because a reload may replace it.
+//!
+//! The configuration exists in two forms. The *written* one is what the user's files say. The *effective* one adds what
+//! Ostler learns while it runs, such as live prices and the offerings that result from them (see [`EffectiveConfig`]).
 
 mod launch;
 mod setups;
 
 pub(crate) use launch::LaunchContext;
 
-use crate::clients::calls::Calls;
-use crate::clients::kubernetes::wants_other_leases;
+use crate::clients::kubernetes::{self, leases_differ};
+use crate::clients::provider_client::ProviderClient;
 use crate::clock::now;
 use crate::configuration::prices;
 use crate::error::DaemonError;
@@ -29,13 +33,13 @@ use tokio::sync::Notify;
 /// Providers by name.
 pub type Providers = BTreeMap<ProviderId, Arc<dyn Provider>>;
 
-/// Makes objects of what the configuration names. A trait, so that tests can put in others.
+/// Creates the clients of the providers and workloads of a configuration. Tests implement this trait to inject fakes.
 pub trait Connect: Send + Sync + Debug {
-    /// The provider of this name. If its machines are already in the hands of one of the `running` providers, the
-    /// answer takes them over.
+    /// Creates the provider `id`. If one of the `running` providers already manages its machines, the new provider
+    /// takes them over.
     ///
     /// # Errors
-    /// [`DaemonError::Unusable`] if it cannot be used as configured.
+    /// [`DaemonError::Unusable`] if the provider cannot be used as configured.
     fn provider(
         &self,
         config: &Configuration,
@@ -43,227 +47,255 @@ pub trait Connect: Send + Sync + Debug {
         running: &Providers,
     ) -> Result<Arc<dyn Provider>, DaemonError>;
 
-    /// The workload of this name, and the variables that a machine needs to join it.
+    /// Creates the client of the workload `id`.
     ///
     /// # Errors
-    /// [`DaemonError::Unusable`] if it cannot be used as configured.
+    /// [`DaemonError::Unusable`] if the workload cannot be used as configured.
     fn workload(&self, config: &Configuration, id: &WorkloadId) -> Result<Connected, DaemonError>;
 }
 
-/// A workload, and what a machine must know to join it.
+/// The client of a workload, and what a new machine needs in order to join that workload.
 #[derive(Debug, Clone)]
 pub struct Connected {
     pub workload: Arc<dyn Workload>,
-    /// What kind it is, for people.
+    /// The kind of the workload, as users see it: `ray`, `kubernetes` or `polars`.
     pub kind: &'static str,
-    /// Variables for each machine. May hold secrets.
+    /// The environment variables that each new machine gets. They may hold secrets.
     pub environment: BTreeMap<String, String>,
-    /// The variable that tells a machine's program its name, where that is the record's id.
+    /// The environment variable that gives a worker the id of its instance record as its name. `None` if the workload
+    /// does not name workers in that way.
     pub name_variable: Option<&'static str>,
 }
 
-/// The connections of the newest configuration. A reload replaces those that changed.
+/// The current configuration and its clients. A reload replaces only the clients whose settings have changed.
 #[derive(Debug)]
 pub struct Connections {
-    connect: Arc<dyn Connect>,
-    /// Ostler has opened a shadow's store, in which no machine may be recorded.
-    began_as_shadow: bool,
-    parts: Mutex<Parts>,
-    /// Notified when a new configuration replaces an earlier one.
-    pub(crate) reloaded: Notify,
-    /// The same for the task that asks for prices.
-    pub(crate) prices_reloaded: Notify,
+    factory: Arc<dyn Connect>,
+    /// Whether the process started in shadow mode. It then has the store of shadow mode open, in which no machine may
+    /// be recorded, so it cannot leave shadow mode without a restart.
+    started_in_shadow_mode: bool,
+    inner: Mutex<Inner>,
+    /// Wakes the task that refreshes offers after a reload.
+    pub(crate) reloaded_for_offers: Notify,
+    /// Wakes the task that refreshes prices after a reload.
+    pub(crate) reloaded_for_prices: Notify,
     pub(crate) cluster_autoscalers: ClusterAutoscalers,
 }
 
+/// The mutable part of [`Connections`]. Both configurations are `None` only during [`Connections::new`].
 #[derive(Debug, Default)]
-struct Parts {
-    /// As people wrote it.
+struct Inner {
+    /// The configuration as the user wrote it.
     written: Option<Arc<Configuration>>,
-    /// With the offers of the providers.
+    /// The effective configuration: the result of applying `effective` to `written`.
     config: Option<Arc<Configuration>>,
     effective: EffectiveConfig,
-    /// Machines have come or gone since the providers were last asked for their offers.
+    /// Whether instance records have changed since the providers were last asked for their offers.
     machines_changed: bool,
     providers: Providers,
-    calls: BTreeMap<ProviderId, Arc<Calls>>,
+    /// Each of `providers` behind its rate limits and timeouts.
+    provider_clients: BTreeMap<ProviderId, Arc<ProviderClient>>,
     workloads: BTreeMap<WorkloadId, Connected>,
-    pokes: BTreeMap<Source, Arc<Notify>>,
+    /// The signal that wakes the poller of each provider and workload.
+    poll_requests: BTreeMap<Source, Arc<Notify>>,
+    /// Set once `ostler down` has asked to remove all machines.
     shutdown: Option<Shutdown>,
-    /// A launch may leave the listing before its cancellation is complete.
-    to_cancel: BTreeSet<(ProviderId, OpenLaunch)>,
+    /// The open launches that still have to be cancelled. They are remembered here, because a launch may disappear from
+    /// the provider's listing before its cancellation is complete.
+    launches_to_cancel: BTreeSet<(ProviderId, OpenLaunch)>,
 }
 
-/// Every machine is to end.
+/// A request to remove all machines.
 #[derive(Debug, Clone, Copy)]
 struct Shutdown {
-    begun: Timestamp,
-    /// Running work gets the `drain_grace` of its workload.
+    requested_at: Timestamp,
+    /// Whether running work gets the `drain_grace` of its workload to finish.
     drain: bool,
 }
 
 impl Connections {
-    /// Connects to all that a configuration names.
+    /// Creates a client for each provider and workload of a configuration.
     ///
     /// # Errors
-    /// [`DaemonError::Unusable`] if a part cannot be used as configured.
-    pub fn new(connect: Arc<dyn Connect>, config: Configuration) -> Result<Self, DaemonError> {
+    /// [`DaemonError::Unusable`] if a provider or workload cannot be used as configured.
+    pub fn new(factory: Arc<dyn Connect>, config: Configuration) -> Result<Self, DaemonError> {
         let connections = Self {
-            connect,
-            began_as_shadow: config.is_shadow(),
-            parts: Mutex::default(),
-            reloaded: Notify::new(),
-            prices_reloaded: Notify::new(),
+            factory,
+            started_in_shadow_mode: config.is_shadow(),
+            inner: Mutex::default(),
+            reloaded_for_offers: Notify::new(),
+            reloaded_for_prices: Notify::new(),
             cluster_autoscalers: ClusterAutoscalers::default(),
         };
-        connections.replace(config)?;
+        connections.reload(config)?;
         Ok(connections)
     }
 
-    /// Takes over a new configuration: all of it, or after an error nothing.
-    pub(crate) fn replace(&self, config: Configuration) -> Result<(), DaemonError> {
-        let (mut providers, mut workloads) = (BTreeMap::new(), BTreeMap::new());
-        let running = self.parts.lock().providers.clone();
-        let old = self.written();
-        let goes_live = self.began_as_shadow && !config.is_shadow();
-        if goes_live || old.as_ref().is_some_and(|old| wants_other_leases(old, &config)) {
-            let what = "restart Ostler to change `lease` or `shadow`";
-            return Err(DaemonError::Unusable(format!("{what} [OSTLER-D013]")));
+    /// Switches to a new configuration. After an error, the previous configuration and all its clients stay in use.
+    pub(crate) fn reload(&self, config: Configuration) -> Result<(), DaemonError> {
+        let running = self.inner.lock().providers.clone();
+        let old = self.written_config();
+
+        // The store and the Leases are opened only at startup.
+        let leaves_shadow_mode = self.started_in_shadow_mode && !config.is_shadow();
+        if leaves_shadow_mode || old.as_ref().is_some_and(|old| leases_differ(old, &config)) {
+            let remedy = "restart Ostler to change `lease` or `shadow`";
+            return Err(DaemonError::Unusable(format!("{remedy} [OSTLER-D013]")));
         }
+
+        // Reuse each client whose settings are unchanged, and create the others.
+        let mut providers = BTreeMap::new();
         for id in config.providers.keys() {
-            let same = old.as_ref().is_some_and(|old| {
-                old.providers.get(id) == config.providers.get(id) && old.access_to(id) == config.access_to(id)
-            });
-            let known = running.get(id).filter(|_| same).cloned();
-            let provider = known.map_or_else(|| self.connect.provider(&config, id, &running), Ok)?;
+            let is_unchanged = old.as_ref().is_some_and(|old| is_same_provider(old, &config, id));
+            let provider = match running.get(id) {
+                Some(provider) if is_unchanged => provider.clone(),
+                _ => self.factory.provider(&config, id, &running)?,
+            };
             providers.insert(id.clone(), provider);
         }
-        for workload in &config.workloads {
-            let kind = |c: &Configuration| {
-                c.workloads.iter().find(|w| w.id == workload.id).map(|w| (w.kind.clone(), w.access()))
+        let mut workloads = BTreeMap::new();
+        for id in config.workloads.iter().map(|workload| &workload.id) {
+            let is_unchanged = old.as_ref().is_some_and(|old| is_same_workload(old, &config, id));
+            let reusable = if is_unchanged { self.workload(id) } else { None };
+            let client = match reusable {
+                Some(client) => client,
+                None => self.factory.workload(&config, id)?,
             };
-            // How the nodes of a Kubernetes cluster are emptied is part of its policy. A new client reads the whole
-            // cluster again, so the rest of the policy does not count.
-            let emptied = |c: &Configuration| {
-                let found = c.workloads.iter().find(|w| w.id == workload.id)?;
-                let WorkloadKind::Kubernetes(kind) = &found.kind else { return None };
-                Some(crate::clients::kubernetes::client(found, kind))
-            };
-            let same = old
-                .as_ref()
-                .is_some_and(|old| kind(old) == kind(&config) && emptied(old) == emptied(&config));
-            let known = self.workload(&workload.id).filter(|_| same);
-            let connected = known.map_or_else(|| self.connect.workload(&config, &workload.id), Ok)?;
-            workloads.insert(workload.id.clone(), connected);
+            workloads.insert(id.clone(), client);
         }
-        configure(&config, &providers).inspect_err(|_| {
-            // Those that took the new one already go back to what they had.
-            let back = old.as_ref().map(|old| configure(old, &providers));
-            tracing::debug!(?back, "the new configuration is refused by a provider");
-        })?;
-        let mut parts = self.parts.lock();
-        let sources = providers.keys().map(|id| Source::Provider(id.clone()));
-        let sources = sources.chain(workloads.keys().map(|id| Source::Workload(id.clone())));
-        let poke = |source: Source| {
-            let known = parts.pokes.get(&source).cloned();
-            (source, known.unwrap_or_default())
-        };
-        let pokes: BTreeMap<Source, Arc<Notify>> = sources.map(poke).collect();
-        let calls = calls(&config, &providers, &parts.calls);
+
+        // If one provider rejects its pools, roll back the providers that have already accepted theirs.
+        if let Err(error) = configure_providers(&config, &providers) {
+            let rollback = old.as_ref().map(|old| configure_providers(old, &providers));
+            tracing::debug!(back = ?rollback, "the new configuration is refused by a provider");
+            return Err(error);
+        }
+
+        // Nothing can fail from here on. Pollers keep running through a reload, so they keep their wakeup signals.
+        let mut inner = self.inner.lock();
+        let provider_sources = providers.keys().map(|id| Source::Provider(id.clone()));
+        let workload_sources = workloads.keys().map(|id| Source::Workload(id.clone()));
+        let mut poll_requests = BTreeMap::new();
+        for source in provider_sources.chain(workload_sources) {
+            let signal = inner.poll_requests.get(&source).cloned().unwrap_or_default();
+            poll_requests.insert(source, signal);
+        }
+        let provider_clients = wrap_providers(&config, &providers, &inner.provider_clients);
+
+        // Forget the offers and prices that no longer apply, and have them fetched again.
         if let Some(old) = &old {
-            parts.effective.offers.reconfigure(old, &config);
-            prices::reconfigure(&mut parts.effective.live, old, &config);
-            self.reloaded.notify_one();
-            self.prices_reloaded.notify_one();
+            inner.effective.offers.reconfigure(old, &config);
+            prices::reconfigure(&mut inner.effective.live, old, &config);
+            self.reloaded_for_offers.notify_one();
+            self.reloaded_for_prices.notify_one();
         }
+
         let written = Some(Arc::new(config));
-        *parts = Parts { written, providers, calls, workloads, pokes, ..std::mem::take(&mut *parts) };
-        parts.complete();
+        *inner = Inner {
+            written,
+            providers,
+            provider_clients,
+            workloads,
+            poll_requests,
+            ..std::mem::take(&mut *inner)
+        };
+        inner.rebuild_config();
         Ok(())
     }
 
-    /// Providers know what machines have and cost. True: that changes the configuration.
-    pub(crate) fn learned(&self, answers: OfferAnswers) -> bool {
-        let mut parts = self.parts.lock();
-        parts.effective.offers.update(answers) && parts.complete()
+    /// Stores the sizes and prices that providers have reported. Returns whether the offerings have changed.
+    pub(crate) fn update_offers(&self, results: OfferAnswers) -> bool {
+        let mut inner = self.inner.lock();
+        inner.effective.offers.update(results) && inner.rebuild_config()
     }
 
-    /// Sources of prices have answered. True: that changes the configuration.
-    pub(crate) fn priced(&self, answers: prices::Answers) -> bool {
-        let (mut parts, has_news) = (self.parts.lock(), !answers.is_empty());
-        prices::update(&mut parts.effective.live, answers);
-        has_news && parts.complete()
+    /// Stores newly fetched prices and node classes. Returns whether the offerings have changed.
+    pub(crate) fn update_prices(&self, responses: prices::Responses) -> bool {
+        let mut inner = self.inner.lock();
+        let has_responses = !responses.is_empty();
+        prices::update(&mut inner.effective.live, responses);
+        has_responses && inner.rebuild_config()
     }
 
-    /// Keeps the offerings of these records and machines configured. True: that changes the configuration.
+    /// Makes sure that the offerings of these records and machines stay configured. Returns whether the offerings have
+    /// changed.
     pub(crate) fn keep_offerings<'a>(
         &self,
         workload: &WorkloadId,
         records: impl Iterator<Item = &'a Instance>,
         machines: impl Iterator<Item = &'a CloudInstance>,
     ) -> bool {
-        let mut parts = self.parts.lock();
-        let config = parts.config.clone();
-        let current =
-            config.iter().flat_map(|config| &config.workloads).find(|current| current.id == *workload);
-        current.is_some_and(|current| parts.effective.keep_offerings(current, records, machines))
-            && parts.complete()
+        let mut inner = self.inner.lock();
+        let Some(config) = inner.config.clone() else { return false };
+        let Some(configured) = config.workloads.iter().find(|configured| configured.id == *workload) else {
+            return false;
+        };
+        inner.effective.keep_offerings(configured, records, machines) && inner.rebuild_config()
     }
 
-    /// True: what the pods of this cluster select changes the configuration.
-    pub(crate) fn observed(&self, workload: &WorkloadId, cluster: &ostler_model::kube::Cluster) -> bool {
-        let mut parts = self.parts.lock();
-        let config = parts.config.clone();
-        let Some(config) = config else { return false };
+    /// Records the labels, devices and schedulers that the pods of an observed cluster ask for. Returns whether that
+    /// changes the workload's offerings or schedulers.
+    pub(crate) fn update_from_cluster(
+        &self,
+        workload: &WorkloadId,
+        cluster: &ostler_model::kube::Cluster,
+    ) -> bool {
+        let mut inner = self.inner.lock();
+        let Some(config) = inner.config.clone() else { return false };
 
         let has_new_offerings =
-            parts.effective.follow_selectors(&config, workload, cluster) && parts.complete();
-        let has_new_scheduler = parts.effective.follow_schedulers(&config, workload, cluster);
+            inner.effective.follow_selectors(&config, workload, cluster) && inner.rebuild_config();
+        let has_new_scheduler = inner.effective.follow_schedulers(&config, workload, cluster);
         has_new_offerings || has_new_scheduler
     }
 
+    /// The live prices and node classes of each provider.
     pub(crate) fn live_prices(&self) -> BTreeMap<ProviderId, ostler_catalogue::Live> {
-        self.parts.lock().effective.live.clone()
+        self.inner.lock().effective.live.clone()
     }
 
-    /// What a pool's machines cost may depend on which ones it has.
-    pub(crate) fn machines_changed(&self) {
-        self.parts.lock().machines_changed = true;
+    /// Has the offers refreshed soon, because the price of a pool's machines may depend on which machines it has.
+    pub(crate) fn mark_machines_changed(&self) {
+        self.inner.lock().machines_changed = true;
     }
 
+    /// Whether [`mark_machines_changed`](Self::mark_machines_changed) was called since the last call of this function.
     pub(crate) fn take_machines_changed(&self) -> bool {
-        std::mem::take(&mut self.parts.lock().machines_changed)
+        std::mem::take(&mut self.inner.lock().machines_changed)
     }
 
-    /// The configuration without anything that providers have added.
-    pub(crate) fn written(&self) -> Option<Arc<Configuration>> {
-        self.parts.lock().written.clone()
+    /// The configuration as the user wrote it, without live prices and offers.
+    pub(crate) fn written_config(&self) -> Option<Arc<Configuration>> {
+        self.inner.lock().written.clone()
     }
 
-    /// From now on, nothing is launched and every machine that Ostler launched ends: drained first, or at once.
+    /// Stops all launches, and has every machine that Ostler launched terminated, as `ostler down` does. With `drain`,
+    /// running work first gets its workload's `drain_grace` to finish.
     pub fn shut_down(&self, drain: bool) {
-        self.parts.lock().shutdown = Some(Shutdown { begun: now(), drain });
+        self.inner.lock().shutdown = Some(Shutdown { requested_at: now(), drain });
     }
 
+    /// Whether [`shut_down`](Self::shut_down) has been called.
     pub(crate) fn is_shutting_down(&self) -> bool {
-        self.parts.lock().shutdown.is_some()
+        self.inner.lock().shutdown.is_some()
     }
 
-    /// Cancels the open launches of the configured workloads.
+    /// Cancels the open launches of the configured workloads: the requests that could still become machines. The next
+    /// call retries the cancellations that have failed.
     ///
     /// # Errors
     /// [`DaemonError::Unusable`] if a provider cannot be listed, or a launch cannot be cancelled.
     pub async fn cancel_open_launches(&self) -> Result<(), DaemonError> {
         for (id, listing) in self.list_all().await? {
-            let mut parts = self.parts.lock();
+            let mut inner = self.inner.lock();
             for launch in listing.open_launches {
-                if parts.workloads.contains_key(&launch.workload) {
-                    parts.to_cancel.insert((id.clone(), launch));
+                if inner.workloads.contains_key(&launch.workload) {
+                    inner.launches_to_cancel.insert((id.clone(), launch));
                 }
             }
         }
 
-        let launches = self.parts.lock().to_cancel.clone();
+        let launches = self.inner.lock().launches_to_cancel.clone();
         let mut calls = tokio::task::JoinSet::new();
         for (id, launch) in launches {
             let Some(provider) = self.provider(&id) else { continue };
@@ -271,13 +303,13 @@ impl Connections {
         }
 
         let mut result = Ok(());
-        for (answer, id, launch) in calls.join_all().await {
-            if let Err(failure) = answer {
+        for (outcome, id, launch) in calls.join_all().await {
+            if let Err(failure) = outcome {
                 let message =
                     format!("provider {id} may still create a machine for pool {}: {failure}", launch.pool);
                 result = Err(DaemonError::Unusable(message));
             } else {
-                self.parts.lock().to_cancel.remove(&(id, launch));
+                self.inner.lock().launches_to_cancel.remove(&(id, launch));
             }
         }
         result
@@ -285,7 +317,7 @@ impl Connections {
 
     /// The longest that any provider may take to list a new machine.
     pub fn appears_within(&self) -> Millis {
-        self.parts
+        self.inner
             .lock()
             .providers
             .values()
@@ -294,153 +326,211 @@ impl Connections {
             .unwrap_or_default()
     }
 
-    /// What every provider lists now.
+    /// Lists the machines of all providers, one provider after another.
     ///
     /// # Errors
     /// [`DaemonError::Unusable`] if a provider cannot be listed.
     pub async fn list_all(&self) -> Result<BTreeMap<ProviderId, Listing>, DaemonError> {
-        let providers = self.parts.lock().calls.clone();
+        let providers = self.inner.lock().provider_clients.clone();
         let mut listings = BTreeMap::new();
         for (id, provider) in providers {
-            let failed = |error| DaemonError::Unusable(format!("provider {id}: {error}"));
-            let listing = provider.list().await.map_err(failed)?;
+            let listing = provider
+                .list()
+                .await
+                .map_err(|error| DaemonError::Unusable(format!("provider {id}: {error}")))?;
             listings.insert(id, listing);
         }
         Ok(listings)
     }
 
-    /// Every workload.
+    /// The clients of all workloads.
     pub(crate) fn workloads(&self) -> Vec<(WorkloadId, Connected)> {
-        self.parts.lock().workloads.iter().map(|(id, connected)| (id.clone(), connected.clone())).collect()
+        self.inner.lock().workloads.iter().map(|(id, client)| (id.clone(), client.clone())).collect()
     }
 
-    /// Tells the workloads that Ostler stops. A cluster that does not answer must not hold that up.
-    pub(crate) async fn leave(&self) {
-        for (_, connected) in self.workloads() {
-            let _ = tokio::time::timeout(std::time::Duration::from_secs(3), connected.workload.leave()).await;
+    /// Tells the workloads that this process is exiting. Each gets three seconds, so that an unreachable cluster does
+    /// not block the exit.
+    pub(crate) async fn notify_workloads_of_exit(&self) {
+        for (_, client) in self.workloads() {
+            let _ = tokio::time::timeout(std::time::Duration::from_secs(3), client.workload.leave()).await;
         }
     }
 
-    /// What is looked at.
+    /// All providers and workloads, each with the signal that wakes its poller.
     pub(crate) fn sources(&self) -> Vec<(Source, Arc<Notify>)> {
-        self.parts.lock().pokes.iter().map(|(source, poke)| (source.clone(), poke.clone())).collect()
+        self.inner
+            .lock()
+            .poll_requests
+            .iter()
+            .map(|(source, signal)| (source.clone(), signal.clone()))
+            .collect()
     }
 
-    /// Has a source looked at soon.
-    pub(crate) fn poke(&self, source: &Source) {
-        if let Some(poke) = self.parts.lock().pokes.get(source) {
-            poke.notify_one();
+    /// Asks the poller of a provider or workload to poll now, instead of at its next interval.
+    pub(crate) fn request_poll(&self, source: &Source) {
+        if let Some(signal) = self.inner.lock().poll_requests.get(source) {
+            signal.notify_one();
         }
     }
 
+    /// The effective configuration, with live prices and offers.
     pub(crate) fn config(&self) -> Option<Arc<Configuration>> {
-        self.parts.lock().config.clone()
+        self.inner.lock().config.clone()
     }
 
-    pub(crate) fn provider(&self, id: &ProviderId) -> Option<Arc<Calls>> {
-        self.parts.lock().calls.get(id).cloned()
+    pub(crate) fn provider(&self, id: &ProviderId) -> Option<Arc<ProviderClient>> {
+        self.inner.lock().provider_clients.get(id).cloned()
     }
 
     pub(crate) fn workload(&self, id: &WorkloadId) -> Option<Connected> {
-        self.parts.lock().workloads.get(id).cloned()
+        self.inner.lock().workloads.get(id).cloned()
     }
 
-    /// How to tell a workload's users about a plan.
+    /// Collects what is needed to describe a plan to users: the terms of the workload's kind, and the providers'
+    /// details on the machines that have failed.
     pub(crate) fn wording(&self, id: &WorkloadId, plan: &Plan) -> Wording {
-        let terms =
-            Vocabulary::of_kind(self.parts.lock().workloads.get(id).map_or("", |connected| connected.kind));
-        let failed = |step: &&Step| {
-            matches!(step.reason, Reason::MachineVanished | Reason::NodeNeverJoined { .. } | Reason::NodeDead)
-        };
-        let details = |step: &Step| {
-            let record = plan.changed.iter().find(|record| *record.id() == step.instance)?;
-            let cloud = match record.state() {
-                State::Terminated { cloud, .. } => cloud.as_ref(),
-                state => state.cloud(),
-            };
-            let providers = self.providers_of(id, &step.pool);
-            let details = providers.iter().find_map(|provider| provider.details(cloud?))?;
-            Some((step.instance.clone(), details))
-        };
-        Wording { terms, failures: plan.steps.iter().filter(failed).filter_map(details).collect() }
+        let terms = Vocabulary::of_kind(self.inner.lock().workloads.get(id).map_or("", |client| client.kind));
+        let mut failures = BTreeMap::new();
+        for step in &plan.steps {
+            if matches!(
+                step.reason,
+                Reason::MachineVanished | Reason::NodeNeverJoined { .. } | Reason::NodeDead
+            ) && let Some(details) = self.machine_details(id, plan, step)
+            {
+                failures.insert(step.instance.clone(), details);
+            }
+        }
+        Wording { terms, failures }
     }
 
-    /// The provider of a pool. A pool that the configuration no longer has belongs to the only provider, if
-    /// there is only one; else its machines are found by asking each.
-    pub(crate) fn providers_of(&self, workload: &WorkloadId, offering: &OfferingId) -> Vec<Arc<Calls>> {
-        let parts = self.parts.lock();
-        match parts.pool(workload, offering).and_then(|one| parts.calls.get(&one.offering.pool.provider)) {
-            Some(provider) => vec![provider.clone()],
-            None => {
-                let may_write = |id| parts.config.as_ref().is_some_and(|all| all.access_to(id).may_write());
-                parts.calls.iter().filter(|(id, _)| may_write(id)).map(|(_, calls)| calls.clone()).collect()
-            }
+    /// What the provider can say about the machine that a step of a plan concerns, if anything.
+    fn machine_details(&self, workload: &WorkloadId, plan: &Plan, step: &Step) -> Option<String> {
+        let record = plan.changed.iter().find(|record| *record.id() == step.instance)?;
+        let machine = match record.state() {
+            State::Terminated { cloud, .. } => cloud.as_ref(),
+            state => state.cloud(),
+        }?;
+        self.providers_for(workload, &step.pool).iter().find_map(|provider| provider.details(machine))
+    }
+
+    /// The providers that may have machines of an offering. A configured offering has exactly one. For an offering that
+    /// is no longer configured, the provider is unknown, so all providers with write access are returned.
+    pub(crate) fn providers_for(
+        &self,
+        workload: &WorkloadId,
+        offering: &OfferingId,
+    ) -> Vec<Arc<ProviderClient>> {
+        let inner = self.inner.lock();
+        if let Some(configured) = inner.offering(workload, offering)
+            && let Some(client) = inner.provider_clients.get(&configured.offering.pool.provider)
+        {
+            return vec![client.clone()];
+        }
+
+        let may_write = |id| inner.config.as_ref().is_some_and(|config| config.access_to(id).may_write());
+        inner
+            .provider_clients
+            .iter()
+            .filter(|(id, _)| may_write(id))
+            .map(|(_, client)| client.clone())
+            .collect()
+    }
+
+    /// Passes a workload's nodes to all providers, or `None` if the observation has failed. See [`Provider::nodes`].
+    pub(crate) fn report_nodes(&self, workload: &WorkloadId, nodes: Option<&Arc<Vec<Node>>>) {
+        let providers: Vec<_> = self.inner.lock().providers.values().cloned().collect();
+        for provider in &providers {
+            provider.nodes(workload, nodes);
         }
     }
 
-    /// See [`Provider::nodes`].
-    pub(crate) fn tell_nodes(&self, workload: &WorkloadId, nodes: Option<&Arc<Vec<Node>>>) {
-        let providers: Vec<_> = self.parts.lock().providers.values().cloned().collect();
-        providers.iter().for_each(|provider| provider.nodes(workload, nodes));
-    }
-
-    /// What a person should know about providers and workloads.
+    /// The current warnings about the configuration, prices, providers and workloads, for `ostler status`.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let parts = self.parts.lock();
-        let configuration = parts.config.iter().flat_map(|config| config.warnings.clone());
-        let providers = parts.calls.values().flat_map(|calls| calls.warnings());
-        let providers = providers.chain(self.cluster_autoscalers.warnings());
-        let workloads = parts.workloads.values().flat_map(|connected| connected.workload.warnings());
-        let expansions = parts.config.iter().flat_map(|config| &config.workloads).map(|one| &one.expansion);
-        let sources = prices::problems(&parts.effective.live, now())
-            .map(|(provider, problem)| format!("Provider {provider}: {problem}"));
-        let prices = sources.chain(expansions.flat_map(|expansion| expansion.problems.clone()));
-        configuration
-            .chain(parts.effective.offers.warnings())
-            .chain(prices)
-            .chain(providers)
-            .chain(workloads)
-            .collect()
+        let inner = self.inner.lock();
+        let mut warnings = Vec::new();
+        if let Some(config) = &inner.config {
+            warnings.extend(config.warnings.iter().cloned());
+        }
+
+        warnings.extend(inner.effective.offers.warnings());
+        for (provider, problem) in prices::problems(&inner.effective.live, now()) {
+            warnings.push(format!("Provider {provider}: {problem}"));
+        }
+        for workload in inner.config.iter().flat_map(|config| &config.workloads) {
+            warnings.extend(workload.expansion.problems.iter().cloned());
+        }
+
+        warnings.extend(inner.provider_clients.values().flat_map(|client| client.warnings()));
+        warnings.extend(self.cluster_autoscalers.warnings());
+        warnings.extend(inner.workloads.values().flat_map(|client| client.workload.warnings()));
+        warnings
     }
 }
 
-/// How each provider is called. One that stays as it was keeps its pace.
-fn calls(
+/// Whether a provider has the same settings and the same access in both configurations.
+fn is_same_provider(old: &Configuration, new: &Configuration, id: &ProviderId) -> bool {
+    old.providers.get(id) == new.providers.get(id) && old.access_to(id) == new.access_to(id)
+}
+
+/// Whether a workload's client would be the same under both configurations.
+fn is_same_workload(old: &Configuration, new: &Configuration, id: &WorkloadId) -> bool {
+    let Some(old) = old.workloads.iter().find(|workload| workload.id == *id) else { return false };
+    let Some(new) = new.workloads.iter().find(|workload| workload.id == *id) else { return false };
+    if old.kind != new.kind || old.access() != new.access() {
+        return false;
+    }
+
+    // A Kubernetes client also depends on a part of the policy, such as how nodes are drained. A new client has to list
+    // the whole cluster again, so compare only that part.
+    let WorkloadKind::Kubernetes(kind) = &new.kind else { return true };
+    kubernetes::client_config(old, kind) == kubernetes::client_config(new, kind)
+}
+
+/// Puts each provider behind its configured limits. If neither the provider nor its limits have changed, its `previous`
+/// client is reused, so that any throttling stays in effect.
+fn wrap_providers(
     config: &Configuration,
     providers: &Providers,
-    before: &BTreeMap<ProviderId, Arc<Calls>>,
-) -> BTreeMap<ProviderId, Arc<Calls>> {
-    let calls = |(id, provider): (&ProviderId, &Arc<dyn Provider>)| {
+    previous: &BTreeMap<ProviderId, Arc<ProviderClient>>,
+) -> BTreeMap<ProviderId, Arc<ProviderClient>> {
+    let mut clients = BTreeMap::new();
+    for (id, provider) in providers {
         let limits = config.call_limits.get(id).cloned().unwrap_or_default();
-        let same = before.get(id).filter(|calls| calls.is_like(provider, &limits, &config.deadlines));
-        let new = || Arc::new(Calls::new(provider.clone(), limits.clone(), config.deadlines));
-        (id.clone(), same.cloned().unwrap_or_else(new))
-    };
-    providers.iter().map(calls).collect()
+        let client = match previous.get(id) {
+            Some(client) if client.matches(provider, &limits, &config.deadlines) => client.clone(),
+            _ => Arc::new(ProviderClient::new(provider.clone(), limits, config.deadlines)),
+        };
+        clients.insert(id.clone(), client);
+    }
+    clients
 }
 
-/// Tells each provider the pools that it serves.
-fn configure(config: &Configuration, providers: &Providers) -> Result<(), DaemonError> {
+/// Tells each provider which offerings it serves. Stops at the first provider that rejects them.
+fn configure_providers(config: &Configuration, providers: &Providers) -> Result<(), DaemonError> {
     for (id, provider) in providers {
-        let told = provider.configure(&served(config, id));
-        told.map_err(|error| DaemonError::Unusable(format!("provider {id}: {error}")))?;
+        provider
+            .configure(&served_pools(config, id))
+            .map_err(|error| DaemonError::Unusable(format!("provider {id}: {error}")))?;
     }
     Ok(())
 }
 
-/// The pools that a provider serves.
-pub(crate) fn served(config: &Configuration, provider: &ProviderId) -> Vec<ServedPool> {
+/// The offerings of all workloads that use a provider, each with its launch template.
+pub(crate) fn served_pools(config: &Configuration, provider: &ProviderId) -> Vec<ServedPool> {
     let is_karpenter = matches!(config.providers.get(provider), Some(ProviderConfig::NodeClaims(_)));
     let mut served = Vec::new();
     for workload in &config.workloads {
-        for one in workload.offerings.iter().filter(|one| one.offering.pool.provider == *provider) {
-            let mut template = one.template.clone();
+        for configured in
+            workload.offerings.iter().filter(|configured| configured.offering.pool.provider == *provider)
+        {
+            // A provider does not see the workload's policy, so `replace_outdated` reaches it through the template.
+            let mut template = configured.template.clone();
             if is_karpenter && workload.policy.replace_outdated {
                 ostler_provider_nodeclaims::replace_outdated(&mut template);
             }
             served.push(ServedPool {
                 workload: workload.id.clone(),
-                pool: one.offering.id.clone(),
+                pool: configured.offering.id.clone(),
                 template,
             });
         }
@@ -448,72 +538,26 @@ pub(crate) fn served(config: &Configuration, provider: &ProviderId) -> Vec<Serve
     served
 }
 
-impl Parts {
-    /// Adds what the providers know to the written configuration. Returns whether its pools have changed.
-    fn complete(&mut self) -> bool {
+impl Inner {
+    /// Computes the effective configuration again. Returns whether its offerings have changed.
+    fn rebuild_config(&mut self) -> bool {
         let Some(written) = &self.written else { return false };
         let config = self.effective.configuration(written, self.config.as_deref());
-        let before = self.config.iter().flat_map(|config| &config.workloads).map(|one| &one.offerings);
-        let has_changed = before.ne(config.workloads.iter().map(|one| &one.offerings));
+
+        let old_offerings =
+            self.config.iter().flat_map(|config| &config.workloads).map(|workload| &workload.offerings);
+        let has_changed = old_offerings.ne(config.workloads.iter().map(|workload| &workload.offerings));
         self.config = Some(Arc::new(config));
         has_changed
     }
 
-    fn pool(&self, workload: &WorkloadId, offering: &OfferingId) -> Option<&OfferingConfig> {
-        let workload = self.config.as_ref()?.workloads.iter().find(|w| w.id == *workload)?;
-        workload.offerings.iter().find(|p| p.offering.id == *offering)
+    /// Finds an offering in the effective configuration.
+    fn offering(&self, workload: &WorkloadId, offering: &OfferingId) -> Option<&OfferingConfig> {
+        let workload =
+            self.config.as_ref()?.workloads.iter().find(|configured| configured.id == *workload)?;
+        workload.offerings.iter().find(|configured| configured.offering.id == *offering)
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::clients::connect::RealOutside;
-    use crate::configuration::reload::tests::configuration;
-
-    #[tokio::test]
-    async fn a_reload_takes_the_right_to_write_away_but_never_gives_it_to_a_shadow() {
-        let dir = tempfile::tempdir().expect("a directory");
-        let with = |shadow: bool| {
-            configuration(&format!(
-                "workloads: {{w: {{kind: ray, shadow: {shadow}, address: '127.0.0.1:1', pools: {{p: {{provider: here, max: 3, resources: {{CPU: 1}}}}}}}}}}\n\
-                 providers: {{here: {{type: process, command: 'true', state_dir: {}}}}}",
-                dir.path().display()
-            ))
-        };
-        let may_terminate = async |connections: &Connections| {
-            let provider = connections.provider(&"here".into()).expect("it is configured");
-            provider.terminate(&"unknown".into()).await.is_ok()
-        };
-
-        let live = Connections::new(Arc::new(RealOutside::default()), with(false)).expect("it can be used");
-        let shadow =
-            Connections::new(Arc::new(RealOutside::default()), with(true)).expect("it needs no lock");
-        let refusal = shadow.replace(with(false)).expect_err("it has a shadow's store").to_string();
-        assert!(refusal.contains("restart Ostler"), "{refusal}");
-        assert!(may_terminate(&live).await && !may_terminate(&shadow).await);
-
-        live.replace(with(true)).expect("it is taken over");
-        assert!(!may_terminate(&live).await);
-        live.replace(with(false)).expect("it still has its own store");
-        assert!(may_terminate(&live).await);
-    }
-
-    #[tokio::test]
-    async fn the_settings_of_a_running_provider_can_change() {
-        let dir = tempfile::tempdir().expect("a directory");
-        let text = |settings: &str| {
-            let dir = dir.path().display();
-            format!(
-                "workloads: {{w: {{kind: ray, address: '127.0.0.1:1', pools: {{p: {{provider: here, max: 3, resources: {{CPU: 1}}}}}}}}}}\n\
-                 providers: {{here: {{type: process, state_dir: {dir}, {settings}}}}}"
-            )
-        };
-        let first = configuration(&text("command: 'true'"));
-        let connections = Connections::new(Arc::new(RealOutside::default()), first).expect("it can be used");
-        let changed = configuration(&text("command: 'false', stop_grace: 3s"));
-        connections.replace(changed).expect("the state directory is its own");
-        let provider = connections.provider(&"here".into()).expect("it is configured");
-        assert_eq!(provider.capabilities().gone_within, ostler_model::Millis::secs(8));
-    }
-}
+mod tests;

@@ -1,6 +1,7 @@
-//! A RayCluster of KubeRay as the whole configuration.
+//! Derives Ostler's whole configuration from a RayCluster resource of KubeRay, for `ostler kuberay-autoscaler`. The
+//! resource is polled, and each change of it becomes a reload.
 
-use crate::clients::kubernetes::connection;
+use crate::clients::kubernetes::read_only_connection;
 use crate::configuration::reload::Reloads;
 use crate::error::DaemonError;
 use ostler_config::{Configuration, KubeRayOptions, Loaded, Overrides};
@@ -8,10 +9,10 @@ use ostler_provider_kuberay::ClusterReader;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// Between two looks for changes. Ray's own autoscaler looks as often.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+/// How often the RayCluster is read. Ray's own autoscaler uses the same interval.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Makes a configuration of a RayCluster.
+/// Reads a RayCluster from the API server, and converts it to a [`Configuration`].
 #[derive(Debug)]
 pub struct RayClusterSource {
     reader: ClusterReader,
@@ -20,7 +21,7 @@ pub struct RayClusterSource {
 }
 
 impl RayClusterSource {
-    /// Connects with the first request. Needs a Tokio runtime.
+    /// Creates the client, which connects only with its first request. Needs a Tokio runtime.
     ///
     /// # Errors
     /// There is no usable service account or kubeconfig.
@@ -30,64 +31,80 @@ impl RayClusterSource {
         options: KubeRayOptions,
         overrides: Overrides,
     ) -> Result<Self, DaemonError> {
-        let reader = ClusterReader::open(&connection(&options.connection), namespace, cluster);
+        let reader = ClusterReader::open(&read_only_connection(&options.connection), namespace, cluster);
         let reader = reader.map_err(|error| DaemonError::Unusable(error.to_string()))?;
         Ok(Self { reader, options, overrides })
     }
 
-    /// The configuration as of now. Waits until the RayCluster can be read, and logs why it cannot.
+    /// Returns the current configuration. Retries until the RayCluster can be read and is valid, and logs each new
+    /// error.
     pub async fn first(&self) -> Configuration {
-        let mut said = String::new();
+        let mut last_error = String::new();
         loop {
-            match self.read().await.and_then(|loaded| loaded) {
-                Ok(loaded) => return announced(loaded),
-                Err(why) if why == said => {}
-                Err(why) => {
-                    why.lines().for_each(|line| tracing::error!("{line}"));
-                    said = why;
+            match self.read().await {
+                Ok(loaded) => return log_warnings(loaded),
+                Err(ReadError::Unreadable(error) | ReadError::Invalid(error)) => {
+                    if error != last_error {
+                        for line in error.lines() {
+                            tracing::error!("{line}");
+                        }
+                        last_error = error;
+                    }
                 }
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Follows the RayCluster. `last` is the configuration that is in use.
-    pub fn watch(self, mut last: Configuration) -> Reloads {
+    /// Polls the RayCluster in the background, and sends each changed configuration or new validation error. `current`
+    /// is the configuration that is in use.
+    pub fn watch(self, mut current: Configuration) -> Reloads {
         let (sender, reloads) = mpsc::channel(1);
         tokio::spawn(async move {
-            let mut said = String::new();
+            let mut last_error = String::new();
             while !sender.is_closed() {
-                tokio::time::sleep(LOOK_EVERY).await;
-                let changed = match self.read().await {
-                    Ok(Ok(loaded)) if loaded.configuration != last => {
-                        last = loaded.configuration.clone();
-                        Ok(announced(loaded))
+                tokio::time::sleep(POLL_INTERVAL).await;
+                let reload = match self.read().await {
+                    Ok(loaded) if loaded.configuration != current => {
+                        current = loaded.configuration.clone();
+                        Ok(log_warnings(loaded))
                     }
-                    Ok(Err(mistakes)) if mistakes != said => {
-                        said.clone_from(&mistakes);
-                        Err(mistakes)
+                    Err(ReadError::Invalid(error)) if error != last_error => {
+                        last_error.clone_from(&error);
+                        Err(error)
                     }
-                    // The provider reports an API server that does not answer.
+                    // Either nothing has changed, or the API server is unreachable, which the provider already reports.
                     _ => continue,
                 };
-                let _ = sender.send(changed).await; // if nobody listens any more, the loop ends
+                let _ = sender.send(reload).await; // if the receiver is gone, the loop ends
             }
         });
         reloads
     }
 
-    /// The outer error is the API server's, the inner one the RayCluster's.
-    async fn read(&self) -> Result<Result<Loaded, String>, String> {
-        let cluster = self.reader.read().await.map_err(|error| error.to_string())?;
+    /// Fetches the RayCluster, and converts it.
+    async fn read(&self) -> Result<Loaded, ReadError> {
+        let cluster = self.reader.read().await.map_err(|error| ReadError::Unreadable(error.to_string()))?;
         let env = |name: &str| std::env::var(name).ok();
-        let loaded = ostler_config::load_kuberay(&cluster, &self.options, &env, &self.overrides);
-        Ok(loaded.map_err(|mistakes| mistakes.to_string()))
+        ostler_config::load_kuberay(&cluster, &self.options, &env, &self.overrides)
+            .map_err(|errors| ReadError::Invalid(errors.to_string()))
     }
 }
 
-fn announced(loaded: Loaded) -> Configuration {
+/// Why a RayCluster gave no configuration. Each variant holds the message for the user.
+enum ReadError {
+    /// The request to the API server has failed.
+    Unreadable(String),
+    /// The RayCluster has settings that Ostler cannot use.
+    Invalid(String),
+}
+
+/// Logs the warnings of a loaded configuration, and returns the configuration.
+fn log_warnings(loaded: Loaded) -> Configuration {
     for warning in loaded.warnings {
-        warning.to_string().lines().for_each(|line| tracing::warn!("{line}"));
+        for line in warning.to_string().lines() {
+            tracing::warn!("{line}");
+        }
     }
     loaded.configuration
 }

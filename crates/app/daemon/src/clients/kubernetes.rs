@@ -1,8 +1,9 @@
-//! Kubernetes clusters, and the providers that only they have, as the configuration names them.
+//! The daemon's access to Kubernetes: creates the client of a Kubernetes workload, checks RBAC permissions for
+//! `ostler check --live`, and runs leader election with Leases.
 
 use crate::clients::connections::Connected;
 use crate::clock::duration;
-use crate::commands::live::LiveProblem;
+use crate::commands::live_check::LiveProblem;
 use crate::error::DaemonError;
 use crate::run::heartbeat::Heartbeat;
 use crate::run::store_writer::process_name;
@@ -21,14 +22,14 @@ use std::future::Future;
 use std::sync::Arc;
 use std::task::Poll;
 
-pub(crate) fn workload(
+/// Starts the client of a Kubernetes workload.
+pub(crate) fn connect_workload(
     config: &WorkloadConfig,
     kind: &KubernetesConfig,
     access: Access,
 ) -> Result<Connected, DaemonError> {
-    let started = KubernetesWorkload::start(client_with(config, kind, access));
-    let workload =
-        started.map_err(|error| DaemonError::Unusable(format!("workload {}: {error}", config.id)))?;
+    let workload = KubernetesWorkload::start(client_config_with_access(config, kind, access))
+        .map_err(|error| DaemonError::Unusable(format!("workload {}: {error}", config.id)))?;
     Ok(Connected {
         workload: Arc::new(workload),
         kind: "kubernetes",
@@ -37,128 +38,165 @@ pub(crate) fn workload(
     })
 }
 
-fn client_with(config: &WorkloadConfig, kind: &KubernetesConfig, access: Access) -> Config {
-    Config { connection: connection(&kind.connection).with(access), ..client(config, kind) }
+/// The settings of a workload's client, with the given access to the cluster.
+fn client_config_with_access(config: &WorkloadConfig, kind: &KubernetesConfig, access: Access) -> Config {
+    Config { connection: read_only_connection(&kind.connection).with(access), ..client_config(config, kind) }
 }
 
-/// The settings of a read-only client.
-pub(crate) fn client(config: &WorkloadConfig, kind: &KubernetesConfig) -> Config {
-    let kube = config.policy.kubernetes().cloned().unwrap_or_default();
-    let farewell = Farewell { load_balancers: kind.drain.load_balancers, detach: kind.drain.detach };
+/// The settings of a workload's client, with read-only access to the cluster.
+pub(crate) fn client_config(config: &WorkloadConfig, kind: &KubernetesConfig) -> Config {
+    let policy = config.policy.kubernetes().cloned().unwrap_or_default();
+    let termination_delays =
+        Farewell { load_balancers: kind.drain.load_balancers, detach: kind.drain.detach };
+    let deletion_costs = if policy.deletion_costs { Some(policy.unneeded) } else { None };
     Config {
-        connection: connection(&kind.connection),
+        connection: read_only_connection(&kind.connection),
         namespace: kind.namespace.clone(),
-        drain: Settings::of(&config.policy, kind.drain.settle, farewell),
+        drain: Settings::of(&config.policy, kind.drain.settle, termination_delays),
         needs_permits: true,
         batch_idle: duration(kind.batch.idle),
         batch_max: duration(kind.batch.max),
-        conditions: kube.repair.conditions,
-        deletion_costs: kube.deletion_costs.then_some(kube.unneeded),
-        shadow: kube.shadow,
+        conditions: policy.repair.conditions,
+        deletion_costs,
+        shadow: policy.shadow,
         ..Config::default()
     }
 }
 
-/// Asks whether Ostler may do all that it will do in the cluster of a workload. Other kinds of workloads pass.
-pub(crate) async fn check_workload(config: &WorkloadConfig) -> Result<(), String> {
+/// Asks the API server whether Ostler has all the permissions that a Kubernetes workload needs. Workloads of other
+/// kinds always pass.
+pub(crate) async fn check_workload_permissions(config: &WorkloadConfig) -> Result<(), String> {
     let WorkloadKind::Kubernetes(kind) = &config.kind else { return Ok(()) };
     let lease = kind.lease.as_ref().map(|lease| lease.name.as_str());
-    ostler_workload_kubernetes::check_permissions(&client(config, kind), lease)
+    ostler_workload_kubernetes::check_permissions(&client_config(config, kind), lease)
         .await
         .map_err(|error| error.to_string())
 }
 
-/// The same for a store in a cluster.
-pub(crate) async fn check_store(all: &Configuration) -> Option<LiveProblem> {
-    let ClusterStore { connection: settings, namespace, name, .. } = all.store.kubernetes.as_ref()?;
-    let keepers =
-        all.providers.iter().filter(|(_, provider)| matches!(provider, ProviderConfig::ExternalGrpc(_)));
-    let follower = all.following.iter().map(|following| following.provider.as_str());
-    let keepers: Vec<&str> = keepers.map(|(id, _)| id.as_str()).chain(follower).collect();
-    let checked =
-        ostler_store_kubernetes::check_permissions(&connection(settings), namespace, name, &keepers).await;
-    Some(LiveProblem { kind: "store", name: name.clone(), pool: None, message: checked.err()?.to_string() })
+/// Asks the API server whether Ostler has all the permissions that a store in Kubernetes needs. Returns `None` if it
+/// has them, or if the store is a file.
+pub(crate) async fn check_store_permissions(config: &Configuration) -> Option<LiveProblem> {
+    let ClusterStore { connection: settings, namespace, name, .. } = config.store.kubernetes.as_ref()?;
+
+    // Beside the store, each `externalgrpc` provider keeps a document, and so does the provider whose NodePools Ostler
+    // follows. A document is named after its provider.
+    let mut documents: Vec<&str> = Vec::new();
+    for (id, provider) in &config.providers {
+        if matches!(provider, ProviderConfig::ExternalGrpc(_)) {
+            documents.push(id.as_str());
+        }
+    }
+    if let Some(following) = &config.following {
+        documents.push(following.provider.as_str());
+    }
+
+    let result = ostler_store_kubernetes::check_permissions(
+        &read_only_connection(settings),
+        namespace,
+        name,
+        &documents,
+    )
+    .await;
+    let error = result.err()?;
+    Some(LiveProblem { kind: "store", name: name.clone(), pool: None, message: error.to_string() })
 }
 
-/// A read-only connection.
-pub(crate) fn connection(settings: &KubeConnection) -> Connection {
+/// The connection to an API server. It stays read-only unless the caller grants write access with [`Connection::with`].
+pub(crate) fn read_only_connection(settings: &KubeConnection) -> Connection {
     Connection::new(settings, Access::ReadOnly)
 }
 
-/// Waits until this Ostler leads by every Lease that the configuration names. The store is opened only then, so its
-/// term, which fences every commit, is newer than that of every leader before. They are renewed while the loop turns.
+/// Waits until this process holds every Lease that the configuration names. The Leases are then renewed in the
+/// background for as long as `heartbeat` shows no hung main loop.
+///
+/// The caller must open the store only afterwards, so that its fencing token is newer than that of every earlier
+/// leader.
 ///
 /// # Errors
-/// [`DaemonError::Unusable`] if a Lease cannot be had by waiting: no rights, no namespace.
+/// [`DaemonError::Unusable`] if waiting cannot help, because a permission or the namespace is missing.
 pub async fn lead(
     configuration: &Configuration,
     heartbeat: &Heartbeat,
-    standby: &Arc<Standby>,
+    replica: &Arc<Standby>,
 ) -> Result<Vec<Held>, DaemonError> {
-    let mut held = Vec::new();
-    for (workload, kind, lease) in leases(configuration) {
+    let mut held_leases = Vec::new();
+    for RequiredLease { workload, kind, settings } in required_leases(configuration) {
         let lease = Lease {
-            name: lease.name.clone(),
+            name: settings.name.clone(),
             holder: process_name(),
-            lasts: duration(lease.duration),
+            lasts: duration(settings.duration),
             release: configuration.store.kubernetes.as_ref().map(|store| store.name.clone()),
-            api: standby.api,
+            api: replica.api,
         };
         tracing::info!(workload = %workload.id, lease = %lease.name, "waiting to become the leader");
+
         let heartbeat = heartbeat.clone();
-        let alive = move || heartbeat.hangs_for().is_none();
-        let client = client_with(workload, kind, workload.access());
-        let standby = standby.clone();
-        let got = lease.hold(&client, move |wait| standby.note(wait), alive).await;
-        let got = got.map_err(|error| DaemonError::Unusable(format!("workload {}: {error}", workload.id)))?;
-        tracing::info!(workload = %workload.id, term = got.term(), "this Ostler holds the Lease");
-        held.push(got);
+        let is_alive = move || heartbeat.hung_for().is_none();
+        let client = client_config_with_access(workload, kind, workload.access());
+        let replica = replica.clone();
+        let held = lease
+            .hold(&client, move |wait| replica.record_wait(wait), is_alive)
+            .await
+            .map_err(|error| DaemonError::Unusable(format!("workload {}: {error}", workload.id)))?;
+        tracing::info!(workload = %workload.id, term = held.term(), "this Ostler holds the Lease");
+        held_leases.push(held);
     }
-    standby.elected(std::time::Instant::now());
-    Ok(held)
+    replica.record_election(std::time::Instant::now());
+    Ok(held_leases)
 }
 
-/// The Leases that a configuration wants held. A shadow leads nobody: it runs beside whoever does.
-fn leases(
-    all: &Configuration,
-) -> impl Iterator<Item = (&WorkloadConfig, &KubernetesConfig, &LeaseConfig)> + use<'_> {
-    all.workloads.iter().filter(|workload| !workload.policy.is_shadow()).filter_map(|workload| {
+/// A Lease that the leader must hold, and the workload that asks for it.
+struct RequiredLease<'a> {
+    workload: &'a WorkloadConfig,
+    kind: &'a KubernetesConfig,
+    settings: &'a LeaseConfig,
+}
+
+/// The Leases that a configuration requires. A workload in shadow mode needs none, because it runs beside the leader.
+fn required_leases(config: &Configuration) -> impl Iterator<Item = RequiredLease<'_>> {
+    config.workloads.iter().filter(|workload| !workload.policy.is_shadow()).filter_map(|workload| {
         let WorkloadKind::Kubernetes(kind) = &workload.kind else { return None };
-        Some((workload, &**kind, kind.lease.as_ref()?))
+        Some(RequiredLease { workload, kind, settings: kind.lease.as_ref()? })
     })
 }
 
-/// Does one want other Leases held than the other?
-pub(crate) fn wants_other_leases(one: &Configuration, other: &Configuration) -> bool {
-    fn of(all: &Configuration) -> impl Iterator<Item = (&KubeConnection, &str, &LeaseConfig)> {
-        leases(all).map(|(_, kind, lease)| (&kind.connection, &*kind.namespace, lease))
+/// Whether two configurations require different Leases: in another cluster or namespace, or with other settings.
+pub(crate) fn leases_differ(old: &Configuration, new: &Configuration) -> bool {
+    fn identity(lease: RequiredLease<'_>) -> (&KubeConnection, &str, &LeaseConfig) {
+        (&lease.kind.connection, &lease.kind.namespace, lease.settings)
     }
-    !of(one).eq(of(other))
+    !required_leases(old).map(identity).eq(required_leases(new).map(identity))
 }
 
-/// Whether this Ostler leads still, by its own clock. Its store may be its own alone, so that the store's term fences
-/// nobody out: nothing is written or begun once a Lease may be another's.
+/// Tells whether this process still holds its Leases, by its own clock and without a call to the API server.
+///
+/// Each replica may have a store of its own, and the store's fencing token then cannot stop a former leader. So no
+/// commit and no effect begins once a Lease may have expired.
 #[derive(Debug, Clone, Default)]
 pub struct Claims(Vec<Claim>);
 
 impl Claims {
-    /// By these Leases.
+    /// Tracks the Leases that [`acquire_leases`] has returned.
     pub fn of(held: &[Held]) -> Self {
         Self(held.iter().map(Held::claim).collect())
     }
 
-    /// Is every Lease ours?
-    pub(crate) fn hold(&self) -> bool {
+    /// Whether none of the Leases can have expired. Always true if the configuration requires no Lease.
+    pub(crate) fn are_valid(&self) -> bool {
         self.0.iter().all(Claim::holds)
     }
 }
 
-/// Ends with the first Lease that is lost; never, if there is none.
+/// Waits until one of the Leases is lost, and returns why. Waits forever if there are no Leases.
 pub async fn lost(held: &[Held]) -> Loss {
     let mut losses: Vec<_> = held.iter().map(|held| Box::pin(held.lost())).collect();
     std::future::poll_fn(|context| {
-        let lost = losses.iter_mut().map(|loss| loss.as_mut().poll(context)).find(Poll::is_ready);
-        lost.unwrap_or(Poll::Pending)
+        for loss in &mut losses {
+            if let Poll::Ready(loss) = loss.as_mut().poll(context) {
+                return Poll::Ready(loss);
+            }
+        }
+        Poll::Pending
     })
     .await
 }

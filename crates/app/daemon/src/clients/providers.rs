@@ -1,4 +1,4 @@
-//! Creates a provider of any type from its settings.
+//! Creates a provider of any type from its settings. A new type of provider is added to [`open`].
 
 mod external_grpc;
 
@@ -21,47 +21,52 @@ use std::any::Any;
 use std::error::Error;
 use std::sync::Arc;
 
-/// A provider, or what is wrong with its settings.
-type Opened = Result<Arc<dyn Provider>, Box<dyn Error>>;
+/// A new provider, or the reason why its settings cannot be used.
+type OpenResult = Result<Arc<dyn Provider>, Box<dyn Error>>;
 
-/// Creates the provider `id`. Those in `running` may own state that it has to take over.
+/// Creates the provider `id` from its `settings`. During a reload, `running` holds the current providers, which may own
+/// state that the new one has to take over.
 pub(super) fn open(
-    all: &Configuration,
+    configuration: &Configuration,
     id: &ProviderId,
-    config: &ProviderConfig,
+    settings: &ProviderConfig,
     running: &Providers,
     access: Access,
-) -> Opened {
-    Ok(match config.clone() {
+) -> OpenResult {
+    Ok(match settings.clone() {
         ProviderConfig::Aws(config) => Arc::new(AwsProvider::open(config, access)?),
         ProviderConfig::ClusterApi(config) => Arc::new(ClusterApiProvider::open(config, access)?),
         ProviderConfig::Exec(config) => Arc::new(ExecProvider::command(&config, access)?),
-        ProviderConfig::ExternalGrpc(config) => external_grpc::open(all, id, config, running, access)?,
+        ProviderConfig::ExternalGrpc(config) => {
+            external_grpc::open(configuration, id, config, running, access)?
+        }
         ProviderConfig::KubeRay(config) => Arc::new(KubeRayProvider::open(config, access)?),
-        // The provider's name tells the nodes of two providers in one cluster apart.
+        // The provider's name distinguishes the nodes of two KWOK providers in one cluster.
         ProviderConfig::Kwok(config) => Arc::new(KwokProvider::open(id.to_string(), &config, access)?),
         ProviderConfig::NodeClaims(config) => Arc::new(NodeClaimsProvider::open(config, access)?),
         ProviderConfig::Pods(config) => Arc::new(PodsProvider::open(config, access)?),
         ProviderConfig::Process(config) => open_process(config, running, access)?,
         ProviderConfig::Ray(config) => {
-            // Where machines need no proof of ownership, those of another autoscaler must stay out of sight.
-            let lists_rays_workers = !all.chosen_sites.contains(id);
+            // With a `site` that the user chose, machines need no proof of ownership. The workers of Ray's own
+            // autoscaler must then not be listed, or Ostler would treat them as its own.
+            let lists_rays_workers = !configuration.chosen_sites.contains(id);
             Arc::new(RayNodesProvider::open(config, lists_rays_workers, access)?)
         }
-        // It needs no `access`, because it writes only to launch and to terminate.
+        // Slurm needs no `access`: it writes only to launch and to terminate, which `ReadOnlyProvider` blocks.
         ProviderConfig::Slurm(config) => Arc::new(SlurmProvider::new(config)),
         ProviderConfig::Ssh(config) => Arc::new(SshProvider::open(config, access)?),
         ProviderConfig::Webhook(config) => Arc::new(ExecProvider::webhook(&config, access)?),
     })
 }
 
-/// A state directory has one owner. If that is a running provider of ours, it goes on with the new settings.
-fn open_process(config: ProcessConfig, running: &Providers, access: Access) -> Opened {
+/// Creates a provider of type `process`. Its state directory can have only one owner, so if a running provider owns the
+/// directory, the new one is derived from it. A read-only provider reads the directory without owning it.
+fn open_process(config: ProcessConfig, running: &Providers, access: Access) -> OpenResult {
     if !access.may_write() {
         return Ok(Arc::new(LocalReader::new(&config)));
     }
 
-    for provider in of_type::<LocalProvider>(running) {
+    for provider in running_of_type::<LocalProvider>(running) {
         if let Some(provider) = provider.reconfigured(config.clone()) {
             return Ok(Arc::new(provider));
         }
@@ -69,8 +74,8 @@ fn open_process(config: ProcessConfig, running: &Providers, access: Access) -> O
     Ok(Arc::new(LocalProvider::open(config)?))
 }
 
-/// The running providers of one type.
-fn of_type<P: Provider>(running: &Providers) -> impl Iterator<Item = &P> {
+/// The running providers of the concrete type `P`.
+fn running_of_type<P: Provider>(running: &Providers) -> impl Iterator<Item = &P> {
     running.values().filter_map(|provider| (&**provider as &dyn Any).downcast_ref())
 }
 
@@ -82,6 +87,7 @@ mod tests {
     use ostler_config::Command;
     use serde_json::Value;
 
+    /// The first code block in `language` of a Markdown text.
     fn first_block<'a>(text: &'a str, language: &str) -> &'a str {
         text.split("```").find_map(|block| block.strip_prefix(language)).expect("a block")
     }
@@ -91,8 +97,8 @@ mod tests {
         let page = include_str!("../../../../../docs/providers/custom.md");
         let (_, section) = page.split_once("## Kubernetes nodes").expect("the section");
         let dir = tempfile::tempdir().expect("a directory");
-        let mut all = configuration(first_block(section, "yaml"));
-        let Some(ProviderConfig::Exec(mut config)) = all.providers.remove("mine") else {
+        let mut example = configuration(first_block(section, "yaml"));
+        let Some(ProviderConfig::Exec(mut config)) = example.providers.remove("mine") else {
             panic!("no command")
         };
         config.command = Command::Shell(r#"cat >request; echo '{"id": "vm"}'; :"#.to_owned());
@@ -101,9 +107,10 @@ mod tests {
 
         let provider =
             Arc::new(ExecProvider::command(&config, Access::ReadWrite).expect("a good configuration"));
-        let pool = all.workloads[0].offerings[0].clone();
-        let context = LaunchContext { provider, pool, environment: Default::default(), name_variable: None };
-        context.provider.launch(&context.spec("i".into(), 1), &"i.1".into()).await.expect("a machine");
+        let config = example.workloads[0].offerings[0].clone();
+        let context =
+            LaunchContext { provider, config, environment: Default::default(), name_variable: None };
+        context.provider.launch(&context.launch_spec("i".into(), 1), &"i.1".into()).await.expect("a machine");
 
         let sent = std::fs::read(dir.path().join("request")).expect("a request");
         let sent: Value = serde_json::from_slice(&sent).expect("JSON");

@@ -1,27 +1,31 @@
-//! What the store and the providers say about machines while no Ostler runs, for `ostler down` and `ostler adopt`.
+//! Reads the store and lists the providers once, without running the main loop. `ostler down` and `ostler adopt` use
+//! the resulting [`Inventory`] to find out which machines exist, and which of them belong to Ostler.
 
 use crate::clients::connections::Connections;
 use crate::clock::now;
 use crate::error::DaemonError;
-use crate::run::store_writer::{decode, encode};
+use crate::run::store_writer::{build_commit, decode_records};
 use ostler_engine::Setup;
 use ostler_lifecycle::Instance;
 use ostler_model::{CloudId, CloudInstance, Observed, OfferingId, WorkloadId, WorkloadState};
 use ostler_planner::{Action, Listings, Memory, Snapshot, TargetStatus, UnownedMachine};
 use ostler_store::{Store, Term};
 
-/// The records of the configured workloads, and one listing of each provider.
+/// The stored state of each configured workload, and one listing of each provider.
 #[derive(Debug)]
 pub struct Inventory {
-    workloads: Vec<Stored>,
+    workloads: Vec<StoredWorkload>,
     listings: Listings,
 }
 
+/// The configuration of one workload, and what the store holds for it.
 #[derive(Debug)]
-struct Stored {
+struct StoredWorkload {
     setup: Setup,
+    /// The version of the stored records, which the next commit must name.
     version: u64,
     records: Vec<Instance>,
+    /// The planner's state, which includes the machines that an operator has adopted.
     memory: Memory,
 }
 
@@ -34,11 +38,15 @@ impl Inventory {
         let mut workloads = Vec::new();
         for setup in connections.setups() {
             let stored = store.load(&setup.workload)?;
-            let (records, memory) = decode(&setup.workload, &stored);
-            workloads.push(Stored { setup, version: stored.version, records, memory });
+            let (records, memory) = decode_records(&setup.workload, &stored);
+            workloads.push(StoredWorkload { setup, version: stored.version, records, memory });
         }
-        let (at, mut listings) = (now(), Listings::new());
+
+        let at = now();
+        let mut listings = Listings::new();
         for (id, mut listing) in connections.list_all().await? {
+            // A machine that is not where the configuration expects it counts only if a record shows that Ostler
+            // launched it.
             let records = workloads.iter().flat_map(|stored| &stored.records);
             ostler_engine::add_own_strays(&mut listing.instances, listing.strays, records);
             listings.insert(id, Observed { at, result: Ok(listing.instances) });
@@ -46,49 +54,50 @@ impl Inventory {
         Ok(Self { workloads, listings })
     }
 
-    /// The listed machines of configured workloads that an Ostler has launched, with or without proof of ownership, or
-    /// that an operator has adopted.
+    /// The listed machines of configured workloads that some Ostler has launched, with or without proof of ownership,
+    /// or that an operator has adopted.
     pub fn launched(&self) -> impl Iterator<Item = &CloudInstance> {
         let listed = self.listings.values().flat_map(|listing| listing.result.iter().flatten());
         listed.filter(|machine| {
-            let stored = self.stored(&machine.workload);
-            stored
-                .is_some_and(|stored| machine.launched_for.is_some() || stored.memory.is_adopted(&machine.id))
+            let Some(stored) = self.workload(&machine.workload) else { return false };
+            machine.launched_for.is_some() || stored.memory.is_adopted(&machine.id)
         })
     }
 
-    /// The records of all workloads.
+    /// The instance records of all workloads.
     pub fn records(&self) -> impl Iterator<Item = (&WorkloadId, &Instance)> {
-        self.workloads.iter().flat_map(|one| one.records.iter().map(|record| (&one.setup.workload, record)))
+        self.workloads
+            .iter()
+            .flat_map(|stored| stored.records.iter().map(|record| (&stored.setup.workload, record)))
     }
 
-    /// The machines without proof of ownership. The cluster is not asked, so their nodes may still provide it.
+    /// The machines for which there is no proof that they belong to their workload. The workload's cluster is not
+    /// observed here, so their nodes may still provide that proof.
     pub fn unowned(&self) -> Vec<(WorkloadId, UnownedMachine)> {
-        let of = |stored: &Stored| {
-            let workload = stored.setup.workload.clone();
-            stored
-                .status(&self.listings)
-                .unowned()
-                .into_iter()
-                .map(move |machine| (workload.clone(), machine))
-        };
-        self.workloads.iter().flat_map(of).collect()
+        let mut unowned = Vec::new();
+        for stored in &self.workloads {
+            for machine in stored.planner_view(&self.listings).unowned() {
+                unowned.push((stored.setup.workload.clone(), machine));
+            }
+        }
+        unowned
     }
 
-    /// The machines that waited for an operator when Ostler stopped, with their pools.
+    /// The machines that Ostler was leaving alone until an operator decides about them, and that have not been adopted
+    /// since. Each comes with its workload and its offering.
     pub fn held(&self) -> Vec<(WorkloadId, CloudId, OfferingId)> {
         let mut held = Vec::new();
         for stored in &self.workloads {
-            let status = stored.status(&self.listings);
-            let machines = status.held().filter(|(cloud, _)| !stored.memory.is_adopted(cloud));
-            held.extend(
-                machines.map(|(cloud, pool)| (stored.setup.workload.clone(), cloud.clone(), pool.clone())),
-            );
+            for (machine, offering) in stored.planner_view(&self.listings).held() {
+                if !stored.memory.is_adopted(machine) {
+                    held.push((stored.setup.workload.clone(), machine.clone(), offering.clone()));
+                }
+            }
         }
         held
     }
 
-    /// Writes to the store that an operator has adopted a machine.
+    /// Commits to the store that an operator has adopted a machine. The caller must be the store's leader under `term`.
     ///
     /// # Errors
     /// The workload has no such machine, or the store cannot be written.
@@ -99,26 +108,34 @@ impl Inventory {
         connections: &Connections,
         (workload, machine): (&WorkloadId, &CloudId),
     ) -> Result<(), DaemonError> {
-        let failed =
+        let cannot_adopt =
             |why: &str| DaemonError::Unusable(format!("cannot adopt {machine}: {why} [OSTLER-D017]"));
-        let stored = self.workloads.iter_mut().find(|one| one.setup.workload == *workload);
-        let stored = stored.ok_or_else(|| failed("there is no such workload"))?;
-        let plan = stored.status(&self.listings).act(&Action::Adopt(machine.clone())).map_err(failed)?;
-        let commit = encode(workload, stored.version, term, &plan, &connections.wording(workload, &plan));
-        stored.version = store.commit(&commit).map_err(|error| failed(&error.to_string()))?;
+        let Some(stored) = self.workloads.iter_mut().find(|stored| stored.setup.workload == *workload) else {
+            return Err(cannot_adopt("there is no such workload"));
+        };
+
+        let plan =
+            stored.planner_view(&self.listings).act(&Action::Adopt(machine.clone())).map_err(cannot_adopt)?;
+        let commit =
+            build_commit(workload, stored.version, term, &plan, &connections.wording(workload, &plan));
+
+        // Keep the inventory in step with the store, so that the next adoption builds on this one.
+        stored.version = store.commit(&commit).map_err(|error| cannot_adopt(&error.to_string()))?;
         if let Some(memory) = plan.memory {
             stored.memory = memory;
         }
         Ok(())
     }
 
-    /// What the planner would be shown of a workload whose cluster is in this state.
+    /// The planner's snapshot for a workload whose cluster was observed as `state`. `None` if the workload is not
+    /// configured.
     pub(crate) fn snapshot(&self, workload: &WorkloadId, state: WorkloadState) -> Option<Snapshot> {
-        let stored = self.stored(workload)?;
+        let stored = self.workload(workload)?;
         let mut listings = self.listings.clone();
         for machines in listings.values_mut().flat_map(|listing| &mut listing.result) {
             machines.retain(|machine| machine.workload == *workload);
         }
+
         let at = now();
         Some(Snapshot {
             now: at,
@@ -133,13 +150,14 @@ impl Inventory {
         })
     }
 
-    fn stored(&self, workload: &WorkloadId) -> Option<&Stored> {
-        self.workloads.iter().find(|one| one.setup.workload == *workload)
+    fn workload(&self, id: &WorkloadId) -> Option<&StoredWorkload> {
+        self.workloads.iter().find(|stored| stored.setup.workload == *id)
     }
 }
 
-impl Stored {
-    fn status<'a>(&'a self, listings: &'a Listings) -> TargetStatus<'a> {
+impl StoredWorkload {
+    /// The planner's view of this workload without an observation of its cluster, for queries and operators' actions.
+    fn planner_view<'a>(&'a self, listings: &'a Listings) -> TargetStatus<'a> {
         TargetStatus {
             now: now(),
             workload: &self.setup.workload,

@@ -1,4 +1,5 @@
-//! Which prices `ostler savings` and shadow mode use.
+//! Prices a cluster's existing nodes for the savings estimates of `ostler savings` and of shadow mode, from each node's
+//! labels for instance type, capacity type and zone.
 
 use ostler_catalogue::{Capacity, Catalogue, Priced, Prices, Source};
 use ostler_config::WorkloadConfig;
@@ -10,98 +11,126 @@ use std::time::{Duration, Instant};
 
 const REGION: &str = "topology.kubernetes.io/region";
 
-/// Prices of different origins may be in different currencies, so the built-in ones never fill the gaps of the user's.
+/// The price list for a savings estimate.
+///
+/// If the user supplies prices, the built-in EC2 prices never fill their gaps, because the currencies may differ.
 #[derive(Debug)]
 pub struct Pricing {
     catalogue: Catalogue,
-    /// Those of the configured pools.
-    configured: BTreeSet<String>,
+    /// Descriptions of where the prices of the configured pools come from, for the estimate's output.
+    configured_sources: BTreeSet<String>,
 }
 
 impl Pricing {
-    /// `given` is what `--prices` names.
+    /// The prices for a configured workload. `given` is the price list of `--prices`, if there is one. If the workload
+    /// has pools with `requirements`, their catalogue is used instead.
     pub fn of(given: Option<Prices>, workload: &WorkloadConfig) -> Self {
-        let offerings = &workload.expansion.offerings;
-        let written = workload
+        let from_catalogue = &workload.expansion.offerings;
+        let explicit_offerings = workload
             .offerings
             .iter()
-            .map(|one| &one.offering)
-            .filter(|pool| !offerings.contains_key(&pool.id));
-        let mut pricing = Self::of_pools(given, written);
-        pricing.configured.extend(offerings.values().map(|offering| offering.priced.source.meaning()));
+            .map(|configured| &configured.offering)
+            .filter(|offering| !from_catalogue.contains_key(&offering.id));
+
+        let mut pricing = Self::of_pools(given, explicit_offerings);
+        pricing
+            .configured_sources
+            .extend(from_catalogue.values().map(|offering| offering.priced.source.meaning()));
         if let Some(catalogue) = workload.expansion.catalogue() {
             pricing.catalogue = catalogue.clone();
         }
         pricing
     }
 
-    /// The same for pools whose prices, if they have any, are their own.
+    /// The prices for offerings that do not come from a catalogue. The built-in EC2 prices apply only if there is no
+    /// `given` price list, and no offering has a price of its own.
     pub fn of_pools<'p>(given: Option<Prices>, offerings: impl IntoIterator<Item = &'p Offering>) -> Self {
-        let has_own = offerings.into_iter().any(|offering| !offering.price.is_zero());
+        let has_own_prices = offerings.into_iter().any(|offering| !offering.price.is_zero());
         let catalogue = match given {
             Some(prices) => Catalogue { own: prices.into(), ..Catalogue::default() },
-            None => Catalogue { is_ec2: !has_own, ..Catalogue::default() },
+            None => Catalogue { is_ec2: !has_own_prices, ..Catalogue::default() },
         };
-        let configured = has_own.then(|| "the prices of the configuration".to_owned());
-        Self { catalogue, configured: configured.into_iter().collect() }
+
+        let mut configured_sources = BTreeSet::new();
+        if has_own_prices {
+            configured_sources.insert("the prices of the configuration".to_owned());
+        }
+        Self { catalogue, configured_sources }
     }
 
-    /// What the cluster would cost under Ostler, as far as that is found within the time.
-    pub fn estimate(&self, question: Question, time_limit: Duration) -> Savings {
-        let begun = Instant::now();
-        let is_late = || begun.elapsed() > time_limit;
-        let prices = self.sources(&question.cluster.nodes);
-        let guesses_spot_prices = self.guesses_spot_prices(&question.cluster.nodes);
+    /// Estimates what a cluster would cost under Ostler. After `time_limit`, the result found so far is returned.
+    pub fn estimate(&self, input: Question, time_limit: Duration) -> Savings {
+        let start = Instant::now();
+        let is_out_of_time = || start.elapsed() > time_limit;
+        let prices = self.sources(&input.cluster.nodes);
+        let guesses_spot_prices = self.guesses_spot_prices(&input.cluster.nodes);
 
-        let savings =
-            ostler_savings::estimate(question, &|labels| self.price(labels), Some(&self.catalogue), &is_late);
+        let savings = ostler_savings::estimate(
+            input,
+            &|labels| self.price(labels),
+            Some(&self.catalogue),
+            &is_out_of_time,
+        );
         Savings { prices, guesses_spot_prices, ..savings }
     }
 
-    /// Does one of these nodes run on a spot machine, and count at the on-demand price?
+    /// Whether any of these nodes is a spot machine that is counted at the on-demand price, for want of a spot price.
     pub fn guesses_spot_prices(&self, nodes: &[KubeNode]) -> bool {
-        let mut spot = nodes.iter().filter(|node| capacity_of(&node.labels) == Capacity::Spot);
-        spot.any(|node| self.priced(&node.labels).is_some_and(|priced| priced.source == Source::OnDemand))
+        nodes.iter().filter(|node| capacity_of(&node.labels) == Capacity::Spot).any(|node| {
+            self.price_with_source(&node.labels).is_some_and(|priced| priced.source == Source::OnDemand)
+        })
     }
 
-    /// Are the prices for several regions, while no node says where it is?
+    /// Whether the prices are ambiguous, because they cover several regions and no node has a zone or region label.
     pub fn needs_a_region(&self, nodes: &[KubeNode]) -> bool {
-        self.catalogue.regions().len() > 1 && nodes.iter().all(|node| place(&node.labels).is_empty())
+        self.catalogue.regions().len() > 1 && nodes.iter().all(|node| zone_or_region(&node.labels).is_empty())
     }
 
-    /// The types that new nodes could have.
+    /// The instance types that new nodes could have, with their prices.
     pub const fn catalogue(&self) -> &Catalogue {
         &self.catalogue
     }
 
-    /// What a node with these labels costs, if that is known.
+    /// The hourly price of a node with these labels. `None` if it is unknown.
     pub fn price(&self, labels: &Labels) -> Option<Price> {
-        self.priced(labels).map(|priced| priced.price)
+        self.price_with_source(labels).map(|priced| priced.price)
     }
 
-    fn priced(&self, labels: &Labels) -> Option<Priced> {
+    /// The hourly price of a node with these labels, and where that price comes from.
+    fn price_with_source(&self, labels: &Labels) -> Option<Priced> {
         let machine = self.catalogue.machine(labels.get(INSTANCE_TYPE)?);
-        let priced = self.catalogue.price(&machine, capacity_of(labels), place(labels));
-        let is_known =
-            priced.source < Source::OnDemand || priced.source == Source::OnDemand && self.catalogue.is_ec2;
+        let priced = self.catalogue.price(&machine, capacity_of(labels), zone_or_region(labels));
+        let is_known = match priced.source {
+            Source::Own | Source::Live | Source::BuiltIn => true,
+            // The on-demand price may substitute for a missing spot price only with the built-in EC2 prices.
+            Source::OnDemand => self.catalogue.is_ec2,
+            // A guess from the machine's size is too rough for a savings estimate.
+            Source::Size => false,
+        };
         is_known.then_some(priced)
     }
 
-    /// Where the prices of the pools and of these nodes are from.
+    /// Describes where the prices come from: first those of the configured pools, then any other source used for
+    /// `nodes`.
     pub fn sources(&self, nodes: &[KubeNode]) -> Vec<String> {
-        let of_nodes: BTreeSet<Source> =
-            nodes.iter().filter_map(|node| Some(self.priced(&node.labels)?.source)).collect();
-        let of_nodes =
-            of_nodes.into_iter().map(Source::meaning).filter(|source| !self.configured.contains(source));
-        self.configured.iter().cloned().chain(of_nodes).collect()
+        let node_sources: BTreeSet<Source> =
+            nodes.iter().filter_map(|node| Some(self.price_with_source(&node.labels)?.source)).collect();
+        let other_sources = node_sources
+            .into_iter()
+            .map(Source::meaning)
+            .filter(|source| !self.configured_sources.contains(source));
+        self.configured_sources.iter().cloned().chain(other_sources).collect()
     }
 }
 
-/// The zone of a node, or its region if it has none. Azure then gives it a number for a zone.
-fn place(labels: &Labels) -> &str {
+/// The zone of a node, or its region if it has no zone. Azure labels a node without a zone with a number instead.
+fn zone_or_region(labels: &Labels) -> &str {
     let zone = labels.get(ZONE).map_or("", |zone| zone);
-    let has_none = zone.chars().all(|c| c.is_ascii_digit());
-    labels.get(REGION).filter(|_| has_none).map_or(zone, |region| region)
+    let has_no_zone = zone.chars().all(|c| c.is_ascii_digit());
+    match labels.get(REGION) {
+        Some(region) if has_no_zone => region,
+        _ => zone,
+    }
 }
 
 #[cfg(test)]
@@ -111,7 +140,7 @@ mod tests {
     fn pricing(table: Option<&str>) -> Pricing {
         let own = table.map(|table| Prices::read(table).expect("a table")).unwrap_or_default();
         let catalogue = Catalogue { is_ec2: table.is_none(), own: own.into(), ..Catalogue::default() };
-        Pricing { catalogue, configured: BTreeSet::new() }
+        Pricing { catalogue, configured_sources: BTreeSet::new() }
     }
 
     fn price(pricing: &Pricing, name: &str, zone: &str, kind: &str) -> Option<u64> {

@@ -1,9 +1,10 @@
-//! What a Kubernetes cluster would cost under Ostler: once for `ostler savings`, and again and again in shadow mode.
+//! Estimates what a Kubernetes cluster would cost under Ostler. `ostler savings` does that once. In shadow mode, a
+//! background task repeats the estimate, and `ostler status` and the metrics show the results.
 
 use crate::clock::now;
 use crate::commands::pricing::Pricing;
 use crate::error::DaemonError;
-use crate::run::sources::first_look;
+use crate::run::sources::observe_once;
 use crate::status::status_store::StatusStore;
 use ostler_config::{WorkloadConfig, WorkloadKind};
 use ostler_console::{Counters, ShadowSavings};
@@ -16,73 +17,100 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
-const ESTIMATE_WITHIN: Duration = Duration::from_secs(30);
-/// A shadow pauses for at least this long between two estimates, and for so many times as long as the last one took.
-const PAUSE: (Duration, u32) = (Duration::from_secs(5), 50);
+/// The time limit of one estimate in shadow mode.
+const ESTIMATE_TIME_LIMIT: Duration = Duration::from_secs(30);
+/// The least pause between two rounds of estimates in shadow mode.
+const PAUSE_MIN: Duration = Duration::from_secs(5);
+/// The pause is also at least this many times as long as the last round took, so estimates use about 2% of one core at
+/// most.
+const PAUSE_FACTOR: u32 = 50;
 
-/// Reads the cluster of a Kubernetes workload once, and changes nothing in it.
+/// Observes the cluster of a Kubernetes workload once, over a read-only connection. Returns the input for an estimate.
 ///
 /// # Errors
-/// [`DaemonError::Unusable`] if it is of another kind, or cannot be observed.
+/// [`DaemonError::Unusable`] if the workload is of another kind, or cannot be observed.
 pub async fn observe_cluster(config: &WorkloadConfig) -> Result<Question, DaemonError> {
     let unusable = |why: String| DaemonError::Unusable(format!("cannot read the cluster: {why}"));
     let WorkloadKind::Kubernetes(kind) = &config.kind else {
         return Err(unusable("it is not Kubernetes".to_owned()));
     };
-    let workload = KubernetesWorkload::start(crate::clients::kubernetes::client(config, kind));
-    let workload = workload.map_err(|error| unusable(error.to_string()))?;
-    let state = first_look(&workload).await.map_err(|failure| unusable(failure.message))?;
-    Ok(question(config, state.cluster.unwrap_or_default()))
+    let workload = KubernetesWorkload::start(crate::clients::kubernetes::client_config(config, kind))
+        .map_err(|error| unusable(error.to_string()))?;
+    let state = observe_once(&workload).await.map_err(|failure| unusable(failure.message))?;
+    Ok(estimate_input(config, state.cluster.unwrap_or_default()))
 }
 
-pub(crate) fn question(config: &WorkloadConfig, cluster: Arc<ostler_model::kube::Cluster>) -> Question {
-    let pools = config.offerings.iter().map(|one| one.offering.clone()).collect();
+/// The input for an estimate of `cluster` under a workload's configuration. No node is assigned to an offering yet.
+pub(crate) fn estimate_input(config: &WorkloadConfig, cluster: Arc<ostler_model::kube::Cluster>) -> Question {
     Question {
         now: now(),
         cluster,
         policy: config.policy.clone(),
-        offerings: pools,
+        offerings: config.offerings.iter().map(|configured| configured.offering.clone()).collect(),
         members: BTreeMap::new(),
         is_converted: false,
     }
 }
 
-/// Estimates the savings of every workload in shadow mode, until the result is dropped.
-pub(crate) fn follow(status: Arc<StatusStore>) -> JoinSet<()> {
+/// Starts a task that keeps estimating the savings of every workload in shadow mode. Dropping the result stops the
+/// task.
+pub(crate) fn spawn_estimator(status: Arc<StatusStore>) -> JoinSet<()> {
     let mut task = JoinSet::new();
     task.spawn(async move {
         loop {
-            let begun = Instant::now();
+            let start = Instant::now();
             let config = status.connections.config();
-            for workload in config.iter().flat_map(|all| &all.workloads).filter(|one| one.policy.is_shadow())
-            {
-                let Some(question) = status.savings_question(workload) else { continue };
-                let pricing = Pricing::of(None, workload);
-                let (sender, result) = oneshot::channel();
-                // The runtime would wait for a blocking task when Ostler stops, but not for a thread.
-                std::thread::spawn(move || drop(sender.send(pricing.estimate(question, ESTIMATE_WITHIN))));
-                if let Ok(savings) = result.await {
-                    status.estimated(&workload.id, &savings);
+            for workload in config.iter().flat_map(|config| &config.workloads) {
+                if workload.policy.is_shadow() {
+                    estimate_workload(&status, workload).await;
                 }
             }
-            tokio::time::sleep(PAUSE.0.max(begun.elapsed() * PAUSE.1)).await;
+            tokio::time::sleep(PAUSE_MIN.max(start.elapsed() * PAUSE_FACTOR)).await;
         }
     });
     task
 }
 
-/// The estimates of one workload since the start.
+/// Estimates the savings of one workload, if it has been observed and planned, and records the result in the status.
+async fn estimate_workload(status: &StatusStore, workload: &WorkloadConfig) {
+    let Some(input) = status.savings_input(workload) else { return };
+    let pricing = Pricing::of(None, workload);
+
+    // Use a plain thread, because the runtime would wait for a blocking task when Ostler stops.
+    let (sender, result) = oneshot::channel();
+    std::thread::spawn(move || drop(sender.send(pricing.estimate(input, ESTIMATE_TIME_LIMIT))));
+    if let Ok(savings) = result.await {
+        status.record_savings(&workload.id, &savings);
+    }
+}
+
+/// An amount of money for the cluster as it is, and for the cluster as it would be under Ostler.
+#[derive(Debug, Clone, Copy, Default)]
+struct Comparison {
+    actual: f64,
+    with_ostler: f64,
+}
+
+/// The hourly prices that one estimate has found, and when it was made.
+#[derive(Debug, Clone, Copy)]
+struct HourlyPrices {
+    prices: Comparison,
+    at: Instant,
+}
+
+/// Accumulates the estimates of one workload since Ostler started.
 #[derive(Debug, Default)]
-pub(crate) struct History {
-    /// When the last one was made, and its prices now and under Ostler.
-    last: Option<(Instant, [f64; 2])>,
-    /// What both sides have cost since the first.
-    spent: [f64; 2],
-    /// What `ostler status` shows.
+pub(crate) struct SavingsHistory {
+    /// `None` before the first estimate, and if the latest one could not price both sides.
+    latest: Option<HourlyPrices>,
+    /// The total cost since the first estimate.
+    total_cost: Comparison,
+    /// The summary that `ostler status` shows.
     pub(crate) lines: Vec<String>,
 }
 
-impl History {
+impl SavingsHistory {
+    /// Adds an estimate that was made at `at`, and updates the summary and the metrics in `counters`.
     pub(crate) fn add(
         &mut self,
         counters: &mut Counters,
@@ -90,25 +118,38 @@ impl History {
         savings: &Savings,
         at: Instant,
     ) {
-        if let Some((then, prices)) = self.last {
-            let hours = at.duration_since(then).as_secs_f64() / 3600.0;
-            self.spent = [0, 1].map(|side| self.spent[side] + prices[side] * hours);
+        // The prices of the previous estimate apply until now.
+        if let Some(previous) = self.latest {
+            let hours = at.duration_since(previous.at).as_secs_f64() / 3600.0;
+            self.total_cost.actual += previous.prices.actual * hours;
+            self.total_cost.with_ostler += previous.prices.with_ostler * hours;
         }
-        let sides = [savings.now, savings.headline()];
-        self.last = savings.now.price.zip(savings.headline().price).map(|prices| (at, prices.into()));
-        // With all nodes left out, there is no price to report.
-        let is_known = savings.now.nodes > 0 || savings.left_out.is_empty();
-        let figures = ShadowSavings {
-            prices: sides.map(|side| side.price.filter(|_| is_known)),
-            cores: sides.map(|side| side.cpu),
+        let actual = savings.now;
+        let with_ostler = savings.headline();
+        self.latest = match (actual.price, with_ostler.price) {
+            (Some(actual), Some(with_ostler)) => {
+                Some(HourlyPrices { prices: Comparison { actual, with_ostler }, at })
+            }
+            _ => None,
         };
-        counters.savings.insert(workload.to_string(), figures);
-        self.lines = Vec::from_iter((savings.now.nodes > 0).then(|| savings.summary()));
+
+        // If the estimate had to leave out every node, there is no price to export.
+        let has_prices = actual.nodes > 0 || savings.left_out.is_empty();
+        let metrics = ShadowSavings {
+            prices: if has_prices { [actual.price, with_ostler.price] } else { [None, None] },
+            cores: [actual.cpu, with_ostler.cpu],
+        };
+        counters.savings.insert(workload.to_string(), metrics);
+
+        self.lines.clear();
+        if actual.nodes > 0 {
+            self.lines.push(savings.summary());
+        }
         self.lines.extend(savings.additions());
-        if self.spent[0] >= 0.01 {
+        if self.total_cost.actual >= 0.01 {
             self.lines.push(format!(
                 "Since Ostler started, they have cost {:.2}; with Ostler {:.2}",
-                self.spent[0], self.spent[1]
+                self.total_cost.actual, self.total_cost.with_ostler
             ));
         }
         self.lines.extend(savings.omissions());
@@ -122,7 +163,8 @@ mod tests {
 
     #[test]
     fn each_estimate_counts_until_the_next() {
-        let (mut history, mut counters, start) = (History::default(), Counters::default(), Instant::now());
+        let (mut history, mut counters, start) =
+            (SavingsHistory::default(), Counters::default(), Instant::now());
         for (hours, now, ostler) in [(0, 10.0, 6.0), (2, 4.0, 4.0), (3, 8.0, 2.0)] {
             let size = |price| Size { nodes: 2, price: Some(price), ..Size::default() };
             let savings = Savings { now: size(now), ostler: size(ostler), ..Savings::default() };

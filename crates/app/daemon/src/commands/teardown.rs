@@ -1,12 +1,17 @@
-//! Which clusters `ostler down` is about to empty, and what speaks against that. Nothing here changes a cluster.
+//! The safety checks of `ostler down`, the command that terminates all of Ostler's machines.
+//!
+//! With a wrong kubeconfig context or address, the command would terminate machines without draining them in their real
+//! cluster. So it first identifies the clusters that the configuration points at, and compares them with the store, the
+//! Leases and the machines. A cluster that no longer exists passes, so that its machines can still be terminated.
+//! Nothing in this module changes a cluster.
 
 use crate::clients::connections::Connections;
 use crate::clients::kubernetes;
 use crate::clock::duration;
 use crate::commands::inventory::Inventory;
 use crate::error::DaemonError;
-use crate::run::sources::{first_look, within};
-use crate::run::store_writer::decode;
+use crate::run::sources::{observe_once, with_timeout};
+use crate::run::store_writer::decode_records;
 use ostler_config::{Configuration, WorkloadConfig, WorkloadKind};
 use ostler_model::{Failure, FailureClass, Millis, WorkloadId, WorkloadState};
 use ostler_planner::{HoldReason, Vocabulary, plan};
@@ -17,81 +22,89 @@ use ostler_workload_ray::ask_former_head;
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 
-/// The signature of an Ostler that has died counts in Ray's GCS for up to 20 seconds.
-const SIGNATURE_FADES: Duration = Duration::from_secs(25);
-const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
-/// A cluster counts as gone only after so many requests in a row have got no answer.
+/// How long to wait for the registration of a dead Ostler to expire in Ray's GCS, which takes up to 20 seconds.
+const REGISTRATION_EXPIRY: Duration = Duration::from_secs(25);
+/// The wait between two observations of a cluster.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A cluster counts as gone only after this many requests in a row have got no response.
 const ATTEMPTS: u32 = 4;
-/// For finding the Leases and waiting until those of dead Ostlers have run out.
-const LEASES_WITHIN: Millis = Millis::secs(60);
+/// The timeout for finding the Leases in a cluster, and waiting until those of dead Ostler processes have expired.
+const LEASES_TIMEOUT: Millis = Millis::secs(60);
 
-/// Why `ostler down` should not go on.
+/// A reason why `ostler down` should stop. Each variant holds the message for the user.
 #[derive(Debug)]
 pub enum Objection {
-    /// The store knows another cluster.
+    /// The store belongs to another cluster.
     OtherCluster(String),
-    /// The provider says that its machines have joined another cluster.
+    /// A provider reports that its machines have joined another cluster.
     NodesElsewhere(String),
-    /// Who is at work in the cluster.
+    /// Another Ostler is running in the cluster.
     OtherOstler(String),
-    /// The cluster exists, but one of these checks could not be made.
+    /// The cluster exists, but a check could not be completed.
     Unchecked(String),
 }
 
-/// The Ray and Kubernetes clusters of a configuration. Polars has no cluster that could be asked.
+/// The Ray and Kubernetes clusters that `ostler down` is about to empty. Polars has no cluster that could be checked.
 #[derive(Debug)]
 pub struct Targets {
-    clusters: Vec<Target>,
+    clusters: Vec<TargetCluster>,
 }
 
+/// The cluster of one workload.
 #[derive(Debug)]
-struct Target {
+struct TargetCluster {
     workload: WorkloadId,
-    /// For example `the Ray cluster at head:6379`.
+    /// A description for messages, for example `the Ray cluster at head:6379`.
     name: String,
-    kubernetes: Option<Kubernetes>,
+    /// `None` for a Ray cluster.
+    kubernetes: Option<KubernetesTarget>,
 }
 
+/// How to reach a Kubernetes cluster, and what it has said about its identity.
 #[derive(Debug)]
-struct Kubernetes {
+struct KubernetesTarget {
     config: Config,
-    /// The Lease that the configuration names.
+    /// The name of the Lease in the configuration, if it has one.
     lease: Option<String>,
-    /// `None` if the cluster does not answer, and an error if it answers with something else.
+    /// The cluster's id. `Ok(None)` if the cluster did not respond, and an error if it responded without an id.
     id: Result<Option<String>, Failure>,
-    /// How long one request for the id may take.
-    deadline: Duration,
+    /// The timeout of one request for the id.
+    timeout: Duration,
 }
 
 impl Targets {
-    /// Asks each Kubernetes cluster for its id.
+    /// Finds the clusters of a configuration, and asks each Kubernetes cluster for its id.
     pub async fn find(configuration: &Configuration) -> Self {
         let mut clusters = Vec::new();
         for workload in &configuration.workloads {
-            clusters.extend(Target::find(workload, configuration.deadlines.observe).await);
+            clusters.extend(TargetCluster::identify(workload, configuration.deadlines.observe).await);
         }
         Self { clusters }
     }
 
-    /// One line for each cluster.
+    /// A sentence for each workload that tells the user which cluster it points at.
     pub fn names(&self) -> impl Iterator<Item = String> {
         self.clusters.iter().map(|target| format!("Workload {} is {}.", target.workload, target.name))
     }
 
-    /// Has a Kubernetes cluster answered without telling its id? All other checks need that id.
+    /// Objects if a Kubernetes cluster has responded without giving its id, which all other checks need.
     pub fn unidentified(&self) -> Option<Objection> {
-        self.clusters.iter().find_map(|target| {
-            let failure = target.kubernetes.as_ref()?.id.as_ref().err()?;
-            Some(target.is_unchecked(failure))
-        })
+        for target in &self.clusters {
+            if let Some(KubernetesTarget { id: Err(failure), .. }) = &target.kubernetes {
+                return Some(target.unchecked_objection(failure));
+            }
+        }
+        None
     }
 
-    /// Drops the Leases of clusters that do not answer. Nobody can hold a Lease in a cluster that is gone.
+    /// Removes the Leases of clusters that did not respond from the configuration. A Lease in a cluster that is gone
+    /// can never be acquired.
     pub fn drop_unreachable_leases(&self, configuration: &mut Configuration) {
         for workload in &mut configuration.workloads {
-            let target = self.clusters.iter().find(|target| target.workload == workload.id);
-            if let Some(Kubernetes { id: Ok(None), .. }) =
-                target.and_then(|target| target.kubernetes.as_ref())
+            let Some(target) = self.clusters.iter().find(|target| target.workload == workload.id) else {
+                continue;
+            };
+            if let Some(KubernetesTarget { id: Ok(None), .. }) = &target.kubernetes
                 && let WorkloadKind::Kubernetes(kind) = &mut workload.kind
             {
                 kind.lease = None;
@@ -99,32 +112,40 @@ impl Targets {
         }
     }
 
-    /// Does the store have machines in another Kubernetes cluster?
+    /// Objects if the store has machines of a different Kubernetes cluster than the one that the workload points at.
     pub fn against_store(&self, store: &dyn Store) -> Option<Objection> {
-        self.clusters.iter().find_map(|target| {
-            let id = target.cluster_id()?;
-            let (records, memory) = decode(&target.workload, &store.load(&target.workload).ok()?);
+        for target in &self.clusters {
+            let Some(id) = target.cluster_id() else { continue };
+            let Ok(stored) = store.load(&target.workload) else { continue };
+            let (records, memory) = decode_records(&target.workload, &stored);
+
+            // The planner stores the id of a Kubernetes cluster as its session.
             let has_machines = records.iter().any(|record| record.state().cloud().is_some());
-            let is_other = !memory.session.is_empty() && memory.session != *id;
-            (has_machines && is_other).then(|| target.is_not(&memory.session))
-        })
+            let is_other_cluster = !memory.session.is_empty() && memory.session != *id;
+            if has_machines && is_other_cluster {
+                return Some(target.other_cluster_objection(&memory.session));
+            }
+        }
+        None
     }
 
-    /// Does an Ostler lead in a Kubernetes cluster by a Lease that the configuration does not name?
+    /// Objects if a running Ostler holds a Lease in one of the Kubernetes clusters, other than the configured Lease.
     ///
     /// # Errors
-    /// [`DaemonError::Unusable`] if a cluster that has just answered cannot be asked.
+    /// [`DaemonError::Unusable`] if a request fails in a cluster that has just responded.
     pub async fn against_leases(&self) -> Result<Option<Objection>, DaemonError> {
         let mut unchecked = None;
         for target in &self.clusters {
-            let Some(Kubernetes { config, lease, id: Ok(Some(_)), .. }) = &target.kubernetes else {
+            let Some(KubernetesTarget { config, lease, id: Ok(Some(_)), .. }) = &target.kubernetes else {
                 continue;
             };
-            match within(LEASES_WITHIN, identify::live_ostler(config, lease.as_deref())).await {
+            match with_timeout(LEASES_TIMEOUT, identify::live_ostler(config, lease.as_deref())).await {
                 Ok(None) => {}
-                Ok(Some(holder)) => return Ok(Some(target.is_taken(&holder))),
+                Ok(Some(holder)) => return Ok(Some(target.other_ostler_objection(&holder))),
+                // Keep going after a missing permission, because a running Ostler elsewhere is the more important
+                // finding.
                 Err(failure) if failure.class == FailureClass::Denied => {
-                    unchecked = Some(target.is_unchecked(&failure));
+                    unchecked = Some(target.unchecked_objection(&failure));
                 }
                 Err(failure) => {
                     return Err(DaemonError::Unusable(format!("workload {}: {failure}", target.workload)));
@@ -134,7 +155,9 @@ impl Targets {
         Ok(unchecked)
     }
 
-    /// Observes each cluster that has machines at stake, and asks the planner whether they belong to it.
+    /// Observes each cluster whose workload has machines. Objects if another Ostler is scaling it, or if the planner
+    /// finds that the machines belong to another cluster. Another Ostler takes precedence; otherwise the first
+    /// objection is returned.
     pub async fn against_machines(
         &self,
         inventory: &Inventory,
@@ -142,117 +165,133 @@ impl Targets {
     ) -> Option<Objection> {
         let mut objections = Vec::new();
         for target in self.clusters.iter().filter(|target| target.has_machines(inventory)) {
+            // A Kubernetes cluster without an id cannot be compared with anything.
             if target.kubernetes.is_some() && target.cluster_id().is_none() {
-                objections.extend(target.against_late_answer().await);
+                objections.extend(target.check_still_unreachable().await);
                 continue;
             }
 
-            let Some(connected) = connections.workload(&target.workload) else { continue };
-            let state = match observe(&*connected.workload).await {
+            let Some(client) = connections.workload(&target.workload) else { continue };
+            let state = match observe_without_dead_ostlers(&*client.workload).await {
                 Ok(state) => state,
+                // The cluster exists, because it has given its id or has refused the request.
                 Err(failure) if target.cluster_id().is_some() || is_refusal(&failure) => {
-                    objections.push(target.is_unchecked(&failure));
+                    objections.push(target.unchecked_objection(&failure));
                     continue;
                 }
-                // The machines of a cluster that is gone must still be able to end.
+                // The cluster is gone, and it must still be possible to terminate its machines.
                 Err(_) => continue,
             };
             if let Some(other) = other_ostler(&state) {
-                return Some(target.is_taken(other));
+                return Some(target.other_ostler_objection(other));
             }
-            objections.extend(target.disputes(inventory, state).await);
+            objections.extend(target.check_with_planner(inventory, state).await);
         }
         objections.into_iter().next()
     }
 }
 
-/// Returns whether a failed observation proves that the cluster exists.
+/// Whether a cluster has denied or throttled a request, which proves that the cluster exists.
 pub fn is_refusal(failure: &Failure) -> bool {
     matches!(failure.class, FailureClass::Denied | FailureClass::Throttled)
 }
 
-async fn look_with_retries(workload: &dyn Workload) -> Result<WorkloadState, Failure> {
+/// Observes a workload, with up to [`ATTEMPTS`] attempts while the failures are transient.
+async fn observe_with_retries(workload: &dyn Workload) -> Result<WorkloadState, Failure> {
     for _ in 1..ATTEMPTS {
-        match first_look(workload).await {
+        match observe_once(workload).await {
             Err(failure) if failure.class == FailureClass::Transient => {
-                tokio::time::sleep(BETWEEN_LOOKS).await
+                tokio::time::sleep(POLL_INTERVAL).await
             }
             result => return result,
         }
     }
-    first_look(workload).await
+    observe_once(workload).await
 }
 
-/// Waits until the signature of an Ostler that has died has faded.
-async fn observe(workload: &dyn Workload) -> Result<WorkloadState, Failure> {
-    let begun = Instant::now();
+/// Observes a workload. If another Ostler is registered as its autoscaler, waits up to [`REGISTRATION_EXPIRY`] for that
+/// registration to expire, so that the result names another Ostler only if that one is still running.
+async fn observe_without_dead_ostlers(workload: &dyn Workload) -> Result<WorkloadState, Failure> {
+    let start = Instant::now();
     loop {
-        let state = look_with_retries(workload).await?;
-        if other_ostler(&state).is_none() || begun.elapsed() > SIGNATURE_FADES {
+        let state = observe_with_retries(workload).await?;
+        if other_ostler(&state).is_none() || start.elapsed() > REGISTRATION_EXPIRY {
             return Ok(state);
         }
-        tokio::time::sleep(BETWEEN_LOOKS).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
+/// The name of the other autoscaler that is registered in a cluster, if that autoscaler is an Ostler.
 fn other_ostler(state: &WorkloadState) -> Option<&str> {
-    state
-        .other_autoscaler
-        .as_ref()
-        .map(|other| other.name.as_str())
-        .filter(|name| name.starts_with("Ostler "))
+    let name = state.other_autoscaler.as_ref()?.name.as_str();
+    name.starts_with("Ostler ").then_some(name)
 }
 
-impl Target {
-    async fn find(workload: &WorkloadConfig, limit: Millis) -> Option<Self> {
-        let (name, kubernetes) = match &workload.kind {
+impl TargetCluster {
+    /// Describes the cluster of a workload, and asks a Kubernetes cluster for its id. `None` for Polars, and for a
+    /// kubeconfig that cannot be used, which is reported later when the workload's client is created.
+    async fn identify(workload: &WorkloadConfig, request_timeout: Millis) -> Option<Self> {
+        let kind = match &workload.kind {
             WorkloadKind::Polars(..) => return None,
-            WorkloadKind::Ray(ray) => (format!("the Ray cluster at {}", ray.address), None),
-            WorkloadKind::Kubernetes(kind) => {
-                let config = kubernetes::client(workload, kind);
-                // A kubeconfig that cannot be used is reported when the workload is connected.
-                let address = identify::address(&config).ok()?;
-                let deadline = duration(limit);
-                let id = identify::cluster_id(&config, ATTEMPTS, deadline).await.map_err(Into::into);
-                let context = config.connection.context_name().map(|name| format!("context {name}, "));
-                let answer = match &id {
-                    Ok(Some(id)) => format!("id {id}"),
-                    Ok(None) => "no answer".to_owned(),
-                    Err(_) => "id unknown".to_owned(),
-                };
-                let name =
-                    format!("the Kubernetes cluster at {address} ({}{answer})", context.unwrap_or_default());
-                let lease = kind.lease.as_ref().map(|lease| lease.name.clone());
-                (name, Some(Kubernetes { config, lease, id, deadline }))
+            WorkloadKind::Ray(ray) => {
+                let name = format!("the Ray cluster at {}", ray.address);
+                return Some(Self { workload: workload.id.clone(), name, kubernetes: None });
             }
+            WorkloadKind::Kubernetes(kind) => kind,
         };
-        Some(Self { workload: workload.id.clone(), name, kubernetes })
+
+        let config = kubernetes::client_config(workload, kind);
+        let address = identify::address(&config).ok()?;
+        let timeout = duration(request_timeout);
+        let id = identify::cluster_id(&config, ATTEMPTS, timeout).await.map_err(Into::into);
+
+        let context = config.connection.context_name().map(|name| format!("context {name}, "));
+        let id_text = match &id {
+            Ok(Some(id)) => format!("id {id}"),
+            Ok(None) => "no answer".to_owned(),
+            Err(_) => "id unknown".to_owned(),
+        };
+        let name = format!("the Kubernetes cluster at {address} ({}{id_text})", context.unwrap_or_default());
+        let lease = kind.lease.as_ref().map(|lease| lease.name.clone());
+        Some(Self {
+            workload: workload.id.clone(),
+            name,
+            kubernetes: Some(KubernetesTarget { config, lease, id, timeout }),
+        })
     }
 
+    /// The id of a Kubernetes cluster. `None` for Ray, and if the cluster has not given its id.
     fn cluster_id(&self) -> Option<&String> {
         self.kubernetes.as_ref()?.id.as_ref().ok()?.as_ref()
     }
 
-    /// Asks a silent cluster once more. If it is back, the checks that were skipped must be made after all.
-    async fn against_late_answer(&self) -> Option<Objection> {
-        let Kubernetes { config, deadline, .. } = self.kubernetes.as_ref()?;
-        match identify::cluster_id(config, 1, *deadline).await {
+    /// Asks an unreachable Kubernetes cluster once more. Objects if it responds now, because the other checks have
+    /// skipped it.
+    async fn check_still_unreachable(&self) -> Option<Objection> {
+        let KubernetesTarget { config, timeout, .. } = self.kubernetes.as_ref()?;
+        match identify::cluster_id(config, 1, *timeout).await {
             Ok(None) => None,
-            _ => Some(self.is_unchecked(&"it did not answer at first, but does now")),
+            _ => Some(self.unchecked_objection(&"it did not answer at first, but does now")),
         }
     }
 
+    /// Whether the workload has a machine to terminate, according to a provider's listing or to the store.
     fn has_machines(&self, inventory: &Inventory) -> bool {
         inventory.launched().any(|machine| machine.workload == self.workload)
             || inventory
                 .records()
-                .any(|(workload, one)| *workload == self.workload && one.state().cloud().is_some())
+                .any(|(workload, record)| *workload == self.workload && record.state().cloud().is_some())
     }
 
-    /// Plans a shutdown whose deadline is far away, and throws the plan away.
-    async fn disputes(&self, inventory: &Inventory, state: WorkloadState) -> Option<Objection> {
+    /// Objects if the planner would pause a shutdown because the machines belong to another cluster. To find that out,
+    /// it plans a shutdown whose deadline is far away, and discards the plan.
+    async fn check_with_planner(&self, inventory: &Inventory, state: WorkloadState) -> Option<Objection> {
         let mut snapshot = inventory.snapshot(&self.workload, state)?;
         snapshot.policy.shutdown = Some(snapshot.now + Millis::NEVER);
+
+        // A Ray cluster also gets a new session when it is restarted. The planner tells that from a second cluster by
+        // whether the previous head node is still running.
         if let Some(Ok(state)) = snapshot.state.as_mut().map(|observed| &mut observed.result)
             && let Some(head) = &snapshot.memory.identity.head
             && snapshot.memory.session != state.session
@@ -261,7 +300,7 @@ impl Target {
         }
 
         match plan(&snapshot).report.hold? {
-            HoldReason::OtherCluster { former, .. } => Some(self.is_not(&former)),
+            HoldReason::OtherCluster { former, .. } => Some(self.other_cluster_objection(&former)),
             why @ HoldReason::NodesElsewhere { .. } => {
                 let why = why.text(Vocabulary::of(&snapshot.policy), snapshot.now);
                 Some(Objection::NodesElsewhere(format!(
@@ -274,7 +313,8 @@ impl Target {
         }
     }
 
-    fn is_not(&self, former: &str) -> Objection {
+    /// The objection that the store belongs to the cluster whose id or session is `former`.
+    fn other_cluster_objection(&self, former: &str) -> Objection {
         let Self { workload, name, .. } = self;
         let remedy = self.remedy();
         Objection::OtherCluster(format!(
@@ -283,15 +323,16 @@ impl Target {
         ))
     }
 
-    fn is_unchecked(&self, cause: &dyn Display) -> Objection {
+    fn unchecked_objection(&self, cause: &dyn Display) -> Objection {
         Objection::Unchecked(format!("cannot check what runs in {}: {cause}", self.name))
     }
 
-    fn is_taken(&self, holder: &str) -> Objection {
+    fn other_ostler_objection(&self, holder: &str) -> Objection {
         let remedy = self.remedy();
         Objection::OtherOstler(format!("{holder}, in {}. Is that the wrong cluster? {remedy}", self.name))
     }
 
+    /// Tells the user how to point the workload at the right cluster.
     const fn remedy(&self) -> &'static str {
         match self.kubernetes {
             Some(_) => "Switch with `kubectl config use-context NAME` or the workload's `context`",
@@ -306,6 +347,7 @@ mod tests {
     use ostler_model::NodeId;
     use ostler_workload::{Capabilities, DrainAnswer, DrainRequest, Published, WorkloadError};
 
+    /// A workload whose observation takes 90 seconds.
     #[derive(Debug)]
     struct LargeCluster;
 
@@ -330,7 +372,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_cluster_that_takes_long_to_list_is_not_taken_for_gone() {
-        assert!(observe(&LargeCluster).await.is_ok());
+    async fn a_cluster_that_is_slow_to_list_does_not_count_as_gone() {
+        assert!(observe_without_dead_ostlers(&LargeCluster).await.is_ok());
     }
 }

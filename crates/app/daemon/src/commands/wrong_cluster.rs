@@ -1,87 +1,108 @@
-//! `ostler check --live`: is the observed cluster the one that the machines belong to? The planner answers that, on a plan
-//! that is thrown away.
+//! Detects, for `ostler check --live`, that a workload points at another cluster than the one that its machines have
+//! joined, for example because of a wrong kubeconfig context. The planner already has that logic, so this module runs
+//! the planner once, and discards the plan.
 
-use crate::clients::sites;
+use crate::clients::ownership;
 use crate::clock::now;
-use crate::run::store_writer::decode;
+use crate::run::store_writer::decode_records;
 use ostler_config::{Configuration, WorkloadConfig};
 use ostler_model::{CloudInstance, Observed, Policy, ProviderId, Timestamp, WorkloadState};
-use ostler_planner::{HoldReason, Report, Snapshot, Vocabulary, plan};
+use ostler_planner::{HoldReason, Listings, Report, Snapshot, Vocabulary, plan};
 use ostler_store::Store;
 use ostler_workload_ray::ask_former_head;
 use std::collections::BTreeMap;
 
-/// A sign that the observed cluster is the wrong one.
-pub(crate) enum Sign {
-    /// Ostler would leave machines alone.
-    Held(String),
-    /// Ostler would go on, as it must in a cluster that was made anew.
-    Switched(String),
+/// Evidence that the observed cluster is the wrong one. Each variant holds the message for the user.
+pub(crate) enum Mismatch {
+    /// The planner would refuse to manage some of the machines.
+    Error(String),
+    /// The store was last used with another Kubernetes cluster. Ostler would carry on, as it must if the cluster was
+    /// recreated.
+    Warning(String),
 }
 
-/// `listed` has the providers that can be listed without a change.
-pub(crate) async fn find(
+/// Compares the observed `state` of a workload with its machines and its stored records. `listings` has the machines of
+/// each provider that can be listed without side effects. Returns `None` if nothing suggests a wrong cluster.
+pub(crate) async fn detect(
     config: &Configuration,
     workload: &WorkloadConfig,
     mut state: WorkloadState,
-    listed: &BTreeMap<ProviderId, Vec<CloudInstance>>,
+    listings: &BTreeMap<ProviderId, Vec<CloudInstance>>,
     store: Option<&dyn Store>,
-) -> Option<Sign> {
+) -> Option<Mismatch> {
     let stored = store.and_then(|store| store.load(&workload.id).ok()).unwrap_or_default();
-    let (instances, memory) = decode(&workload.id, &stored);
-    if let Some(head) = memory.identity.head.as_ref().filter(|_| memory.session != state.session) {
+    let (instances, memory) = decode_records(&workload.id, &stored);
+    let session_has_changed = memory.session != state.session;
+
+    // A Ray cluster also gets a new session when it is restarted. The planner tells that from a second cluster by
+    // whether the previous head node is still running.
+    if session_has_changed && let Some(head) = &memory.identity.head {
         state.former_head = Some(ask_former_head(&head.raylet).await);
     }
-    let is_other = state.cluster.is_some() && !memory.session.is_empty() && memory.session != state.session;
-    let switched = is_other.then(|| {
-        format!(
+
+    // The session of a Kubernetes cluster is its id.
+    let mut warning = None;
+    if session_has_changed && state.cluster.is_some() && !memory.session.is_empty() {
+        warning = Some(format!(
             "this is another cluster ({}) than the one that the store was last used with ({}); check the workload's \
              kubeconfig [OSTLER-D019]",
             state.session, memory.session
-        )
-    });
+        ));
+    }
+
     let at = now();
-    let listing = |(provider, machines): (&ProviderId, &Vec<CloudInstance>)| {
-        let own = machines.iter().filter(|machine| machine.workload == workload.id).map(dated);
-        (provider.clone(), Observed { at, result: Ok(own.collect()) })
-    };
+    let mut own_listings = Listings::new();
+    for (provider, machines) in listings {
+        let own_machines =
+            machines.iter().filter(|machine| machine.workload == workload.id).map(with_assumed_age);
+        own_listings.insert(provider.clone(), Observed { at, result: Ok(own_machines.collect()) });
+    }
     let snapshot = Snapshot {
         now: at,
         workload: workload.id.clone(),
-        policy: Policy { ownership: sites::ownership(config, workload), ..workload.policy.clone() },
-        offerings: workload.offerings.iter().map(|one| one.offering.clone()).collect(),
+        policy: Policy { ownership: ownership::for_workload(config, workload), ..workload.policy.clone() },
+        offerings: workload.offerings.iter().map(|configured| configured.offering.clone()).collect(),
         state: Some(Observed { at, result: Ok(state) }),
-        listings: listed.iter().map(listing).collect(),
+        listings: own_listings,
         reports: Vec::new(),
         instances,
         memory,
     };
-    verdict(&plan(&snapshot.shortlisted()).report, Vocabulary::of(&snapshot.policy))
-        .map(|text| Sign::Held(format!("{text} [OSTLER-D019]")))
-        .or(switched.map(Sign::Switched))
+
+    let report = plan(&snapshot.shortlisted()).report;
+    if let Some(text) = why_machines_are_held(&report, Vocabulary::of(&snapshot.policy)) {
+        return Some(Mismatch::Error(format!("{text} [OSTLER-D019]")));
+    }
+    warning.map(Mismatch::Warning)
 }
 
-/// A check cannot wait for a node to join, so a machine of unknown age that no Ostler has launched counts as old.
-fn dated(machine: &CloudInstance) -> CloudInstance {
-    let old = machine.launched_for.is_none().then_some(Timestamp(0));
-    CloudInstance { created_at: machine.created_at.or(old), ..machine.clone() }
+/// Copies a machine. If its age is unknown and no Ostler has launched it, the copy counts as very old, because the
+/// planner gives a new machine time to join, and a check cannot wait for that.
+fn with_assumed_age(machine: &CloudInstance) -> CloudInstance {
+    let mut machine = machine.clone();
+    if machine.created_at.is_none() && machine.launched_for.is_none() {
+        machine.created_at = Some(Timestamp(0));
+    }
+    machine
 }
 
-fn verdict(report: &Report, words: Vocabulary) -> Option<String> {
-    let first = report.held.iter().find(|machine| machine.is_adoptable())?;
+/// Explains why a plan leaves machines alone until an operator adopts them. `None` if there are no such machines, or if
+/// the cause is only that the cluster has no head node.
+fn why_machines_are_held(report: &Report, vocabulary: Vocabulary) -> Option<String> {
+    let machine = report.held.iter().find(|machine| machine.is_adoptable())?;
     match report.hold.as_ref() {
         Some(HoldReason::NoHead) => None,
         Some(
             why @ (HoldReason::OtherCluster { .. }
             | HoldReason::NodesElsewhere { .. }
             | HoldReason::StoreCopied),
-        ) => Some(why.text(words, report.at)),
+        ) => Some(why.text(vocabulary, report.at)),
         _ => Some(format!(
             "machine {} of pool {} would be {}. Check that the workload and the pool name the same cluster, and that no \
              other cluster has the same `site`",
-            first.cloud,
-            first.pool,
-            first.reason.text(words, report.at)
+            machine.cloud,
+            machine.pool,
+            machine.reason.text(vocabulary, report.at)
         )),
     }
 }

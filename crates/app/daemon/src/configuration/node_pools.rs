@@ -1,234 +1,301 @@
-//! Karpenter's NodePools as the configuration. This stands between the reloads of the file and the main loop.
+//! Derives Ostler's pools from Karpenter's NodePools, if the configuration file asks for that.
+//!
+//! This module sits between the watcher of the configuration file and the main loop. It polls the NodePools, lets a
+//! [`Follower`] merge them with the latest file, and sends a reload whenever either side changes. Without that setting,
+//! the file's configuration passes through unchanged.
 
-mod keeper;
+mod settings_store;
 
-use crate::clients::kubernetes::connection;
+use crate::clients::kubernetes::read_only_connection;
 use crate::clock::now;
 use crate::configuration::reload::Reloads;
 use crate::error::DaemonError;
-use keeper::Keeper;
 use ostler_config::{Configuration, NodePoolSettings, ProviderConfig};
 use ostler_kube_client::Connection;
 use ostler_migrate::karpenter::follow::{Follower, Look, Memory, Reader};
 use ostler_model::WorkloadId;
+use settings_store::SettingsStore;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::block_in_place;
 
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// How often the NodePools are read.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The configuration with the pools of the NodePools as they are now, for a command that runs once.
+/// The argument with which a [`Reader`] lists Ostler's NodeClaims as well as the NodePools.
+const WITH_NODE_CLAIMS: bool = true;
+/// The argument with which a [`Reader`] lists only the NodePools.
+const WITHOUT_NODE_CLAIMS: bool = false;
+
+/// A new configuration for the main loop, or the message that says why it cannot be used.
+type Reload = Result<Configuration, String>;
+
+/// Reads the NodePools once, and adds their pools to the configuration from a file. For commands other than
+/// `ostler run`.
 ///
 /// # Errors
-/// They cannot be listed, or contradict the file.
+/// The NodePools cannot be listed, or contradict the file.
 pub async fn with_node_pools(file: Configuration) -> Result<Configuration, DaemonError> {
-    let Some(cluster) = Cluster::of(&file) else { return Ok(file) };
-    let unusable =
-        |why: String| DaemonError::Unusable(format!("cannot follow the NodePools: {why} [OSTLER-P630]"));
+    let Some(location) = NodePoolLocation::from_config(&file) else { return Ok(file) };
+    let unusable = |why: String| DaemonError::Unusable(error_message(&why));
 
-    let look = cluster.reader().map_err(unusable)?.look(true).await.map_err(unusable)?;
-    if let Some(why) = look.failure() {
+    let mut reader = location.open_reader().map_err(unusable)?;
+    let observation = reader.look(WITH_NODE_CLAIMS).await.map_err(unusable)?;
+    if let Some(why) = observation.failure() {
         return Err(unusable(why.to_owned()));
     }
 
     let mut follower = Follower::new(file, Memory::default());
-    follower.take(&look, now());
+    follower.take(&observation, now());
     follower.configuration().map_err(unusable)
 }
 
-/// The first configuration and the later ones, with the pools of the NodePools if the file says so. Only the leader
-/// of the store may call this.
+/// Adds the pools of the NodePools to the configuration from a file, and keeps doing so in the background. Returns the
+/// first configuration, and a channel with the later ones. `file_reloads` delivers the later versions of the file.
+///
+/// Only the store's leader may call this function, because it writes beside the store.
 ///
 /// # Errors
-/// There is no way to connect, or the NodePools contradict the file.
+/// No connection to the cluster can be set up, or the NodePools contradict the file.
 pub async fn follow_node_pools(
     file: Configuration,
-    mut files: Reloads,
+    mut file_reloads: Reloads,
 ) -> Result<(Configuration, Reloads), DaemonError> {
-    let mut source = Source::default();
-    let mut said = String::new();
+    // Wait for the first configuration. Temporary errors are retried, and each is logged only once.
+    let mut merger = Merger::default();
+    let mut last_error = String::new();
     let first = loop {
-        match source.take_file(file.clone()).await {
+        match merger.switch_to_file(file.clone()).await {
             Ok(first) => break first,
-            Err(Refusal::Unusable(why)) => return Err(DaemonError::Unusable(why)),
-            Err(Refusal::NotNow(why)) if why == said => {}
-            Err(Refusal::NotNow(why)) => {
-                tracing::error!("{why}");
-                said = why;
+            Err(MergeError::Permanent(why)) => return Err(DaemonError::Unusable(why)),
+            Err(MergeError::Temporary(why)) => {
+                if why != last_error {
+                    tracing::error!("{why}");
+                    last_error = why;
+                }
             }
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     };
 
     let (sender, reloads) = mpsc::channel(1);
     tokio::spawn(async move {
         loop {
-            let news = tokio::select! {
-                Some(file) = files.recv() => source.reload(file).await,
-                () = tokio::time::sleep(LOOK_EVERY) => source.refresh().await,
+            let new_reloads = tokio::select! {
+                Some(file) = file_reloads.recv() => vec![merger.reload_file(file).await],
+                () = tokio::time::sleep(POLL_INTERVAL) => merger.poll().await,
                 () = sender.closed() => return,
             };
-            for one in news {
-                let _ = sender.send(one).await; // if nobody listens any more, the loop ends
+            for reload in new_reloads {
+                let _ = sender.send(reload).await; // if the receiver is gone, the next iteration returns
             }
         }
     });
     Ok((first, reloads))
 }
 
-/// Where the NodePools are, and whose machines count.
+/// Formats the message for a failure to read or convert the NodePools.
+fn error_message(why: &str) -> String {
+    format!("cannot follow the NodePools: {why} [OSTLER-P630]")
+}
+
+/// The cluster that has the NodePools, and the site and workload that identify Ostler's NodeClaims in it.
 #[derive(Clone, PartialEq, Eq)]
-struct Cluster {
+struct NodePoolLocation {
     connection: Connection,
     site: String,
     workload: WorkloadId,
 }
 
-impl Cluster {
-    fn of(file: &Configuration) -> Option<Self> {
+impl NodePoolLocation {
+    /// `None` if the configuration does not take its pools from NodePools.
+    fn from_config(file: &Configuration) -> Option<Self> {
         let following = file.following.as_ref()?;
         let ProviderConfig::NodeClaims(provider) = file.providers.get(&following.provider)? else {
             return None;
         };
         Some(Self {
-            connection: connection(&provider.connection),
+            connection: read_only_connection(&provider.connection),
             site: provider.site.clone(),
             workload: following.workload.clone(),
         })
     }
 
-    fn reader(&self) -> Result<Reader, String> {
+    fn open_reader(&self) -> Result<Reader, String> {
         Reader::open(self.connection.clone(), self.site.clone(), self.workload.clone())
             .map_err(|error| error.to_string())
     }
 }
 
-enum Refusal {
-    Unusable(String),
-    /// The same file may be usable in a moment.
-    NotNow(String),
+/// Why a configuration file cannot be merged with the NodePools. Each variant holds the message for the user.
+enum MergeError {
+    /// Trying again with the same file would not help.
+    Permanent(String),
+    /// The same file may work later, for example once the API server is reachable.
+    Temporary(String),
 }
 
+/// Merges the versions of the configuration file with the NodePools.
 #[derive(Default)]
-struct Source {
-    followed: Option<Followed>,
-    /// Why the newest file is not in use. Status must go on saying so while the NodePools change.
-    refusal: Option<String>,
-    /// The newest file, if it is to be tried again.
-    waiting: Option<Configuration>,
+struct Merger {
+    /// `None` while the file in use does not take its pools from NodePools.
+    watcher: Option<NodePoolWatcher>,
+    /// Why the newest file is not in use. `None` if it is in use.
+    file_error: Option<String>,
+    /// The newest file, if it has failed with a temporary error and is to be tried again.
+    file_to_retry: Option<Configuration>,
 }
 
-struct Followed {
-    cluster: Cluster,
-    reader: Reader,
-    follower: Follower,
-    keeper: Keeper,
-    /// Those of the last configuration.
-    settings: NodePoolSettings,
-}
-
-impl Source {
-    async fn reload(&mut self, file: Result<Configuration, String>) -> Vec<Result<Configuration, String>> {
-        self.waiting = None;
-        let taken = match file {
-            Ok(file) => self.take_file(file.clone()).await.map_err(|refusal| match refusal {
-                Refusal::Unusable(why) => why,
-                Refusal::NotNow(why) => {
-                    self.waiting = Some(file);
-                    why
+impl Merger {
+    /// Handles a new version of the file, or the error with which loading it has failed.
+    async fn reload_file(&mut self, loaded: Reload) -> Reload {
+        self.file_to_retry = None;
+        let reload = match loaded {
+            Ok(file) => match self.switch_to_file(file.clone()).await {
+                Ok(configuration) => Ok(configuration),
+                Err(MergeError::Permanent(why)) => Err(why),
+                Err(MergeError::Temporary(why)) => {
+                    self.file_to_retry = Some(file);
+                    Err(why)
                 }
-            }),
-            refused => refused,
+            },
+            Err(why) => Err(why),
         };
 
-        self.refusal = taken.as_ref().err().cloned();
-        vec![taken]
+        self.file_error = reload.as_ref().err().cloned();
+        reload
     }
 
-    async fn refresh(&mut self) -> Vec<Result<Configuration, String>> {
-        if let Some(file) = self.waiting.take() {
-            let earlier = self.refusal.clone();
-            let news = self.reload(Ok(file)).await;
-            if self.refusal != earlier {
-                return news;
+    /// Retries a file that has failed temporarily, and reads the NodePools. Returns the reloads for the main loop.
+    async fn poll(&mut self) -> Vec<Reload> {
+        // A retry that fails with the same error as before is not reported again.
+        if let Some(file) = self.file_to_retry.take() {
+            let previous_error = self.file_error.clone();
+            let reload = self.reload_file(Ok(file)).await;
+            if self.file_error != previous_error {
+                return vec![reload];
             }
         }
 
-        let Some(followed) = &mut self.followed else { return Vec::new() };
-        let Some(changed) = followed.refresh().await else { return Vec::new() };
-        let still_refused = self.refusal.clone().filter(|_| changed.is_ok());
-        [changed].into_iter().chain(still_refused.map(Err)).collect()
+        let Some(watcher) = &mut self.watcher else { return Vec::new() };
+        let Some(reload) = watcher.poll().await else { return Vec::new() };
+
+        // A successful reload clears the error in the status. If the newest file is still not in use, send its error
+        // again.
+        if reload.is_ok()
+            && let Some(error) = &self.file_error
+        {
+            return vec![reload, Err(error.clone())];
+        }
+        vec![reload]
     }
 
-    /// After a refusal, the earlier file stays in use.
-    async fn take_file(&mut self, file: Configuration) -> Result<Configuration, Refusal> {
-        let Some(cluster) = Cluster::of(&file) else {
-            self.followed = None;
+    /// Merges a file with the NodePools, and uses that file from now on. After an error, the previous file stays in
+    /// use.
+    async fn switch_to_file(&mut self, file: Configuration) -> Result<Configuration, MergeError> {
+        let Some(location) = NodePoolLocation::from_config(&file) else {
+            self.watcher = None;
             return Ok(file);
         };
 
-        if let Some(followed) = self.followed.as_mut().filter(|followed| followed.cluster == cluster) {
-            let follower = followed.follower.with_file(file);
-            let configuration = block_in_place(|| follower.configuration()).map_err(Refusal::Unusable)?;
-            followed.follower = follower;
+        // If the file names the same NodePools as before, what is already known about them is enough.
+        if let Some(watcher) = &mut self.watcher
+            && watcher.location == location
+        {
+            let follower = watcher.follower.with_file(file);
+            let configuration = block_in_place(|| follower.configuration()).map_err(MergeError::Permanent)?;
+            watcher.follower = follower;
             return Ok(configuration);
         }
 
-        let (followed, configuration) = Followed::begin(cluster, file).await?;
-        self.followed = Some(followed);
+        let (watcher, configuration) = NodePoolWatcher::start(location, file).await?;
+        self.watcher = Some(watcher);
         Ok(configuration)
     }
 }
 
-impl Followed {
-    /// Without a list of its NodeClaims, Ostler could take the nodes of a NodePool for those of a removed pool.
-    async fn begin(cluster: Cluster, file: Configuration) -> Result<(Self, Configuration), Refusal> {
-        let cannot = |why: String| format!("cannot follow the NodePools: {why} [OSTLER-P630]");
-        let mut reader = cluster.reader().map_err(|why| Refusal::Unusable(cannot(why)))?;
-        let look = reader.look(true).await.map_err(|why| Refusal::NotNow(cannot(why)))?;
-        let (keeper, memory) =
-            block_in_place(|| Keeper::open(&file)).map_err(|why| Refusal::NotNow(cannot(why)))?;
+/// Polls the NodePools of one cluster, and stores their last valid settings.
+struct NodePoolWatcher {
+    location: NodePoolLocation,
+    reader: Reader,
+    /// Converts the NodePools, and merges the result with the file.
+    follower: Follower,
+    store: SettingsStore,
+    /// The settings from which the latest configuration was made.
+    settings: NodePoolSettings,
+}
 
-        let with = |memory: Memory| {
-            let mut follower = Follower::new(file.clone(), memory);
-            take(&mut follower, &look);
-            block_in_place(|| follower.configuration()).map(|configuration| (follower, configuration))
+impl NodePoolWatcher {
+    /// Reads the NodePools and their stored settings. Returns the watcher, and the first configuration.
+    async fn start(
+        location: NodePoolLocation,
+        file: Configuration,
+    ) -> Result<(Self, Configuration), MergeError> {
+        // The NodeClaims must be listed too. Without them, Ostler could mistake the nodes of a NodePool for those of a
+        // pool that was removed.
+        let mut reader = location.open_reader().map_err(|why| MergeError::Permanent(error_message(&why)))?;
+        let observation =
+            reader.look(WITH_NODE_CLAIMS).await.map_err(|why| MergeError::Temporary(error_message(&why)))?;
+        let (store, stored) = block_in_place(|| SettingsStore::open(&file))
+            .map_err(|why| MergeError::Temporary(error_message(&why)))?;
+
+        // The file may have changed so that it contradicts stored settings which no NodePool has any more. In that
+        // case, start without the stored settings.
+        let (follower, configuration) = match merge(&file, stored, &observation) {
+            Ok(merged) => merged,
+            Err(_) => merge(&file, Memory::default(), &observation).map_err(MergeError::Permanent)?,
         };
-        // The file may have changed in a way that contradicts settings which no NodePool has any more.
-        let (follower, configuration) =
-            with(memory).or_else(|_| with(Memory::default())).map_err(Refusal::Unusable)?;
 
-        let mut followed = Self { cluster, reader, follower, keeper, settings: NodePoolSettings::default() };
-        followed.settle();
-        Ok((followed, configuration))
+        let mut watcher = Self { location, reader, follower, store, settings: NodePoolSettings::default() };
+        watcher.update_settings();
+        Ok((watcher, configuration))
     }
 
-    /// `None` if nothing has changed.
-    async fn refresh(&mut self) -> Option<Result<Configuration, String>> {
-        let look = match self.reader.look(self.follower.needs_fleets()).await {
-            Ok(look) => look,
-            // The provider reports that it cannot list the NodeClaims.
-            Err(_) => self.reader.look(false).await.ok()?,
+    /// Reads the NodePools again. Returns the new configuration, or `None` if their settings have not changed.
+    async fn poll(&mut self) -> Option<Reload> {
+        let observation = match self.reader.look(self.follower.needs_fleets()).await {
+            Ok(observation) => observation,
+            // The NodeClaims cannot be listed, which the provider already reports. Go on with the NodePools alone.
+            Err(_) => self.reader.look(WITHOUT_NODE_CLAIMS).await.ok()?,
         };
 
-        take(&mut self.follower, &look);
-        self.settle().then(|| block_in_place(|| self.follower.configuration()))
+        apply_observation(&mut self.follower, &observation);
+        if !self.update_settings() {
+            return None;
+        }
+        Some(block_in_place(|| self.follower.configuration()))
     }
 
-    /// Stores the follower's memory, and logs its new warnings. Returns whether its settings have changed.
-    fn settle(&mut self) -> bool {
-        block_in_place(|| self.keeper.keep(self.follower.memory()));
+    /// Stores the follower's state, and logs its new warnings. Returns whether its settings have changed.
+    fn update_settings(&mut self) -> bool {
+        block_in_place(|| self.store.save(self.follower.memory()));
 
         let settings = self.follower.settings();
         for warning in settings.warnings.iter().filter(|warning| !self.settings.warnings.contains(warning)) {
             tracing::warn!("{warning}");
         }
-        std::mem::replace(&mut self.settings, settings) != self.settings
+        let has_changed = settings != self.settings;
+        self.settings = settings;
+        has_changed
     }
 }
 
-fn take(follower: &mut Follower, look: &Look) {
-    for note in block_in_place(|| follower.take(look, now())) {
+/// Creates a follower from a file, stored settings and an observation of the NodePools. Returns it with its
+/// configuration.
+fn merge(
+    file: &Configuration,
+    stored: Memory,
+    observation: &Look,
+) -> Result<(Follower, Configuration), String> {
+    let mut follower = Follower::new(file.clone(), stored);
+    apply_observation(&mut follower, observation);
+    let configuration = block_in_place(|| follower.configuration())?;
+    Ok((follower, configuration))
+}
+
+/// Passes an observation to the follower, and logs the converter's notes on the NodePools that have changed.
+fn apply_observation(follower: &mut Follower, observation: &Look) {
+    for note in block_in_place(|| follower.take(observation, now())) {
         tracing::info!("{note}");
     }
 }

@@ -1,8 +1,9 @@
-//! Asks providers what machines have and cost, where the configuration leaves it out.
+//! Asks the providers for *offers*: the size and the price of an offering's machines, for the offerings whose
+//! configuration leaves either out. The results become part of the effective configuration.
 
 use crate::clients::connections::Connections;
 use crate::clock::duration;
-use crate::run::sources::within;
+use crate::run::sources::with_timeout;
 use ostler_effective_config::OfferAnswers;
 use ostler_model::{Backoff, Millis, Price};
 use std::sync::Arc;
@@ -11,61 +12,81 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// Spot prices change slowly.
-const EVERY: Millis = Millis::secs(600);
-/// If a provider did not answer.
-const BACKOFF: Backoff = Backoff { first: Millis::secs(30), most: EVERY };
-/// If a pool has other machines than before.
-const AGAIN: Duration = Duration::from_secs(30);
-/// For one pool. Ostler's start waits for this.
-const LIMIT: Millis = Millis::secs(10);
+/// How often the offers are refreshed. Spot prices change slowly.
+const REFRESH_INTERVAL: Millis = Millis::secs(600);
+/// The wait before the next refresh after a provider has failed to respond.
+const RETRY_BACKOFF: Backoff = Backoff { first: Millis::secs(30), most: REFRESH_INTERVAL };
+/// How often the task checks whether a refresh is needed, for example because machines were added or removed.
+const CHECK_INTERVAL: Duration = Duration::from_secs(30);
+/// The timeout of the call for one offering. It is short, because Ostler's startup waits for these calls.
+const CALL_TIMEOUT: Millis = Millis::secs(10);
 
-/// Asks for what the configuration leaves out.
-pub(crate) async fn learn(connections: &Connections) -> OfferAnswers {
-    let written = connections.written();
+/// Fetches the offers of all offerings that have no configured price or no configured resources, in parallel.
+pub(crate) async fn fetch(connections: &Connections) -> OfferAnswers {
+    let written = connections.written_config();
     let mut calls = JoinSet::new();
-    let workloads = written.iter().flat_map(|config| &config.workloads);
-    let offerings = workloads.flat_map(|one| {
-        one.offerings.iter().filter(|configured| !one.expansion.may_offer(&configured.offering.id))
-    });
-    for configured in offerings.map(|config| &config.offering) {
-        let is_complete = configured.price != Price::ZERO && !configured.resources.0.is_empty();
-        let context =
-            connections.launch_context(&configured.pool.workload, &configured.id).filter(|_| !is_complete);
-        let Some(context) = context else { continue };
-        let key = (configured.pool.workload.clone(), configured.id.clone());
-        calls.spawn(async move {
-            let spec = context.spec("ostler-check".into(), 1);
-            let answer = within(LIMIT, context.provider.offer(&spec)).await;
-            if let Err(failure) = &answer {
-                tracing::warn!(configured = %key.1, %failure, "cannot find out the resources and price of its machines");
-            }
-            (key, answer)
-        });
-    }
-    let mut answers = OfferAnswers::new();
-    while let Some(answer) = calls.join_next().await {
-        answers.extend(answer);
-    }
-    answers
-}
-
-/// Keeps asking, at once after a reload and soon after machines have come or gone, and says when something has changed. Needs a Tokio runtime.
-pub(crate) fn follow(connections: Arc<Connections>) -> mpsc::Receiver<()> {
-    let (sender, changes) = mpsc::channel(1);
-    tokio::spawn(async move {
-        let mut due = Instant::now();
-        let mut failures = 0_u32;
-        while !sender.is_closed() {
-            let is_reloaded = tokio::time::timeout(AGAIN, connections.reloaded.notified()).await.is_ok();
-            if !connections.take_machines_changed() && !is_reloaded && Instant::now() < due {
+    for workload in written.iter().flat_map(|config| &config.workloads) {
+        for offering in workload.offerings.iter().map(|configured| &configured.offering) {
+            // The offerings of a pool with `requirements` get their sizes and prices from the catalogue.
+            let is_from_catalogue = workload.expansion.may_offer(&offering.id);
+            let is_complete = offering.price != Price::ZERO && !offering.resources.0.is_empty();
+            if is_from_catalogue || is_complete {
                 continue;
             }
-            let answers = learn(&connections).await;
-            failures = if answers.values().all(Result::is_ok) { 0 } else { failures.saturating_add(1) };
-            due = Instant::now() + if failures == 0 { duration(EVERY) } else { BACKOFF.pause(failures) };
-            if connections.learned(answers) {
-                let _ = sender.send(()).await; // if nobody listens any more, the loop ends
+
+            let Some(context) = connections.launch_context(&offering.pool.workload, &offering.id) else {
+                continue;
+            };
+            let workload_id = offering.pool.workload.clone();
+            let offering_id = offering.id.clone();
+            calls.spawn(async move {
+                let spec = context.launch_spec("ostler-check".into(), 1);
+                let result = with_timeout(CALL_TIMEOUT, context.provider.offer(&spec)).await;
+                if let Err(failure) = &result {
+                    tracing::warn!(configured = %offering_id, %failure, "cannot find out the resources and price of its machines");
+                }
+                ((workload_id, offering_id), result)
+            });
+        }
+    }
+
+    let mut results = OfferAnswers::new();
+    while let Some(joined) = calls.join_next().await {
+        if let Ok((key, result)) = joined {
+            results.insert(key, result);
+        }
+    }
+    results
+}
+
+/// Starts a task that refreshes the offers: periodically, at once after a reload, and soon after machines were added or
+/// removed. The returned channel gets a message whenever the offerings have changed. Needs a Tokio runtime.
+pub(crate) fn spawn_refresh_task(connections: Arc<Connections>) -> mpsc::Receiver<()> {
+    let (sender, changes) = mpsc::channel(1);
+    tokio::spawn(async move {
+        let mut next_refresh = Instant::now();
+        let mut consecutive_failures = 0_u32;
+        while !sender.is_closed() {
+            let was_reloaded =
+                tokio::time::timeout(CHECK_INTERVAL, connections.reloaded_for_offers.notified())
+                    .await
+                    .is_ok();
+            let machines_changed = connections.take_machines_changed();
+            if !machines_changed && !was_reloaded && Instant::now() < next_refresh {
+                continue;
+            }
+
+            let results = fetch(&connections).await;
+            if results.values().all(Result::is_ok) {
+                consecutive_failures = 0;
+                next_refresh = Instant::now() + duration(REFRESH_INTERVAL);
+            } else {
+                consecutive_failures = consecutive_failures.saturating_add(1);
+                next_refresh = Instant::now() + RETRY_BACKOFF.pause(consecutive_failures);
+            }
+
+            if connections.update_offers(results) {
+                let _ = sender.send(()).await; // if the receiver is gone, the loop ends
             }
         }
     });

@@ -1,7 +1,11 @@
-//! Fetches live prices and node classes for pools with `requirements`.
+//! Fetches the live data from which the offerings of pools with `requirements` are derived: prices, from the AWS API or
+//! a provider's `prices_url`, and Karpenter's node classes, which say which images and zones are available.
+//!
+//! A background task refreshes both for each provider, every `prices_every`, and sooner after a failure or a reload.
 
 use crate::clients::connections::Connections;
-use crate::clock::now;
+use crate::clients::kubernetes::read_only_connection;
+use crate::clock::{duration, now};
 use ostler_catalogue::{Live, NodeClass, Prices};
 use ostler_config::{Configuration, ProviderConfig};
 use ostler_effective_config::EffectiveConfig;
@@ -14,63 +18,68 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-/// For all calls to one source. EC2 needs a dozen.
-const LIMIT: Duration = Duration::from_secs(60);
-const NODE_CLASSES_WITHIN: Duration = Duration::from_secs(20);
-/// The start waits this long for live prices, and then goes on with the built-in ones.
-const FIRST_PRICES_WITHIN: Duration = Duration::from_secs(10);
-/// If a source did not answer. The wait doubles, up to `prices_every`.
-const AGAIN: Millis = Millis::secs(30);
-/// Karpenter's metrics for all machines of a cloud have some megabytes.
-const BYTES_MAX: u64 = 64 << 20;
-/// Karpenter's Service also leads to replicas that stand by, and these have no prices.
+/// The timeout of all the calls that fetch one provider's prices. EC2 needs about a dozen calls.
+const PRICES_TIMEOUT: Duration = Duration::from_secs(60);
+/// The timeout for reading all node classes of one provider.
+const NODE_CLASSES_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long startup waits for live prices, before it goes on with the built-in ones.
+const FIRST_PRICES_TIMEOUT: Duration = Duration::from_secs(10);
+/// The wait after a failed refresh. It doubles with each further failure, up to `prices_every`.
+const RETRY_DELAY: Millis = Millis::secs(30);
+/// The largest accepted response from a `prices_url`. Karpenter's metrics for a whole cloud take a few megabytes.
+const RESPONSE_BYTES_MAX: u64 = 64 << 20;
+/// How often a `prices_url` is requested until a response has prices. Karpenter's Service also routes to standby
+/// replicas, which have none.
 const ATTEMPTS: u32 = 6;
 
+/// The live prices and node classes of each provider.
 pub(crate) type LivePrices = BTreeMap<ProviderId, Live>;
-pub(crate) type Answers = BTreeMap<ProviderId, Answer>;
+/// The results of one round of requests, by provider.
+pub(crate) type Responses = BTreeMap<ProviderId, Response>;
 
+/// The two kinds of live data. Each has its own refresh schedule.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Question {
+enum DataKind {
     NodeClasses,
     Prices,
 }
 
-/// Node classes come first, because a launch can do without live prices, but not without an image.
-const QUESTIONS: [Question; 2] = [Question::NodeClasses, Question::Prices];
+/// Node classes are fetched first, because a launch can do without live prices, but not without an image.
+const FETCH_ORDER: [DataKind; 2] = [DataKind::NodeClasses, DataKind::Prices];
 
-/// What one provider's source has answered.
-pub(crate) enum Answer {
-    NodeClasses { read: BTreeMap<String, NodeClass>, has_failed: bool },
+/// The result of fetching one kind of data for one provider.
+pub(crate) enum Response {
+    /// The node classes that could be read, by their reference as JSON text, and whether any could not be read.
+    NodeClasses {
+        classes: BTreeMap<String, NodeClass>,
+        has_failed: bool,
+    },
     Prices(Result<Prices, String>),
 }
 
-impl Answer {
+impl Response {
     const fn has_failed(&self) -> bool {
         matches!(self, Self::NodeClasses { has_failed: true, .. } | Self::Prices(Err(_)))
     }
 }
 
-/// Takes in what the sources have answered.
-pub(crate) fn update(live: &mut LivePrices, answers: Answers) {
-    for (provider, answer) in answers {
+/// Merges new responses into the live data. What could not be fetched keeps its previous value.
+pub(crate) fn update(live: &mut LivePrices, responses: Responses) {
+    for (provider, response) in responses {
         let live = live.entry(provider).or_default();
-        match answer {
-            Answer::NodeClasses { read, .. } => live.node_classes.extend(read),
-            Answer::Prices(prices) => live.update(prices, now()),
+        match response {
+            Response::NodeClasses { classes, .. } => live.node_classes.extend(classes),
+            Response::Prices(prices) => live.update(prices, now()),
         }
     }
 }
 
-/// Forgets the prices of sources that the new configuration does not have.
+/// Adapts the live data to a reloaded configuration. Forgets that of providers whose prices now have another origin.
 pub(crate) fn reconfigure(live: &mut LivePrices, old: &Configuration, new: &Configuration) {
-    let origin = |config: &Configuration, id: &ProviderId| match sources(config).get(id)? {
-        // Another address usually leads to the same prices, and these are better than none until it answers.
-        ProviderConfig::Aws(aws) => Some(aws.region.clone()),
-        other => has_prices(other).then(String::new),
-    };
-    live.retain(|id, _| origin(old, id) == origin(new, id));
+    live.retain(|id, _| price_origin(old, id) == price_origin(new, id));
 
-    // The next plan must already know which images and zones a new node class has.
+    // The node classes of followed NodePools come with the configuration. The next plan must already know which images
+    // and zones a new one has.
     if let Some(following) = &new.following {
         live.entry(following.provider.clone())
             .or_default()
@@ -79,7 +88,18 @@ pub(crate) fn reconfigure(live: &mut LivePrices, old: &Configuration, new: &Conf
     }
 }
 
-/// What is wrong with the sources, and how old their prices are.
+/// A value that changes when a provider's fetched prices no longer apply. `None` if the provider has no live prices.
+fn price_origin(config: &Configuration, id: &ProviderId) -> Option<String> {
+    match providers_with_live_data(config).get(id)? {
+        ProviderConfig::Aws(aws) => Some(aws.region.clone()),
+        // The URL is left out on purpose. A new one usually serves the same prices, and until it responds, the old
+        // prices are better than none.
+        provider if has_live_prices(provider) => Some(String::new()),
+        _ => None,
+    }
+}
+
+/// A warning for each provider whose prices cannot be refreshed, which also says how old the prices in use are.
 pub(crate) fn problems(live: &LivePrices, now: Timestamp) -> impl Iterator<Item = (&ProviderId, String)> {
     live.iter().filter_map(move |(provider, live)| {
         let problem = live.problem.as_ref()?.replace(char::is_control, " ");
@@ -91,36 +111,44 @@ pub(crate) fn problems(live: &LivePrices, now: Timestamp) -> impl Iterator<Item 
     })
 }
 
-/// The providers that have pools with `requirements`, and can be asked for prices or node classes.
-fn sources(config: &Configuration) -> BTreeMap<&ProviderId, &ProviderConfig> {
-    let pools = config.workloads.iter().flat_map(|workload| workload.expansion.pools());
-    let used = pools.filter_map(|pool| config.providers.get_key_value(&pool.pool.provider));
-    used.filter(|(_, provider)| has_prices(provider) || matches!(provider, ProviderConfig::NodeClaims(_)))
+/// The providers that serve a pool with `requirements`, and have live prices or node classes.
+fn providers_with_live_data(config: &Configuration) -> BTreeMap<&ProviderId, &ProviderConfig> {
+    config
+        .workloads
+        .iter()
+        .flat_map(|workload| workload.expansion.pools())
+        .filter_map(|pool| config.providers.get_key_value(&pool.pool.provider))
+        .filter(|(_, provider)| {
+            has_live_prices(provider) || matches!(provider, ProviderConfig::NodeClaims(_))
+        })
         .collect()
 }
 
-fn has_prices(provider: &ProviderConfig) -> bool {
+fn has_live_prices(provider: &ProviderConfig) -> bool {
     matches!(provider, ProviderConfig::Aws(_))
         || provider.prices().is_some_and(|prices| prices.prices_url.is_some())
 }
 
-async fn ask(config: &Configuration, question: Question, is_due: impl Fn(&ProviderId) -> bool) -> Answers {
+/// Fetches one kind of data, in parallel, for each provider that has that kind and for which `is_due` returns true.
+async fn fetch(config: &Configuration, kind: DataKind, is_due: impl Fn(&ProviderId) -> bool) -> Responses {
     let mut calls = JoinSet::new();
-    for (id, provider) in sources(config).into_iter().filter(|(id, _)| is_due(id)) {
+    for (id, provider) in providers_with_live_data(config).into_iter().filter(|(id, _)| is_due(id)) {
         let expansions = config.workloads.iter().map(|workload| &workload.expansion);
         let id = id.clone();
 
-        match (question, provider) {
-            (Question::NodeClasses, ProviderConfig::NodeClaims(claims)) => {
-                let classes = expansions.flat_map(|expansion| expansion.node_classes(&id));
-                let named = classes.map(|class| (class.to_string(), class.clone())).collect();
-                let answer = node_classes(crate::clients::kubernetes::connection(&claims.connection), named);
-                calls.spawn(async { (id, answer.await) });
+        match (kind, provider) {
+            (DataKind::NodeClasses, ProviderConfig::NodeClaims(settings)) => {
+                let references = expansions
+                    .flat_map(|expansion| expansion.node_classes(&id))
+                    .map(|reference| (reference.to_string(), reference.clone()))
+                    .collect();
+                let response = fetch_node_classes(read_only_connection(&settings.connection), references);
+                calls.spawn(async { (id, response.await) });
             }
-            (Question::Prices, _) if has_prices(provider) => {
+            (DataKind::Prices, _) if has_live_prices(provider) => {
                 let subnets = expansions.flat_map(|expansion| expansion.subnets(&id)).cloned().collect();
-                let answer = prices(provider.clone(), subnets);
-                calls.spawn(async { (id, answer.await) });
+                let response = fetch_prices_with_timeout(provider.clone(), subnets);
+                calls.spawn(async { (id, response.await) });
             }
             _ => {}
         }
@@ -128,124 +156,151 @@ async fn ask(config: &Configuration, question: Question, is_due: impl Fn(&Provid
     calls.join_all().await.into_iter().collect()
 }
 
-async fn node_classes(connection: Connection, named: BTreeMap<String, serde_json::Value>) -> Answer {
-    let deadline = tokio::time::Instant::now() + NODE_CLASSES_WITHIN;
-    let mut read = BTreeMap::new();
-    for (key, reference) in &named {
-        let class = ostler_provider_nodeclaims::read_node_class(&connection, reference);
-        if let Ok(Some(class)) = tokio::time::timeout_at(deadline, class).await {
-            read.insert(key.clone(), class);
+/// Reads node classes from the API server. `references` maps the key of each node class to its group, kind and name.
+async fn fetch_node_classes(
+    connection: Connection,
+    references: BTreeMap<String, serde_json::Value>,
+) -> Response {
+    let deadline = tokio::time::Instant::now() + NODE_CLASSES_TIMEOUT;
+    let mut classes = BTreeMap::new();
+    for (key, reference) in &references {
+        let request = ostler_provider_nodeclaims::read_node_class(&connection, reference);
+        if let Ok(Some(class)) = tokio::time::timeout_at(deadline, request).await {
+            classes.insert(key.clone(), class);
         }
     }
-    Answer::NodeClasses { has_failed: read.len() < named.len(), read }
+    Response::NodeClasses { has_failed: classes.len() < references.len(), classes }
 }
 
-async fn prices(provider: ProviderConfig, subnets: BTreeSet<String>) -> Answer {
-    let prices = tokio::time::timeout(LIMIT, ask_one(&provider, &subnets)).await;
-    Answer::Prices(
-        prices.unwrap_or_else(|_| Err(format!("there was no answer within {} s", LIMIT.as_secs()))),
-    )
+async fn fetch_prices_with_timeout(provider: ProviderConfig, subnets: BTreeSet<String>) -> Response {
+    let result = match tokio::time::timeout(PRICES_TIMEOUT, fetch_prices(&provider, &subnets)).await {
+        Ok(result) => result,
+        Err(_) => Err(format!("there was no answer within {} s", PRICES_TIMEOUT.as_secs())),
+    };
+    Response::Prices(result)
 }
 
-async fn ask_one(provider: &ProviderConfig, subnets: &BTreeSet<String>) -> Result<Prices, String> {
-    match (provider.prices().and_then(|prices| prices.prices_url.as_ref()), provider) {
-        (Some(url), _) => fetch(&url.0).await.map_err(|why| format!("{}: {why}", url.0)),
-        (None, ProviderConfig::Aws(config)) => {
+/// Fetches a provider's prices from its `prices_url`, or else from the AWS API. `subnets` are those that its pools
+/// name.
+async fn fetch_prices(provider: &ProviderConfig, subnets: &BTreeSet<String>) -> Result<Prices, String> {
+    if let Some(url) = provider.prices().and_then(|prices| prices.prices_url.as_ref()) {
+        return download_prices(&url.0).await.map_err(|why| format!("{}: {why}", url.0));
+    }
+    match provider {
+        ProviderConfig::Aws(config) => {
             ostler_provider_aws::prices(config, subnets).await.map_err(|error| error.message)
         }
-        (None, _) => Ok(Prices::default()),
+        _ => Ok(Prices::default()),
     }
 }
 
-async fn fetch(url: &str) -> Result<Prices, String> {
-    let mut last = Err(String::new());
+/// Downloads and parses the prices at a URL. A response without valid prices is retried, up to [`ATTEMPTS`] requests in
+/// all.
+async fn download_prices(url: &str) -> Result<Prices, String> {
+    let mut last_error = String::new();
     for _ in 0..ATTEMPTS {
-        // A new client has a new connection, which may lead to another replica.
-        let client = Client::new(LIMIT / 3, None).map_err(|error| error.to_string())?;
+        // A new client opens a new connection, which may reach another replica.
+        let client = Client::new(PRICES_TIMEOUT / 3, None).map_err(|error| error.to_string())?;
         let request = http::Request::get(url).body(Vec::new()).map_err(|error| error.to_string())?;
-        let answer = client.send(request, BYTES_MAX).await?;
-        if !answer.status().is_success() {
-            return Err(format!("it answers with {}", answer.status()));
+        let response = client.send(request, RESPONSE_BYTES_MAX).await?;
+        if !response.status().is_success() {
+            return Err(format!("it answers with {}", response.status()));
         }
-        let read = move || Prices::read(&String::from_utf8_lossy(answer.body()));
-        last = tokio::task::spawn_blocking(read).await.map_err(|error| error.to_string())?;
-        if last.is_ok() {
-            break;
+
+        let parse = move || Prices::read(&String::from_utf8_lossy(response.body()));
+        match tokio::task::spawn_blocking(parse).await.map_err(|error| error.to_string())? {
+            Ok(prices) => return Ok(prices),
+            Err(error) => last_error = error,
         }
     }
-    last
+    Err(last_error)
 }
 
-/// The configuration at the prices that its sources give now, and what is wrong with each source.
+/// Fetches node classes and prices once, for commands other than `ostler run`. Returns the configuration with the
+/// resulting offerings, and a warning for each provider whose prices could not be fetched.
 pub async fn at_live_prices(config: &Configuration) -> (Configuration, BTreeMap<ProviderId, String>) {
     let mut effective = EffectiveConfig::default();
-    for question in QUESTIONS {
-        update(&mut effective.live, ask(config, question, |_| true).await);
+    for kind in FETCH_ORDER {
+        update(&mut effective.live, fetch(config, kind, |_| true).await);
     }
     let problems = problems(&effective.live, now()).map(|(provider, problem)| (provider.clone(), problem));
     (effective.configuration(config, None), problems.collect())
 }
 
-/// When a source is asked again.
-struct Due {
+/// When one kind of data is fetched again for one provider.
+struct NextRefresh {
     at: Instant,
-    failures_in_a_row: u32,
+    consecutive_failures: u32,
 }
 
-impl Due {
-    fn after(answer: &Answer, earlier: Option<Self>, every: Millis) -> Self {
-        let from_now = |pause: Millis| Instant::now() + Duration::from_millis(pause.0);
-        if !answer.has_failed() {
-            return Self { at: from_now(every), failures_in_a_row: 0 };
+impl NextRefresh {
+    /// Schedules the refresh that follows `response`: after `interval`, or with an exponential backoff if it has
+    /// failed.
+    fn after(response: &Response, previous: Option<Self>, interval: Millis) -> Self {
+        if !response.has_failed() {
+            return Self { at: Instant::now() + duration(interval), consecutive_failures: 0 };
         }
 
-        let failures_in_a_row = earlier.map_or(1, |earlier| earlier.failures_in_a_row.saturating_add(1));
-        let backoff = Backoff { first: AGAIN, most: every };
-        Self { at: from_now(backoff.after(failures_in_a_row)), failures_in_a_row }
+        let consecutive_failures =
+            previous.map_or(1, |previous| previous.consecutive_failures.saturating_add(1));
+        let backoff = Backoff { first: RETRY_DELAY, most: interval };
+        Self { at: Instant::now() + duration(backoff.after(consecutive_failures)), consecutive_failures }
     }
 }
 
-/// Waits for what the first plan should know: the node classes, and the prices unless they are slow.
-pub(crate) async fn first_answers(rounds: &mut mpsc::Receiver<bool>) {
-    let deadline = tokio::time::Instant::now() + FIRST_PRICES_WITHIN;
-    rounds.recv().await;
-    let _ = tokio::time::timeout_at(deadline, rounds.recv()).await;
+/// Waits for the data that the first plan should have: the node classes, and the prices unless they are slow. `updates`
+/// is the channel that [`spawn_refresh_task`] has returned, whose first two messages are for those two kinds of data.
+pub(crate) async fn wait_for_first_refresh(updates: &mut mpsc::Receiver<bool>) {
+    let deadline = tokio::time::Instant::now() + FIRST_PRICES_TIMEOUT;
+    updates.recv().await;
+    let _ = tokio::time::timeout_at(deadline, updates.recv()).await;
 }
 
-/// Asks at once, after each reload, and whenever a source is due. After each of `QUESTIONS`, it sends whether the
-/// configuration has changed. Needs a Tokio runtime.
-pub(crate) fn follow(connections: Arc<Connections>) -> mpsc::Receiver<bool> {
-    let (sender, rounds) = mpsc::channel(QUESTIONS.len());
+/// Starts a task that fetches live data: at once, after each reload, and whenever a refresh is due. After each kind in
+/// [`FETCH_ORDER`], the task sends whether the offerings have changed. Needs a Tokio runtime.
+pub(crate) fn spawn_refresh_task(connections: Arc<Connections>) -> mpsc::Receiver<bool> {
+    let (sender, updates) = mpsc::channel(FETCH_ORDER.len());
     tokio::spawn(async move {
-        let mut schedule: BTreeMap<Question, BTreeMap<ProviderId, Due>> = BTreeMap::new();
-        while let Some(config) = connections.written() {
-            for question in QUESTIONS {
-                let due = schedule.entry(question).or_default();
-                let answers =
-                    ask(&config, question, |id| due.get(id).is_none_or(|due| due.at <= Instant::now())).await;
-                for (id, answer) in &answers {
-                    let every = config.providers[id].prices().map_or(AGAIN, |prices| prices.prices_every);
-                    let next = Due::after(answer, due.remove(id), every);
-                    due.insert(id.clone(), next);
-                    if let Answer::Prices(Err(why)) = answer {
-                        tracing::warn!(provider = %id, why, "cannot refresh prices");
-                    }
-                }
-                if sender.send(connections.priced(answers)).await.is_err() {
+        let mut schedules: BTreeMap<DataKind, BTreeMap<ProviderId, NextRefresh>> = BTreeMap::new();
+        while let Some(config) = connections.written_config() {
+            for kind in FETCH_ORDER {
+                let responses = fetch_due(&config, kind, schedules.entry(kind).or_default()).await;
+                let has_changed = connections.update_prices(responses);
+                if sender.send(has_changed).await.is_err() {
                     return;
                 }
             }
 
-            let next = schedule.values().flat_map(BTreeMap::values).map(|due| due.at).min();
-            let next = next.unwrap_or_else(|| Instant::now() + LIMIT);
+            // Sleep until the next refresh is due. A reload clears the schedules, which makes everything due.
+            let earliest = schedules.values().flat_map(BTreeMap::values).map(|refresh| refresh.at).min();
+            let wake_at = earliest.unwrap_or_else(|| Instant::now() + PRICES_TIMEOUT);
             tokio::select! {
-                () = tokio::time::sleep_until(next.into()) => {}
-                () = connections.prices_reloaded.notified() => schedule.clear(),
+                () = tokio::time::sleep_until(wake_at.into()) => {}
+                () = connections.reloaded_for_prices.notified() => schedules.clear(),
                 () = sender.closed() => return,
             }
         }
     });
-    rounds
+    updates
+}
+
+/// Fetches one kind of data for the providers that are due or not in `schedule` yet, and schedules their next refresh.
+async fn fetch_due(
+    config: &Configuration,
+    kind: DataKind,
+    schedule: &mut BTreeMap<ProviderId, NextRefresh>,
+) -> Responses {
+    let responses =
+        fetch(config, kind, |id| schedule.get(id).is_none_or(|refresh| refresh.at <= Instant::now())).await;
+    for (id, response) in &responses {
+        let interval = config.providers[id].prices().map_or(RETRY_DELAY, |prices| prices.prices_every);
+        let next = NextRefresh::after(response, schedule.remove(id), interval);
+        schedule.insert(id.clone(), next);
+        if let Response::Prices(Err(why)) = response {
+            tracing::warn!(provider = %id, why, "cannot refresh prices");
+        }
+    }
+    responses
 }
 
 #[cfg(test)]

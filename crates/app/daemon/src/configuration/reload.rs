@@ -1,5 +1,5 @@
-//! The configuration is read again when its files change. One that is invalid, or that a running Ostler cannot take
-//! over, is refused as a whole, and the old one stays in force.
+//! Reloads the configuration when its files change or on SIGHUP, and checks whether a running daemon can switch to the
+//! new one. A configuration that is invalid or unsafe is rejected as a whole, and the previous one stays in use.
 
 use crate::error::DaemonError;
 use ostler_config::Configuration;
@@ -10,69 +10,80 @@ use std::time::{Duration, SystemTime};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
-/// Files are looked at this often. Editors and configuration tools replace files in many ways; a look at what is
-/// there now sees them all.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// How often the files are checked for changes. Polling notices all the ways in which editors and configuration tools
+/// replace a file.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Reads the configuration.
+/// Loads the configuration from its files.
 pub trait Loader: Send + Sync + Debug {
-    /// The files that it depends on.
+    /// The files that the configuration depends on. A change to any of them triggers a reload.
     fn files(&self) -> Vec<PathBuf>;
 
-    /// Reads it anew.
+    /// Reads and validates the configuration.
     ///
     /// # Errors
-    /// All mistakes at once, as text for people.
+    /// A message for the user, with all errors in the configuration.
     fn load(&self) -> Result<Configuration, String>;
 }
 
-/// New configurations, or all mistakes in them.
+/// A channel that delivers each reloaded configuration, or the message with all of its errors.
 pub type Reloads = mpsc::Receiver<Result<Configuration, String>>;
 
-/// Reads the configuration again whenever its files change, and on SIGHUP. Needs a Tokio runtime.
+/// Starts a task that loads the configuration again whenever its files change, and on SIGHUP. Needs a Tokio runtime.
 pub fn watch(loader: std::sync::Arc<dyn Loader>) -> Reloads {
     let (sender, reloads) = mpsc::channel(1);
-    let hangups = signal(SignalKind::hangup());
-    let mut hangups = hangups.inspect_err(|error| tracing::warn!("SIGHUP cannot reload: {error}")).ok();
+    let mut hangups = match signal(SignalKind::hangup()) {
+        Ok(hangups) => Some(hangups),
+        Err(error) => {
+            tracing::warn!("SIGHUP cannot reload: {error}");
+            None
+        }
+    };
+
     tokio::spawn(async move {
-        let mut seen = stamps(loader.files());
+        let mut loaded_versions = file_versions(loader.files());
         while !sender.is_closed() {
-            let is_asked = tokio::select! {
-                () = tokio::time::sleep(LOOK_EVERY) => false,
+            let got_sighup = tokio::select! {
+                () = tokio::time::sleep(POLL_INTERVAL) => false,
                 Some(()) = async { hangups.as_mut()?.recv().await } => true,
             };
-            if is_asked {
+            if got_sighup {
                 tracing::info!("SIGHUP: reading the configuration again");
             }
-            let found = stamps(loader.files());
-            if is_asked || found != seen {
-                seen = found;
-                let _ = sender.send(loader.load()).await; // if nobody listens any more, the loop ends
+
+            let versions = file_versions(loader.files());
+            if got_sighup || versions != loaded_versions {
+                loaded_versions = versions;
+                let _ = sender.send(loader.load()).await; // if the receiver is gone, the loop ends
             }
         }
     });
     reloads
 }
 
-/// Can a running Ostler take over this change? `machines` counts what is on record for a pool.
+/// Checks that a running daemon can switch from the configuration `old` to `new`. `count_machines` returns how many
+/// machines of an offering are on record.
 ///
 /// # Errors
-/// [`DaemonError::Unusable`] if a setting is read at the start only, or if machines would be lost.
-pub(crate) fn check(
+/// [`DaemonError::Unusable`] if a setting has changed that is read only at startup, or if Ostler would lose track of
+/// machines.
+pub(crate) fn check_change(
     old: &Configuration,
     new: &Configuration,
-    machines: impl Fn(&WorkloadId, &OfferingId) -> usize,
+    count_machines: impl Fn(&WorkloadId, &OfferingId) -> usize,
 ) -> Result<(), DaemonError> {
-    for (section, same) in [("api", old.api == new.api), ("store", old.store == new.store)] {
-        if !same {
-            let text = format!("restart Ostler to change settings under `{section}`");
-            return Err(DaemonError::Unusable(format!("{text} [OSTLER-D016]")));
-        }
+    if old.api != new.api {
+        return Err(needs_restart("api"));
     }
+    if old.store != new.store {
+        return Err(needs_restart("store"));
+    }
+
+    // A workload in shadow mode has launched no machines, so it cannot lose any.
     for workload in old.workloads.iter().filter(|workload| !workload.policy.is_shadow()) {
         for offering in workload.offerings.iter().map(|config| &config.offering) {
-            let count = machines(&workload.id, &offering.id);
-            if count == 0 || keeps(new, &workload.id, offering, old) {
+            let count = count_machines(&workload.id, &offering.id);
+            if count == 0 || still_finds_machines(old, new, &workload.id, offering) {
                 continue;
             }
             let lost = counted(count, "machine");
@@ -88,37 +99,69 @@ pub(crate) fn check(
     Ok(())
 }
 
-/// Are the machines of this pool in reach under the new configuration?
-fn keeps(new: &Configuration, workload: &WorkloadId, offering: &Offering, old: &Configuration) -> bool {
-    let Some(workload) = new.workloads.iter().find(|one| one.id == *workload) else { return false };
-    let same = workload.offerings.iter().find(|one| one.offering.id == offering.id);
-    if same.is_none()
-        && let Some(provider) = new.providers.get(&offering.pool.provider)
-        && provider.machines().are_found_by_pool
-    {
-        return false;
-    }
-    // The machines of a pool that was taken out are terminated, through the provider that it had.
-    let provider = same.map_or(&offering.pool.provider, |same| &same.offering.pool.provider);
-    identity(new, provider).is_some_and(|now| Some(now) == identity(old, &offering.pool.provider))
+/// The error for a change to a section of the configuration that is read only at startup.
+fn needs_restart(section: &str) -> DaemonError {
+    let text = format!("restart Ostler to change settings under `{section}`");
+    DaemonError::Unusable(format!("{text} [OSTLER-D016]"))
 }
 
-/// Where a provider finds its machines.
-fn identity(configuration: &Configuration, id: &ProviderId) -> Option<String> {
+/// Whether the machines of an offering of the configuration `old` can still be listed and terminated under `new`.
+fn still_finds_machines(
+    old: &Configuration,
+    new: &Configuration,
+    workload: &WorkloadId,
+    offering: &Offering,
+) -> bool {
+    let Some(new_workload) = new.workloads.iter().find(|configured| configured.id == *workload) else {
+        return false;
+    };
+    let old_provider = &offering.pool.provider;
+
+    let new_provider = match new_workload
+        .offerings
+        .iter()
+        .find(|configured| configured.offering.id == offering.id)
+    {
+        Some(configured) => &configured.offering.pool.provider,
+        // The offering was removed, so its machines will be terminated through the provider that it had. That is
+        // impossible if the provider's machines have no tags, and are found only through their configured pool.
+        None => {
+            if new.providers.get(old_provider).is_some_and(|provider| provider.machines().are_found_by_pool) {
+                return false;
+            }
+            old_provider
+        }
+    };
+
+    let new_identity = provider_identity(new, new_provider);
+    new_identity.is_some() && new_identity == provider_identity(old, old_provider)
+}
+
+/// The settings that decide which machines a provider finds, as text. `None` if the provider is not configured.
+fn provider_identity(configuration: &Configuration, id: &ProviderId) -> Option<String> {
     Some(configuration.providers.get(id)?.identity(id))
 }
 
-/// What tells whether a file is another than before.
-type Stamp = (PathBuf, Option<(SystemTime, u64, u64)>);
-
-fn stamps(files: Vec<PathBuf>) -> Vec<Stamp> {
-    files.into_iter().map(|file| (file.clone(), stamp(&file))).collect()
+/// The metadata that changes when a file is edited or replaced.
+#[derive(PartialEq, Eq)]
+struct FileVersion {
+    modified: SystemTime,
+    bytes: u64,
+    inode: u64,
 }
 
-fn stamp(file: &Path) -> Option<(SystemTime, u64, u64)> {
-    use std::os::unix::fs::MetadataExt;
-    let meta = std::fs::metadata(file).ok()?;
-    Some((meta.modified().ok()?, meta.len(), meta.ino()))
+impl FileVersion {
+    /// `None` if the file does not exist, or its metadata cannot be read.
+    fn read(file: &Path) -> Option<Self> {
+        use std::os::unix::fs::MetadataExt;
+        let metadata = std::fs::metadata(file).ok()?;
+        Some(Self { modified: metadata.modified().ok()?, bytes: metadata.len(), inode: metadata.ino() })
+    }
+}
+
+/// Pairs each file with its current version.
+fn file_versions(files: Vec<PathBuf>) -> Vec<(PathBuf, Option<FileVersion>)> {
+    files.into_iter().map(|file| (file.clone(), FileVersion::read(&file))).collect()
 }
 
 #[cfg(test)]
@@ -130,7 +173,7 @@ pub(crate) mod tests {
         "providers: {here: {type: process, command: 'true'}, there: {type: process, command: 'true'}}";
     const WORKLOAD: &str = "workloads: {w: {kind: ray, address: '127.0.0.1:1', pools: {cpu: {provider: here, max: 3, resources: {CPU: 1}}}}}";
 
-    /// The configuration of a file `/x/ostler.yaml`.
+    /// Parses a configuration as if it were the file `/x/ostler.yaml`.
     pub(crate) fn configuration(text: &str) -> Configuration {
         let read = |_: &Path| Err("there are no other files".to_owned());
         let loaded = ostler_config::load(
@@ -143,17 +186,18 @@ pub(crate) mod tests {
         loaded.expect("a valid configuration").configuration
     }
 
-    /// What becomes of a change while the pool has two machines, and while it has none.
+    /// Replaces `from` by `to` in the configuration, and checks the verdict on that change: first for a pool with two
+    /// machines, and then for an empty one.
     fn changed(from: &str, to: &str, expected: Expect) {
         let text = format!("{WORKLOAD}\n{PROVIDERS}\n");
         let changed = text.replace(from, to);
         assert_ne!(text, changed, "{from}");
         let (old, new) = (configuration(&text), configuration(&changed));
-        let answer = |machines: usize| match check(&old, &new, |_, _| machines) {
+        let verdict = |machines: usize| match check_change(&old, &new, |_, _| machines) {
             Ok(()) => "taken over".to_owned(),
             Err(error) => error.to_string(),
         };
-        expected.assert_eq(&format!("{}\nwithout machines: {}", answer(2), answer(0)));
+        expected.assert_eq(&format!("{}\nwithout machines: {}", verdict(2), verdict(0)));
     }
 
     #[test]
@@ -182,7 +226,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn other_changes_are_taken_over() {
+    fn other_changes_are_accepted() {
         changed(
             "here: {type: process, command: 'true'",
             "here: {type: process, command: 'false'",
@@ -199,9 +243,9 @@ pub(crate) mod tests {
         );
     }
 
-    /// Such a provider cannot terminate them any more.
+    /// A provider whose machines have no tags could no longer find them to terminate them.
     #[test]
-    fn a_pool_is_not_taken_out_under_machines_without_tags() {
+    fn a_pool_with_untagged_machines_cannot_be_removed() {
         let configured = |pool: &str| {
             configuration(&format!(
                 "workloads: {{w: {{kind: kubernetes, pools: {{{pool}: {{provider: p, max: 3}}}}}}}}\n\
@@ -209,13 +253,13 @@ pub(crate) mod tests {
             ))
         };
         let (old, new) = (configured("general"), configured("other"));
-        let error = check(&old, &new, |_, _| 2).expect_err("two machines would be lost").to_string();
+        let error = check_change(&old, &new, |_, _| 2).expect_err("two machines would be lost").to_string();
         assert!(error.contains("pool general") && error.ends_with("[OSTLER-D015]"), "{error}");
-        assert!(check(&old, &new, |_, _| 0).is_ok());
+        assert!(check_change(&old, &new, |_, _| 0).is_ok());
     }
 
     #[test]
-    fn settings_that_are_read_at_the_start_are_not_reported_as_done() {
+    fn settings_that_are_read_only_at_startup_need_a_restart() {
         changed(
             "workloads:",
             "api: {listen: '127.0.0.1:2'}\nworkloads:",

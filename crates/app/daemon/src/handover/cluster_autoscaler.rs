@@ -1,7 +1,10 @@
-//! Keeps the nodes of Auto Scaling groups for as long as Cluster Autoscaler runs.
+//! Keeps Ostler from removing the nodes of Auto Scaling groups while Cluster Autoscaler still manages them.
+//!
+//! A workload can name Cluster Autoscaler's Deployment. With each listing of a provider, that Deployment is read, and
+//! as long as it has replicas, the groups' machines are marked as not removable before the engine sees them.
 
-use crate::clients::kubernetes::connection;
-use crate::run::sources::within;
+use crate::clients::kubernetes::read_only_connection;
+use crate::run::sources::with_timeout;
 use ostler_config::{Configuration, DeploymentName, KubernetesConfig, OfferingConfig, WorkloadKind};
 use ostler_kube_client::Connection;
 use ostler_migrate::common::handover::Predecessor;
@@ -9,66 +12,93 @@ use ostler_model::{CloudInstance, Failure, FailureClass, Millis, OfferingId, Pro
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The listing waits for this answer.
-const READ_WITHIN: Millis = Millis::secs(5);
-const WHY_HELD: &str = "Cluster Autoscaler still manages its group";
+/// The timeout for reading the Deployment. It is short, because the provider's listing waits for the result.
+const READ_TIMEOUT: Millis = Millis::secs(5);
+/// The reason that is given for a machine that must not be removed.
+const PROTECTION_REASON: &str = "Cluster Autoscaler still manages its group";
 
-/// Those of the workloads that name one.
+/// The last known state of Cluster Autoscaler, for each workload that names its Deployment.
 #[derive(Debug, Default)]
-pub(crate) struct ClusterAutoscalers(Mutex<BTreeMap<WorkloadId, Known>>);
+pub(crate) struct ClusterAutoscalers(Mutex<BTreeMap<WorkloadId, AutoscalerState>>);
 
 #[derive(Debug, Clone)]
-struct Known {
-    settings: (Connection, DeploymentName),
+struct AutoscalerState {
+    /// The cluster and the name of the Deployment. If a reload changes either, this state no longer applies.
+    connection: Connection,
+    name: DeploymentName,
+    /// The client that reads the Deployment.
     deployment: Predecessor,
-    /// Why the nodes are kept, for people. `None` once it is known to be stopped.
+    /// The warning that tells users why no node is removed. `None` if Cluster Autoscaler is known to be stopped.
     warning: Option<String>,
 }
 
 impl ClusterAutoscalers {
-    /// Forbids the removal of those of a provider's machines that Cluster Autoscaler still manages.
-    pub(crate) async fn hold(
+    /// Marks the machines in a provider's listing that Cluster Autoscaler may still manage as not removable.
+    pub(crate) async fn protect_machines(
         &self,
         config: &Configuration,
         provider: &ProviderId,
         machines: &mut [CloudInstance],
     ) {
-        let mut named = BTreeSet::new();
+        let mut workloads_with_autoscaler = BTreeSet::new();
         for workload in config.workloads.iter().filter(|workload| !workload.policy.is_shadow()) {
             let WorkloadKind::Kubernetes(kind) = &workload.kind else { continue };
             let Some(name) = &kind.cluster_autoscaler else { continue };
-            named.insert(&workload.id);
+            workloads_with_autoscaler.insert(&workload.id);
 
-            let is_group =
-                |one: &&OfferingConfig| one.offering.pool.provider == *provider && group(one).is_some();
-            let groups: BTreeSet<&OfferingId> =
-                workload.offerings.iter().filter(is_group).map(|one| &one.offering.id).collect();
-            if groups.is_empty() || !self.may_run(&workload.id, kind, name).await {
+            // Only the offerings that are backed by an Auto Scaling group are at stake.
+            let group_offerings: BTreeSet<&OfferingId> = workload
+                .offerings
+                .iter()
+                .filter(|configured| configured.offering.pool.provider == *provider)
+                .filter(|configured| auto_scaling_group(configured).is_some())
+                .map(|configured| &configured.offering.id)
+                .collect();
+            if group_offerings.is_empty() || !self.may_be_running(&workload.id, kind, name).await {
                 continue;
             }
 
-            for machine in
-                machines.iter_mut().filter(|one| one.workload == workload.id && groups.contains(&one.pool))
-            {
-                machine.cannot_end.get_or_insert_with(|| WHY_HELD.to_owned());
+            for machine in machines.iter_mut() {
+                if machine.workload == workload.id && group_offerings.contains(&machine.pool) {
+                    machine.cannot_end.get_or_insert_with(|| PROTECTION_REASON.to_owned());
+                }
             }
         }
-        self.0.lock().retain(|workload, _| named.contains(workload));
+
+        // Drop the state, and so the warning, of workloads that no longer name a Deployment.
+        self.0.lock().retain(|workload, _| workloads_with_autoscaler.contains(workload));
     }
 
+    /// A warning for each Cluster Autoscaler that may be running, for `ostler status`.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        self.0.lock().values().filter_map(|known| known.warning.clone()).collect()
+        self.0.lock().values().filter_map(|state| state.warning.clone()).collect()
     }
 
-    /// If the Deployment cannot be read, it stays stopped if it was, and otherwise counts as running.
-    async fn may_run(&self, workload: &WorkloadId, kind: &KubernetesConfig, name: &DeploymentName) -> bool {
-        let settings = (connection(&kind.connection), name.clone());
-        let before = self.0.lock().get(workload).filter(|known| known.settings == settings).cloned();
-        let was_stopped = before.as_ref().is_some_and(|known| known.warning.is_none());
+    /// Reads the Deployment, updates the workload's warning, and returns whether Cluster Autoscaler may be running. If
+    /// the Deployment cannot be read, it counts as running, unless it was last known to be stopped.
+    async fn may_be_running(
+        &self,
+        workload: &WorkloadId,
+        kind: &KubernetesConfig,
+        name: &DeploymentName,
+    ) -> bool {
+        let connection = read_only_connection(&kind.connection);
+        let previous = self
+            .0
+            .lock()
+            .get(workload)
+            .filter(|state| state.connection == connection && state.name == *name)
+            .cloned();
+        let was_stopped = previous.as_ref().is_some_and(|state| state.warning.is_none());
 
-        let new = || Predecessor::new(&settings.0, &name.namespace, &name.name).ok();
-        let Some(deployment) = before.map(|known| known.deployment).or_else(new) else { return true };
-        let read = async {
+        let deployment = match previous {
+            Some(state) => state.deployment,
+            None => match Predecessor::new(&connection, &name.namespace, &name.name) {
+                Ok(deployment) => deployment,
+                Err(_) => return true,
+            },
+        };
+        let has_replicas = async {
             deployment
                 .has_replicas()
                 .await
@@ -77,7 +107,7 @@ impl ClusterAutoscalers {
 
         let title = format!("Cluster Autoscaler ({}/{})", name.namespace, name.name);
         let consequence = "so Ostler removes no node of an Auto Scaling group";
-        let warning = match within(READ_WITHIN, read).await {
+        let warning = match with_timeout(READ_TIMEOUT, has_replicas).await {
             Ok(false) => None,
             Err(_) if was_stopped => None,
             Ok(true) => Some(format!(
@@ -89,18 +119,23 @@ impl ClusterAutoscalers {
             }
         };
 
-        let may_run = warning.is_some();
-        self.0.lock().insert(workload.clone(), Known { settings, deployment, warning });
-        may_run
+        let may_be_running = warning.is_some();
+        self.0.lock().insert(
+            workload.clone(),
+            AutoscalerState { connection, name: name.clone(), deployment, warning },
+        );
+        may_be_running
     }
 }
 
-/// The name of the Auto Scaling group from which the offering's machines come.
-pub(super) fn group(offering: &OfferingConfig) -> Option<&str> {
+/// The name of the Auto Scaling group that provides an offering's machines, if one does.
+pub(super) fn auto_scaling_group(offering: &OfferingConfig) -> Option<&str> {
     offering.template["auto_scaling_group"].as_str()
 }
 
-/// Undoes [`ClusterAutoscalers::hold`] in a copy of a listing.
-pub(super) fn release(machine: &mut CloudInstance) {
-    machine.cannot_end.take_if(|why| why == WHY_HELD);
+/// Undoes [`ClusterAutoscalers::protect_machines`] for one machine, to simulate that Cluster Autoscaler has stopped.
+pub(super) fn remove_protection(machine: &mut CloudInstance) {
+    if machine.cannot_end.as_deref() == Some(PROTECTION_REASON) {
+        machine.cannot_end = None;
+    }
 }

@@ -1,6 +1,9 @@
-//! Answers `ostler handover`: would the pods of some nodes get a place if they were evicted?
+//! The daemon's side of `ostler handover`, the command that moves a cluster from Karpenter or Cluster Autoscaler to
+//! Ostler.
 //!
-//! The answer comes from a plan for a copy of the cluster in which they are pending. That plan is never carried out.
+//! Before the command drains some nodes, it asks whether their pods would get new nodes from Ostler. It writes that
+//! request into an annotation of a node, and the daemon writes the response into another. To find the response, the
+//! daemon plans for a copy of the cluster in which those pods are pending. That plan is never carried out.
 
 mod cluster_autoscaler;
 mod coverage;
@@ -8,124 +11,155 @@ mod preview;
 
 pub(crate) use cluster_autoscaler::ClusterAutoscalers;
 
-use crate::run::sources::within;
+use crate::run::sources::with_timeout;
 use crate::status::status_store::StatusStore;
 use ostler_catalogue::Live;
 use ostler_config::Configuration;
 use ostler_lifecycle::StateName;
 use ostler_migrate::common::handover::Answer;
-use ostler_model::kube::{
-    Cluster, HandoverAnswer, HandoverQuestion, HandoverVerdict, NODE_POOL, OWN_POOL, Pod,
-};
-use ostler_model::{InstanceId, Millis, ProviderId, Timestamp, WorkloadPolicy};
-use ostler_planner::Report;
-use ostler_planner::{Reason, Snapshot, Vocabulary};
+use ostler_model::kube::{Cluster, HandoverAnswer, HandoverQuestion, HandoverVerdict, NODE_POOL, OWN_POOL};
+use ostler_model::{InstanceId, Millis, ProviderId, SpecIx, Timestamp, WorkloadPolicy};
+use ostler_planner::{Reason, Report, Snapshot, Vocabulary};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::task::JoinSet;
 
-const WRITE_WITHIN: Millis = Millis::secs(30);
-/// A reason names every pool, and an annotation has little room.
-const REASON_MAX: usize = 600;
-const WORDS: Vocabulary = Vocabulary::Kubernetes;
+/// The timeout for writing a response to its node.
+const WRITE_TIMEOUT: Millis = Millis::secs(30);
+/// The most characters of a reason in a response. A reason can name every pool, and annotations have limited room.
+const REASON_CHARS_MAX: usize = 600;
+/// Messages use the terms of Kubernetes, such as "pod" and "node pool".
+const VOCABULARY: Vocabulary = Vocabulary::Kubernetes;
 
-/// Answers one question at a time. The others are still open in the next observation.
+/// Responds to the requests of `ostler handover`, one at a time. The others are still there in the next observation.
 #[derive(Debug, Default)]
-pub(crate) struct Handovers {
-    answering: JoinSet<()>,
-    /// The id of a question, and the launches that its answer waits for.
-    awaited: (String, BTreeSet<InstanceId>),
-    /// The ids of the questions that a shadow has answered. They stay open on their nodes.
-    answered: BTreeSet<String>,
+pub(crate) struct HandoverResponder {
+    /// The task that is computing and writing a response, if there is one.
+    tasks: JoinSet<()>,
+    awaited: AwaitedLaunches,
+    /// The ids of the requests that were answered in shadow mode. Shadow mode cannot write to nodes, so these requests
+    /// remain open in the cluster.
+    answered_in_shadow_mode: BTreeSet<String>,
 }
 
-impl Handovers {
-    pub(crate) fn follow(&mut self, status: &Arc<StatusStore>, snapshot: &Arc<Snapshot>, report: &Report) {
-        while self.answering.try_join_next().is_some() {}
-        let Some((_, cluster)) = snapshot.kubernetes().filter(|_| self.answering.is_empty()) else { return };
-        self.answered.retain(|id| cluster.questions.values().any(|question| question.id == *id));
+/// The launches that must finish before a request with `launches_first` gets its response.
+#[derive(Debug, Default)]
+struct AwaitedLaunches {
+    request_id: String,
+    instances: BTreeSet<InstanceId>,
+}
 
-        let open = cluster.questions.iter().find(|(_, question)| !self.answered.contains(&question.id));
-        let Some((node, question)) = open else { return };
-        let connections = &status.connections;
-        let Some((connected, config)) = connections.workload(&snapshot.workload).zip(connections.config())
-        else {
-            return;
-        };
-
-        let is_shadow = snapshot.policy.is_shadow();
-        if is_shadow {
-            self.answered.insert(question.id.clone());
-        } else if question.launches_first && self.awaits_launches(question, report) {
+impl HandoverResponder {
+    /// Starts to respond to the first open request in a snapshot, unless a response is in progress. `report` is that of
+    /// the plan for the snapshot.
+    pub(crate) fn respond(&mut self, status: &Arc<StatusStore>, snapshot: &Arc<Snapshot>, report: &Report) {
+        // Remove the task of the previous response if it has finished.
+        while self.tasks.try_join_next().is_some() {}
+        if !self.tasks.is_empty() {
             return;
         }
 
-        let (node, question, snapshot) = (node.clone(), question.clone(), snapshot.clone());
-        let (prices, status) = (connections.live_prices(), status.clone());
-        self.answering.spawn(async move {
-            let id = question.id.clone();
-            let judge = move || json!(answer(&snapshot, &config, &prices, &question));
-            let Ok(answer) = tokio::task::spawn_blocking(judge).await else { return };
+        let Some((_, cluster)) = snapshot.kubernetes() else { return };
+        self.answered_in_shadow_mode.retain(|id| cluster.questions.values().any(|request| request.id == *id));
+        let open =
+            cluster.questions.iter().find(|(_, request)| !self.answered_in_shadow_mode.contains(&request.id));
+        let Some((node, request)) = open else { return };
+        let Some(client) = status.connections.workload(&snapshot.workload) else { return };
+        let Some(config) = status.connections.config() else { return };
 
+        // Shadow mode launches nothing, so it has no launches to wait for.
+        let is_shadow = snapshot.policy.is_shadow();
+        if is_shadow {
+            self.answered_in_shadow_mode.insert(request.id.clone());
+        } else if request.launches_first && self.must_wait_for_launches(request, report) {
+            return;
+        }
+
+        // The response takes several runs of the planner, so compute it in the background.
+        let node = node.clone();
+        let request = request.clone();
+        let snapshot = snapshot.clone();
+        let prices = status.connections.live_prices();
+        let status = status.clone();
+        self.tasks.spawn(async move {
+            let id = request.id.clone();
+            let compute = move || json!(build_response(&snapshot, &config, &prices, &request));
+            let Ok(response) = tokio::task::spawn_blocking(compute).await else { return };
+
+            // In shadow mode, the command fetches the response from the HTTP API.
             if is_shadow {
-                *status.handover_answer.lock() = answer;
+                *status.handover_response.lock() = response;
                 return;
             }
-            let written =
-                within(WRITE_WITHIN, connected.workload.answer(&node, &id, &answer.to_string())).await;
-            if let Err(failure) = written {
+            let result =
+                with_timeout(WRITE_TIMEOUT, client.workload.answer(&node, &id, &response.to_string())).await;
+            if let Err(failure) = result {
                 tracing::warn!(%node, %failure, "cannot answer `ostler handover`");
             }
         });
     }
 
-    /// A busy cluster always launches something. So only the launches of the first plan count, until one of them fails.
-    fn awaits_launches(&mut self, question: &HandoverQuestion, report: &Report) -> bool {
+    /// Updates the launches that a request waits for, and returns whether any are left.
+    ///
+    /// A busy cluster is always launching something, so the request waits only for the launches that were in progress
+    /// in its first plan. If one of those fails, it waits for all launches that are in progress then.
+    fn must_wait_for_launches(&mut self, request: &HandoverQuestion, report: &Report) -> bool {
         use StateName::{Allocated, Installing, Queued, Requested, Running};
-        let in_states = |states: &[StateName]| -> BTreeSet<InstanceId> {
-            report
-                .instances
-                .iter()
-                .filter(|one| states.contains(&one.state))
-                .map(|one| one.instance.clone())
-                .collect()
-        };
-        let coming = in_states(&[Queued, Requested, Allocated, Installing]);
+        let starting = instances_in_states(report, &[Queued, Requested, Allocated, Installing]);
+        let remaining = &self.awaited.instances - &instances_in_states(report, &[Running]);
 
-        let left = &self.awaited.1 - &in_states(&[Running]);
-        let goes_on = self.awaited.0 == question.id && left.is_subset(&coming);
-        self.awaited = (question.id.clone(), if goes_on { left } else { coming });
-        !self.awaited.1.is_empty()
+        let is_same_request = self.awaited.request_id == request.id;
+        let has_failed_launch = !remaining.is_subset(&starting);
+        let instances = if is_same_request && !has_failed_launch { remaining } else { starting };
+        self.awaited = AwaitedLaunches { request_id: request.id.clone(), instances };
+        !self.awaited.instances.is_empty()
     }
 }
 
-fn answer(
+/// The ids of the instance records in a report that are in one of these states.
+fn instances_in_states(report: &Report, states: &[StateName]) -> BTreeSet<InstanceId> {
+    report
+        .instances
+        .iter()
+        .filter(|record| states.contains(&record.state))
+        .map(|record| record.instance.clone())
+        .collect()
+}
+
+/// Computes the response to a request: whether the pods of its nodes would be placed, and what Ostler can launch nodes
+/// for. If the request is about a takeover of the old autoscaler's nodes, the response also has a preview of that.
+fn build_response(
     snapshot: &Snapshot,
     config: &Configuration,
     prices: &BTreeMap<ProviderId, Live>,
-    question: &HandoverQuestion,
+    request: &HandoverQuestion,
 ) -> Answer {
-    let mut copy = snapshot.clone();
-    if let WorkloadPolicy::Kubernetes(policy) = &mut copy.policy.workload {
-        (policy.shadow, policy.new_pod_delay) = (false, Millis(0));
+    // Plan as an Ostler would that is not in shadow mode, and that reacts to new pods at once.
+    let mut simulated = snapshot.clone();
+    if let WorkloadPolicy::Kubernetes(policy) = &mut simulated.policy.workload {
+        policy.shadow = false;
+        policy.new_pod_delay = Millis(0);
     }
 
-    let mut coverage = coverage::of(&copy, config);
-    let mut about_nodes =
-        HandoverAnswer { id: question.id.clone(), verdict: verdict(&copy, question), preview: None };
+    let mut coverage = coverage::covered_pools(&simulated, config);
+    let verdict = simulate_drain(&simulated, request);
+    let mut about_nodes = HandoverAnswer { id: request.id.clone(), verdict, preview: None };
 
-    if let Some(takeover) = &question.takeover {
-        coverage::assume_takeover(&mut copy, takeover);
-        about_nodes.preview = preview::of(&copy, config, prices, takeover);
+    if let Some(takeover) = &request.takeover {
+        coverage::assume_takeover(&mut simulated, takeover);
+        about_nodes.preview = preview::simulate_takeover(&simulated, config, prices, takeover);
+        // A long preview is fetched in pages. Only the first page lists the stranded pods.
         if takeover.after.is_none() {
-            coverage.stranded = coverage::stranded(copy, takeover);
+            coverage.stranded = coverage::stranded_pods(simulated, takeover);
         }
     }
     Answer { about_nodes, coverage: Some(coverage) }
 }
 
-fn verdict(snapshot: &Snapshot, question: &HandoverQuestion) -> HandoverVerdict {
+/// Decides whether all pods on the request's nodes would get a node if they were evicted now.
+fn simulate_drain(snapshot: &Snapshot, request: &HandoverQuestion) -> HandoverVerdict {
+    // First rule out the situations in which Ostler would launch nothing at all.
     if snapshot.policy.shutdown.is_some() {
         return HandoverVerdict::Held("it is removing all of its machines".to_owned());
     }
@@ -133,58 +167,84 @@ fn verdict(snapshot: &Snapshot, question: &HandoverQuestion) -> HandoverVerdict 
     if !snapshot.offerings.iter().any(|offering| is_listed(&offering.pool.provider)) {
         return HandoverVerdict::Held("none of its providers answers".to_owned());
     }
-    if let Some(pool) = suspended_pool(snapshot, question) {
+    if let Some(pool) = suspended_node_pool(snapshot, request) {
         return HandoverVerdict::Held(format!("Karpenter still runs NodePool {pool}"));
     }
 
-    let mut copy = snapshot.clone();
-    let Some(cluster) = cluster_of(&mut copy) else {
+    let mut simulated = snapshot.clone();
+    let Some(cluster) = cluster_mut(&mut simulated) else {
         return HandoverVerdict::Held("it cannot observe the cluster".to_owned());
     };
-    let evicted = evict(cluster, question, snapshot.now);
-    let report = ostler_planner::plan(&copy).report;
+    let evicted = evict_pods(cluster, request, snapshot.now);
+    let report = ostler_planner::plan(&simulated).report;
     if let Some(hold) = &report.hold {
-        return HandoverVerdict::Held(hold.text(WORDS, report.at));
+        return HandoverVerdict::Held(hold.text(VOCABULARY, report.at));
     }
-    let why_unplaced = |(name, pod): &(String, Pod)| {
-        let ignored = report.pods.iter().flat_map(|pods| &pods.ignored).find(|(ignored, _)| ignored == name);
-        let why = ignored.map(|(_, why)| why.clone()).or_else(|| {
-            let left = report.unplaced.iter().find(|left| left.index == pod.spec.index())?;
-            Some(Reason::Infeasible { why: left.why.clone() }.text(WORDS, report.at))
-        })?;
-        Some(format!("pod {name} would get no node from Ostler: {why}").chars().take(REASON_MAX).collect())
-    };
-    evicted.iter().find_map(why_unplaced).map_or(HandoverVerdict::Placed, HandoverVerdict::Unplaced)
+
+    for pod in &evicted {
+        if let Some(why) = why_unplaced(&report, pod) {
+            let message = format!("pod {} would get no node from Ostler: {why}", pod.name);
+            return HandoverVerdict::Unplaced(message.chars().take(REASON_CHARS_MAX).collect());
+        }
+    }
+    HandoverVerdict::Placed
 }
 
-fn cluster_of(copy: &mut Snapshot) -> Option<&mut Cluster> {
-    let state = copy.state.as_mut()?.result.as_mut().ok()?;
+/// Why a plan gives a pod no node: the planner ignores the pod, or cannot place pods of its spec. `None` if it gets
+/// one.
+fn why_unplaced(report: &Report, pod: &EvictedPod) -> Option<String> {
+    if let Some(why) = why_ignored(report, &pod.name) {
+        return Some(why);
+    }
+    let unplaced = report.unplaced.iter().find(|unplaced| unplaced.index == pod.spec.index())?;
+    Some(Reason::Infeasible { why: unplaced.why.clone() }.text(VOCABULARY, report.at))
+}
+
+/// Why the planner ignores the pending pod `NAMESPACE/NAME`. `None` if it does not.
+fn why_ignored(report: &Report, pod: &str) -> Option<String> {
+    let (_, why) = report.pods.as_ref()?.ignored.iter().find(|(name, _)| name == pod)?;
+    Some(why.clone())
+}
+
+/// The Kubernetes cluster of a snapshot, for changing it. A cluster that other snapshots share is copied first.
+fn cluster_mut(snapshot: &mut Snapshot) -> Option<&mut Cluster> {
+    let state = snapshot.state.as_mut()?.result.as_mut().ok()?;
     state.cluster.as_mut().map(Arc::make_mut)
 }
 
-/// Ostler learns with its next listing that the NodePool of these nodes has been stopped.
-fn suspended_pool<'s>(snapshot: &'s Snapshot, question: &HandoverQuestion) -> Option<&'s Arc<str>> {
+/// A NodePool of the request's nodes for which Ostler still launches nothing, because Karpenter runs it. After the
+/// command has stopped a NodePool, Ostler learns of that only with its next listing.
+fn suspended_node_pool<'s>(snapshot: &'s Snapshot, request: &HandoverQuestion) -> Option<&'s Arc<str>> {
     let (policy, cluster) = snapshot.kubernetes()?;
-    let nodes = cluster.nodes.iter().filter(|node| question.nodes.contains(&node.id));
+    let nodes = cluster.nodes.iter().filter(|node| request.nodes.contains(&node.id));
     nodes
         .filter_map(|node| node.labels.get(NODE_POOL))
         .find(|&pool| policy.pools.get(&**pool).is_some_and(|rules| rules.is_suspended))
 }
 
-/// Makes the pods of the question's nodes pending, and returns them with their full names.
-fn evict(cluster: &mut Cluster, question: &HandoverQuestion, now: Timestamp) -> Vec<(String, Pod)> {
-    // All of Karpenter's nodes are to go, so room on them does not count.
+/// A pod that was made pending in the copy of a cluster.
+struct EvictedPod {
+    /// `NAMESPACE/NAME`.
+    name: String,
+    spec: SpecIx,
+}
+
+/// Makes the pods on the request's nodes pending, as if they had just been evicted and recreated, and returns them.
+fn evict_pods(cluster: &mut Cluster, request: &HandoverQuestion, now: Timestamp) -> Vec<EvictedPod> {
+    // Cordon those nodes, and all of Karpenter's too: they will all be removed, so room on them does not count.
     for node in &mut cluster.nodes {
         let is_karpenters = node.labels.get(NODE_POOL).is_some_and(|pool| !pool.is_empty())
             && !node.labels.contains_key(OWN_POOL);
-        node.unschedulable |= is_karpenters || question.nodes.contains(&node.id);
+        node.unschedulable |= is_karpenters || request.nodes.contains(&node.id);
     }
+
     let mut evicted = Vec::new();
     for pod in cluster.pods.iter_mut().filter(|pod| pod.is_movable()) {
-        if pod.node.take_if(|node| question.nodes.contains(node)).is_some() {
+        if pod.node.as_ref().is_some_and(|node| request.nodes.contains(node)) {
+            pod.node = None;
             pod.created_at = now;
             let namespace = cluster.specs.get(pod.spec.index()).map_or("", |spec| &spec.namespace);
-            evicted.push((format!("{namespace}/{}", pod.name), pod.clone()));
+            evicted.push(EvictedPod { name: format!("{namespace}/{}", pod.name), spec: pod.spec });
         }
     }
     evicted

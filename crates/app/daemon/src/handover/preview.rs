@@ -1,6 +1,10 @@
-//! What a takeover in place would lead to. It is found by planning for a copy of the cluster in which it has happened.
+//! Predicts the result of `ostler handover --in-place`, in which Ostler adopts Karpenter's nodes instead of replacing
+//! them.
+//!
+//! Each node of the NodePools is matched with an offering, and added to a copy of the snapshot as one of Ostler's
+//! machines. Planning for that copy then shows which nodes Ostler would keep, and which it would remove or replace.
 
-use super::WORDS;
+use super::VOCABULARY;
 use ostler_catalogue::Live;
 use ostler_config::{Configuration, ProviderConfig, WorkloadConfig};
 use ostler_lifecycle::StateName;
@@ -8,165 +12,218 @@ use ostler_model::kube::{
     Adoption, CONVERTED_FROM, INSTANCE_TYPE, KubeNode, NODE_POOL, Preview, Prospect, Takeover,
 };
 use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, Millis, NodeKind, Offering, OfferingId, ProviderId, Quantity,
+    CloudId, CloudInstance, CloudPhase, Millis, NodeKind, Observed, Offering, OfferingId, ProviderId,
+    Quantity,
 };
 use ostler_planner::{InstanceReport, Report, Snapshot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The annotations of a node hold 256 KiB.
-const NODES_MAX: usize = 250;
-const REASON_MAX: usize = 200;
+/// The most nodes in one page of a preview. The response must fit into the 256 KiB of a node's annotations.
+const NODES_PER_PAGE: usize = 250;
+/// The most characters of the reason why a node would be removed.
+const REASON_CHARS_MAX: usize = 200;
 
-pub(super) fn of(
+/// A node of Karpenter that Ostler could adopt.
+struct Candidate<'s> {
+    node: &'s KubeNode,
+    /// The ids that the node's offering could have, the best match first. Not all of them exist.
+    offering_ids: Vec<OfferingId>,
+}
+
+/// Returns one page of the preview of a takeover: what would become of each node after `takeover.after`. `None` if the
+/// workload is no longer configured, or its cluster could not be observed.
+pub(super) fn simulate_takeover(
     snapshot: &Snapshot,
     config: &Configuration,
     prices: &BTreeMap<ProviderId, Live>,
     takeover: &Takeover,
 ) -> Option<Preview> {
-    let workload = config.workloads.iter().find(|one| one.id == snapshot.workload)?;
-    let candidates = candidates(snapshot, workload, takeover)?;
+    let workload = config.workloads.iter().find(|workload| workload.id == snapshot.workload)?;
+    let candidates = find_candidates(snapshot, workload, takeover)?;
+    let follows_node_pools =
+        config.following.as_ref().is_some_and(|following| following.workload == workload.id);
 
-    // A type that is not sold at the moment becomes an offering once it has a machine.
-    let widened =
-        workload.expanded(prices, &candidates.iter().flat_map(|(_, ids)| ids.first().cloned()).collect());
-    let sold = by_id(snapshot.offerings.iter());
-    let known =
-        by_id(widened.offerings.iter().map(|one| &one.offering).filter(|one| !one.resources.0.is_empty()));
+    // An instance type that is not available for launches at the moment still becomes an offering once it has a
+    // machine. So also compute the offerings that the workload would have with the candidates' machines.
+    let best_ids =
+        candidates.iter().filter_map(|candidate| candidate.offering_ids.first().cloned()).collect();
+    let expanded = workload.expanded(prices, &best_ids);
+    let current_offerings = index_by_id(snapshot.offerings.iter());
+    let future_offerings = index_by_id(
+        expanded
+            .offerings
+            .iter()
+            .map(|configured| &configured.offering)
+            .filter(|offering| !offering.resources.0.is_empty()),
+    );
 
-    let listed = snapshot.listings.values().flat_map(|listing| listing.result.iter().flatten());
-    let mut fleet: Vec<&Offering> = listed.filter_map(|machine| sold.get(&machine.pool).copied()).collect();
-    let mut copy = snapshot.clone();
+    // The fleet has the offering of each machine that Ostler manages, including the nodes adopted so far.
+    let mut fleet: Vec<&Offering> = listed_machines(snapshot)
+        .filter_map(|machine| current_offerings.get(&machine.pool).copied())
+        .collect();
+    let mut simulated = snapshot.clone();
     let mut adoptions = BTreeMap::new();
-    let mut nodes = BTreeMap::new();
+    let mut outcomes = BTreeMap::new();
 
-    for (node, ids) in &candidates {
-        let found =
-            [&sold, &known].into_iter().find_map(|all| ids.iter().find_map(|id| all.get(id).copied()));
-        let Some((offering, site)) = found.and_then(|offering| Some((offering, site(config, offering)?)))
-        else {
+    // Adopt each node that matches an offering and stays within the maximums.
+    for Candidate { node, offering_ids } in &candidates {
+        let offering = first_match(&current_offerings, offering_ids)
+            .or_else(|| first_match(&future_offerings, offering_ids));
+        let site = offering.and_then(|offering| node_claims_site(config, offering));
+        let (Some(offering), Some(site)) = (offering, site) else {
             let instance_type = node.labels.get(INSTANCE_TYPE).map_or("unknown", |name| name);
             let why = format!("no offering has its type ({instance_type}), zone, capacity type and labels");
-            nodes.insert(node.id.clone(), Prospect::Refused(why));
+            outcomes.insert(node.id.clone(), Prospect::Refused(why));
             continue;
         };
 
         fleet.push(offering);
-        let is_followed =
-            config.following.as_ref().is_some_and(|following| following.workload == workload.id);
-        if let Some(bound) = exceeded(snapshot, &fleet, offering, is_followed) {
+        if let Some(limit) = exceeded_limit(snapshot, &fleet, offering, follows_node_pools) {
             fleet.pop();
-            nodes.insert(node.id.clone(), Prospect::Refused(format!("it would exceed {bound}")));
+            outcomes.insert(node.id.clone(), Prospect::Refused(format!("it would exceed {limit}")));
             continue;
         }
 
-        add_machine(&mut copy, node, offering);
+        add_machine(&mut simulated, node, offering);
         adoptions.insert(
             &node.id,
             Adoption { site, workload: workload.id.clone(), offering: offering.id.clone() },
         );
     }
 
-    let report = settled(copy);
-    for (node, record) in report.instances.iter().filter_map(|record| Some((record.node.as_ref()?, record))) {
-        nodes.insert(
-            node.clone(),
-            Prospect::Managed { adoption: adoptions.remove(node), removal: removal(&report, record) },
-        );
+    // Every node that has an instance record after planning would be managed by Ostler.
+    let report = plan_twice(simulated);
+    for record in &report.instances {
+        let Some(node) = &record.node else { continue };
+        let outcome =
+            Prospect::Managed { adoption: adoptions.remove(node), removal: removal_reason(&report, record) };
+        outcomes.insert(node.clone(), outcome);
     }
-    // Ostler would take these for machines that fail to start.
+    // The planner has not matched the remaining nodes with their machines, and would treat those as failing to start.
     for node in adoptions.into_keys() {
-        nodes.insert(
+        outcomes.insert(
             node.clone(),
             Prospect::Refused("it is not ready, or lacks a resource that its pool declares".to_owned()),
         );
     }
 
-    nodes.retain(|node, _| Some(node) > takeover.after.as_ref());
-    Some(Preview { has_more: nodes.len() > NODES_MAX, nodes: nodes.into_iter().take(NODES_MAX).collect() })
+    if let Some(last_of_previous_page) = &takeover.after {
+        outcomes.retain(|node, _| node > last_of_previous_page);
+    }
+    Some(Preview {
+        has_more: outcomes.len() > NODES_PER_PAGE,
+        nodes: outcomes.into_iter().take(NODES_PER_PAGE).collect(),
+    })
 }
 
-/// The nodes of the NodePools that no provider lists yet, each with the offerings that it may be. The oldest come first, so
-/// that the same ones are within the maximums when the question is repeated.
-fn candidates<'s>(
+/// The nodes of the takeover's NodePools that none of Ostler's providers lists yet. The oldest come first, so that the
+/// same nodes fit within the maximums when the request is repeated.
+fn find_candidates<'s>(
     snapshot: &'s Snapshot,
     workload: &WorkloadConfig,
     takeover: &Takeover,
-) -> Option<Vec<(&'s KubeNode, Vec<OfferingId>)>> {
-    let listed = snapshot.listings.values().flat_map(|listing| listing.result.iter().flatten());
-    let ours: BTreeSet<&str> = listed.filter_map(|machine| machine.joined_as.as_deref()).collect();
+) -> Option<Vec<Candidate<'s>>> {
+    let own_nodes: BTreeSet<&str> =
+        listed_machines(snapshot).filter_map(|machine| machine.joined_as.as_deref()).collect();
+    let (_, cluster) = snapshot.kubernetes()?;
 
-    let candidate = |node: &'s KubeNode| {
+    let mut candidates = Vec::new();
+    for node in cluster.nodes.iter().filter(|node| !own_nodes.contains(node.id.as_str())) {
+        // Either of these labels can name the node's NodePool.
         let node_pool = [NODE_POOL, CONVERTED_FROM]
             .into_iter()
-            .find_map(|key| takeover.node_pools.get(&**node.labels.get(key)?))?;
-        (!ours.contains(node.id.as_str())).then(|| (node, workload.possible_offerings(node_pool, node)))
-    };
-    let mut all: Vec<_> = snapshot.kubernetes()?.1.nodes.iter().filter_map(candidate).collect();
-    all.sort_by_key(|(node, _)| node.created_at);
-    Some(all)
+            .find_map(|key| takeover.node_pools.get(&**node.labels.get(key)?));
+        if let Some(node_pool) = node_pool {
+            candidates.push(Candidate { node, offering_ids: workload.possible_offerings(node_pool, node) });
+        }
+    }
+    candidates.sort_by_key(|candidate| candidate.node.created_at);
+    Some(candidates)
 }
 
-fn by_id<'o>(offerings: impl Iterator<Item = &'o Offering>) -> BTreeMap<&'o OfferingId, &'o Offering> {
+/// The machines in all successful listings of a snapshot.
+fn listed_machines(snapshot: &Snapshot) -> impl Iterator<Item = &CloudInstance> {
+    snapshot.listings.values().flat_map(|listing| listing.result.iter().flatten())
+}
+
+fn index_by_id<'o>(offerings: impl Iterator<Item = &'o Offering>) -> BTreeMap<&'o OfferingId, &'o Offering> {
     offerings.map(|offering| (&offering.id, offering)).collect()
 }
 
-fn site(config: &Configuration, offering: &Offering) -> Option<String> {
+/// The offering of the first of `ids` that is in `offerings`.
+fn first_match<'o>(
+    offerings: &BTreeMap<&'o OfferingId, &'o Offering>,
+    ids: &[OfferingId],
+) -> Option<&'o Offering> {
+    ids.iter().find_map(|id| offerings.get(id).copied())
+}
+
+/// The `site` with which an offering's provider tags its NodeClaims. `None` if the provider is of another type, and so
+/// cannot adopt a node of Karpenter.
+fn node_claims_site(config: &Configuration, offering: &Offering) -> Option<String> {
     let ProviderConfig::NodeClaims(provider) = config.providers.get(&offering.pool.provider)? else {
         return None;
     };
     Some(provider.site.clone())
 }
 
-/// The setting that does not allow so many machines.
-fn exceeded(
+/// Names the setting that `fleet` exceeds now that it includes a machine of the offering `added`. `None` if it exceeds
+/// none.
+fn exceeded_limit(
     snapshot: &Snapshot,
     fleet: &[&Offering],
-    newest: &Offering,
-    is_followed: bool,
+    added: &Offering,
+    follows_node_pools: bool,
 ) -> Option<String> {
-    let pool = &newest.pool;
-    let members: Vec<_> = fleet.iter().filter(|one| one.pool.name == pool.name).collect();
-    let alike = members.iter().filter(|one| one.id == newest.id).count();
+    let pool = &added.pool;
+    let in_pool: Vec<_> = fleet.iter().filter(|offering| offering.pool.name == pool.name).collect();
+    let count_in_offering = in_pool.iter().filter(|offering| offering.id == added.id).count();
 
     if snapshot.policy.max_workers.is_some_and(|max| fleet.len() > max as usize) {
         return Some("`max_nodes`".to_owned());
     }
-    if alike > newest.max as usize || pool.max.is_some_and(|max| members.len() > max as usize) {
+    if count_in_offering > added.max as usize || pool.max.is_some_and(|max| in_pool.len() > max as usize) {
         return Some(format!("`max` of pool {}", pool.name));
     }
 
-    // The limits are those that the node has had under Karpenter, where they only stop launches too.
-    if is_followed {
+    // If the pools come from the NodePools, the node has had the same resource limits under Karpenter. There, too, they
+    // only prevent launches, so they do not prevent the adoption.
+    if follows_node_pools {
         return None;
     }
-    let total = |name: &str| {
-        members.iter().map(|one| one.capacity.get(name).max(one.resources.get(name))).sum::<Quantity>()
+    let total = |resource: &str| -> Quantity {
+        in_pool
+            .iter()
+            .map(|offering| offering.capacity.get(resource).max(offering.resources.get(resource)))
+            .sum()
     };
-    let (resource, _) = pool.limits.iter().find(|(name, most)| total(name) > *most)?;
+    let (resource, _) = pool.limits.iter().find(|(resource, limit)| total(resource) > *limit)?;
     Some(format!("the limit on {resource} of pool {}", pool.name))
 }
 
-fn add_machine(copy: &mut Snapshot, node: &KubeNode, offering: &Offering) {
+/// Changes a copy of a snapshot as if the offering's provider listed a running machine for `node`.
+fn add_machine(snapshot: &mut Snapshot, node: &KubeNode, offering: &Offering) {
     let id = CloudId::new(node.id.as_str());
-    if copy.offerings.iter().all(|one| one.id != offering.id) {
-        copy.offerings.push(offering.clone());
+    if snapshot.offerings.iter().all(|existing| existing.id != offering.id) {
+        snapshot.offerings.push(offering.clone());
     }
 
-    let state = copy.state.as_mut().and_then(|observed| observed.result.as_mut().ok());
-    if let Some(seen) =
-        state.and_then(|state| Arc::make_mut(&mut state.nodes).iter_mut().find(|one| one.id == node.id))
+    // Link the observed node to the new machine.
+    if let Some(Observed { result: Ok(state), .. }) = &mut snapshot.state
+        && let Some(observed) =
+            Arc::make_mut(&mut state.nodes).iter_mut().find(|observed| observed.id == node.id)
     {
-        seen.cloud = Some(id.clone());
+        observed.cloud = Some(id.clone());
     }
 
-    let Some(Ok(listed)) = copy.listings.get_mut(&offering.pool.provider).map(|listing| &mut listing.result)
+    let Some(Observed { result: Ok(machines), .. }) = snapshot.listings.get_mut(&offering.pool.provider)
     else {
         return;
     };
-    listed.push(CloudInstance {
+    machines.push(CloudInstance {
         id,
-        workload: copy.workload.clone(),
+        workload: snapshot.workload.clone(),
         pool: offering.id.clone(),
         launched_for: None,
         kind: NodeKind::Worker,
@@ -182,27 +239,37 @@ fn add_machine(copy: &mut Snapshot, node: &KubeNode, offering: &Offering) {
     });
 }
 
-/// The first plan adopts the machines. Only the second can judge their nodes.
-fn settled(mut copy: Snapshot) -> Report {
-    let first = ostler_planner::plan(&copy);
-    let records = copy.instances.drain(..).chain(first.changed).map(|record| (record.serial(), record));
-    copy.instances = records.collect::<BTreeMap<_, _>>().into_values().collect();
-    copy.memory = first.memory.unwrap_or(copy.memory);
-    copy.reports.clear();
+/// Returns the report of the second of two consecutive plans. The first plan only creates instance records for the new
+/// machines; the second can decide whether their nodes are needed.
+fn plan_twice(mut snapshot: Snapshot) -> Report {
+    // Apply the first plan as a commit would. A changed record replaces the one with the same serial number.
+    let first_plan = ostler_planner::plan(&snapshot);
+    let mut records = BTreeMap::new();
+    for record in snapshot.instances.drain(..).chain(first_plan.changed) {
+        records.insert(record.serial(), record);
+    }
+    snapshot.instances = records.into_values().collect();
+    snapshot.memory = first_plan.memory.unwrap_or(snapshot.memory);
+    snapshot.reports.clear();
 
-    copy.now = copy.now + Millis(1);
-    copy.state.iter_mut().for_each(|observed| observed.at = copy.now);
-    ostler_planner::plan(&copy).report
+    // Pretend that the cluster was observed again after that commit.
+    snapshot.now = snapshot.now + Millis(1);
+    if let Some(observed) = &mut snapshot.state {
+        observed.at = snapshot.now;
+    }
+    ostler_planner::plan(&snapshot).report
 }
 
-fn removal(report: &Report, record: &InstanceReport) -> Option<String> {
-    let why = match record.goes_at {
-        Some(at) => format!("unneeded, in about {}", Millis::secs(at.since(report.at).0.div_ceil(1000))),
-        None => {
-            let reason = record.reason.as_ref()?;
-            (record.state != StateName::Running || reason.foretells_removal())
-                .then(|| reason.text(WORDS, report.at))?
+/// Why Ostler would remove or replace the node of a record. `None` if it would keep the node.
+fn removal_reason(report: &Report, record: &InstanceReport) -> Option<String> {
+    let why = if let Some(removal_at) = record.goes_at {
+        format!("unneeded, in about {}", Millis::secs(removal_at.since(report.at).0.div_ceil(1000)))
+    } else {
+        let reason = record.reason.as_ref()?;
+        if record.state == StateName::Running && !reason.foretells_removal() {
+            return None;
         }
+        reason.text(VOCABULARY, report.at)
     };
-    Some(why.chars().take(REASON_MAX).collect())
+    Some(why.chars().take(REASON_CHARS_MAX).collect())
 }

@@ -1,9 +1,15 @@
-//! Records the changes of a workload into a directory: beside the passes of `ostler run --record`, and alone for
-//! `ostler record`.
+//! Records how a workload changes over time, for `ostler record` and `ostler run --record`. Commands such as
+//! `ostler savings --from` replay the result.
+//!
+//! A recording is a series of files with *frames*. The first frame of a file holds the whole state, and each later one
+//! the difference from the previous observation. A new file begins every day, and the oldest files are deleted when the
+//! recording grows too large. A period without observations is marked as a *gap*.
 
+use crate::clients::connect::ray_connection;
+use crate::clients::kubernetes::client_config;
 use crate::clock::now;
 use crate::error::DaemonError;
-use crate::run::sources::{first_look, within};
+use crate::run::sources::{observe_once, with_timeout};
 use ostler_config::{Configuration, WorkloadConfig, WorkloadKind};
 use ostler_model::{Access, Millis, Timestamp, WorkloadId, WorkloadState};
 use ostler_wire::changes::{Conversion, Differ, EXTENSION, Frame, Header, Identity, Kind, Reader, Writer};
@@ -19,32 +25,39 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
-/// Each file begins with the whole state, so that the oldest can be deleted.
-const FILE_LASTS: Millis = Millis::secs(24 * 3600);
-/// What the files of one workload may take together.
+/// A new file is started after this long. Each file begins with the whole state, so the oldest can be deleted.
+const ROTATE_AFTER: Millis = Millis::secs(24 * 3600);
+/// The most bytes that the files of one workload may take together.
 const BYTES_MAX: u64 = 1 << 30;
-/// Observations come at least every 30 seconds. After a longer silence, the process or its host stood still.
-const SILENCE: Millis = Millis::secs(90);
-/// A disk that was full is tried again after this time.
+/// This much time between two observations is a gap. They come at least every 30 seconds, so the process or its host
+/// must have been paused.
+const GAP_AFTER: Millis = Millis::secs(90);
+/// After a failed write, for example to a full disk, nothing is written for this long.
 const RETRY_AFTER: Millis = Millis::secs(60);
 
-/// Writes the files of one workload. Dropping it completes the last one.
+/// Writes the recording of one workload. Dropping the recorder finishes the current file.
 #[derive(Debug)]
 pub(crate) struct Recorder {
     dir: PathBuf,
     workload: WorkloadId,
     kind: Kind,
+    /// The cluster from which the next frame comes.
     cluster: Identity,
+    /// `None` before the first frame, and after a failed write.
     file: Option<OpenFile>,
-    /// The time of the last frame, unless an observation has failed since.
-    seen_at: Option<Timestamp>,
+    /// The time of the last frame. `None` if an observation or a write has failed since.
+    last_frame_at: Option<Timestamp>,
+    /// When the last write failed. `None` while writing works.
     failed_at: Option<Timestamp>,
 }
 
+/// The file to which frames are being appended.
 #[derive(Debug)]
 struct OpenFile {
-    begun_at: Timestamp,
+    started_at: Timestamp,
+    /// The cluster that the file's header names.
     cluster: Identity,
+    /// Remembers the previous observation, to compute the next frame.
     differ: Differ,
     writer: Writer<File>,
 }
@@ -57,18 +70,19 @@ impl Recorder {
             kind,
             cluster: Identity::default(),
             file: None,
-            seen_at: None,
+            last_frame_at: None,
             failed_at: None,
         }
     }
 
-    /// Notes which cluster the next frame is of.
-    pub(crate) fn identify(&mut self, state: &WorkloadState) {
+    /// Takes the cluster's id from the observation that is recorded next.
+    pub(crate) fn set_cluster_id(&mut self, state: &WorkloadState) {
         self.cluster.id.clone_from(&state.session);
     }
 
-    fn refuse_another_cluster(&self) -> Result<(), DaemonError> {
-        let files = own_files(&self.dir, &self.workload).unwrap_or_default();
+    /// Fails if the directory already holds a recording of a different cluster under this workload's name.
+    fn check_same_cluster(&self) -> Result<(), DaemonError> {
+        let files = workload_files(&self.dir, &self.workload).unwrap_or_default();
         let Some(file) = files.iter().find(|file| file.cluster.differs_from(&self.cluster, self.kind)) else {
             return Ok(());
         };
@@ -81,86 +95,115 @@ impl Recorder {
         )))
     }
 
-    /// Records the frame that `compare` makes. Without a frame, or if it cannot be written, a gap begins.
-    pub(crate) fn record(&mut self, at: Timestamp, compare: impl FnOnce(&mut Differ) -> Option<Frame>) {
+    /// Records the frame that `make_frame` returns. A gap begins if it returns `None` because the observation has
+    /// failed, or if the frame cannot be written. Write errors are only logged.
+    pub(crate) fn record(&mut self, at: Timestamp, make_frame: impl FnOnce(&mut Differ) -> Option<Frame>) {
         if self.failed_at.is_some_and(|failed_at| failed_at <= at && at < failed_at + RETRY_AFTER) {
             return;
         }
 
-        let Err(error) = self.write(at, compare) else {
-            if self.failed_at.take().is_some() {
-                tracing::info!(dir = %self.dir.display(), "the recording continues");
+        match self.write_frame(at, make_frame) {
+            Ok(()) => {
+                if self.failed_at.take().is_some() {
+                    tracing::info!(dir = %self.dir.display(), "the recording continues");
+                }
             }
-            return;
-        };
-        if self.failed_at.is_none() {
-            tracing::warn!(dir = %self.dir.display(), %error, "cannot write the recording; it has a gap until that works again");
+            Err(error) => {
+                if self.failed_at.is_none() {
+                    tracing::warn!(dir = %self.dir.display(), %error, "cannot write the recording; it has a gap until that works again");
+                }
+                // The file may end in the middle of a frame, so the next attempt starts a new one.
+                self.file = None;
+                self.last_frame_at = None;
+                self.failed_at = Some(at);
+            }
         }
-        self.file = None;
-        self.seen_at = None;
-        self.failed_at = Some(at);
     }
 
-    fn write(&mut self, at: Timestamp, compare: impl FnOnce(&mut Differ) -> Option<Frame>) -> io::Result<()> {
-        let follows = self.seen_at.take().filter(|&seen_at| seen_at <= at && at.since(seen_at) < SILENCE);
-        let is_over = |file: &mut OpenFile| {
-            at.since(file.begun_at) >= FILE_LASTS || file.cluster.differs_from(&self.cluster, self.kind)
+    /// Appends a frame to the current file, or starts a new file with it.
+    fn write_frame(
+        &mut self,
+        at: Timestamp,
+        make_frame: impl FnOnce(&mut Differ) -> Option<Frame>,
+    ) -> io::Result<()> {
+        // The new frame continues the previous one, unless too much time has passed or the clock has gone back.
+        let previous_at = self.last_frame_at.take().filter(|&last| last <= at && at.since(last) < GAP_AFTER);
+
+        // Rotate once a day, and when the cluster has changed.
+        let must_rotate = |file: &mut OpenFile| {
+            at.since(file.started_at) >= ROTATE_AFTER || file.cluster.differs_from(&self.cluster, self.kind)
         };
-        if let Some(full) = self.file.take_if(is_over) {
-            full.writer.finish()?;
+        if let Some(file) = self.file.take_if(must_rotate) {
+            file.writer.finish()?;
         }
 
         if let Some(file) = &mut self.file {
-            let Some(frame) = compare(&mut file.differ) else { return file.writer.flush() };
-            file.writer.write(&Frame { after_gap: follows.is_none(), ..frame })?;
+            let Some(frame) = make_frame(&mut file.differ) else { return file.writer.flush() };
+            file.writer.write(&Frame { after_gap: previous_at.is_none(), ..frame })?;
         } else {
+            // A new differ has no previous observation, so its first frame holds the whole state.
             let mut differ = Differ::default();
-            let Some(frame) = compare(&mut differ) else { return Ok(()) };
-            let writer = self.begin_file(&frame, follows)?;
-            self.file = Some(OpenFile { begun_at: at, cluster: self.cluster.clone(), differ, writer });
+            let Some(frame) = make_frame(&mut differ) else { return Ok(()) };
+            let writer = self.create_file(&frame, previous_at)?;
+            self.file = Some(OpenFile { started_at: at, cluster: self.cluster.clone(), differ, writer });
         }
-        self.seen_at = Some(at);
+        self.last_frame_at = Some(at);
         Ok(())
     }
 
-    fn begin_file(&self, first: &Frame, follows: Option<Timestamp>) -> io::Result<Writer<File>> {
+    /// Deletes old files to make room, and creates a file with its header and first frame. `previous_at` is the time of
+    /// the last frame of the previous file, or `None` if there is a gap between the two.
+    fn create_file(&self, first_frame: &Frame, previous_at: Option<Timestamp>) -> io::Result<Writer<File>> {
         std::fs::create_dir_all(&self.dir)?;
-        prune(&self.dir, &self.workload, bytes_max(&self.dir))?;
+        prune(&self.dir, &self.workload, size_limit(&self.dir))?;
 
-        let path = self.dir.join(format!("{}-{:013}.{EXTENSION}", self.workload, first.at.0));
+        let path = self.dir.join(format!("{}-{:013}.{EXTENSION}", self.workload, first_frame.at.0));
         let file = File::options().write(true).create_new(true).mode(0o640).open(&path)?;
-        let mut header = Header::new(self.workload.clone(), self.kind, follows);
+        let mut header = Header::new(self.workload.clone(), self.kind, previous_at);
         header.cluster = self.cluster.clone();
-        let begun = Writer::new(file, &header).and_then(|mut writer| writer.write(first).map(|()| writer));
-        if begun.is_err() {
-            // Without its first frame the file is of no use, and a full disk would get one more every minute.
+
+        let result = start_writer(file, &header, first_frame);
+        if result.is_err() {
+            // Without its first frame the file is useless, and a full disk would get another one every minute.
             let _ = std::fs::remove_file(&path);
         }
-        begun
+        result
     }
 }
 
 impl Drop for Recorder {
     fn drop(&mut self) {
-        if let Some(Err(error)) = self.file.take().map(|file| file.writer.finish()) {
+        if let Some(file) = self.file.take()
+            && let Err(error) = file.writer.finish()
+        {
             tracing::warn!(dir = %self.dir.display(), %error, "cannot write the end of the recording");
         }
     }
 }
 
-/// A quarter of a small volume stays free for the next file. What others write to it never costs a recording.
-fn bytes_max(dir: &Path) -> u64 {
-    let size = rustix::fs::statvfs(dir).map_or(0, |volume| volume.f_blocks.saturating_mul(volume.f_frsize));
-    if size == 0 { BYTES_MAX } else { BYTES_MAX.min(size / 4 * 3) }
+/// Writes the header and the first frame to a new file.
+fn start_writer(file: File, header: &Header, first_frame: &Frame) -> io::Result<Writer<File>> {
+    let mut writer = Writer::new(file, header)?;
+    writer.write(first_frame)?;
+    Ok(writer)
 }
 
-struct OwnFile {
+/// The most bytes that one workload's files may take: [`BYTES_MAX`], or three quarters of a smaller volume, so that the
+/// next file has room. The limit ignores free space, so that other programs' files never cause a deletion.
+fn size_limit(dir: &Path) -> u64 {
+    let volume_size =
+        rustix::fs::statvfs(dir).map_or(0, |volume| volume.f_blocks.saturating_mul(volume.f_frsize));
+    if volume_size == 0 { BYTES_MAX } else { BYTES_MAX.min(volume_size / 4 * 3) }
+}
+
+/// An existing file of a recording, and the cluster that its header names.
+struct RecordingFile {
     path: PathBuf,
     cluster: Identity,
 }
 
-/// The files of a workload, the oldest first.
-fn own_files(dir: &Path, workload: &WorkloadId) -> io::Result<Vec<OwnFile>> {
+/// The files in `dir` whose header names this workload, the oldest first.
+fn workload_files(dir: &Path, workload: &WorkloadId) -> io::Result<Vec<RecordingFile>> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
@@ -168,21 +211,22 @@ fn own_files(dir: &Path, workload: &WorkloadId) -> io::Result<Vec<OwnFile>> {
             && let Ok(Ok(reader)) = File::open(&path).map(Reader::new)
             && reader.header.workload == *workload
         {
-            files.push(OwnFile { path, cluster: reader.header.cluster });
+            files.push(RecordingFile { path, cluster: reader.header.cluster });
         }
     }
 
+    // The names end with a timestamp of fixed width, so they sort by age.
     files.sort_by(|a, b| a.path.cmp(&b.path));
     Ok(files)
 }
 
-/// Deletes the oldest files of a workload, until the others fit into `bytes_max`. The newest always stays.
+/// Deletes the oldest files of a workload, until the others fit into `bytes_max`. The newest file is always kept.
 fn prune(dir: &Path, workload: &WorkloadId, bytes_max: u64) -> io::Result<()> {
-    let mut bytes = 0;
-    for (age, file) in own_files(dir, workload)?.iter().rev().enumerate() {
+    let mut total_bytes = 0;
+    for (newer_files, file) in workload_files(dir, workload)?.iter().rev().enumerate() {
         let metadata = std::fs::metadata(&file.path)?;
-        bytes += metadata.len().max(metadata.blocks() * 512);
-        if bytes > bytes_max && age > 0 {
+        total_bytes += metadata.len().max(metadata.blocks() * 512);
+        if total_bytes > bytes_max && newer_files > 0 {
             std::fs::remove_file(&file.path)?;
             tracing::info!(file = %file.path.display(), "deleted an old file of the recording to make room");
         }
@@ -190,10 +234,12 @@ fn prune(dir: &Path, workload: &WorkloadId, bytes_max: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// Observes a workload over a read-only connection and records its changes, until `stop`.
+/// Implements `ostler record`: observes a workload every `interval` over a read-only connection, and records its
+/// changes in `dir` until `stop` completes. The latest value of `conversion` is recorded with each frame after the
+/// first.
 ///
 /// # Errors
-/// [`DaemonError::Unusable`] if the first observation cannot be made or written. Later failures are gaps.
+/// [`DaemonError::Unusable`] if the first observation cannot be made or written. Later failures only leave gaps.
 pub async fn record_changes(
     configuration: &Configuration,
     config: &WorkloadConfig,
@@ -202,74 +248,83 @@ pub async fn record_changes(
     conversion: watch::Receiver<Option<Conversion>>,
     stop: impl Future<Output = ()>,
 ) -> Result<(), DaemonError> {
-    let workload = connect(configuration, config)?;
+    let workload = connect_read_only(configuration, config)?;
     let mut recorder = Recorder::new(dir, config.id.clone(), Kind::of(&config.policy));
     let mut stop = std::pin::pin!(stop);
 
-    let first = tokio::select! {
-        first = first_look(&*workload) => first,
+    // The first observation identifies the cluster, which must match any earlier recording in the directory.
+    let result = tokio::select! {
+        result = observe_once(&*workload) => result,
         () = &mut stop => return Ok(()),
     };
-    let first = first
+    let first_state = result
         .map_err(|failure| DaemonError::Unusable(format!("cannot read the cluster: {}", failure.message)))?;
     recorder.cluster.name = cluster_name(config).unwrap_or_default();
-    recorder.identify(&first);
-    recorder.refuse_another_cluster()?;
+    recorder.set_cluster_id(&first_state);
+    recorder.check_same_cluster()?;
 
     let at = now();
-    recorder.write(at, |differ| Some(differ.observed(at, &first))).map_err(|error| {
+    recorder.write_frame(at, |differ| Some(differ.observed(at, &first_state))).map_err(|error| {
         DaemonError::Unusable(format!("cannot write to {}: {error} [OSTLER-U009]", dir.display()))
     })?;
-    drop(first);
+    drop(first_state);
     tracing::info!(dir = %dir.display(), "recording; `ostler savings --from DIR` can read it at any time");
 
     tokio::select! {
-        () = follow(&*workload, &mut recorder, interval, configuration.deadlines.observe, conversion) => {}
+        () = record_forever(&*workload, &mut recorder, interval, configuration.deadlines.observe, conversion) => {}
         () = stop => {}
     }
     Ok(())
 }
 
-async fn follow(
+/// Observes the workload every `interval`, and records a frame for each observation that succeeds within `timeout`.
+async fn record_forever(
     workload: &dyn Workload,
     recorder: &mut Recorder,
     interval: Duration,
-    deadline: Millis,
+    timeout: Millis,
     conversion: watch::Receiver<Option<Conversion>>,
 ) {
     let mut ticks = tokio::time::interval(interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut was_seen = true;
+    let mut was_reachable = true;
     loop {
         ticks.tick().await;
-        let state = within(deadline, workload.observe()).await;
-        match &state {
-            Err(failure) if was_seen => {
+        let result = with_timeout(timeout, workload.observe()).await;
+
+        // Log only the beginning and the end of an outage.
+        match &result {
+            Err(failure) if was_reachable => {
                 tracing::warn!(%failure, "cannot read the cluster; the recording has a gap")
             }
-            Ok(_) if !was_seen => tracing::info!("the cluster can be read again"),
+            Ok(_) if !was_reachable => tracing::info!("the cluster can be read again"),
             _ => {}
         }
-        was_seen = state.is_ok();
-        state.iter().for_each(|state| recorder.identify(state));
+        was_reachable = result.is_ok();
 
+        if let Ok(state) = &result {
+            recorder.set_cluster_id(state);
+        }
         let at = now();
         let conversion = conversion.borrow().clone();
-        recorder.record(at, |differ| Some(differ.observed_with(at, state.as_ref().ok()?, conversion)));
+        recorder.record(at, |differ| Some(differ.observed_with(at, result.as_ref().ok()?, conversion)));
     }
 }
 
-fn connect(configuration: &Configuration, config: &WorkloadConfig) -> Result<Box<dyn Workload>, DaemonError> {
+/// Creates a read-only client for a Kubernetes or Ray workload. Polars has no cluster that could be observed.
+fn connect_read_only(
+    configuration: &Configuration,
+    config: &WorkloadConfig,
+) -> Result<Box<dyn Workload>, DaemonError> {
     match &config.kind {
         WorkloadKind::Kubernetes(kind) => {
-            let started = KubernetesWorkload::start(crate::clients::kubernetes::client(config, kind));
-            let unusable = |error| DaemonError::Unusable(format!("cannot read the cluster: {error}"));
-            Ok(Box::new(started.map_err(unusable)?))
+            let workload = KubernetesWorkload::start(client_config(config, kind))
+                .map_err(|error| DaemonError::Unusable(format!("cannot read the cluster: {error}")))?;
+            Ok(Box::new(workload))
         }
         WorkloadKind::Ray(ray) => {
-            let (client, _) =
-                crate::clients::connect::ray_client(&config.id, ray, configuration, Access::ReadOnly)?;
-            Ok(Box::new(RayWorkload::new(client)))
+            let connection = ray_connection(&config.id, ray, configuration, Access::ReadOnly)?;
+            Ok(Box::new(RayWorkload::new(connection.client_config)))
         }
         WorkloadKind::Polars(..) => Err(DaemonError::Unusable(
             "only the scaling service sees what Polars asks for; use `ostler run --record` [OSTLER-D012]"
@@ -278,11 +333,10 @@ fn connect(configuration: &Configuration, config: &WorkloadConfig) -> Result<Box
     }
 }
 
+/// The name by which people know a cluster: its kubeconfig context, or the address of Ray's GCS.
 fn cluster_name(config: &WorkloadConfig) -> Option<String> {
     match &config.kind {
-        WorkloadKind::Kubernetes(kind) => {
-            crate::clients::kubernetes::client(config, kind).connection.context_name()
-        }
+        WorkloadKind::Kubernetes(kind) => client_config(config, kind).connection.context_name(),
         WorkloadKind::Ray(ray) => Some(ray.address.clone()),
         WorkloadKind::Polars(..) => None,
     }
@@ -299,7 +353,8 @@ mod tests {
         recorder.record(at, |differ| succeeds.then(|| differ.observed(at, &WorkloadState::default())));
     }
 
-    /// For each file, the second that it follows and those of its frames. A `!` marks a frame after a gap.
+    /// Describes each file as `PREVIOUS: FRAMES`, with all times in seconds after `START`. `PREVIOUS` is the time of
+    /// the frame that the file continues. A `!` marks a frame after a gap.
     fn files(dir: &Path) -> Vec<String> {
         let second = |at: Timestamp| at.since(START).0 / 1000;
         let describe = |path: PathBuf| {
@@ -337,7 +392,7 @@ mod tests {
             observe(&mut recorder, 0, true);
 
             recorder.cluster = Identity { id: id.to_owned(), name: name.to_owned() };
-            recorder.refuse_another_cluster().is_err_and(|error| error.to_string().contains("`prod` (1)"))
+            recorder.check_same_cluster().is_err_and(|error| error.to_string().contains("`prod` (1)"))
         };
 
         assert!(is_refused(Kind::Kubernetes, "2", "prod") && !is_refused(Kind::Kubernetes, "1", "renamed"));

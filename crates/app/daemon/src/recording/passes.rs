@@ -1,73 +1,98 @@
-//! The directory of `--record`: the newest passes, within bounds. Others may keep files there too; they are left alone.
+//! Saves planning passes, each with its snapshot and its plan, as JSON files that can be replayed later.
+//!
+//! The oldest recordings are deleted when the directory exceeds its limits. Other programs' files in it are never
+//! touched.
 
 use crate::clock::now;
+use ostler_model::WorkloadId;
 use ostler_planner::{Plan, Snapshot};
 use ostler_wire::Recording;
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-/// What is kept, the newest first.
-const BOUNDS: Bounds = Bounds { files: 2_000, bytes: 1 << 30 };
+/// How much is kept of the newest recordings in one directory.
+const RETENTION: Retention = Retention { files: 2_000, bytes: 1 << 30 };
 
-struct Bounds {
+/// Upper limits on the number and the total size of recordings.
+struct Retention {
     files: usize,
     bytes: u64,
 }
 
-/// Writes a recording; trouble with that is logged and costs nothing else. A pass that changes nothing is recorded
-/// only as the newest of its workload.
-pub(crate) fn record(dir: &Path, snapshot: &Snapshot, plan: Option<&Plan>) {
+/// A file whose name has the form of a recording's. The derived order is by age, the oldest first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct RecordingFile {
+    /// The timestamp in the name, in milliseconds.
+    written_at: u64,
+    path: PathBuf,
+    bytes: u64,
+}
+
+/// Saves one planning pass in `dir`. `plan` is `None` if planning has failed. Errors are only logged.
+pub(crate) fn record_pass(dir: &Path, snapshot: &Snapshot, plan: Option<&Plan>) {
+    // Most passes change nothing, so only the latest of those is kept for each workload.
     let workload = &snapshot.workload;
     let name = if plan.is_some_and(Plan::is_empty) {
         format!("{workload}-latest.json")
     } else {
         format!("{workload}-{:013}.json", now().0)
     };
+
     let text = Recording::new(snapshot.clone(), plan.cloned()).to_text();
-    let written = std::fs::create_dir_all(dir).and_then(|()| {
-        let part = dir.join(format!(".{workload}.part"));
-        let mut file = File::options().write(true).create(true).truncate(true).mode(0o640).open(&part)?;
-        file.write_all(text.as_bytes())?;
-        std::fs::rename(part, dir.join(name))
-    });
-    if let Err(error) = written.and_then(|()| prune(dir, &BOUNDS)) {
+    let result = write_atomically(dir, workload, &name, &text).and_then(|()| prune(dir, &RETENTION));
+    if let Err(error) = result {
         tracing::warn!(dir = %dir.display(), %error, "cannot write a recording");
     }
 }
 
-fn prune(dir: &Path, bounds: &Bounds) -> io::Result<()> {
-    let mut recordings = Vec::new();
+/// Writes the file `name` through a temporary file of the workload, so that readers never see a partial recording.
+fn write_atomically(dir: &Path, workload: &WorkloadId, name: &str, text: &str) -> io::Result<()> {
+    std::fs::create_dir_all(dir)?;
+    let temporary = dir.join(format!(".{workload}.part"));
+    let mut file = File::options().write(true).create(true).truncate(true).mode(0o640).open(&temporary)?;
+    file.write_all(text.as_bytes())?;
+    std::fs::rename(temporary, dir.join(name))
+}
+
+/// Deletes the oldest recordings in `dir`, until the others are within `retention`.
+fn prune(dir: &Path, retention: &Retention) -> io::Result<()> {
+    let mut files = Vec::new();
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
-        if let Some(at) = written_at(&path) {
+        if let Some(written_at) = timestamp_in_name(&path) {
             let bytes = std::fs::metadata(&path)?.len();
-            recordings.push((at, path, bytes));
+            files.push(RecordingFile { written_at, path, bytes });
         }
     }
-    recordings.sort_by(|a, b| b.cmp(a));
-    let (mut files, mut bytes) = (0, 0);
-    for (_, path, size) in recordings {
-        files += 1;
-        bytes += size;
-        if (files > bounds.files || bytes > bounds.bytes) && is_ours(&path)? {
-            std::fs::remove_file(path)?;
+
+    // Go from the newest file to the oldest, and delete all that come after a limit is reached.
+    files.sort_by(|a, b| b.cmp(a));
+    let mut total_files = 0;
+    let mut total_bytes = 0;
+    for file in files {
+        total_files += 1;
+        total_bytes += file.bytes;
+        if (total_files > retention.files || total_bytes > retention.bytes) && is_recording(&file.path)? {
+            std::fs::remove_file(file.path)?;
         }
     }
     Ok(())
 }
 
-/// The time in the name of a recording: `WORKLOAD-1766000000000.json`.
-fn written_at(path: &Path) -> Option<u64> {
+/// The timestamp in a name such as `WORKLOAD-1766000000000.json`. `None` if the name has another form.
+fn timestamp_in_name(path: &Path) -> Option<u64> {
     let name = path.file_name()?.to_str()?.strip_suffix(".json")?;
-    let (_, time) = name.rsplit_once('-')?;
-    let is_time = time.len() == 13 && time.bytes().all(|byte| byte.is_ascii_digit());
-    time.parse().ok().filter(|_| is_time)
+    let (_, digits) = name.rsplit_once('-')?;
+    if digits.len() != 13 || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    digits.parse().ok()
 }
 
-/// A name can be a coincidence; how the text begins is not.
-fn is_ours(path: &Path) -> io::Result<bool> {
+/// Whether a file's content begins like a recording. Another program's file could have a matching name by coincidence.
+fn is_recording(path: &Path) -> io::Result<bool> {
     let mut start = Vec::new();
     File::open(path)?.take(Recording::START_BYTES).read_to_end(&mut start)?;
     Ok(Recording::begins(&start))
@@ -77,7 +102,7 @@ fn is_ours(path: &Path) -> io::Result<bool> {
 pub(crate) mod tests {
     use super::*;
 
-    /// What is seen when nothing has been looked at.
+    /// The snapshot of a workload that has no offerings and has not been observed.
     pub(crate) fn snapshot() -> Snapshot {
         Snapshot {
             now: now(),
@@ -101,23 +126,25 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn only_the_oldest_recordings_go() {
+    fn only_the_oldest_recordings_are_deleted() {
         let dir = tempfile::tempdir().expect("a directory");
         let recording = &Recording::new(snapshot(), None).to_text();
         let (newer, older) = ("a-1766000000009.json", "b-1766000000001.json");
         let others = ["z-1766000000000.json", "package.json", "a-latest.json", "b-17.json"];
         let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).expect("written");
-        others.iter().for_each(|name| write(name, "{\"mine\": true}"));
-        let left = |bounds: Bounds| {
+        for name in others {
+            write(name, "{\"mine\": true}");
+        }
+        let left = |retention: Retention| {
             write(newer, recording);
             write(older, recording);
-            prune(dir.path(), &bounds).expect("pruned");
+            prune(dir.path(), &retention).expect("pruned");
             let names = names(dir.path());
             assert!(others.iter().all(|other| names.iter().any(|name| name == other)), "{names:?}");
             names.into_iter().filter(|name| [newer, older].contains(&name.as_str())).collect::<Vec<_>>()
         };
-        assert_eq!(left(Bounds { files: 1, bytes: u64::MAX }), [newer]);
-        assert_eq!(left(Bounds { files: 9, bytes: recording.len() as u64 }), [newer]);
-        assert_eq!(left(Bounds { files: 9, bytes: 1 << 20 }), [newer, older]);
+        assert_eq!(left(Retention { files: 1, bytes: u64::MAX }), [newer]);
+        assert_eq!(left(Retention { files: 9, bytes: recording.len() as u64 }), [newer]);
+        assert_eq!(left(Retention { files: 9, bytes: 1 << 20 }), [newer, older]);
     }
 }

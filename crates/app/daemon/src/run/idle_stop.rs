@@ -1,4 +1,8 @@
-//! Runs the commands and webhooks of `idle_stop` when a committed plan calls for them.
+//! Runs the hooks of the setting `idle_stop`: a command or webhook that stops an idle Ray cluster, and an optional one
+//! that warns of that beforehand.
+//!
+//! The planner decides when a hook is due, and says so in its report. Each hook is retried, with a backoff, until it
+//! has succeeded once in the current idle period.
 
 use http::{Request, header};
 use ostler_config::{Command, Hook, WorkloadConfig, WorkloadKind};
@@ -11,35 +15,40 @@ use std::process::Stdio;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// Between two attempts. Each needs a new plan, so none is made once work has arrived.
+/// The wait between two attempts to run a hook. Each attempt needs a new plan, so none is made once work has arrived.
 const BACKOFF: Backoff = Backoff { first: Millis::secs(60), most: Millis::secs(15 * 60) };
-/// Bytes of a webhook's answer that are read. Only its status matters.
-const ANSWER_MAX: u64 = 1 << 20;
+/// The most bytes that are read of a webhook's response. Only its status code matters.
+const RESPONSE_BYTES_MAX: u64 = 1 << 20;
 
-/// The last attempt for each workload and event.
+/// The latest attempt to run each hook, by workload and event (`idle_warning` or `idle_stop`).
 #[derive(Debug, Default)]
 pub(crate) struct IdleHooks(BTreeMap<(WorkloadId, &'static str), Attempt>);
 
+/// One run of a hook.
 #[derive(Debug)]
 struct Attempt {
+    /// When the cluster became idle, which identifies the idle period.
     idle_since: Timestamp,
-    at: Timestamp,
-    /// Counts from 1 in each idle period.
+    started_at: Timestamp,
+    /// The number of this attempt within its idle period, from 1.
     number: u32,
-    /// Empty while it runs.
+    /// Whether the hook succeeded. Empty while the hook is running.
     succeeded: Arc<OnceLock<bool>>,
 }
 
+/// What a hook is told: as the JSON body of a webhook, or as environment variables of a command.
 #[derive(serde::Serialize)]
 struct Message {
     workload: WorkloadId,
+    /// `idle_warning` or `idle_stop`.
     event: &'static str,
+    /// A description of the event for people.
     text: String,
 }
 
 impl IdleHooks {
-    /// Each hook runs until it has succeeded once in an idle period.
-    pub(crate) fn follow(&mut self, workload: &WorkloadConfig, report: &Report) {
+    /// Starts the hooks that a plan's report calls for, unless they are running, have succeeded, or are backing off.
+    pub(crate) fn run_due_hooks(&mut self, workload: &WorkloadConfig, report: &Report) {
         let WorkloadKind::Ray(ray) = &workload.kind else { return };
         let Some(config) = &ray.idle_stop else { return };
         for reason in report.warnings.iter().map(|note| &note.reason) {
@@ -48,32 +57,45 @@ impl IdleHooks {
                 (Reason::IdleStop { since }, _) => (&config.stop, *since),
                 _ => continue,
             };
+
             let key = (workload.id.clone(), reason.code());
-            let last = self.0.get(&key);
-            if last.is_none_or(|last| last.is_due_again(idle_since, report.at)) {
-                let text = format!("{}: {}", workload.id, reason.text(Vocabulary::Ray, report.at));
-                let message = Message { workload: workload.id.clone(), event: reason.code(), text };
-                let succeeded = Arc::new(OnceLock::new());
-                tokio::spawn(call(hook.clone(), message, succeeded.clone()));
-                let earlier = last.filter(|last| last.idle_since == idle_since).map_or(0, |last| last.number);
-                self.0.insert(key, Attempt { idle_since, at: report.at, number: earlier + 1, succeeded });
+            let previous = self.0.get(&key);
+            if previous.is_some_and(|previous| !previous.allows_next_attempt(idle_since, report.at)) {
+                continue;
             }
+
+            let text = format!("{}: {}", workload.id, reason.text(Vocabulary::Ray, report.at));
+            let message = Message { workload: workload.id.clone(), event: reason.code(), text };
+            let succeeded = Arc::new(OnceLock::new());
+            tokio::spawn(run_hook(hook.clone(), message, succeeded.clone()));
+
+            // The backoff starts over in each idle period.
+            let number = match previous {
+                Some(previous) if previous.idle_since == idle_since => previous.number + 1,
+                _ => 1,
+            };
+            self.0.insert(key, Attempt { idle_since, started_at: report.at, number, succeeded });
         }
     }
 }
 
 impl Attempt {
-    fn is_due_again(&self, idle_since: Timestamp, now: Timestamp) -> bool {
-        self.succeeded.get().is_some_and(|succeeded| {
-            idle_since != self.idle_since || !succeeded && now.since(self.at) >= BACKOFF.after(self.number)
-        })
+    /// Whether the hook should run again, for the idle period that began at `idle_since`.
+    fn allows_next_attempt(&self, idle_since: Timestamp, now: Timestamp) -> bool {
+        // Never start a hook that is still running.
+        let Some(&succeeded) = self.succeeded.get() else { return false };
+        if idle_since != self.idle_since {
+            return true;
+        }
+        !succeeded && now.since(self.started_at) >= BACKOFF.after(self.number)
     }
 }
 
-async fn call(hook: Hook, message: Message, succeeded: Arc<OnceLock<bool>>) {
+/// Runs a hook, logs the result, and stores it in `succeeded`.
+async fn run_hook(hook: Hook, message: Message, succeeded: Arc<OnceLock<bool>>) {
     let result = match &hook.command {
-        Some(command) => run(command, &hook, &message).await,
-        None => post(&hook, &message).await,
+        Some(command) => run_command(command, &hook, &message).await,
+        None => call_webhook(&hook, &message).await,
     };
     let Message { workload, event, .. } = message;
     match &result {
@@ -85,13 +107,14 @@ async fn call(hook: Hook, message: Message, succeeded: Arc<OnceLock<bool>>) {
     succeeded.get_or_init(|| result.is_ok());
 }
 
-/// The command has its own process group and outlives Ostler, which it may well stop.
-async fn run(command: &Command, hook: &Hook, message: &Message) -> Result<(), String> {
-    let words = match command {
+/// Runs a hook's command, and kills it after the hook's timeout. The command gets a process group of its own, so that
+/// it outlives Ostler, which may be among the processes that it stops.
+async fn run_command(command: &Command, hook: &Hook, message: &Message) -> Result<(), String> {
+    let argv = match command {
         Command::Shell(text) => vec!["/bin/sh", "-c", text],
-        Command::Words(words) => words.iter().map(String::as_str).collect(),
+        Command::Words(argv) => argv.iter().map(String::as_str).collect(),
     };
-    let (program, arguments) = words.split_first().ok_or("`command` is empty")?;
+    let (program, arguments) = argv.split_first().ok_or("`command` is empty")?;
     let mut child = tokio::process::Command::new(program)
         .args(arguments)
         .current_dir(&hook.working_dir)
@@ -103,9 +126,10 @@ async fn run(command: &Command, hook: &Hook, message: &Message) -> Result<(), St
         .process_group(0)
         .spawn()
         .map_err(|error| format!("cannot run `{program}`: {error}"))?;
+
     let Ok(status) = tokio::time::timeout(Duration::from_millis(hook.timeout.0), child.wait()).await else {
         if let Some(group) = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)) {
-            let _ = kill_process_group(group, Signal::KILL); // it may have ended just now
+            let _ = kill_process_group(group, Signal::KILL); // fails if the command has just exited
         }
         return Err(format!("the command was killed after {}", hook.timeout));
     };
@@ -113,8 +137,9 @@ async fn run(command: &Command, hook: &Hook, message: &Message) -> Result<(), St
     if status.success() { Ok(()) } else { Err(format!("the command ended with {status}")) }
 }
 
-/// Errors leave out the URL: with chat services, it is the secret.
-async fn post(hook: &Hook, message: &Message) -> Result<(), String> {
+/// Posts the message to a hook's URL. Errors leave out the URL, because the URL of a chat service's webhook is a
+/// secret.
+async fn call_webhook(hook: &Hook, message: &Message) -> Result<(), String> {
     let url = &hook.url.as_ref().ok_or("`url` is not set")?.0;
     let mut request = Request::post(url).header(header::CONTENT_TYPE, "application/json");
     if let Some(path) = &hook.token_file {
@@ -126,10 +151,11 @@ async fn post(hook: &Hook, message: &Message) -> Result<(), String> {
     }
     let body = serde_json::to_vec(message).map_err(|error| error.to_string())?;
     let request = request.body(body).map_err(|error| error.to_string())?;
+
     let client =
         Client::new(Duration::from_millis(hook.timeout.0), None).map_err(|error| error.to_string())?;
     let status =
-        client.send(request, ANSWER_MAX).await.map_err(|error| error.replace(url, "`url`"))?.status();
+        client.send(request, RESPONSE_BYTES_MAX).await.map_err(|error| error.replace(url, "`url`"))?.status();
     if status.is_success() { Ok(()) } else { Err(format!("the webhook answered {status}")) }
 }
 
@@ -147,13 +173,13 @@ mod tests {
         configuration(&text).workloads.remove(0)
     }
 
-    /// Follows a plan with this reason, and returns whether the last attempt has succeeded.
+    /// Handles a report that has this reason, waits for the hook, and returns whether its latest attempt has succeeded.
     async fn plan(hooks: &mut IdleHooks, workload: &WorkloadConfig, seconds: u64, reason: Reason) -> bool {
         let report = json!({
             "at": seconds * 1000, "pools": [], "instances": [], "unplaced": [], "faults": [],
             "warnings": [{"subject": "workload", "severity": "warning", "reason": reason}],
         });
-        hooks.follow(workload, &serde_json::from_value(report).expect("a report"));
+        hooks.run_due_hooks(workload, &serde_json::from_value(report).expect("a report"));
         loop {
             match hooks.0[&(workload.id.clone(), reason.code())].succeeded.get() {
                 Some(succeeded) => return *succeeded,

@@ -1,4 +1,8 @@
-//! Installations. They take minutes, so they have slots of their own, and each ends at once when its machine is to end.
+//! Runs installations: the setup of a launched machine, for example over SSH, that makes it join its workload's
+//! cluster.
+//!
+//! An installation takes minutes, so installations have a concurrency limit of their own. Each runs in a task that is
+//! aborted as soon as its machine is to be terminated.
 
 use crate::clock::duration;
 use ostler_model::{Failure, FailureClass, InstanceId, Millis, WorkloadId};
@@ -9,55 +13,61 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::task::AbortHandle;
 
-/// Installations at the same time, as with Ray.
-const AT_ONCE: usize = 50;
+/// The most installations that run at once. Ray's autoscaler has the same limit.
+const CONCURRENT_INSTALLS_MAX: usize = 50;
 
+/// The installations in progress. All clones share their state.
 #[derive(Debug, Clone)]
 pub(crate) struct Installs {
-    slots: Arc<Semaphore>,
-    running: Arc<Mutex<BTreeMap<(WorkloadId, InstanceId), AbortHandle>>>,
+    /// Enforces [`CONCURRENT_INSTALLS_MAX`].
+    permits: Arc<Semaphore>,
+    /// The task of each instance record whose installation is running or waiting for a permit.
+    tasks: Arc<Mutex<BTreeMap<(WorkloadId, InstanceId), AbortHandle>>>,
 }
 
 impl Installs {
     pub(crate) fn new() -> Self {
-        Self { slots: Arc::new(Semaphore::new(AT_ONCE)), running: Arc::default() }
+        Self { permits: Arc::new(Semaphore::new(CONCURRENT_INSTALLS_MAX)), tasks: Arc::default() }
     }
 
-    /// Makes a machine join its workload.
+    /// Sets up a machine, and waits for the result. The wait for a permit does not count towards `timeout`.
     pub(crate) async fn run(
         &self,
         provider: Arc<dyn Provider>,
-        cloud: ostler_model::CloudId,
+        machine: ostler_model::CloudId,
         spec: LaunchSpec,
-        limit: Millis,
+        timeout: Millis,
     ) -> Result<(), Failure> {
-        let slots = self.slots.clone();
+        let permits = self.permits.clone();
         let key = (spec.workload.clone(), spec.instance.clone());
         let task = tokio::spawn(async move {
-            let _slot = slots.acquire_owned().await;
-            match tokio::time::timeout(duration(limit), provider.install(&cloud, &spec)).await {
+            let _permit = permits.acquire_owned().await;
+            match tokio::time::timeout(duration(timeout), provider.install(&machine, &spec)).await {
                 Ok(result) => result.map_err(Failure::from),
-                Err(_) => Err(failure(format!("the installation did not finish within {limit}"))),
+                Err(_) => Err(transient_failure(format!("the installation did not finish within {timeout}"))),
             }
         });
-        let before = self.running.lock().insert(key.clone(), task.abort_handle());
-        if let Some(before) = before {
-            before.abort();
+
+        // Two installations must not run on one machine, so the new one replaces an earlier one.
+        let earlier_task = self.tasks.lock().insert(key.clone(), task.abort_handle());
+        if let Some(earlier_task) = earlier_task {
+            earlier_task.abort();
         }
+
         let result = task.await;
-        self.running.lock().retain(|_, task| !task.is_finished());
-        result.unwrap_or_else(|_| Err(failure("the installation was stopped".to_owned())))
+        self.tasks.lock().retain(|_, task| !task.is_finished());
+        result.unwrap_or_else(|_| Err(transient_failure("the installation was stopped".to_owned())))
     }
 
-    /// Ends the installation of this record's machine, if there is one.
+    /// Aborts the installation for an instance record, if one is in progress.
     pub(crate) fn stop(&self, workload: &WorkloadId, instance: &InstanceId) {
-        let running = self.running.lock().remove(&(workload.clone(), instance.clone()));
-        if let Some(running) = running {
-            running.abort();
+        let task = self.tasks.lock().remove(&(workload.clone(), instance.clone()));
+        if let Some(task) = task {
+            task.abort();
         }
     }
 }
 
-fn failure(message: String) -> Failure {
+fn transient_failure(message: String) -> Failure {
     Failure::new(FailureClass::Transient, format!("{message} [OSTLER-D003]"))
 }

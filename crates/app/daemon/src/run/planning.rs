@@ -1,9 +1,11 @@
-//! Planning off the loop's thread, on an immutable snapshot. A panic of the pure ring costs one pass of one
-//! workload: the snapshot is saved as a recording, and the others go on.
+//! Runs the planner on a blocking thread, so that a slow plan does not hold up the main loop.
+//!
+//! The planner works on an immutable snapshot, so a panic costs only one planning pass of one workload. The panic is
+//! caught, the snapshot is saved for a bug report, and the engine gets [`Input::PlanFailed`] instead of a plan.
 
-use crate::clock::micros;
+use crate::clock::elapsed_micros;
 use crate::recording::changes::Recorder;
-use crate::recording::passes::record;
+use crate::recording::passes::record_pass;
 use ostler_engine::Input;
 use ostler_model::WorkloadId;
 use ostler_planner::{Plan, Snapshot};
@@ -18,78 +20,91 @@ use tokio::sync::mpsc;
 /// Makes the plan for a snapshot. Tests pass a function that hangs or panics.
 pub(crate) type Planner = fn(&Snapshot) -> Plan;
 
-/// Plans, and records what was planned if told to.
+/// Runs the planner in the background, and writes the recordings of `ostler run --record`.
 #[derive(Debug, Clone)]
-pub(crate) struct Planning {
+pub(crate) struct PlanRunner {
     planner: Planner,
+    /// The main loop's input queue, which receives the plans.
     inputs: mpsc::Sender<Input>,
-    /// Where every pass that changes something is recorded, and every change of a workload.
-    record: Option<PathBuf>,
+    /// The directory for the recordings of planning passes and of each workload's changes. `None` turns recording off.
+    record_dir: Option<PathBuf>,
+    /// Records the changes of each workload, if `record_dir` is set.
     recorders: Arc<Mutex<BTreeMap<WorkloadId, Recorder>>>,
-    /// Where a pass that failed is recorded.
-    rescue: PathBuf,
+    /// The directory for the snapshots of planning passes that failed.
+    rescue_dir: PathBuf,
 }
 
-impl Planning {
+impl PlanRunner {
     pub(crate) fn new(
         planner: Planner,
         inputs: mpsc::Sender<Input>,
-        record: Option<PathBuf>,
-        rescue: PathBuf,
+        record_dir: Option<PathBuf>,
+        rescue_dir: PathBuf,
     ) -> Self {
-        Self { planner, inputs, record, recorders: Arc::default(), rescue }
+        Self { planner, inputs, record_dir, recorders: Arc::default(), rescue_dir }
     }
 
-    /// Plans on a thread that may be busy for long. `took` hears how long it took.
-    pub(crate) fn plan(
+    /// Starts to plan for a snapshot, and sends the result to the main loop. `on_finished` is called with the time that
+    /// the planner took, even if it panicked.
+    pub(crate) fn spawn_plan(
         &self,
         snapshot: Arc<Snapshot>,
-        took: impl FnOnce(std::time::Duration) + Send + 'static,
+        on_finished: impl FnOnce(std::time::Duration) + Send + 'static,
     ) {
-        let this = self.clone();
+        let runner = self.clone();
         tokio::task::spawn_blocking(move || {
-            let begun = std::time::Instant::now();
-            let planned = catch_unwind(AssertUnwindSafe(|| (this.planner)(&snapshot)));
-            took(begun.elapsed());
+            let start = std::time::Instant::now();
+            let result = catch_unwind(AssertUnwindSafe(|| (runner.planner)(&snapshot)));
+            on_finished(start.elapsed());
             let workload = snapshot.workload.clone();
-            tracing::debug!(%workload, micros = micros(begun), "planned");
-            if let Some(dir) = &this.record {
-                this.record_changes(dir, &snapshot);
+            tracing::debug!(%workload, micros = elapsed_micros(start), "planned");
+
+            if let Some(dir) = &runner.record_dir {
+                runner.record_changes(dir, &snapshot);
             }
-            let input = match planned {
+            let input = match result {
                 Ok(plan) => {
-                    if let Some(dir) = &this.record {
-                        record(dir, &snapshot, Some(&plan));
+                    if let Some(dir) = &runner.record_dir {
+                        record_pass(dir, &snapshot, Some(&plan));
                     }
                     Input::Planned { workload, plan }
                 }
                 Err(panic) => {
-                    record(&this.rescue, &snapshot, None);
-                    let message = panic_text(panic.as_ref());
-                    Input::PlanFailed { workload, message }
+                    runner.save_failed_snapshot(&snapshot);
+                    Input::PlanFailed { workload, message: panic_message(panic.as_ref()) }
                 }
             };
-            let _ = this.inputs.blocking_send(input);
+
+            // Sending fails only if the daemon is stopping.
+            let _ = runner.inputs.blocking_send(input);
         });
     }
 
+    /// Records how the workload has changed since its previous snapshot.
     fn record_changes(&self, dir: &Path, snapshot: &Snapshot) {
-        let new = || Recorder::new(dir, snapshot.workload.clone(), Kind::of(&snapshot.policy));
         let mut recorders = self.recorders.lock();
-        let recorder = recorders.entry(snapshot.workload.clone()).or_insert_with(new);
-        if let Some(Ok(state)) = snapshot.state.as_ref().map(|state| &state.result) {
-            recorder.identify(state);
+        let recorder = recorders
+            .entry(snapshot.workload.clone())
+            .or_insert_with(|| Recorder::new(dir, snapshot.workload.clone(), Kind::of(&snapshot.policy)));
+        if let Some(Ok(state)) = snapshot.state.as_ref().map(|observed| &observed.result) {
+            recorder.set_cluster_id(state);
         }
         recorder.record(snapshot.now, |differ| differ.planned(snapshot));
     }
 
-    /// Saves the snapshot of a plan that was dropped.
-    pub(crate) fn rescue(&self, snapshot: &Snapshot) {
-        record(&self.rescue, snapshot, None);
+    /// Saves a snapshot for which the planner panicked, or made a plan that the audit rejected.
+    pub(crate) fn save_failed_snapshot(&self, snapshot: &Snapshot) {
+        record_pass(&self.rescue_dir, snapshot, None);
     }
 }
 
-fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
-    let text = panic.downcast_ref::<&str>().map(|s| (*s).to_owned());
-    text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "no message".to_owned())
+/// Extracts the message from the payload of a panic, which is usually a `&str` or a `String`.
+fn panic_message(payload: &(dyn std::any::Any + Send)) -> String {
+    if let Some(message) = payload.downcast_ref::<&str>() {
+        (*message).to_owned()
+    } else if let Some(message) = payload.downcast_ref::<String>() {
+        message.clone()
+    } else {
+        "no message".to_owned()
+    }
 }

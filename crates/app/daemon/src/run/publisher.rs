@@ -1,9 +1,13 @@
-//! Telling each workload what is planned: the newest state, and every event once.
+//! Sends each workload a status update after each plan: pending and failed launches, infeasible demand, and events. Ray
+//! shows them in `ray status`; Kubernetes gets Events and a status ConfigMap.
+//!
+//! Each workload has a background task and a mailbox for one update, so a slow workload never blocks the main loop. A
+//! newer update replaces one that is still waiting, but takes over its events, so that each event is delivered once.
 
 use crate::clients::connections::Connections;
 use crate::clock::now;
-use crate::run::sources::within;
-use crate::status::notices;
+use crate::run::sources::with_timeout;
+use crate::status::kubernetes_status;
 use ostler_lifecycle::{Instance, State, StateName};
 use ostler_model::{
     Demand, EndCause, LaunchCause, Offering, OfferingId, Timestamp, WorkloadId, WorkloadState,
@@ -16,171 +20,228 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
-/// What has not changed is told again after this time: a workload whose control plane was restarted has
-/// forgotten it.
-const AGAIN_AFTER: Duration = Duration::from_secs(5);
-/// Events that wait for a workload that does not answer; the oldest go. They are all in the journal.
+/// An unchanged update is sent again after this long, because a control plane that was restarted has forgotten it.
+const RESEND_AFTER: Duration = Duration::from_secs(5);
+/// The most events that are queued for an unreachable workload. The oldest are dropped; the journal still has them.
 const EVENTS_MAX: usize = 200;
 
-/// One task for each workload that has been told something.
+/// Delivers status updates to the workloads. Dropping the publisher stops its tasks.
 #[derive(Debug)]
 pub(crate) struct Publisher {
     connections: Arc<Connections>,
-    boxes: BTreeMap<WorkloadId, (Arc<Letterbox>, tokio::task::JoinHandle<()>)>,
+    /// A workload gets its entry with its first update.
+    deliveries: BTreeMap<WorkloadId, Delivery>,
 }
 
+/// The mailbox of one workload, and the task that empties it.
+#[derive(Debug)]
+struct Delivery {
+    mailbox: Arc<Mailbox>,
+    task: tokio::task::JoinHandle<()>,
+}
+
+/// Holds the newest update that has not been sent yet.
 #[derive(Debug, Default)]
-struct Letterbox {
-    waiting: Mutex<Option<Published>>,
-    news: Notify,
+struct Mailbox {
+    update: Mutex<Option<Published>>,
+    /// Notified each time `update` is set.
+    filled: Notify,
 }
 
 impl Publisher {
     pub(crate) fn new(connections: Arc<Connections>) -> Self {
-        Self { connections, boxes: BTreeMap::new() }
+        Self { connections, deliveries: BTreeMap::new() }
     }
 
-    /// Replaces what waits to be told, except for events, which are added.
-    pub(crate) fn publish(&mut self, workload: &WorkloadId, mut published: Published) {
+    /// Queues an update. If an earlier one is still waiting, only its events are kept.
+    pub(crate) fn publish(&mut self, workload: &WorkloadId, mut update: Published) {
         let connections = self.connections.clone();
-        let (letterbox, _) = self.boxes.entry(workload.clone()).or_insert_with(|| {
-            let letterbox = Arc::new(Letterbox::default());
-            let task = tokio::spawn(deliver(connections, workload.clone(), letterbox.clone()));
-            (letterbox, task)
+        let Delivery { mailbox, .. } = self.deliveries.entry(workload.clone()).or_insert_with(|| {
+            let mailbox = Arc::new(Mailbox::default());
+            let task = tokio::spawn(deliver_updates(connections, workload.clone(), mailbox.clone()));
+            Delivery { mailbox, task }
         });
-        let mut waiting = letterbox.waiting.lock();
+
+        let mut waiting = mailbox.update.lock();
         if let Some(earlier) = waiting.take() {
-            published.events = bounded(earlier.events, published.events);
+            update.events = merge_events(earlier.events, update.events);
         }
-        *waiting = Some(published);
-        letterbox.news.notify_one();
+        *waiting = Some(update);
+        mailbox.filled.notify_one();
     }
 }
 
 impl Drop for Publisher {
     fn drop(&mut self) {
-        self.boxes.values().for_each(|(_, task)| task.abort());
+        for delivery in self.deliveries.values() {
+            delivery.task.abort();
+        }
     }
 }
 
-fn bounded(mut events: Vec<Event>, newer: Vec<Event>) -> Vec<Event> {
+/// Appends `newer` to `events`, and keeps the newest [`EVENTS_MAX`].
+fn merge_events(mut events: Vec<Event>, newer: Vec<Event>) -> Vec<Event> {
     events.extend(newer);
     let surplus = events.len().saturating_sub(EVENTS_MAX);
     events.drain(..surplus);
     events
 }
 
-async fn deliver(connections: Arc<Connections>, workload: WorkloadId, letterbox: Arc<Letterbox>) {
-    let mut told: Option<(Published, Instant)> = None;
-    let mut undelivered: Vec<Event> = Vec::new();
+/// The update that a workload has last accepted, without its events.
+struct SentUpdate {
+    update: Published,
+    at: Instant,
+}
+
+/// Sends the updates that arrive in `mailbox` to one workload, until the task is aborted.
+async fn deliver_updates(connections: Arc<Connections>, workload: WorkloadId, mailbox: Arc<Mailbox>) {
+    let mut last_sent: Option<SentUpdate> = None;
+    let mut undelivered_events: Vec<Event> = Vec::new();
     loop {
-        letterbox.news.notified().await;
-        let letter = letterbox.waiting.lock().take();
-        let (Some(mut letter), Some(connected), Some(config)) =
-            (letter, connections.workload(&workload), connections.config())
-        else {
-            continue;
-        };
-        letter.events = bounded(std::mem::take(&mut undelivered), letter.events);
-        let fresh =
-            told.as_ref().is_none_or(|(old, at)| at.elapsed() >= AGAIN_AFTER || differs(old, &letter));
-        if !fresh {
+        mailbox.filled.notified().await;
+        let Some(mut update) = mailbox.update.lock().take() else { continue };
+        let Some(client) = connections.workload(&workload) else { continue };
+        let Some(config) = connections.config() else { continue };
+        update.events = merge_events(std::mem::take(&mut undelivered_events), update.events);
+
+        // Skip an update that would only repeat a recent one.
+        if let Some(last) = &last_sent
+            && last.at.elapsed() < RESEND_AFTER
+            && !has_news(&last.update, &update)
+        {
             continue;
         }
-        match within(config.deadlines.publish, connected.workload.publish(&letter)).await {
+
+        match with_timeout(config.deadlines.publish, client.workload.publish(&update)).await {
             Ok(()) => {
-                letter.events.clear();
-                told = Some((letter, Instant::now()));
+                update.events.clear();
+                last_sent = Some(SentUpdate { update, at: Instant::now() });
             }
+            // The next update carries the events of the one that failed.
             Err(failure) => {
                 tracing::debug!(%workload, %failure, "could not be told the plan");
-                undelivered = letter.events;
+                undelivered_events = update.events;
             }
         }
     }
 }
 
-fn differs(old: &Published, new: &Published) -> bool {
-    let same =
+/// Whether `new` has events, or differs from `old` in more than its version numbers.
+fn has_news(old: &Published, new: &Published) -> bool {
+    let with_old_versions =
         Published { generation: old.generation, workload_version: old.workload_version, ..new.clone() };
-    !new.events.is_empty() || same != *old
+    !new.events.is_empty() || with_old_versions != *old
 }
 
-/// What to tell, from the records and the observation that the report was made from.
-pub(crate) fn published<'i>(
+/// The launches of one offering that have no machine yet.
+struct PendingGroup {
+    count: u32,
+    /// When the oldest of the records entered its state.
+    since: Timestamp,
+}
+
+/// The launches of one offering that failed for the same reason.
+struct FailedGroup {
+    count: u32,
+    first_requested_at: Timestamp,
+    last_failed_at: Timestamp,
+}
+
+/// Builds the status update for a workload from a plan's report and the workload's instance records. `state` must be
+/// the observation that the plan was made from.
+pub(crate) fn build_status_update<'i>(
     state: &WorkloadState,
     report: &Report,
     offerings: &[Offering],
     records: impl Iterator<Item = &'i Instance>,
     events: Vec<Event>,
 ) -> Published {
-    let mut published = Published {
+    let mut update = Published {
         workload_version: state.version,
         generation: now().0,
-        infeasible: infeasible(&state.demand, report),
+        infeasible: infeasible_demand(&state.demand, report),
         events,
-        pods: notices::pods(state, report),
-        nodes: notices::nodes(report),
-        closing: notices::closing(report),
+        pods: kubernetes_status::pod_events(state, report),
+        nodes: kubernetes_status::node_events(report),
+        closing: kubernetes_status::desired_taints(report),
         emptying: report.node_order(),
         requests: report.pods.iter().flat_map(|pods| pods.requests.clone()).collect(),
-        status: notices::status(report),
+        status: kubernetes_status::config_map_text(report),
         former_head: match &report.hold {
             Some(HoldReason::OtherCluster { former_head, .. }) => former_head.clone(),
             _ => None,
         },
         ..Published::default()
     };
-    let mut pending: BTreeMap<&OfferingId, (u32, Timestamp)> = BTreeMap::new();
-    let mut failed: BTreeMap<(&OfferingId, &str), (u32, Timestamp, Timestamp)> = BTreeMap::new();
+
+    // Machines that are starting are listed one by one. Pending launches are grouped by offering, and failed ones by
+    // offering and reason.
+    let mut pending: BTreeMap<&OfferingId, PendingGroup> = BTreeMap::new();
+    let mut failed: BTreeMap<(&OfferingId, &str), FailedGroup> = BTreeMap::new();
     for record in records {
         match record.state() {
-            State::Requested => count(&mut pending, record),
-            // Ray reports a queued launch too once it has been asked for.
-            State::Queued if record.attempt() > 0 => count(&mut pending, record),
+            State::Requested => add_pending(&mut pending, record),
+            // Like Ray's autoscaler, also report a queued launch once it has been attempted.
+            State::Queued if record.attempt() > 0 => add_pending(&mut pending, record),
             State::Allocated { .. } | State::Installing { .. } => {
-                published.pending_instances.push(PendingInstance {
+                update.pending_instances.push(PendingInstance {
                     instance: record.id().clone(),
                     pool: record.offering().clone(),
                     instance_type: instance_type(offerings, record.offering()),
                     address: String::new(),
-                    details: waiting_for(record.state().name()).to_owned(),
+                    details: startup_phase(record.state().name()).to_owned(),
                 });
             }
-            _ => {
-                let Some(why) = failure(record) else { continue };
-                let asked = record.history().iter().find(|e| e.state == StateName::Requested);
-                let started = asked.map_or(record.since(), |entered| entered.at);
-                let entry = failed.entry((record.offering(), why)).or_insert((0, started, record.since()));
-                *entry = (entry.0 + 1, entry.1.min(started), entry.2.max(record.since()));
-            }
+            _ => add_if_failed(&mut failed, record),
         }
     }
-    published.pending_launches = pending
-        .into_iter()
-        .map(|(offering, (count, since))| PendingLaunch {
+
+    for (offering, group) in pending {
+        update.pending_launches.push(PendingLaunch {
             pool: offering.clone(),
             instance_type: instance_type(offerings, offering),
-            count,
-            since,
-        })
-        .collect();
-    published.failed_launches = failed
-        .into_iter()
-        .map(|((offering, reason), (count, started, failed))| FailedLaunch {
+            count: group.count,
+            since: group.since,
+        });
+    }
+    for ((offering, reason), group) in failed {
+        update.failed_launches.push(FailedLaunch {
             pool: offering.clone(),
             instance_type: instance_type(offerings, offering),
-            count,
+            count: group.count,
             reason: reason.to_owned(),
-            started,
-            failed,
-        })
-        .collect();
-    published
+            started: group.first_requested_at,
+            failed: group.last_failed_at,
+        });
+    }
+    update
 }
 
-/// Why a launch gave no node, if it did not.
-fn failure(record: &Instance) -> Option<&str> {
+/// Counts a record among the pending launches of its offering.
+fn add_pending<'i>(pending: &mut BTreeMap<&'i OfferingId, PendingGroup>, record: &'i Instance) {
+    let group = pending.entry(record.offering()).or_insert(PendingGroup { count: 0, since: record.since() });
+    group.count += 1;
+    group.since = group.since.min(record.since());
+}
+
+/// Counts a record among the failed launches of its offering, if its launch has failed.
+fn add_if_failed<'i>(failed: &mut BTreeMap<(&'i OfferingId, &'i str), FailedGroup>, record: &'i Instance) {
+    let Some(reason) = launch_failure(record) else { return };
+    let requested = record.history().iter().find(|entered| entered.state == StateName::Requested);
+    let requested_at = requested.map_or(record.since(), |entered| entered.at);
+
+    let group = failed.entry((record.offering(), reason)).or_insert(FailedGroup {
+        count: 0,
+        first_requested_at: requested_at,
+        last_failed_at: record.since(),
+    });
+    group.count += 1;
+    group.first_requested_at = group.first_requested_at.min(requested_at);
+    group.last_failed_at = group.last_failed_at.max(record.since());
+}
+
+/// Why the launch of a record did not produce a node. `None` if it did, or still may.
+fn launch_failure(record: &Instance) -> Option<&str> {
     if let State::AllocationFailed { failure } = record.state() {
         return Some(&failure.message);
     }
@@ -193,11 +254,7 @@ fn failure(record: &Instance) -> Option<&str> {
     }
 }
 
-fn count<'i>(pending: &mut BTreeMap<&'i OfferingId, (u32, Timestamp)>, record: &'i Instance) {
-    let entry = pending.entry(record.offering()).or_insert((0, record.since()));
-    *entry = (entry.0 + 1, entry.1.min(record.since()));
-}
-
+/// The instance type of an offering, or an empty string if the offering is no longer configured.
 fn instance_type(offerings: &[Offering], id: &OfferingId) -> String {
     offerings
         .iter()
@@ -206,32 +263,34 @@ fn instance_type(offerings: &[Offering], id: &OfferingId) -> String {
         .unwrap_or_default()
 }
 
-const fn waiting_for(state: StateName) -> &'static str {
+/// Describes what a machine whose node has not joined yet is doing.
+const fn startup_phase(state: StateName) -> &'static str {
     match state {
         StateName::Installing => "setting up",
         _ => "waiting for the node to join",
     }
 }
 
-/// The part of the demand that no node could ever run, in the workload's own words. Ray cancels tasks that are reported
-/// here, so what only has to wait is not among them.
-fn infeasible(demand: &Demand, report: &Report) -> Demand {
-    let mut found = Demand::default();
+/// The part of the workload's demand that no node could ever run. Ray cancels the tasks that are reported as
+/// infeasible, so demand that only has to wait is left out.
+fn infeasible_demand(demand: &Demand, report: &Report) -> Demand {
+    let mut infeasible = Demand::default();
     for unplaced in report.unplaced.iter().filter(|unplaced| unplaced.impossible) {
         match unplaced.kind {
-            LaunchCause::Gang => found.gangs.extend(demand.gangs.get(unplaced.index).cloned()),
-            LaunchCause::Floor => found.floors.extend(demand.floors.get(unplaced.index).cloned()),
+            LaunchCause::Gang => infeasible.gangs.extend(demand.gangs.get(unplaced.index).cloned()),
+            LaunchCause::Floor => infeasible.floors.extend(demand.floors.get(unplaced.index).cloned()),
             LaunchCause::Demand
             | LaunchCause::Min
             | LaunchCause::Target
             | LaunchCause::Headroom
             | LaunchCause::Replacement => {
-                let task = demand.tasks.get(unplaced.index).cloned();
-                found.tasks.extend(task.map(|task| ostler_model::Task { count: unplaced.count, ..task }));
+                if let Some(task) = demand.tasks.get(unplaced.index) {
+                    infeasible.tasks.push(ostler_model::Task { count: unplaced.count, ..task.clone() });
+                }
             }
         }
     }
-    found
+    infeasible
 }
 
 #[cfg(test)]
@@ -248,7 +307,7 @@ mod tests {
             for event in events {
                 record.transition(event, Timestamp(1)).expect("it is legal");
             }
-            failure(&record).is_some()
+            launch_failure(&record).is_some()
         };
         let gone = || Event::MachineGone { cause: EndCause::Vanished };
         assert!(after(&[gone()]));

@@ -1,4 +1,8 @@
-//! Passes requests of schedulers and operators to the engine, and its answers back.
+//! Passes requests from outside to the engine, and the engine's replies back: scale requests of Polars schedulers, and
+//! actions of operators.
+//!
+//! Each request gets an id, under which its reply channel is kept. The engine replies with that id once it has
+//! committed the request's effect, or has declined the request.
 
 use crate::clients::connections::Connections;
 use crate::status::admin::ActionRequest;
@@ -10,94 +14,129 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 
-/// Requests that wait for the main loop, over all workloads. Each workload has a limit of its own.
+/// The most scale requests that wait for the main loop, over all workloads. Each workload has a limit of its own too.
 const REQUESTS_MAX: usize = 64;
 
-/// The main loop's side of all scale requests.
+/// A scale request, and the workload whose scheduler sent it.
+pub(crate) struct WorkloadRequest {
+    pub(crate) workload: WorkloadId,
+    pub(crate) request: Asked,
+}
+
+/// Tracks the requests that wait for a reply of the engine. Dropping the broker stops its tasks.
 #[derive(Debug)]
 pub(crate) struct RequestBroker {
-    requests: mpsc::Sender<(WorkloadId, Asked)>,
-    workloads: BTreeMap<WorkloadId, (Arc<dyn Workload>, tokio::task::JoinHandle<()>)>,
-    waiting: BTreeMap<u64, oneshot::Sender<Outcome>>,
-    last: u64,
+    /// The queue through which the forwarders reach the main loop.
+    requests: mpsc::Sender<WorkloadRequest>,
+    /// One entry for each workload that takes scale requests.
+    forwarders: BTreeMap<WorkloadId, Forwarder>,
+    /// The reply channel of each open request, by the request's id.
+    reply_channels: BTreeMap<u64, oneshot::Sender<Outcome>>,
+    last_id: u64,
+}
+
+/// A workload's client, and the task that forwards its scale requests to the main loop.
+#[derive(Debug)]
+struct Forwarder {
+    client: Arc<dyn Workload>,
+    task: tokio::task::JoinHandle<()>,
 }
 
 impl RequestBroker {
-    pub(crate) fn new() -> (Self, mpsc::Receiver<(WorkloadId, Asked)>) {
+    /// Returns the broker, and the queue from which the main loop takes the scale requests.
+    pub(crate) fn new() -> (Self, mpsc::Receiver<WorkloadRequest>) {
         let (requests, receiver) = mpsc::channel(REQUESTS_MAX);
-        (Self { requests, workloads: BTreeMap::new(), waiting: BTreeMap::new(), last: 0 }, receiver)
+        (
+            Self { requests, forwarders: BTreeMap::new(), reply_channels: BTreeMap::new(), last_id: 0 },
+            receiver,
+        )
     }
 
-    /// Listens to workloads that are new, and no longer to those that are gone.
-    pub(crate) fn follow_connections(&mut self, connections: &Connections) {
-        let now: BTreeMap<_, _> = connections.workloads().into_iter().collect();
-        self.workloads.retain(|id, (workload, task)| {
-            let same = now.get(id).is_some_and(|connected| Arc::ptr_eq(&connected.workload, workload));
-            if !same {
-                task.abort();
-            }
-            same
-        });
-        for (id, connected) in now {
-            if connected.workload.scale_requests().is_some() && !self.workloads.contains_key(&id) {
-                let forward = forward(id.clone(), connected.workload.clone(), self.requests.clone());
-                self.workloads.insert(id, (connected.workload, tokio::spawn(forward)));
+    /// Stops the forwarders of clients that were removed or replaced, and starts one for each new client.
+    pub(crate) fn sync_with_configuration(&mut self, connections: &Connections) {
+        let clients: BTreeMap<_, _> = connections.workloads().into_iter().collect();
+        for (id, forwarder) in std::mem::take(&mut self.forwarders) {
+            if clients.get(&id).is_some_and(|client| Arc::ptr_eq(&client.workload, &forwarder.client)) {
+                self.forwarders.insert(id, forwarder);
+            } else {
+                forwarder.task.abort();
             }
         }
-    }
 
-    /// A request for the engine.
-    pub(crate) fn take(&mut self, now: Timestamp, workload: WorkloadId, asked: Asked) -> Input {
-        self.last += 1;
-        self.waiting.insert(self.last, asked.answer);
-        let give_up_at = now + Millis(u64::try_from(asked.patience.as_millis()).unwrap_or(u64::MAX));
-        Input::Asked {
-            workload,
-            request: Request { id: self.last, ask: Ask::ScaleTo(asked.request), give_up_at },
+        for (id, client) in clients {
+            if client.workload.scale_requests().is_some() && !self.forwarders.contains_key(&id) {
+                let task = tokio::spawn(forward_requests(
+                    id.clone(),
+                    client.workload.clone(),
+                    self.requests.clone(),
+                ));
+                self.forwarders.insert(id, Forwarder { client: client.workload, task });
+            }
         }
     }
 
-    /// An action for the engine.
-    pub(crate) fn take_action(&mut self, request: ActionRequest) -> Input {
-        let ActionRequest { workload, action, give_up_at, answer } = request;
-        self.last += 1;
-        self.waiting.insert(self.last, answer);
-        Input::Asked { workload, request: Request { id: self.last, ask: Ask::Action(action), give_up_at } }
+    /// Keeps the reply channel of a scheduler's request, and returns the request as an input for the engine.
+    pub(crate) fn register_scale_request(
+        &mut self,
+        now: Timestamp,
+        workload: WorkloadId,
+        incoming: Asked,
+    ) -> Input {
+        let id = self.keep_reply_channel(incoming.answer);
+        let give_up_at = now + Millis(u64::try_from(incoming.patience.as_millis()).unwrap_or(u64::MAX));
+        Input::Asked { workload, request: Request { id, ask: Ask::ScaleTo(incoming.request), give_up_at } }
     }
 
-    /// The engine's answer.
-    pub(crate) fn reply(&mut self, id: u64, answer: Result<(), Declined>) {
-        if let Some(waiting) = self.waiting.remove(&id) {
-            let _ = waiting.send(outcome(answer)); // who asked may have gone
+    /// Keeps the reply channel of an operator's action, and returns the action as an input for the engine.
+    pub(crate) fn register_action(&mut self, request: ActionRequest) -> Input {
+        let ActionRequest { workload, action, give_up_at, reply } = request;
+        let id = self.keep_reply_channel(reply);
+        Input::Asked { workload, request: Request { id, ask: Ask::Action(action), give_up_at } }
+    }
+
+    /// Stores a reply channel under a new request id, and returns that id.
+    fn keep_reply_channel(&mut self, channel: oneshot::Sender<Outcome>) -> u64 {
+        self.last_id += 1;
+        self.reply_channels.insert(self.last_id, channel);
+        self.last_id
+    }
+
+    /// Sends the engine's reply to whoever made the request `id`.
+    pub(crate) fn reply(&mut self, id: u64, result: Result<(), Declined>) {
+        if let Some(channel) = self.reply_channels.remove(&id) {
+            let _ = channel.send(to_outcome(result)); // fails if the caller has stopped waiting
         }
     }
 
-    /// Tells those who must see for themselves what a provider lists.
-    pub(crate) fn tell(
+    /// Passes a provider's listing to the workloads that take scale requests. Polars has no cluster to observe, so its
+    /// client derives the nodes from the machines. Each workload gets only its own, or `None` if the listing has
+    /// failed.
+    pub(crate) fn report_machines(
         &self,
         connections: &Connections,
         provider: &ProviderId,
-        look: &Observed<Vec<CloudInstance>>,
+        listing: &Observed<Vec<CloudInstance>>,
     ) {
-        for (id, connected) in connections.workloads() {
-            if connected.workload.scale_requests().is_none() {
+        for (id, client) in connections.workloads() {
+            if client.workload.scale_requests().is_none() {
                 continue;
             }
-            let ours = look.result.as_ref().ok().map(|machines| {
-                machines
-                    .iter()
-                    .filter(|machine| machine.workload == id)
-                    .cloned()
-                    .collect::<Vec<CloudInstance>>()
-            });
-            connected.workload.machines(provider, ours.as_deref());
+            let own_machines: Option<Vec<CloudInstance>> = match &listing.result {
+                Ok(machines) => {
+                    Some(machines.iter().filter(|machine| machine.workload == id).cloned().collect())
+                }
+                Err(_) => None,
+            };
+            client.workload.machines(provider, own_machines.as_deref());
         }
     }
 
-    /// Shows each what the engine knows of it.
-    pub(crate) fn show(&self, now: Timestamp, engine: &Engine) {
-        for (id, (workload, _)) in &self.workloads {
-            if let Some((requests, scale)) = workload.scale_requests().zip(engine.scale(now, id)) {
+    /// Updates the scale, such as the target number of workers, that each workload's scheduler can read.
+    pub(crate) fn publish_scales(&self, now: Timestamp, engine: &Engine) {
+        for (id, forwarder) in &self.forwarders {
+            if let Some(requests) = forwarder.client.scale_requests()
+                && let Some(scale) = engine.scale(now, id)
+            {
                 requests.show(scale);
             }
         }
@@ -106,22 +145,29 @@ impl RequestBroker {
 
 impl Drop for RequestBroker {
     fn drop(&mut self) {
-        self.workloads.values().for_each(|(_, task)| task.abort());
+        for forwarder in self.forwarders.values() {
+            forwarder.task.abort();
+        }
     }
 }
 
-/// Forwards the requests of one workload to the main loop.
-async fn forward(id: WorkloadId, workload: Arc<dyn Workload>, requests: mpsc::Sender<(WorkloadId, Asked)>) {
-    let Some(mut inbox) = workload.scale_requests().and_then(ScaleRequests::inbox) else { return };
-    while let Some(asked) = inbox.recv().await {
-        if requests.send((id.clone(), asked)).await.is_err() {
+/// Forwards the scale requests of one workload to the main loop, until either side closes its channel.
+async fn forward_requests(
+    id: WorkloadId,
+    client: Arc<dyn Workload>,
+    requests: mpsc::Sender<WorkloadRequest>,
+) {
+    let Some(mut inbox) = client.scale_requests().and_then(ScaleRequests::inbox) else { return };
+    while let Some(request) = inbox.recv().await {
+        if requests.send(WorkloadRequest { workload: id.clone(), request }).await.is_err() {
             return;
         }
     }
 }
 
-fn outcome(answer: Result<(), Declined>) -> Outcome {
-    match answer {
+/// Converts the engine's reply to the outcome that the caller receives, with a message for each refusal.
+fn to_outcome(result: Result<(), Declined>) -> Outcome {
+    match result {
         Ok(()) => Outcome::Accepted,
         Err(Declined::Refused(ScaleRefusal::CannotChoose { pool })) => Outcome::Refused(format!(
             "pool {pool} would shrink, but its provider chooses which workers to terminate, and could choose one in \

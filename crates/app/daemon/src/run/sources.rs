@@ -1,7 +1,16 @@
-//! Looking: one task for each source, at its interval, sooner after a poke, more slowly while it fails.
+//! Polls the engine's sources of information: observes each workload, and lists the machines of each provider.
+//!
+//! Each source has a task that polls it, sends the result to the main loop, and sleeps. The length of the sleep depends
+//! on the situation ([`PollSchedule`]):
+//!
+//! - Normally it is the source's poll interval, with some jitter.
+//! - When the engine requests a poll, or a workload signals a change, the task polls at once, and then a few more times
+//!   in quick succession.
+//! - While polls fail, the task backs off exponentially, and ignores requests.
 
 use crate::clients::connections::Connections;
-use crate::clock::{duration, micros, now};
+use crate::clock::{duration, elapsed_micros, now};
+use ostler_config::WorkloadKind;
 use ostler_engine::{Caveats, Input, Source};
 use ostler_model::{Backoff, Failure, FailureClass, Millis, Observed, ProviderId, WorkloadId, WorkloadState};
 use ostler_workload::Workload;
@@ -12,229 +21,274 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
 
-/// Between two listings of a provider when nothing changes. A machine that dies is noticed by its workload
-/// first; the listing must only catch up.
-const LIST_EVERY: Duration = Duration::from_secs(5);
-/// Between two looks at a workload that signals changes.
-const PROBED_EVERY: Duration = Duration::from_secs(1);
-/// A poked source is looked at again after these waits: what was asked for shows a little later.
-const HURRY: [Duration; 4] = [
+/// The interval at which a provider is listed while nothing changes. It can be long, because the workload is the first
+/// to notice that a machine has died.
+const PROVIDER_POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// The poll interval of workloads that also signal their changes: Kubernetes and Polars.
+const WATCHED_WORKLOAD_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The waits between the extra polls after a change. The result of a launch or a drain often shows a little later.
+const FAST_POLL_DELAYS: [Duration; 4] = [
     Duration::from_millis(100),
     Duration::from_millis(300),
     Duration::from_millis(700),
     Duration::from_millis(1500),
 ];
-/// The longest wait between two looks at a source that fails.
+/// The longest backoff between two polls of a source that fails, unless its poll interval is longer.
 const BACKOFF_MAX: Millis = Millis::secs(30);
-/// Listing 150,000 pods takes about a minute.
-const FIRST_LOOK_WITHIN: Millis = Millis::secs(300);
+/// The timeout of [`observe_once`]. Listing 150,000 pods takes about a minute.
+const FIRST_OBSERVATION_TIMEOUT: Millis = Millis::secs(300);
 
-/// Starts and stops pollers as the configuration changes.
+/// The polling task of each configured workload and provider. Dropping this value stops them all.
 #[derive(Debug)]
-pub(crate) struct Sources {
+pub(crate) struct Pollers {
     connections: Arc<Connections>,
+    /// The main loop's input queue, which receives the results.
     inputs: mpsc::Sender<Input>,
     tasks: BTreeMap<Source, JoinHandle<()>>,
 }
 
-impl Sources {
+impl Pollers {
     pub(crate) fn new(connections: Arc<Connections>, inputs: mpsc::Sender<Input>) -> Self {
         Self { connections, inputs, tasks: BTreeMap::new() }
     }
 
-    /// One poller for each connection, none for others.
-    pub(crate) fn follow_connections(&mut self) {
-        let wanted: BTreeMap<Source, Arc<Notify>> = self.connections.sources().into_iter().collect();
-        self.tasks.retain(|source, task| {
-            let keep = wanted.contains_key(source);
-            if !keep {
+    /// Stops the tasks of sources that are no longer configured, and starts one for each new source.
+    pub(crate) fn sync_with_configuration(&mut self) {
+        let configured: BTreeMap<Source, Arc<Notify>> = self.connections.sources().into_iter().collect();
+        for (source, task) in std::mem::take(&mut self.tasks) {
+            if configured.contains_key(&source) {
+                self.tasks.insert(source, task);
+            } else {
                 task.abort();
             }
-            keep
-        });
-        for (source, poke) in wanted {
-            let poller =
-                || tokio::spawn(poll(source.clone(), poke, self.connections.clone(), self.inputs.clone()));
-            self.tasks.entry(source.clone()).or_insert_with(poller);
+        }
+
+        for (source, poll_requests) in configured {
+            if !self.tasks.contains_key(&source) {
+                let poller =
+                    run_poller(source.clone(), poll_requests, self.connections.clone(), self.inputs.clone());
+                self.tasks.insert(source, tokio::spawn(poller));
+            }
         }
     }
 }
 
-impl Drop for Sources {
+impl Drop for Pollers {
     fn drop(&mut self) {
-        self.tasks.values().for_each(JoinHandle::abort);
+        for task in self.tasks.values() {
+            task.abort();
+        }
     }
 }
 
-async fn poll(source: Source, poke: Arc<Notify>, connections: Arc<Connections>, inputs: mpsc::Sender<Input>) {
-    let mut pace = Pace::default();
+/// Polls one source until it is no longer configured, or the main loop stops.
+async fn run_poller(
+    source: Source,
+    poll_requests: Arc<Notify>,
+    connections: Arc<Connections>,
+    inputs: mpsc::Sender<Input>,
+) {
+    let mut schedule = PollSchedule::default();
     loop {
-        let Some((input, failure)) = look(&source, &connections).await else { return };
-        pace.looked(&source, failure.as_ref());
+        let Some(PollResult { input, failure }) = poll(&source, &connections).await else { return };
+        schedule.record_result(&source, failure.as_ref());
         if inputs.send(input).await.is_err() {
             return;
         }
-        let next = tokio::time::Instant::now() + pace.wait(interval(&source, &connections));
+
+        let next_poll =
+            tokio::time::Instant::now() + schedule.next_delay(poll_interval(&source, &connections));
         tokio::select! {
-            () = tokio::time::sleep_until(next) => {}
-            () = woken(&source, &poke, &connections) => {
-                // While it fails, a poke does not help.
-                if pace.failures == 0 {
-                    pace.hurry = HURRY.len();
+            () = tokio::time::sleep_until(next_poll) => {}
+            () = wait_for_wakeup(&source, &poll_requests, &connections) => {
+                if schedule.consecutive_failures == 0 {
+                    schedule.fast_polls_left = FAST_POLL_DELAYS.len();
                 } else {
-                    tokio::time::sleep_until(next).await;
+                    // Polling a failing source sooner would not help, so the backoff stays.
+                    tokio::time::sleep_until(next_poll).await;
                 }
             }
         }
     }
 }
 
-/// Waits until somebody wants a look, or the workload signals a change.
-async fn woken(source: &Source, poke: &Notify, connections: &Connections) {
-    // The workload itself is not held: one that was replaced ends at once.
+/// Waits until the engine requests a poll, or the workload signals a change.
+async fn wait_for_wakeup(source: &Source, poll_requests: &Notify, connections: &Connections) {
+    // Keep only the signal and not the workload's client, so that a client that a reload replaces is dropped at once.
     let changes = match source {
-        Source::Workload(id) => connections.workload(id).and_then(|connected| connected.workload.changes()),
+        Source::Workload(id) => connections.workload(id).and_then(|client| client.workload.changes()),
         Source::Provider(_) => None,
     };
     match changes {
         Some(changes) => tokio::select! {
-            () = poke.notified() => {}
+            () = poll_requests.notified() => {}
             () = changes.wait() => {}
         },
-        None => poke.notified().await,
+        None => poll_requests.notified().await,
     }
 }
 
-/// How soon to look again.
+/// Decides how long to wait between the polls of one source.
 #[derive(Debug, Default)]
-struct Pace {
-    failures: u32,
-    hurry: usize,
-    looks: u32,
+struct PollSchedule {
+    consecutive_failures: u32,
+    /// How many of the [`FAST_POLL_DELAYS`] remain since the last wakeup.
+    fast_polls_left: usize,
+    /// The number of polls at the normal interval so far, from which the jitter is derived.
+    normal_polls: u32,
 }
 
-impl Pace {
-    /// Says once that a source is gone, and once that it is back.
-    fn looked(&mut self, source: &Source, failure: Option<&Failure>) {
+impl PollSchedule {
+    /// Counts consecutive failures. Logs once when the source becomes unreachable, and once when it is back.
+    fn record_result(&mut self, source: &Source, failure: Option<&Failure>) {
         match failure {
             Some(failure) => {
-                if self.failures == 0 {
-                    tracing::warn!(source = %name(source), %failure, "cannot be reached; nothing is launched or removed there until it can");
+                if self.consecutive_failures == 0 {
+                    tracing::warn!(source = %source_name(source), %failure, "cannot be reached; nothing is launched or removed there until it can");
                 }
-                self.failures = self.failures.saturating_add(1);
+                self.consecutive_failures = self.consecutive_failures.saturating_add(1);
             }
             None => {
-                if self.failures > 0 {
-                    tracing::info!(source = %name(source), failed_looks = self.failures, "can be reached again");
+                if self.consecutive_failures > 0 {
+                    tracing::info!(source = %source_name(source), failed_looks = self.consecutive_failures, "can be reached again");
                 }
-                self.failures = 0;
+                self.consecutive_failures = 0;
             }
         }
     }
 
-    fn wait(&mut self, interval: Duration) -> Duration {
-        if self.failures > 0 {
+    /// Returns the wait before the next poll of a source whose normal poll interval is `interval`.
+    fn next_delay(&mut self, interval: Duration) -> Duration {
+        if self.consecutive_failures > 0 {
             let first = Millis(u64::try_from(interval.as_millis()).unwrap_or(u64::MAX));
-            return Backoff { first, most: BACKOFF_MAX.max(first) }.pause(self.failures);
+            return Backoff { first, most: BACKOFF_MAX.max(first) }.pause(self.consecutive_failures);
         }
-        if self.hurry == 0 {
-            return self.uneven(interval);
+        if self.fast_polls_left == 0 {
+            return self.with_jitter(interval);
         }
-        let wait = HURRY[HURRY.len() - self.hurry];
-        self.hurry -= 1;
-        wait.min(interval)
+        let delay = FAST_POLL_DELAYS[FAST_POLL_DELAYS.len() - self.fast_polls_left];
+        self.fast_polls_left -= 1;
+        delay.min(interval)
     }
-}
 
-impl Pace {
-    /// The interval on average, from three quarters of it to five quarters. A workload refreshes what it shows at a
-    /// pace of its own, often the same second; looks in step with it could be late by a whole interval, every time.
-    fn uneven(&mut self, interval: Duration) -> Duration {
+    /// Returns a wait between 3/4 and 5/4 of `interval`, and `interval` on average.
+    ///
+    /// A workload refreshes its own state periodically, often also once a second. Without jitter, every poll could come
+    /// just before a refresh, and so be late by a whole interval.
+    fn with_jitter(&mut self, interval: Duration) -> Duration {
         const STEPS: u32 = 8;
-        self.looks = self.looks.wrapping_add(1);
-        let step = self.looks.wrapping_mul(5) % STEPS; // 5 visits all eight, neighbours far apart
+        self.normal_polls = self.normal_polls.wrapping_add(1);
+        // A stride of 5 visits all eight steps, and consecutive ones are far apart: 5, 2, 7, 4, 1, 6, 3, 0.
+        let step = self.normal_polls.wrapping_mul(5) % STEPS;
         interval * (3 * STEPS + 2 * step + 1) / (4 * STEPS)
     }
 }
 
-fn interval(source: &Source, connections: &Connections) -> Duration {
-    match source {
-        Source::Provider(_) => LIST_EVERY,
-        Source::Workload(id) => connections.config().map_or(LIST_EVERY, |config| {
-            let kind = config.workloads.iter().find(|w| w.id == *id).map(|w| &w.kind);
-            match kind {
-                Some(ostler_config::WorkloadKind::Ray(ray)) => duration(ray.poll_interval),
-                Some(
-                    ostler_config::WorkloadKind::Polars(..) | ostler_config::WorkloadKind::Kubernetes(_),
-                ) => PROBED_EVERY,
-                None => LIST_EVERY,
-            }
-        }),
+/// The normal interval between two polls of a source.
+fn poll_interval(source: &Source, connections: &Connections) -> Duration {
+    let Source::Workload(id) = source else { return PROVIDER_POLL_INTERVAL };
+    let Some(config) = connections.config() else { return PROVIDER_POLL_INTERVAL };
+    match config.workloads.iter().find(|workload| workload.id == *id).map(|workload| &workload.kind) {
+        Some(WorkloadKind::Ray(ray)) => duration(ray.poll_interval),
+        Some(WorkloadKind::Polars(..) | WorkloadKind::Kubernetes(_)) => WATCHED_WORKLOAD_POLL_INTERVAL,
+        // The workload has just been removed, so any interval will do.
+        None => PROVIDER_POLL_INTERVAL,
     }
 }
 
-fn name(source: &Source) -> String {
+/// The name of a source in the log.
+fn source_name(source: &Source) -> String {
     match source {
         Source::Workload(id) => format!("workload {id}"),
         Source::Provider(id) => format!("provider {id}"),
     }
 }
 
-/// One look, as an input, and what was wrong with it. `None`: the source is no longer configured.
-async fn look(source: &Source, connections: &Connections) -> Option<(Input, Option<Failure>)> {
+/// The result of one poll.
+struct PollResult {
+    /// The result for the engine, which is also told about failures.
+    input: Input,
+    /// Why the poll failed. `None` if it succeeded.
+    failure: Option<Failure>,
+}
+
+/// Polls a source once. Returns `None` if the source is no longer configured.
+async fn poll(source: &Source, connections: &Connections) -> Option<PollResult> {
     match source {
-        Source::Workload(id) => look_at_workload(id, connections).await,
-        Source::Provider(id) => look_at_provider(id, connections).await,
+        Source::Workload(id) => poll_workload(id, connections).await,
+        Source::Provider(id) => poll_provider(id, connections).await,
     }
 }
 
-async fn look_at_workload(id: &WorkloadId, connections: &Connections) -> Option<(Input, Option<Failure>)> {
-    let (workload, deadlines) = (connections.workload(id)?.workload, connections.config()?.deadlines);
-    let (at, begun) = (now(), Instant::now());
-    let result = within(deadlines.observe, workload.observe()).await;
-    tracing::debug!(workload = %id, micros = micros(begun), failed = result.is_err(), "looked");
-    connections.tell_nodes(id, result.as_ref().ok().map(|state| &state.nodes));
+/// Observes a workload's nodes and demand, and passes the nodes on to the providers.
+async fn poll_workload(id: &WorkloadId, connections: &Connections) -> Option<PollResult> {
+    let workload = connections.workload(id)?.workload;
+    let deadlines = connections.config()?.deadlines;
+
+    let at = now();
+    let start = Instant::now();
+    let result = with_timeout(deadlines.observe, workload.observe()).await;
+    tracing::debug!(workload = %id, micros = elapsed_micros(start), failed = result.is_err(), "looked");
+
+    connections.report_nodes(id, result.as_ref().ok().map(|state| &state.nodes));
     let failure = result.as_ref().err().cloned();
-    Some((Input::Observed { workload: id.clone(), look: Observed { at, result } }, failure))
+    Some(PollResult {
+        input: Input::Observed { workload: id.clone(), look: Observed { at, result } },
+        failure,
+    })
 }
 
-async fn look_at_provider(id: &ProviderId, connections: &Connections) -> Option<(Input, Option<Failure>)> {
+/// Lists a provider's machines.
+async fn poll_provider(id: &ProviderId, connections: &Connections) -> Option<PollResult> {
     let provider = connections.provider(id)?;
     let at = now();
     let may_omit_machines =
         connections.config()?.providers.get(id).is_some_and(|provider| provider.machines().may_be_omitted);
+
     let mut caveats = Caveats { may_omit_machines, strays: Vec::new() };
-    let mut result = provider.list().await.map(|listing| {
-        for skipped in &listing.skipped {
-            tracing::debug!(provider = %id, skipped, "a machine's record could not be understood");
+    let mut result = match provider.list().await {
+        Ok(listing) => {
+            for skipped in &listing.skipped {
+                tracing::debug!(provider = %id, skipped, "a machine's record could not be understood");
+            }
+            caveats.strays = listing.strays;
+            Ok(listing.instances)
         }
-        caveats.strays = listing.strays;
-        listing.instances
-    });
-    if let (Ok(machines), Some(config)) = (&mut result, connections.config())
+        Err(failure) => Err(failure),
+    };
+
+    // Protect the machines that Cluster Autoscaler still manages, unless `ostler down` is removing all machines.
+    if let Ok(machines) = &mut result
+        && let Some(config) = connections.config()
         && !connections.is_shutting_down()
     {
-        connections.cluster_autoscalers.hold(&config, id, machines).await;
+        connections.cluster_autoscalers.protect_machines(&config, id, machines).await;
     }
+
     let failure = result.as_ref().err().cloned();
-    Some((Input::Listed { provider: id.clone(), look: Observed { at, result }, caveats }, failure))
+    Some(PollResult {
+        input: Input::Listed { provider: id.clone(), look: Observed { at, result }, caveats },
+        failure,
+    })
 }
 
-/// For commands that cannot try again later. The first look at a cluster lists all of it, so `deadlines.observe` is too
-/// short. A workload that is silent reports that sooner by itself.
-pub(crate) async fn first_look(workload: &dyn Workload) -> Result<WorkloadState, Failure> {
-    within(FIRST_LOOK_WITHIN, workload.observe()).await
+/// Observes a workload with a long timeout, for commands that cannot try again later.
+///
+/// The first observation lists the whole cluster, for which `deadlines.observe` is too short. If the cluster does not
+/// respond at all, the workload's client fails sooner by itself.
+pub(crate) async fn observe_once(workload: &dyn Workload) -> Result<WorkloadState, Failure> {
+    with_timeout(FIRST_OBSERVATION_TIMEOUT, workload.observe()).await
 }
 
-/// The answer, or a failure when it does not come in time.
-pub(crate) async fn within<T, E: Into<Failure>>(
-    deadline: Millis,
+/// Awaits a call to a provider or a workload. A call that takes longer than `timeout` becomes a transient failure.
+pub(crate) async fn with_timeout<T, E: Into<Failure>>(
+    timeout: Millis,
     call: impl Future<Output = Result<T, E>>,
 ) -> Result<T, Failure> {
-    match tokio::time::timeout(duration(deadline), call).await {
+    match tokio::time::timeout(duration(timeout), call).await {
         Ok(result) => result.map_err(Into::into),
         Err(_) => {
-            Err(Failure::new(FailureClass::Transient, format!("no answer within {deadline} [OSTLER-D003]")))
+            Err(Failure::new(FailureClass::Transient, format!("no answer within {timeout} [OSTLER-D003]")))
         }
     }
 }

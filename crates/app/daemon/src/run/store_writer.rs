@@ -1,12 +1,15 @@
-//! The store on a thread of its own: its calls wait for the disk. Trouble with the disk is waited out; only another
-//! leader ends this one.
+//! Opens the store, acquires its leadership, and runs all calls to it on a dedicated thread, because they block on IO.
+//!
+//! The thread takes jobs from a queue (load a workload's records, commit a plan, read the journal), and sends the
+//! results of loads and commits to the main loop. Between jobs it renews the store's lease. A failing store, such as a
+//! full disk, is retried indefinitely; the thread gives up only when another process has become the leader.
 
-use crate::clients::kubernetes::{Claims, connection};
+use crate::clients::kubernetes::{Claims, read_only_connection};
 use crate::clock::now;
 use crate::error::DaemonError;
 use crate::run::heartbeat::Heartbeat;
+use crate::status::messages;
 use crate::status::status_store::StatusStore;
-use crate::status::words;
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use ostler_config::{ClusterStore, StoreConfig};
 use ostler_console::Wording;
@@ -27,54 +30,68 @@ use std::sync::{Arc, LazyLock, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
 
-const PAUSE_MAX: Duration = Duration::from_secs(2);
-const PAUSES: ExponentialBuilder = ExponentialBuilder::new()
+/// The longest wait before a failed call to the store is repeated.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(2);
+/// The waits between the retries of a failed call to the store. The sequence never ends.
+const RETRY_DELAYS: ExponentialBuilder = ExponentialBuilder::new()
     .with_min_delay(Duration::from_millis(50))
-    .with_max_delay(PAUSE_MAX)
+    .with_max_delay(RETRY_DELAY_MAX)
     .without_max_times();
-/// As good as that: a lease without a length is not renewed.
+/// The renewal interval of a lease of length zero, which needs no renewal. A year is as good as never.
 const NEVER: Duration = Duration::from_secs(365 * 86_400);
 
-/// This process. The number tells apart what the host and the process id do not: pods of a StatefulSet or with
-/// `hostNetwork`, in which every process is number 1.
+/// The name under which this process holds leases: `HOST-PID-RANDOM`. Host name and process id alone are not unique for
+/// the pods of a StatefulSet or with `hostNetwork`, whose host name repeats and whose process id is always 1.
 pub(crate) fn process_name() -> String {
-    static UNIQUE: LazyLock<u64> = LazyLock::new(seed);
+    static UNIQUE: LazyLock<u64> = LazyLock::new(random_seed);
     format!("{}-{}-{:08x}", host_name(), std::process::id(), *UNIQUE as u32)
 }
 
+/// The name of this host, or an empty string if it cannot be read.
 pub(crate) fn host_name() -> String {
     std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned()
 }
 
+/// A request to the store's thread.
 enum Job {
+    /// Read a workload's records, and send [`Input::Loaded`].
     Load(WorkloadId),
+    /// Write a plan, and send [`Input::Committed`] or [`Input::CommitRefused`].
     Commit { workload: WorkloadId, expected_version: u64, plan: Arc<Plan>, wording: Wording },
-    Read { query: JournalQuery, answer: sync::SyncSender<Result<Vec<JournalRecord>, StoreError>> },
+    /// Query the journal, and send the result to `reply`.
+    ReadJournal { query: JournalQuery, reply: sync::SyncSender<Result<Vec<JournalRecord>, StoreError>> },
+    /// Give up the leadership, and end the thread.
     Stop,
 }
 
-/// Reads the journal between two commits. A store in a cluster is in the writer's memory, so that takes no second copy.
+/// Lets the HTTP API read the journal through the store's thread, between two commits. A store in Kubernetes is cached
+/// in that thread's memory, so a separate reader would need a second copy.
 #[derive(Debug)]
 pub(crate) struct JournalReader(Mutex<Weak<sync::Sender<Job>>>);
 
 impl JournalReader {
+    /// Blocks until the store's thread has run the query.
     pub(crate) fn read(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, StoreError> {
-        // Readers take turns, so that a commit waits for one of them at most.
-        let turn = self.0.lock();
-        let (answer, answered) = sync::sync_channel(1);
-        if let Some(jobs) = turn.upgrade() {
-            let _ = jobs.send(Job::Read { query: query.clone(), answer });
+        // The lock is held until the reply arrives, so that a commit has to wait for one reader at most.
+        let queue = self.0.lock();
+        let (reply, response) = sync::sync_channel(1);
+        if let Some(jobs) = queue.upgrade() {
+            let _ = jobs.send(Job::ReadJournal { query: query.clone(), reply });
         } else {
-            drop(answer);
+            // The writer has stopped. Dropping the sender makes `recv` fail instead of blocking.
+            drop(reply);
         }
 
-        let stopped =
-            |_| StoreError::Other { path: "journal".into(), detail: "Ostler is stopping".to_owned() };
-        answered.recv().map_err(stopped)?
+        match response.recv() {
+            Ok(result) => result,
+            Err(_) => {
+                Err(StoreError::Other { path: "journal".into(), detail: "Ostler is stopping".to_owned() })
+            }
+        }
     }
 }
 
-/// The store, from the loop's side.
+/// The main loop's handle to the store's thread. Only [`stop`](Self::stop) blocks.
 #[derive(Debug)]
 pub(crate) struct StoreWriter {
     jobs: Arc<sync::Sender<Job>>,
@@ -82,12 +99,13 @@ pub(crate) struct StoreWriter {
 }
 
 impl StoreWriter {
-    /// Starts the thread of a store that is ours under this `term`. The receiver tells when it is not any more.
+    /// Starts the thread for a store whose leadership this process has acquired under `term`. The returned receiver
+    /// gets the error with which the thread stops, for example when the leadership is lost.
     pub(crate) fn start(
         store: Box<dyn Store>,
         term: Term,
-        lease: Millis,
-        claims: Claims,
+        lease_duration: Millis,
+        leases: Claims,
         heartbeat: Heartbeat,
         status: Arc<StatusStore>,
         inputs: mpsc::Sender<Input>,
@@ -95,28 +113,33 @@ impl StoreWriter {
         let (jobs, queue) = sync::channel();
         let jobs = Arc::new(jobs);
         let _ = status.journal.set(Arc::new(JournalReader(Mutex::new(Arc::downgrade(&jobs)))));
-        let (lost, lost_rx) = oneshot::channel();
+
+        let (error_sender, error_receiver) = oneshot::channel();
         let thread = std::thread::Builder::new()
             .name("store-writer".to_owned())
             .spawn(move || {
-                let renew_every = match lease {
+                // Three renewals in each lease period leave room for one that fails.
+                let renewal_interval = match lease_duration {
                     Millis(0) => NEVER,
                     Millis(ms) => Duration::from_millis(ms / 3).max(Duration::from_millis(100)),
                 };
-                let trouble = Trouble { status, since: None, pauses: PAUSES.build() };
-                let mut work = Work { store, term, claims, inputs, renew_every, heartbeat, trouble };
-                if let Err(error) = work.run(&queue) {
-                    let _ = lost.send(error);
+                let failures = WriteFailures { status, since: None, delays: RETRY_DELAYS.build() };
+                let mut worker =
+                    Worker { store, term, leases, inputs, renewal_interval, heartbeat, failures };
+                if let Err(error) = worker.run(&queue) {
+                    let _ = error_sender.send(error);
                 }
             })
-            .map_err(|_| DaemonError::Part("the thread that writes the store"))?;
-        Ok((Self { jobs, thread: Some(thread) }, lost_rx))
+            .map_err(|_| DaemonError::ComponentStopped("the thread that writes the store"))?;
+        Ok((Self { jobs, thread: Some(thread) }, error_receiver))
     }
 
+    /// Queues the loading of a workload's records.
     pub(crate) fn load(&self, workload: WorkloadId) {
         let _ = self.jobs.send(Job::Load(workload));
     }
 
+    /// Queues the commit of a plan. The store refuses the commit unless the records still have `expected_version`.
     pub(crate) fn commit(
         &self,
         workload: WorkloadId,
@@ -127,7 +150,7 @@ impl StoreWriter {
         let _ = self.jobs.send(Job::Commit { workload, expected_version, plan, wording });
     }
 
-    /// Ends the thread after what was asked of it, and steps down.
+    /// Waits until the thread has finished the queued jobs and has given up the leadership of the store.
     pub(crate) fn stop(mut self) {
         let _ = self.jobs.send(Job::Stop);
         if let Some(thread) = self.thread.take() {
@@ -136,60 +159,68 @@ impl StoreWriter {
     }
 }
 
-/// Opens the store. A lock of another program and an API server that is away are waited out.
+/// Opens the configured store, in SQLite or in Kubernetes. Retries while another program has locked the file, or the
+/// API server is unavailable.
 ///
 /// # Errors
-/// [`StoreError`] if waiting does not help.
+/// [`StoreError`] if the failure is not a temporary one.
 pub async fn open_store(config: &StoreConfig) -> Result<Box<dyn Store>, StoreError> {
     let open = || -> Result<Box<dyn Store>, StoreError> {
         Ok(match &config.kubernetes {
-            Some(cluster) => Box::new(in_cluster(cluster, config.journal_entries)?),
+            Some(cluster) => Box::new(open_kubernetes_store(cluster, config.journal_entries)?),
             None => Box::new(SqliteStore::open(&config.path, config.journal_entries)?),
         })
     };
-    patiently(open, StoreError::may_pass).await
+    retry(open, StoreError::may_pass).await
 }
 
-pub(crate) fn in_cluster(config: &ClusterStore, journal_entries: u32) -> Result<KubernetesStore, StoreError> {
-    let connection = connection(&config.connection).with(Access::ReadWrite);
+/// Opens a store in Kubernetes for writing. Its journal keeps `journal_entries` entries.
+pub(crate) fn open_kubernetes_store(
+    config: &ClusterStore,
+    journal_entries: u32,
+) -> Result<KubernetesStore, StoreError> {
+    let connection = read_only_connection(&config.connection).with(Access::ReadWrite);
     KubernetesStore::open(&connection, &config.namespace, &config.name, journal_entries)
 }
 
-/// How long the store belongs to a leader that is silent. In a cluster the Leases decide that, and whoever holds them need not
-/// wait once more.
+/// How long leadership of the store lasts without a renewal. Zero for a store in Kubernetes if this process holds
+/// Leases: the Leases already elect the leader, who need not wait for a second lease to expire.
 pub fn lease(config: &StoreConfig, held: &[Held]) -> Millis {
     if config.kubernetes.is_some() && !held.is_empty() { Millis(0) } else { config.lease }
 }
 
-/// Becomes the one writer of a store. A full disk and a lock of another program are waited out, and once the lease of
-/// a leader on another host, which may be gone.
+/// Makes this process the store's leader, which is its only writer, and returns the fencing token.
+///
+/// Retries while the disk is full or another program has locked the file. If the leader is on another host, it may have
+/// died, so this function waits for its lease to expire, but gives up as soon as that lease is renewed.
 ///
 /// # Errors
-/// Another Ostler has the store, or waiting does not help.
-pub async fn acquire(store: &mut dyn Store, lease: Millis) -> Result<Term, LeaderError> {
-    let mut ends = None;
-    let may_pass = |error: &LeaderError| match error {
+/// Another Ostler process is the leader, or the store's failure is not a temporary one.
+pub async fn acquire(store: &mut dyn Store, lease_duration: Millis) -> Result<Term, LeaderError> {
+    let mut first_expiry = None;
+    let should_retry = |error: &LeaderError| match error {
         LeaderError::Failed(error) => error.may_pass(),
-        LeaderError::HeldBy { until, elsewhere: true, .. } => *until == *ends.get_or_insert(*until),
+        // An expiry time that moves means that the other leader is alive.
+        LeaderError::HeldBy { until, elsewhere: true, .. } => *until == *first_expiry.get_or_insert(*until),
         _ => false,
     };
-    let term = patiently(|| store.acquire(&process_name(), now(), lease), may_pass).await?;
+    let term = retry(|| store.acquire(&process_name(), now(), lease_duration), should_retry).await?;
     tracing::info!(%term, "this Ostler is the leader");
     Ok(term)
 }
 
-/// Calls until it works, or fails in a way that does not pass. Says only once that it waits.
-async fn patiently<T, E: Display>(
+/// Repeats `call` until it succeeds, or `should_retry` rejects its error. Logs only the first failure.
+async fn retry<T, E: Display>(
     mut call: impl FnMut() -> Result<T, E>,
-    mut may_pass: impl FnMut(&E) -> bool,
+    mut should_retry: impl FnMut(&E) -> bool,
 ) -> Result<T, E> {
-    for (tries, pause) in PAUSES.build().enumerate() {
+    for (attempt, delay) in RETRY_DELAYS.build().enumerate() {
         match call() {
-            Err(error) if may_pass(&error) => {
-                if tries == 0 {
+            Err(error) if should_retry(&error) => {
+                if attempt == 0 {
                     tracing::error!(%error, "waiting for the store");
                 }
-                tokio::time::sleep(pause).await;
+                tokio::time::sleep(delay).await;
             }
             result => return result,
         }
@@ -197,120 +228,140 @@ async fn patiently<T, E: Display>(
     call()
 }
 
-struct Work {
-    store: Box<dyn Store>,
-    term: Term,
-    claims: Claims,
-    inputs: mpsc::Sender<Input>,
-    renew_every: Duration,
-    heartbeat: Heartbeat,
-    trouble: Trouble,
-}
-
-/// Failed writes: told once when they begin and once when they end.
-struct Trouble {
+/// Tracks a series of failed commits. The series is logged once when it begins and once when it ends.
+struct WriteFailures {
     status: Arc<StatusStore>,
+    /// When the first commit of the series failed. `None` while commits succeed.
     since: Option<Instant>,
-    pauses: ExponentialBackoff,
+    delays: ExponentialBackoff,
 }
 
-impl Trouble {
-    fn wait_out(&mut self, error: &StoreError) {
+impl WriteFailures {
+    /// Shows the error in the status, and blocks the thread for the next backoff delay.
+    fn report_and_back_off(&mut self, error: &StoreError) {
         if self.since.is_none() {
             tracing::error!(%error, "cannot write to the store, trying again");
             self.since = Some(Instant::now());
         }
-        self.status.store_failure(Some(error.to_string()));
-        std::thread::sleep(self.pauses.next().unwrap_or(PAUSE_MAX));
+        self.status.set_store_error(Some(error.to_string()));
+        std::thread::sleep(self.delays.next().unwrap_or(RETRY_DELAY_MAX));
     }
 
-    fn is_over(&mut self) {
-        self.pauses = PAUSES.build();
+    /// Ends the series after a successful commit.
+    fn reset(&mut self) {
+        self.delays = RETRY_DELAYS.build();
         if let Some(since) = self.since.take() {
             tracing::info!(after_s = since.elapsed().as_secs(), "the store can be written again");
-            self.status.store_failure(None);
+            self.status.set_store_error(None);
         }
     }
 }
 
-impl Work {
+/// The state of the store's thread.
+struct Worker {
+    store: Box<dyn Store>,
+    /// The fencing token of this leader.
+    term: Term,
+    leases: Claims,
+    /// The main loop's input queue, which receives the results.
+    inputs: mpsc::Sender<Input>,
+    /// How often the store's own lease is renewed.
+    renewal_interval: Duration,
+    heartbeat: Heartbeat,
+    failures: WriteFailures,
+}
+
+impl Worker {
+    /// Runs jobs and renews the store's lease, until the thread is told to stop or the leadership is lost.
     fn run(&mut self, queue: &sync::Receiver<Job>) -> Result<(), DaemonError> {
-        let mut renewed = Instant::now();
+        let mut renewed_at = Instant::now();
         loop {
-            let wait = self.renew_every.saturating_sub(renewed.elapsed());
-            match queue.recv_timeout(wait) {
+            let until_renewal = self.renewal_interval.saturating_sub(renewed_at.elapsed());
+            match queue.recv_timeout(until_renewal) {
                 Ok(Job::Load(workload)) => self.load(workload),
                 Ok(Job::Commit { workload, expected_version, plan, wording }) => {
                     self.commit(workload, expected_version, &plan, &wording)?;
                 }
-                Ok(Job::Read { query, answer }) => _ = answer.send(self.store.journal(&query)),
+                Ok(Job::ReadJournal { query, reply }) => _ = reply.send(self.store.journal(&query)),
                 Ok(Job::Stop) | Err(sync::RecvTimeoutError::Disconnected) => {
                     return self.store.release(self.term).map_err(DaemonError::from);
                 }
                 Err(sync::RecvTimeoutError::Timeout) => {}
             }
-            if renewed.elapsed() >= self.renew_every && self.heartbeat.hangs_for().is_none() {
+
+            // Let the lease expire if the main loop hangs, so that another replica can take over.
+            if renewed_at.elapsed() >= self.renewal_interval && self.heartbeat.hung_for().is_none() {
                 match self.store.renew(self.term, now()) {
-                    // Who else wants the store has the same trouble with it; the next commit tells.
+                    // A failing store also fails for any competitor. If the leadership is lost, the next commit shows
+                    // it.
                     Err(LeaderError::Failed(error)) => {
                         tracing::debug!(%error, "the lease is not renewed yet")
                     }
-                    renewed => renewed?,
+                    result => result?,
                 }
-                renewed = Instant::now();
+                renewed_at = Instant::now();
             }
         }
     }
 
+    /// Reads a workload's records and sends them to the main loop. Retries until that works, or the daemon stops.
     fn load(&mut self, workload: WorkloadId) {
-        let mut told = false;
+        let mut is_logged = false;
         loop {
             match self.store.load(&workload) {
                 Ok(records) => {
-                    let (instances, memory) = decode(&workload, &records);
+                    let (instances, memory) = decode_records(&workload, &records);
                     let version = records.version;
                     let _ = self.inputs.blocking_send(Input::Loaded { workload, version, instances, memory });
                     return;
                 }
                 Err(_) if self.inputs.is_closed() => return,
                 Err(error) => {
-                    if !std::mem::replace(&mut told, true) {
+                    if !is_logged {
+                        is_logged = true;
                         tracing::error!(%workload, %error, "cannot read the store, trying again");
                     }
-                    std::thread::sleep(PAUSE_MAX);
+                    std::thread::sleep(RETRY_DELAY_MAX);
                 }
             }
         }
     }
 
+    /// Writes a plan in one transaction, and sends the outcome to the main loop. A commit that fails is not repeated:
+    /// the engine reloads the records and plans again. Returns an error only if another process has become the leader.
     fn commit(
         &mut self,
         workload: WorkloadId,
-        expected: u64,
+        expected_version: u64,
         plan: &Plan,
         wording: &Wording,
     ) -> Result<(), DaemonError> {
-        if !self.claims.hold() {
+        // An expired Lease needs no error from here, because the caller of `run` watches the Leases itself.
+        if !self.leases.are_valid() {
             tracing::warn!(%workload, "plan discarded: another Ostler may be the leader now [OSTLER-D014]");
-            return Ok(()); // who waits for the Lease to be lost hears of it
+            return Ok(());
         }
-        let mut commit = encode(&workload, expected, self.term, plan, wording);
-        let status = self.trouble.status.clone();
-        let earlier = status.archivist.unjournalled(&workload);
-        let count = earlier.len();
-        commit.journal.splice(..0, earlier);
+
+        // The drains and evictions since the last commit go into the journal before the plan's own entries.
+        let mut commit = build_commit(&workload, expected_version, self.term, plan, wording);
+        let status = self.failures.status.clone();
+        let pending_entries = status.archive.pending_journal_entries(&workload);
+        let pending_count = pending_entries.len();
+        commit.journal.splice(..0, pending_entries);
 
         let input = match self.store.commit(&commit) {
             Ok(version) => {
-                self.trouble.is_over();
-                status.archivist.journalled(&workload, count);
+                self.failures.reset();
+                status.archive.confirm_journal_entries(&workload, pending_count);
                 Input::Committed { workload, version }
             }
             Err(CommitError::TermLost { .. }) => {
-                return Err(DaemonError::Part("the lease on the store (another Ostler took it over), which"));
+                return Err(DaemonError::ComponentStopped(
+                    "the lease on the store (another Ostler took it over), which",
+                ));
             }
             Err(CommitError::Failed(error)) => {
-                self.trouble.wait_out(&error);
+                self.failures.report_and_back_off(&error);
                 Input::CommitRefused { workload }
             }
             Err(error @ CommitError::Stale { .. }) => {
@@ -323,9 +374,13 @@ impl Work {
     }
 }
 
-/// One record that cannot be read costs that record: its machine is found again by its tags.
-pub(crate) fn decode(workload: &WorkloadId, records: &ostler_store::Records) -> (Vec<Instance>, Memory) {
-    let restored = restore(&records.instances, records.memory.as_deref(), seed());
+/// Parses a workload's stored instance records and planner state. An unreadable record is logged and skipped; its
+/// machine is found again by its tags.
+pub(crate) fn decode_records(
+    workload: &WorkloadId,
+    records: &ostler_store::Records,
+) -> (Vec<Instance>, Memory) {
+    let restored = restore(&records.instances, records.memory.as_deref(), random_seed());
     for (record, error) in restored.unreadable {
         match record {
             Some(id) => {
@@ -337,13 +392,14 @@ pub(crate) fn decode(workload: &WorkloadId, records: &ostler_store::Records) -> 
     (restored.instances, restored.memory)
 }
 
-/// Unlike that of any other store: the standard library's hasher is keyed at random.
-fn seed() -> u64 {
+/// A number that differs between stores and processes. It comes from the standard library's randomly keyed hasher.
+fn random_seed() -> u64 {
     use std::hash::{BuildHasher, RandomState};
     RandomState::new().hash_one(now().0)
 }
 
-pub(crate) fn encode(
+/// Serializes a plan into the transaction that writes its records, its planner state and its journal entries.
+pub(crate) fn build_commit(
     workload: &WorkloadId,
     expected_version: u64,
     term: Term,
@@ -354,10 +410,10 @@ pub(crate) fn encode(
         workload: workload.clone(),
         expected_version,
         term,
-        upserts: plan.changed.iter().map(|i| (i.id().clone(), record_to_text(i))).collect(),
+        upserts: plan.changed.iter().map(|record| (record.id().clone(), record_to_text(record))).collect(),
         deletes: plan.forgotten.clone(),
         memory: plan.memory.as_ref().map(memory_to_text),
-        journal: words::journal(plan, wording),
+        journal: messages::journal_entries(plan, wording),
     }
 }
 

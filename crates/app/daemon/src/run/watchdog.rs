@@ -1,25 +1,30 @@
-//! Notices a workload that is not being planned, for the metrics, `ostler status` and the liveness probe.
+//! Detects workloads that are not being planned, for the metrics, `ostler status` and the liveness probe.
 //!
-//! [`Heartbeat`](crate::Heartbeat) watches the main loop. Plans run on other threads, so that loop goes on while a plan
-//! hangs or panics. Nothing here reads a clock: the caller passes the monotonic time.
+//! [`Heartbeat`](crate::Heartbeat) only covers the main loop, which keeps running while a plan hangs or panics on
+//! another thread. The watchdog therefore follows the engine's inputs and outputs, and tracks for each workload how
+//! long a plan has been due, running or failing. It reports a delay after a minute at most, and counts a workload as
+//! stuck after ten minutes of a hung plan or of failures. The watchdog reads no clock: the caller passes the monotonic
+//! time.
 
 use ostler_engine::{Alarm, Input, Output};
 use ostler_model::{Timestamp, WorkloadId};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// A plan that has run for this long is reported. One for 5,000 nodes takes about five seconds.
+/// A plan that has run for this long is reported. A plan for 5,000 nodes takes about five seconds.
 const SLOW_PLAN: Duration = Duration::from_secs(30);
-/// Any other wait for a plan is reported after this long. In an idle cluster, the engine rests for up to 30 seconds.
+/// Any other delay of a plan is reported after this long. In an idle cluster, plans are up to 30 seconds apart.
 pub(crate) const LONG_WAIT: Duration = Duration::from_secs(60);
 /// A workload is stuck once a plan has run, or all plans have failed, for this long.
 const STUCK_AFTER: Duration = Duration::from_secs(600);
-/// Where plans are known to take minutes, a plan may run this many times as long as the slowest one so far.
+/// A running plan is not stuck before it has taken this many times as long as the workload's slowest plan so far. After
+/// a plan of 400 seconds, for example, the limit is 1,200 seconds instead of [`STUCK_AFTER`].
 const SLOW_PLAN_FACTOR: u32 = 3;
-/// The main loop ticks every second. A longer gap counts as this much, because the process may have been frozen.
+/// The most time that counts between two updates of the watchdog. The main loop ticks every second, so a longer gap
+/// probably means that the whole process was frozen.
 const GAP_MAX: Duration = Duration::from_secs(5);
 
-/// Follows the engine's inputs and outputs, and knows how planning goes for each configured workload.
+/// Tracks the progress of planning for each configured workload.
 #[derive(Debug)]
 pub(crate) struct Watchdog {
     /// How long the process had been running at `updated_at`. All times in [`Progress`] are on this clock.
@@ -28,21 +33,26 @@ pub(crate) struct Watchdog {
     workloads: BTreeMap<WorkloadId, Progress>,
 }
 
+/// The progress of planning for one workload. Points in time are values of the watchdog's `uptime`.
 #[derive(Debug, Default)]
 struct Progress {
-    /// When the first thing happened that calls for a plan, since the last plan took effect.
+    /// Since when a plan has been due: the first event after the last plan took effect. `None` if no plan is due.
     due_since: Option<Duration>,
     running: Option<RunningPlan>,
+    /// `None` while planning works.
     failures: Option<Failures>,
+    /// The duration of the slowest plan so far.
     slowest_plan: Duration,
     /// Whether the current problem has been logged.
     is_logged: bool,
 }
 
+/// A plan that the planner is working on.
 #[derive(Debug)]
 struct RunningPlan {
-    /// The time of its snapshot, which tells it from an earlier plan that the engine no longer waits for.
+    /// The time of the plan's snapshot. It distinguishes the plan from an earlier one that the engine has abandoned.
     snapshot_at: Timestamp,
+    /// When the planner became busy.
     since: Duration,
 }
 
@@ -70,40 +80,43 @@ impl Watchdog {
         Self { uptime: Duration::ZERO, updated_at: now, workloads: BTreeMap::new() }
     }
 
-    /// Takes note of an input before the engine handles it.
-    pub(crate) fn note_input(&mut self, now: Instant, input: &Input) {
+    /// Updates the progress with an input that the engine is about to handle.
+    pub(crate) fn record_input(&mut self, now: Instant, input: &Input) {
         match input {
             Input::Configured(setups) => self.configure(now, setups.iter().map(|setup| &setup.workload)),
-            Input::Observed { workload, .. } => self.note(now, workload, Event::Observed),
+            Input::Observed { workload, .. } => self.apply_event(now, workload, Event::Observed),
             Input::Planned { workload, plan } => {
-                self.note(now, workload, Event::PlanReturned { snapshot_at: plan.report.at });
+                self.apply_event(now, workload, Event::PlanReturned { snapshot_at: plan.report.at });
             }
-            Input::PlanFailed { workload, .. } => self.note(now, workload, Event::PlanFailed),
+            Input::PlanFailed { workload, .. } => self.apply_event(now, workload, Event::PlanFailed),
             _ => {}
         }
     }
 
-    /// Takes note of an output of the engine.
-    pub(crate) fn note_output(&mut self, now: Instant, output: &Output) {
+    /// Updates the progress with an output of the engine.
+    pub(crate) fn record_output(&mut self, now: Instant, output: &Output) {
         match output {
             Output::Plan { snapshot } => {
-                self.note(now, &snapshot.workload, Event::PlanBegan { snapshot_at: snapshot.now });
+                self.apply_event(now, &snapshot.workload, Event::PlanBegan { snapshot_at: snapshot.now });
             }
-            Output::Alarm(Alarm::PlanDropped { workload, .. }) => self.note(now, workload, Event::PlanFailed),
-            Output::Publish { workload, .. } => self.note(now, workload, Event::PlanTookEffect),
+            Output::Alarm(Alarm::PlanDropped { workload, .. }) => {
+                self.apply_event(now, workload, Event::PlanFailed)
+            }
+            Output::Publish { workload, .. } => self.apply_event(now, workload, Event::PlanTookEffect),
             _ => {}
         }
     }
 
-    /// Must be called about once a second. Returns the problems that have begun since the last call, for the log.
+    /// Advances the clock, and returns a log message for each problem that is new. Must be called about once a second.
     pub(crate) fn tick(&mut self, now: Instant) -> Vec<String> {
         self.advance(now);
         let mut new_problems = Vec::new();
         for (workload, progress) in &mut self.workloads {
             let problem = progress.problem(workload, self.uptime);
-            let was_logged = std::mem::replace(&mut progress.is_logged, problem.is_some());
-            if !was_logged {
-                new_problems.extend(problem);
+            let was_logged = progress.is_logged;
+            progress.is_logged = problem.is_some();
+            if !was_logged && let Some(problem) = problem {
+                new_problems.push(problem);
             }
         }
         new_problems
@@ -116,49 +129,52 @@ impl Watchdog {
         self.workloads.iter().map(|(id, progress)| (id.to_string(), progress.delay(uptime))).collect()
     }
 
-    /// A sentence for each workload that is not being planned.
+    /// Returns a message for each workload that is not being planned.
     pub(crate) fn problems(&self) -> Vec<String> {
         self.workloads.iter().filter_map(|(id, progress)| progress.problem(id, self.uptime)).collect()
     }
 
     /// Whether planning is stuck for every workload, so that a restart can only help.
     ///
-    /// A workload that waits for its cluster, a provider or the store is not stuck. It keeps the process alive, as it would
-    /// if it were being planned, so that an outage elsewhere never causes a restart.
+    /// A workload that waits for its cluster, a provider or the store does not count as stuck, so that an outage
+    /// elsewhere never causes a restart.
     pub(crate) fn is_stuck(&self) -> bool {
         !self.workloads.is_empty() && self.workloads.values().all(|progress| progress.is_stuck(self.uptime))
     }
 
-    /// Lets time pass at once.
+    /// Moves the clock forward, without the limit of [`GAP_MAX`].
     #[cfg(test)]
     pub(crate) fn skip(&mut self, time: Duration) {
         self.uptime += time;
     }
 
+    /// Adds the time since the last update to `uptime`.
     fn advance(&mut self, now: Instant) {
         self.uptime += now.saturating_duration_since(self.updated_at).min(GAP_MAX);
         self.updated_at = now;
     }
 
+    /// Tracks exactly these workloads from now on. Known ones keep their progress, and a plan is due for new ones.
     fn configure<'a>(&mut self, now: Instant, workloads: impl Iterator<Item = &'a WorkloadId>) {
         self.advance(now);
-        let mut known = std::mem::take(&mut self.workloads);
+        let mut previous = std::mem::take(&mut self.workloads);
         for workload in workloads {
             let new = Progress { due_since: Some(self.uptime), ..Progress::default() };
-            self.workloads.insert(workload.clone(), known.remove(workload).unwrap_or(new));
+            self.workloads.insert(workload.clone(), previous.remove(workload).unwrap_or(new));
         }
     }
 
-    fn note(&mut self, now: Instant, workload: &WorkloadId, event: Event) {
+    /// Updates the progress of one workload. Events of workloads that are not configured are ignored.
+    fn apply_event(&mut self, now: Instant, workload: &WorkloadId, event: Event) {
         self.advance(now);
         if let Some(progress) = self.workloads.get_mut(workload) {
-            progress.note(self.uptime, event);
+            progress.apply_event(self.uptime, event);
         }
     }
 }
 
 impl Progress {
-    fn note(&mut self, now: Duration, event: Event) {
+    fn apply_event(&mut self, now: Duration, event: Event) {
         match event {
             Event::Observed => {
                 self.due_since.get_or_insert(now);
@@ -169,8 +185,11 @@ impl Progress {
                 let since = self.running.as_ref().map_or(now, |plan| plan.since);
                 self.running = Some(RunningPlan { snapshot_at, since });
 
-                // If the previous retry did not fail, planning works again, even if the store has refused its result.
-                self.failures.take_if(|failures| failures.is_retried);
+                // A retry that was not followed by a failure ends the series of failures, even if the store has refused
+                // its plan. Otherwise this plan is the retry.
+                if self.failures.as_ref().is_some_and(|failures| failures.is_retried) {
+                    self.failures = None;
+                }
                 if let Some(failures) = &mut self.failures {
                     failures.is_retried = true;
                 }
@@ -192,17 +211,21 @@ impl Progress {
         }
     }
 
+    /// How long a plan has been due, or zero if none is.
     fn delay(&self, now: Duration) -> Duration {
         self.due_since.map_or(Duration::ZERO, |since| now - since)
     }
 
+    /// How long the current plan has been running, or zero if none is.
     fn running_for(&self, now: Duration) -> Duration {
         self.running.as_ref().map_or(Duration::ZERO, |plan| now - plan.since)
     }
 
+    /// Whether the current plan hangs, or plans have kept failing, for so long that only a restart would help.
     fn is_stuck(&self, now: Duration) -> bool {
         let hangs = self.running_for(now) >= STUCK_AFTER.max(self.slowest_plan * SLOW_PLAN_FACTOR);
-        // One failure is not enough, however long the next plan has to wait for something else.
+        // Measure up to the last failure and not up to now, so that one failure followed by a long outage does not
+        // count.
         let keeps_failing = self
             .failures
             .as_ref()
@@ -210,6 +233,7 @@ impl Progress {
         hangs || keeps_failing
     }
 
+    /// The message that says why the workload is not being scaled. `None` if planning works.
     fn problem(&self, workload: &WorkloadId, now: Duration) -> Option<String> {
         let cause = if self.running_for(now) >= SLOW_PLAN {
             let seconds = self.running_for(now).as_secs();

@@ -1,4 +1,6 @@
-//! What the admin token allows: actions, and the logs of machines.
+//! Implements the parts of the HTTP API that require the admin token: operators' actions, such as adopting a machine or
+//! capping a pool, and reading the log of a machine. An action is queued for the main loop, and succeeds once the
+//! engine has committed it.
 
 use crate::clock::now;
 use crate::status::status_store::StatusStore;
@@ -12,33 +14,37 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Actions that wait for the main loop. People confirm one at a time.
+/// The most actions that wait for the main loop. Few are enough, because people confirm actions one at a time.
 pub(crate) const ACTIONS_MAX: usize = 16;
-/// An action waits for the plan in progress, which takes seconds in the largest clusters.
-const PATIENCE: Millis = Millis::secs(20);
+/// How long an action may take. It has to wait for the plan in progress, which takes seconds in the largest clusters.
+const ACTION_TIMEOUT: Millis = Millis::secs(20);
 
-/// An action on its way to the engine.
+/// An operator's action on its way to the engine.
 #[derive(Debug)]
 pub(crate) struct ActionRequest {
     pub(crate) workload: WorkloadId,
     pub(crate) action: Action,
+    /// When the caller stops waiting. The engine does not carry out the action after that.
     pub(crate) give_up_at: Timestamp,
-    pub(crate) answer: oneshot::Sender<Outcome>,
+    pub(crate) reply: oneshot::Sender<Outcome>,
 }
 
 #[async_trait]
 impl Admin for StatusStore {
     async fn act(&self, workload: WorkloadId, action: Action) -> Result<(), ActionError> {
-        let unknown = || ActionError::Impossible("there is no such workload".to_owned());
-        let kind = self.connections.workload(&workload).ok_or_else(unknown)?.kind;
+        let Some(kind) = self.connections.workload(&workload).map(|client| client.kind) else {
+            return Err(ActionError::Impossible("there is no such workload".to_owned()));
+        };
         let line = Line::note(&action.note(), Vocabulary::of_kind(kind), now()).of(&workload, now());
-        let (answer, answered) = oneshot::channel();
-        let request = ActionRequest { workload, action, give_up_at: now() + PATIENCE, answer };
+
+        let (reply, response) = oneshot::channel();
+        let request = ActionRequest { workload, action, give_up_at: now() + ACTION_TIMEOUT, reply };
         self.actions.try_send(request).map_err(|_| ActionError::Unconfirmed)?;
-        match tokio::time::timeout(Duration::from_millis(PATIENCE.0), answered).await {
+
+        match tokio::time::timeout(Duration::from_millis(ACTION_TIMEOUT.0), response).await {
             Ok(Ok(Outcome::Accepted)) => {
                 tracing::info!(workload = %line.workload, subject = %line.subject, "{} [{}]", line.message, line.code);
-                self.show(line);
+                self.add_recent_line(line);
                 Ok(())
             }
             Ok(Ok(Outcome::Refused(why))) => Err(ActionError::Impossible(why)),
@@ -46,34 +52,41 @@ impl Admin for StatusStore {
         }
     }
 
-    /// The status shows only the maximum that an earlier cap has left, so the configured one is compared here.
+    /// Warns of a cap that would have no effect. The caller cannot tell that from the status, whose maximum may already
+    /// be lowered by an earlier cap, so the cap is compared with the configured maximum here.
     fn warning(&self, workload: &WorkloadId, action: &Action) -> Option<String> {
-        let Action::Cap { pool: offering, max: cap } = action else { return None };
+        let Action::Cap { pool, max: cap } = action else { return None };
         let setups = self.connections.setups();
         let setup = setups.iter().find(|setup| setup.workload == *workload)?;
-        let max = setup.offerings.iter().filter(|one| offering.selects(one)).map(|one| one.max).max();
-        let Some(max) = max else {
+
+        let capped = setup.offerings.iter().filter(|offering| pool.selects(offering));
+        let Some(max) = capped.map(|offering| offering.max).max() else {
             return Some("the cap has no effect, because the pool has no such offering".to_owned());
         };
         (*cap > max).then(|| format!("the cap has no effect, because the configured maximum is {max}"))
     }
 
+    /// Reads the end of a machine's log file, with secrets redacted. `None` if its provider keeps no such file.
     fn log(&self, workload: &WorkloadId, instance: &InstanceId) -> Option<LogEnd> {
-        let record = self.record(workload, instance)?;
+        let record = self.instance_report(workload, instance)?;
         let context = self.connections.launch_context(workload, &record.pool)?;
         let log = LogEnd::read(context.provider.log_file(&record.cloud?)?)?;
-        let lines = log.lines.into_iter().map(|line| without_secrets(line, &context.environment));
+        let lines = log.lines.into_iter().map(|line| redact_secrets(line, &context.environment));
         Some(LogEnd { lines: lines.collect(), path: log.path })
     }
 }
 
-/// A start command may print the credentials that Ostler gave it.
-fn without_secrets(line: String, environment: &BTreeMap<String, String>) -> String {
-    let is_secret = |name: &str| {
-        ["TOKEN", "SECRET", "PASSWORD", "KEY"].iter().any(|word| name.to_uppercase().contains(word))
-    };
-    let secrets = environment.iter().filter(|(name, value)| is_secret(name) && !value.is_empty());
-    secrets.fold(line, |line, (_, secret)| line.replace(secret, "[hidden]"))
+/// Hides the values of those variables of `environment` whose names suggest a secret. A machine's start command may
+/// print the credentials that Ostler gave it.
+fn redact_secrets(mut line: String, environment: &BTreeMap<String, String>) -> String {
+    for (name, value) in environment {
+        let is_secret =
+            ["TOKEN", "SECRET", "PASSWORD", "KEY"].iter().any(|word| name.to_uppercase().contains(word));
+        if is_secret && !value.is_empty() {
+            line = line.replace(value, "[hidden]");
+        }
+    }
+    line
 }
 
 #[cfg(test)]
@@ -82,7 +95,7 @@ mod tests {
     fn a_log_does_not_show_the_token_of_the_cluster() {
         let environment = [("RAY_AUTH_TOKEN", "s3cret"), ("RAY_ADDRESS", "head:6379"), ("KEY", "")];
         let environment = environment.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        let line = super::without_secrets("joining head:6379 with s3cret".to_owned(), &environment);
+        let line = super::redact_secrets("joining head:6379 with s3cret".to_owned(), &environment);
         assert_eq!(line, "joining head:6379 with [hidden]");
     }
 }

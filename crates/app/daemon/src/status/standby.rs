@@ -1,4 +1,7 @@
-//! What the API answers while another Ostler leads.
+//! The source of the HTTP API's responses for the whole life of a replica.
+//!
+//! The API starts before leader election. Until this replica runs the main loop, it reports that it is starting or
+//! standing by, and where the leader is. From then on, it delegates to the main loop's [`StatusStore`].
 
 use crate::clock::now;
 use crate::run::store_writer::{host_name, process_name};
@@ -15,24 +18,36 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-/// The variable with the address of a replica that listens on all of its addresses.
+/// The environment variable with the pod's IP address. A replica that listens on all addresses advertises that one.
 const POD_IP: &str = "OSTLER_POD_IP";
 
-/// Answers for a replica from its start: first that it is standing by, then what the leader's main loop knows.
+/// The status of this replica: first its progress in leader election, and then that of its main loop.
 #[derive(Debug)]
 pub struct Standby {
     started_at: Timestamp,
-    /// Where the other replicas reach the API of this one.
+    /// The address at which other replicas can reach this replica's API. `None` if it is unknown.
     pub(crate) api: Option<SocketAddr>,
-    /// The leader's name, and the address of its API.
-    leader: Mutex<Option<(String, Option<SocketAddr>)>>,
+    /// The replica that holds the Lease for which this one waits. `None` if none is known, and after the election.
+    leader: Mutex<Option<Leader>>,
+    /// Why the latest request for a Lease has failed. `None` if it has succeeded.
     failure: Mutex<Option<String>>,
-    /// When this replica had all of its Leases, and began to start as the leader.
+    /// When this replica had acquired all of its Leases, and began its startup as the leader.
     elected_at: OnceLock<Instant>,
+    /// The status of the main loop, once it runs.
     status: OnceLock<Arc<StatusStore>>,
+    /// The path of the store's file. `None` if the store is in Kubernetes.
     store: Option<PathBuf>,
     /// The path of the configuration file, as the status shows it.
     configuration: Option<String>,
+}
+
+/// Another replica that holds the Lease.
+#[derive(Debug, Clone)]
+struct Leader {
+    /// The holder's name in the Lease: `HOST-PID-RANDOM`.
+    name: String,
+    /// The address of its API. `None` if this replica cannot reach it.
+    api: Option<SocketAddr>,
 }
 
 impl Default for Standby {
@@ -51,22 +66,24 @@ impl Default for Standby {
 }
 
 impl Standby {
-    /// For a replica that listens on this address, with its store in this file if it is in one.
+    /// Creates the status of a replica whose API listens on `listen`. `store` is the path of the store, if that is a
+    /// file, and `configuration` is the path of the configuration file.
     pub fn new(listen: SocketAddr, store: Option<PathBuf>, configuration: Option<String>) -> Self {
-        let pod_address = || Some(SocketAddr::new(std::env::var(POD_IP).ok()?.parse().ok()?, listen.port()));
-        let api = if listen.ip().is_unspecified() { pod_address() } else { Some(listen) };
+        let api = if listen.ip().is_unspecified() { pod_address(listen.port()) } else { Some(listen) };
         Self { api, store, configuration, ..Self::default() }
     }
 
-    /// Records why this Ostler does not lead yet.
-    pub(crate) fn note(&self, wait: Wait) {
+    /// Records and logs why this replica is still waiting for a Lease.
+    pub(crate) fn record_wait(&self, wait: Wait) {
         match wait {
             Wait::Holder { name, api } => {
                 tracing::info!(leader = %name, "standing by");
-                // The loopback address of another host would lead a caller's token to a stranger on this one.
-                let is_on_this_host = name.rsplitn(3, '-').nth(2) == Some(&host_name());
+                // A loopback address is valid only on the leader's own host. Anywhere else, forwarding a request to it
+                // would send the caller's token to an unrelated local process.
+                let leader_host = name.rsplitn(3, '-').nth(2);
+                let is_on_this_host = leader_host == Some(&host_name());
                 let api = api.filter(|api| is_on_this_host || !api.ip().is_loopback());
-                *self.leader.lock() = Some((name, api));
+                *self.leader.lock() = Some(Leader { name, api });
                 *self.failure.lock() = None;
             }
             Wait::Failure(error) => {
@@ -77,8 +94,8 @@ impl Standby {
     }
 
     /// Records that this replica holds all of its Leases, and no longer waits for another one.
-    pub(crate) fn elected(&self, now: Instant) {
-        let _ = self.elected_at.set(now); // it is elected only once
+    pub(crate) fn record_election(&self, now: Instant) {
+        let _ = self.elected_at.set(now); // a process is elected only once
         *self.leader.lock() = None;
         *self.failure.lock() = None;
     }
@@ -88,12 +105,13 @@ impl Standby {
         self.failure.lock().clone()
     }
 
-    /// This Ostler leads now. From here on, `status` answers.
+    /// Switches to the status of the main loop, once this replica has started it as the leader.
     pub fn lead(&self, status: Arc<StatusStore>) {
-        let _ = self.status.set(status); // it leads only once
+        let _ = self.status.set(status); // a process starts its main loop only once
     }
 
-    fn slow_start_at(&self, now: Instant) -> Option<String> {
+    /// A warning if this replica was elected more than [`LONG_WAIT`] ago, and has still not started its main loop.
+    fn slow_start_warning(&self, now: Instant) -> Option<String> {
         let starting_for = now.saturating_duration_since(*self.elected_at.get()?);
         if self.status.get().is_some() || starting_for < LONG_WAIT {
             return None;
@@ -104,8 +122,9 @@ impl Standby {
         ))
     }
 
+    /// The message that says why this replica is not running its main loop yet.
     fn notice(&self, now: Instant) -> String {
-        if let Some(problem) = self.slow_start_at(now) {
+        if let Some(problem) = self.slow_start_warning(now) {
             return problem;
         }
         if let Some(failure) = self.failure() {
@@ -113,16 +132,23 @@ impl Standby {
         }
 
         match &*self.leader.lock() {
-            Some((leader, _)) => format!("Standing by: {leader} leads"),
+            Some(Leader { name: leader, .. }) => format!("Standing by: {leader} leads"),
             None => "Starting".to_owned(),
         }
     }
 }
 
+/// The pod's own address with this port. `None` if [`POD_IP`] is not set to an IP address.
+fn pod_address(port: u16) -> Option<SocketAddr> {
+    let ip = std::env::var(POD_IP).ok()?.parse().ok()?;
+    Some(SocketAddr::new(ip, port))
+}
+
 impl ReadModel for Standby {
     fn status(&self) -> Status {
-        let status = self.status.get().map_or_else(
-            || Status {
+        let status = match self.status.get() {
+            Some(status) => status.status(),
+            None => Status {
                 format: Status::FORMAT,
                 ostler: env!("CARGO_PKG_VERSION").to_owned(),
                 started_at: self.started_at,
@@ -130,8 +156,7 @@ impl ReadModel for Standby {
                 notices: vec![self.notice(Instant::now())],
                 ..Status::default()
             },
-            |status| status.status(),
-        );
+        };
         Status { configuration: self.configuration.clone(), ..status }
     }
 
@@ -139,12 +164,13 @@ impl ReadModel for Standby {
         self.status.get().map(|status| status.counters()).unwrap_or_default()
     }
 
-    /// A replica that can take over is ready. One that has heard of no leader is still starting.
+    /// A standby replica is ready once it knows the leader, because it could take over. Before that it is still
+    /// starting.
     fn ready(&self) -> Result<(), String> {
-        let leader = self.leader.lock().is_some();
+        let knows_leader = self.leader.lock().is_some();
         match self.status.get() {
             Some(status) => status.ready(),
-            None if leader => Ok(()),
+            None if knows_leader => Ok(()),
             None => Err("it is starting".to_owned()),
         }
     }
@@ -153,11 +179,12 @@ impl ReadModel for Standby {
         self.status.get().map_or(Ok(()), |status| status.alive())
     }
 
+    /// Without a main loop, the version changes once a second, so that readers keep refreshing the notice.
     fn version(&self) -> u64 {
         self.status.get().map_or(now().0 / 1000, |status| status.version())
     }
 
-    /// Before this Ostler leads, the file may not be there.
+    /// The file may not exist before this replica is the leader.
     fn store(&self) -> Option<PathBuf> {
         self.store.clone()
     }
@@ -174,12 +201,12 @@ impl ReadModel for Standby {
         if self.status.get().is_some() {
             return Role::Leader { name: process_name() };
         }
-        let leader = self.leader.lock().clone().and_then(|(name, api)| Some((name, api?)));
+        let leader = self.leader.lock().clone().and_then(|leader| Some((leader.name, leader.api?)));
         Role::Standby { notice: self.notice(Instant::now()), leader }
     }
 
     fn slow_start(&self) -> Option<String> {
-        self.slow_start_at(Instant::now())
+        self.slow_start_warning(Instant::now())
     }
 
     fn handover_answer(&self) -> serde_json::Value {
@@ -202,17 +229,17 @@ mod tests {
 
     #[test]
     fn a_start_that_does_not_end_is_reported_but_passes_the_liveness_probe() {
-        let begun = Instant::now();
-        let after = |seconds| begun + Duration::from_secs(seconds);
+        let start = Instant::now();
+        let after = |seconds| start + Duration::from_secs(seconds);
         let standby = Standby::default();
-        standby.note(Wait::Holder { name: "other".to_owned(), api: None });
+        standby.record_wait(Wait::Holder { name: "other".to_owned(), api: None });
         assert_eq!(standby.notice(after(3600)), "Standing by: other leads");
 
-        standby.elected(after(3600));
+        standby.record_election(after(3600));
         assert_eq!(standby.notice(after(3659)), "Starting");
-        assert_eq!(standby.slow_start_at(after(3659)), None);
+        assert_eq!(standby.slow_start_warning(after(3659)), None);
         let notice = standby.notice(after(3660));
-        assert_eq!(standby.slow_start_at(after(3660)).as_ref(), Some(&notice));
+        assert_eq!(standby.slow_start_warning(after(3660)).as_ref(), Some(&notice));
         assert!(notice.starts_with("Starting for 60 s") && notice.ends_with("[OSTLER-D041]"), "{notice}");
         assert_eq!(standby.alive(), Ok(()));
     }

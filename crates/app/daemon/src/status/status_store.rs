@@ -1,23 +1,26 @@
-//! What is known, for everybody who asks.
+//! The in-memory status of the leader, from which the HTTP API answers: `ostler status`, the web console, the metrics
+//! and the health probes.
+//!
+//! The main loop writes each observation, listing and plan into the [`StatusStore`]. It only stores shared pointers to
+//! the large parts, so that it stays fast; the full status is assembled when somebody asks for it.
 
 use crate::clients::connections::Connections;
 use crate::clock::now;
-use crate::commands::savings::{self, History};
+use crate::commands::savings::{self, SavingsHistory};
 use crate::run::heartbeat::Heartbeat;
 use crate::run::store_writer::JournalReader;
 use crate::run::watchdog::Watchdog;
 use crate::status::admin::ActionRequest;
-use crate::status::archive::Archivist;
-use crate::status::shadow::Counted;
+use crate::status::archive::ArchiveRecorder;
+use crate::status::counters::count_step;
+use crate::status::shadow::ShadowCounter;
 use ostler_config::WorkloadConfig;
 use ostler_console::{Counters, Journal, JournalLine, ReadModel, Wording, left_alone};
-use ostler_engine::Input;
-use ostler_lifecycle::{Event, Instance, StateName};
+use ostler_engine::{Input, Source};
+use ostler_lifecycle::Instance;
 use ostler_model::kube::Cluster;
-use ostler_model::{
-    CloudInstance, EndCause, InstanceId, Node, Observed, ProviderId, Timestamp, WorkloadId, counted,
-};
-use ostler_planner::{InstanceReport, Plan, Reason, Report, Step};
+use ostler_model::{CloudInstance, InstanceId, Node, Observed, ProviderId, Timestamp, WorkloadId, counted};
+use ostler_planner::{InstanceReport, Plan, Report};
 use ostler_savings::{Question, Savings};
 use ostler_wire::archive::Archive;
 use ostler_wire::{NodeStatusLine, ProviderStatus, Status, WorkloadStatus};
@@ -28,54 +31,60 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
-/// What is known.
+/// How many of the latest journal lines are kept for the web console.
+const RECENT_LINES_MAX: usize = 300;
+
+/// The leader's current status, shared between the main loop and the HTTP API.
 #[derive(Debug)]
 pub struct StatusStore {
     pub(crate) connections: Arc<Connections>,
+    /// The queue through which operators' actions reach the main loop.
     pub(crate) actions: mpsc::Sender<ActionRequest>,
-    pub(crate) archivist: Archivist,
+    pub(crate) archive: ArchiveRecorder,
+    /// Set when the store writer starts.
     pub(crate) journal: OnceLock<Arc<JournalReader>>,
-    /// A shadow's latest answer to `ostler handover`.
-    pub(crate) handover_answer: Mutex<serde_json::Value>,
+    /// The latest response to `ostler handover` in shadow mode, which may not write it to a node's annotation.
+    pub(crate) handover_response: Mutex<serde_json::Value>,
     pub(crate) watchdog: Mutex<Watchdog>,
     heartbeat: Heartbeat,
     started_at: Timestamp,
     state: Mutex<State>,
-    /// Counts what was learned.
+    /// Increases with each update of the status, so that readers can tell whether their copy is out of date.
     version: AtomicU64,
 }
 
+/// The part of the [`StatusStore`] that is behind its main lock.
 #[derive(Debug, Default)]
 struct State {
-    workloads: BTreeMap<WorkloadId, Known>,
+    workloads: BTreeMap<WorkloadId, WorkloadEntry>,
     providers: BTreeMap<ProviderId, ProviderStatus>,
     counters: Counters,
-    shadows: BTreeMap<WorkloadId, Counted>,
-    savings: BTreeMap<WorkloadId, History>,
-    recent: VecDeque<JournalLine>,
-    /// Why the newest configuration is not in force.
-    refused_configuration: Option<String>,
-    /// Why the store cannot be written.
-    store_failure: Option<String>,
-    /// The options with which `ostler adopt` finds this Ostler.
+    shadow_counters: BTreeMap<WorkloadId, ShadowCounter>,
+    /// The savings estimates of the workloads in shadow mode.
+    savings: BTreeMap<WorkloadId, SavingsHistory>,
+    /// The latest lines of the journal, the newest first.
+    recent_lines: VecDeque<JournalLine>,
+    /// Why the latest reload was rejected. `None` if the newest configuration is in use.
+    configuration_error: Option<String>,
+    /// Why the latest commit has failed. `None` while the store can be written.
+    store_error: Option<String>,
+    /// The command-line options with which `ostler adopt` finds this Ostler, for the hints in notices.
     adopt_options: String,
-    /// Machines that nobody cares for, by provider and workload.
-    unclaimed: BTreeMap<(ProviderId, WorkloadId), usize>,
+    /// The number of machines that each provider lists for each workload that is not configured.
+    orphaned_machines: BTreeMap<(ProviderId, WorkloadId), usize>,
 }
 
-/// One workload. The large parts are shared, and written out on request.
+/// The latest observation and plan of one workload. Cloning an entry does not copy its nodes, cluster or plan.
 #[derive(Debug, Clone)]
-struct Known {
-    /// Without its nodes and its report.
+struct WorkloadEntry {
+    /// The status without its nodes, pods and report, which are filled in on request.
     status: WorkloadStatus,
     nodes: Arc<Vec<Node>>,
+    /// `None` unless a Kubernetes cluster has been observed.
     cluster: Option<Arc<Cluster>>,
-    /// What is in force.
+    /// The latest plan that has taken effect. `None` before the first.
     plan: Option<Arc<Plan>>,
 }
-
-/// Lines of the journal that the page shows.
-const RECENT_MAX: usize = 300;
 
 impl StatusStore {
     pub(crate) fn new(
@@ -86,9 +95,9 @@ impl StatusStore {
         Self {
             connections,
             actions,
-            archivist: Archivist::default(),
+            archive: ArchiveRecorder::default(),
             journal: OnceLock::new(),
-            handover_answer: Mutex::default(),
+            handover_response: Mutex::default(),
             watchdog: Mutex::new(Watchdog::new(Instant::now())),
             heartbeat,
             started_at: now(),
@@ -97,23 +106,24 @@ impl StatusStore {
         }
     }
 
-    /// Takes over what was seen.
-    pub(crate) fn seen(&self, input: &Input) {
-        let mut state = self.learn();
+    /// Records an input of the engine: stores an observation, and counts failures and commits.
+    pub(crate) fn record_input(&self, input: &Input) {
+        let mut state = self.lock_for_update();
         match input {
-            Input::Observed { workload, look } => {
-                if look.result.is_err() {
+            Input::Observed { workload, look: observation } => {
+                if observation.result.is_err() {
                     state.counters.looks_failed += 1;
                 }
-                let known = state.workload(&self.connections, workload);
-                let status = &mut known.status;
-                status.observed_at = Some(look.at);
-                status.failure = look.result.as_ref().err().cloned();
-                if let Ok(seen) = &look.result {
-                    status.session.clone_from(&seen.session);
-                    status.demand.clone_from(&seen.demand);
-                    known.nodes = seen.nodes.clone();
-                    known.cluster.clone_from(&seen.cluster);
+                let entry = state.workload_entry(&self.connections, workload);
+                entry.status.observed_at = Some(observation.at);
+                entry.status.failure = observation.result.as_ref().err().cloned();
+
+                // After a failure, the status keeps showing the last successful observation.
+                if let Ok(observed) = &observation.result {
+                    entry.status.session.clone_from(&observed.session);
+                    entry.status.demand.clone_from(&observed.demand);
+                    entry.nodes = observed.nodes.clone();
+                    entry.cluster.clone_from(&observed.cluster);
                 }
             }
             Input::PlanFailed { .. } => state.counters.passes_failed += 1,
@@ -123,167 +133,217 @@ impl StatusStore {
         }
     }
 
-    /// Takes over a listing as the engine has vetted it.
-    pub(crate) fn listed(&self, provider: &ProviderId, look: &Observed<Vec<CloudInstance>>) {
-        let mut state = self.learn();
-        if look.result.is_err() {
-            state.counters.looks_failed += 1;
+    /// Records a provider's listing, after the engine has validated it.
+    pub(crate) fn record_listing(&self, provider: &ProviderId, listing: &Observed<Vec<CloudInstance>>) {
+        let mut state = self.lock_for_update();
+        match &listing.result {
+            Ok(machines) => state.count_orphaned_machines(&self.connections, provider, machines),
+            Err(_) => state.counters.looks_failed += 1,
         }
-        if let Ok(machines) = &look.result {
-            state.unclaimed(provider, machines, |id| self.connections.workload(id).is_some());
-        }
-        let before = state.providers.get(provider);
-        let known = before.map_or(0, |before| before.machines);
-        let succeeded_at = before.and_then(|before| before.succeeded_at);
+
+        // After a failure, the status keeps the time and the machine count of the last successful listing.
+        let previous = state.providers.get(provider);
+        let previous_count = previous.map_or(0, |previous| previous.machines);
+        let previous_success = previous.and_then(|previous| previous.succeeded_at);
         let status = ProviderStatus {
             provider: provider.clone(),
-            listed_at: Some(look.at),
-            succeeded_at: if look.result.is_ok() { Some(look.at) } else { succeeded_at },
-            failure: look.result.as_ref().err().cloned(),
-            machines: look.result.as_ref().map_or(known, Vec::len),
+            listed_at: Some(listing.at),
+            succeeded_at: if listing.result.is_ok() { Some(listing.at) } else { previous_success },
+            failure: listing.result.as_ref().err().cloned(),
+            machines: listing.result.as_ref().map_or(previous_count, Vec::len),
         };
         state.providers.insert(provider.clone(), status);
     }
 
-    /// A plan was made.
-    pub(crate) fn planned(&self, took: Duration) {
+    /// Counts one run of the planner, and the time that it took.
+    pub(crate) fn record_plan_duration(&self, duration: Duration) {
         let mut state = self.state.lock();
         state.counters.passes += 1;
-        state.counters.plan_seconds += took.as_secs_f64();
+        state.counters.plan_seconds += duration.as_secs_f64();
     }
 
-    /// A plan was dropped.
-    pub(crate) fn dropped(&self) {
+    /// Counts a plan that the audit has rejected.
+    pub(crate) fn record_dropped_plan(&self) {
         self.state.lock().counters.passes_failed += 1;
     }
 
-    /// A plan is in force. `record` finds a record as it is now.
-    pub(crate) fn in_force<'i>(
+    /// Records a plan that has taken effect. `find_record` looks up the current version of an instance record.
+    pub(crate) fn record_plan<'i>(
         &self,
         workload: &WorkloadId,
         plan: &Arc<Plan>,
         wording: &Wording,
-        record: impl Fn(&ostler_model::InstanceId) -> Option<&'i Instance>,
+        find_record: impl Fn(&InstanceId) -> Option<&'i Instance>,
     ) {
-        let mut state = self.learn();
-        let known = state.workload(&self.connections, workload);
-        known.plan = Some(plan.clone());
-        let State { shadows, counters, .. } = &mut *state;
-        shadows.entry(workload.clone()).or_default().count(counters, workload, &plan.report);
+        let mut state = self.lock_for_update();
+        state.workload_entry(&self.connections, workload).plan = Some(plan.clone());
+
+        let State { shadow_counters, counters, .. } = &mut *state;
+        shadow_counters.entry(workload.clone()).or_default().count(counters, workload, &plan.report);
+
         let at = now();
         for line in wording.lines(plan) {
-            state.recent.push_front(line.of(workload, at));
+            state.recent_lines.push_front(line.of(workload, at));
         }
-        state.recent.truncate(RECENT_MAX);
+        state.recent_lines.truncate(RECENT_LINES_MAX);
+
         for step in &plan.steps {
             if let Some(event) = &step.event {
-                count(&mut state.counters, workload, step, event, record(&step.instance));
+                count_step(&mut state.counters, workload, step, event, find_record(&step.instance));
             }
         }
     }
 
-    /// The workload's cluster as it was last observed, once there is a plan for it.
-    pub(crate) fn savings_question(&self, config: &WorkloadConfig) -> Option<Question> {
-        let Known { cluster, plan, .. } = self.state.lock().workloads.get(&config.id)?.clone();
-        let records = plan.iter().flat_map(|plan| &plan.report.instances);
+    /// The input for a savings estimate of a workload's cluster, as it was last observed. `None` unless the workload is
+    /// a Kubernetes cluster that has been observed and planned.
+    pub(crate) fn savings_input(&self, config: &WorkloadConfig) -> Option<Question> {
+        let WorkloadEntry { cluster, plan, .. } = self.state.lock().workloads.get(&config.id)?.clone();
+        let plan = plan?;
+        let cluster = cluster?;
+
+        // The plan knows which offering each of Ostler's nodes belongs to.
+        let records = &plan.report.instances;
         let members =
-            records.filter_map(|record| Some((record.node.clone()?, record.pool.clone()))).collect();
-        Some(Question { members, ..savings::question(config, cluster.filter(|_| plan.is_some())?) })
+            records.iter().filter_map(|record| Some((record.node.clone()?, record.pool.clone()))).collect();
+        Some(Question { members, ..savings::estimate_input(config, cluster) })
     }
 
-    pub(crate) fn estimated(&self, workload: &WorkloadId, estimate: &Savings) {
-        let State { savings, counters, .. } = &mut *self.learn();
+    /// Records a new savings estimate of a workload in shadow mode.
+    pub(crate) fn record_savings(&self, workload: &WorkloadId, estimate: &Savings) {
+        let State { savings, counters, .. } = &mut *self.lock_for_update();
         savings.entry(workload.clone()).or_default().add(counters, workload, estimate, Instant::now());
     }
 
-    /// Records the evictions since the last call, and counts the cost until now.
-    pub(crate) fn keep_archive(&self) {
-        for (id, connected) in self.connections.workloads() {
-            self.archivist.count_costs(&id);
-            for eviction in connected.workload.take_evictions() {
-                let plan = self.state.lock().workloads.get(&id).and_then(|known| known.plan.clone());
-                self.show(self.archivist.evicted(&id, eviction, plan.as_ref().map(|plan| &plan.report)));
+    /// Adds the cost and the evictions since the last call to the archive.
+    pub(crate) fn update_archive(&self) {
+        for (id, client) in self.connections.workloads() {
+            self.archive.accrue_costs(&id);
+            for eviction in client.workload.take_evictions() {
+                let plan = self.state.lock().workloads.get(&id).and_then(|entry| entry.plan.clone());
+                let line =
+                    self.archive.record_eviction(&id, eviction, plan.as_ref().map(|plan| &plan.report));
+                self.add_recent_line(line);
             }
         }
     }
 
-    /// Adds a line that is not part of a plan, such as that of an action.
-    pub(crate) fn show(&self, line: JournalLine) {
-        let mut state = self.learn();
-        // The plan that follows from it may have been quicker.
-        let place = state.recent.partition_point(|later| later.at >= line.at);
-        state.recent.insert(place, line);
-        state.recent.truncate(RECENT_MAX);
+    /// Adds a journal line that is not part of a plan, such as that of an operator's action, to the recent lines.
+    pub(crate) fn add_recent_line(&self, line: JournalLine) {
+        let mut state = self.lock_for_update();
+        // Insert by time, because the plan that results from the line's event may have been recorded first.
+        let index = state.recent_lines.partition_point(|other| other.at >= line.at);
+        state.recent_lines.insert(index, line);
+        state.recent_lines.truncate(RECENT_LINES_MAX);
     }
 
-    pub(crate) fn record(&self, workload: &WorkloadId, id: &InstanceId) -> Option<InstanceReport> {
+    /// What the workload's latest plan reports about one instance record.
+    pub(crate) fn instance_report(&self, workload: &WorkloadId, id: &InstanceId) -> Option<InstanceReport> {
         let plan = self.state.lock().workloads.get(workload)?.plan.clone()?;
-        plan.report.instances.iter().find(|one| one.instance == *id).cloned()
+        plan.report.instances.iter().find(|record| record.instance == *id).cloned()
     }
 
-    /// Why a changed configuration is not in force; `None` if it is.
-    pub(crate) fn refused_configuration(&self, why: Option<String>) {
-        self.learn().refused_configuration = why;
+    /// Shows why the latest reload was rejected. `None` clears the notice.
+    pub(crate) fn set_configuration_error(&self, error: Option<String>) {
+        self.lock_for_update().configuration_error = error;
     }
 
-    /// Why the store cannot be written; `None` if it can.
-    pub(crate) fn store_failure(&self, why: Option<String>) {
-        self.learn().store_failure = why;
+    /// Shows why the store cannot be written. `None` clears the notice.
+    pub(crate) fn set_store_error(&self, error: Option<String>) {
+        self.lock_for_update().store_error = error;
     }
 
-    /// Sets the options with which `ostler adopt` finds this Ostler, such as `-f ostler.yaml`.
+    /// Sets the command-line options with which `ostler adopt` finds this Ostler, such as `-f ostler.yaml`.
     pub fn set_adopt_options(&self, options: String) {
-        self.learn().adopt_options = options;
+        self.lock_for_update().adopt_options = options;
     }
 
-    /// Drops what is no longer configured.
-    pub(crate) fn follow_connections(&self) {
+    /// Removes the status of the workloads and providers that are no longer configured.
+    pub(crate) fn remove_unconfigured(&self) {
         let mut state = self.state.lock();
         state.workloads.retain(|id, _| self.connections.workload(id).is_some());
         state.providers.retain(|id, _| self.connections.provider(id).is_some());
     }
 
-    /// A node, and where to find more about its machine.
-    fn line(&self, workload: &WorkloadId, node: &Node) -> NodeStatusLine {
-        let details = || {
-            let (pool, cloud) = (node.pool.as_ref()?, node.cloud.as_ref()?);
-            let providers = self.connections.providers_of(workload, pool);
-            providers.iter().find_map(|provider| provider.details(cloud))
-        };
-        NodeStatusLine { node: node.clone(), details: details(), cordoned: false }
+    /// Assembles the full status of a workload. `savings_lines` summarize its savings estimate, in shadow mode.
+    fn workload_status(&self, entry: WorkloadEntry, savings_lines: Option<&Vec<String>>) -> WorkloadStatus {
+        let WorkloadEntry { status, nodes, cluster, plan } = entry;
+        let specs = cluster.as_ref().map_or(&[][..], |cluster| &cluster.specs);
+        let mut report = plan.map(|plan| plan.report.published_with(&status.demand, specs));
+        if let Some(report) = &mut report
+            && let Some(lines) = savings_lines
+        {
+            report.would.splice(..0, lines.iter().cloned());
+        }
+
+        // The nodes of a Polars workload are derived from the providers' listings, which may include the workers of
+        // other clusters. Leave those out.
+        let unowned: BTreeSet<_> =
+            report.iter().flat_map(|report| &report.unowned).map(|machine| &machine.cloud).collect();
+        let nodes = nodes
+            .iter()
+            .filter(|node| node.cloud.as_ref().is_none_or(|id| !unowned.contains(id)))
+            .map(|node| NodeStatusLine {
+                node: node.clone(),
+                details: self.node_details(&status.workload, node),
+                cordoned: false,
+            })
+            .collect();
+
+        let details = self.launch_details(&status.workload, report.as_ref());
+        let mut status = WorkloadStatus { nodes, details, report, ..status };
+        if let Some(cluster) = cluster {
+            status.take_over(&cluster);
+        }
+        status
     }
 
-    /// What the providers know of launches and machines whose nodes have not joined.
-    fn details(&self, workload: &WorkloadId, report: Option<&Report>) -> BTreeMap<InstanceId, String> {
-        let records = report.into_iter().flat_map(|report| &report.instances);
-        let details = |record: &InstanceReport| {
-            let providers = self.connections.providers_of(workload, &record.pool);
+    /// The provider's hint on where to find out more about a node's machine, if it has one.
+    fn node_details(&self, workload: &WorkloadId, node: &Node) -> Option<String> {
+        let offering = node.pool.as_ref()?;
+        let machine = node.cloud.as_ref()?;
+        self.connections
+            .providers_for(workload, offering)
+            .iter()
+            .find_map(|provider| provider.details(machine))
+    }
+
+    /// The providers' details on the launches and machines whose nodes have not joined.
+    fn launch_details(&self, workload: &WorkloadId, report: Option<&Report>) -> BTreeMap<InstanceId, String> {
+        let mut details_by_record = BTreeMap::new();
+        let Some(report) = report else { return details_by_record };
+        for record in report.instances.iter().filter(|record| record.node.is_none()) {
+            let providers = self.connections.providers_for(workload, &record.pool);
             let details = providers.iter().find_map(|provider| match &record.cloud {
-                Some(cloud) => provider.details(cloud),
+                Some(machine) => provider.details(machine),
                 None => provider.launch_details(&record.instance),
-            })?;
-            Some((record.instance.clone(), details))
-        };
-        records.filter(|record| record.node.is_none()).filter_map(details).collect()
+            });
+            if let Some(details) = details {
+                details_by_record.insert(record.instance.clone(), details);
+            }
+        }
+        details_by_record
     }
 
-    /// Polars schedulers that no longer read how many workers they may have.
-    fn unread_scales(&self) -> Vec<String> {
-        let unread = |source| {
-            let ostler_engine::Source::Workload(id) = source else { return None };
-            let time = self.connections.workload(&id)?.workload.scale_requests()?.unread_for()?;
-            Some(format!(
-                "The scheduler of workload {id} has not read `scale_config` for {} minutes. It stops after five failures in a \
-                 row, and then does not notice new limits: restart it",
-                time.as_secs() / 60
-            ))
-        };
-        self.connections.sources().into_iter().filter_map(|(source, _)| unread(source)).collect()
+    /// A warning for each Polars scheduler that has stopped reading how many workers it may have.
+    fn stale_scheduler_warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for (id, client) in self.connections.workloads() {
+            if let Some(requests) = client.workload.scale_requests()
+                && let Some(time) = requests.unread_for()
+            {
+                warnings.push(format!(
+                    "The scheduler of workload {id} has not read `scale_config` for {} minutes. It stops after five failures in a \
+                     row, and then does not notice new limits: restart it",
+                    time.as_secs() / 60
+                ));
+            }
+        }
+        warnings
     }
 
-    /// What is known, to write down something new.
-    fn learn(&self) -> parking_lot::MutexGuard<'_, State> {
-        // Under the lock: whoever sees the new version must not read the old state.
+    /// Locks the state for a change, and increases the version.
+    fn lock_for_update(&self) -> parking_lot::MutexGuard<'_, State> {
+        // Take the lock first, so that a reader who sees the new version cannot read the old state.
         let state = self.state.lock();
         self.version.fetch_add(1, Ordering::Relaxed);
         state
@@ -291,47 +351,60 @@ impl StatusStore {
 }
 
 impl State {
+    /// The notices about a rejected configuration, a failing store and orphaned machines.
     fn notices(&self) -> Vec<String> {
-        let refused = self.refused_configuration.iter().map(|why| {
-            format!("The new configuration cannot be used, the previous one stays in use:\n{why}")
-        });
-        let store = self
-            .store_failure
-            .iter()
-            .map(|why| format!("Nothing changes until the store can be written: {why}"));
-        let unclaimed = self.unclaimed.iter().map(|((provider, workload), count)| {
+        let mut notices = Vec::new();
+        if let Some(why) = &self.configuration_error {
+            notices
+                .push(format!("The new configuration cannot be used, the previous one stays in use:\n{why}"));
+        }
+        if let Some(why) = &self.store_error {
+            notices.push(format!("Nothing changes until the store can be written: {why}"));
+        }
+        for ((provider, workload), count) in &self.orphaned_machines {
             let machines = counted(*count, "machine");
-            format!(
+            notices.push(format!(
                 "Provider {provider} has {machines} of workload {workload}, which is not configured. Such machines \
                  keep running. If they are not another cluster's, configure it again under this name, or terminate them"
-            )
-        });
-        refused.chain(store).chain(unclaimed).collect()
+            ));
+        }
+        notices
     }
 
-    /// Finds machines whose workload was renamed or taken out, and logs it when they turn up.
-    fn unclaimed(
+    /// Counts the machines in a provider's listing whose workload is not configured, because it was renamed or removed.
+    /// Logs each such workload when it first appears.
+    fn count_orphaned_machines(
         &mut self,
+        connections: &Connections,
         provider: &ProviderId,
         machines: &[CloudInstance],
-        is_configured: impl Fn(&WorkloadId) -> bool,
     ) {
-        let before: Vec<_> = self.unclaimed.keys().filter(|(of, _)| of == provider).cloned().collect();
-        self.unclaimed.retain(|(of, _), _| of != provider);
-        for machine in machines.iter().filter(|machine| !is_configured(&machine.workload)) {
+        let already_logged: Vec<_> =
+            self.orphaned_machines.keys().filter(|(id, _)| id == provider).cloned().collect();
+        self.orphaned_machines.retain(|(id, _), _| id != provider);
+
+        for machine in machines.iter().filter(|machine| connections.workload(&machine.workload).is_none()) {
             let key = (provider.clone(), machine.workload.clone());
-            if !before.contains(&key) && !self.unclaimed.contains_key(&key) {
+            if !already_logged.contains(&key) && !self.orphaned_machines.contains_key(&key) {
                 let workload = &machine.workload;
                 tracing::warn!(%provider, %workload, "machines run for a workload that is not configured");
             }
-            *self.unclaimed.entry(key).or_default() += 1;
+            *self.orphaned_machines.entry(key).or_default() += 1;
         }
     }
 
-    fn workload(&mut self, connections: &Connections, id: &WorkloadId) -> &mut Known {
-        let status = || WorkloadStatus {
+    /// The entry of a workload, which is created if it does not exist yet.
+    fn workload_entry(&mut self, connections: &Connections, id: &WorkloadId) -> &mut WorkloadEntry {
+        self.workloads.entry(id.clone()).or_insert_with(|| WorkloadEntry::new(connections, id))
+    }
+}
+
+impl WorkloadEntry {
+    /// The entry of a workload that has not been observed or planned yet.
+    fn new(connections: &Connections, id: &WorkloadId) -> Self {
+        let status = WorkloadStatus {
             workload: id.clone(),
-            kind: connections.workload(id).map_or("", |connected| connected.kind).to_owned(),
+            kind: connections.workload(id).map_or("", |client| client.kind).to_owned(),
             observed_at: None,
             failure: None,
             session: String::new(),
@@ -342,118 +415,49 @@ impl State {
             details: BTreeMap::new(),
             report: None,
         };
-        let new = || Known { status: status(), nodes: Arc::default(), cluster: None, plan: None };
-        self.workloads.entry(id.clone()).or_insert_with(new)
-    }
-}
-
-/// Counts what one step of a plan does.
-fn count(
-    counters: &mut Counters,
-    workload: &WorkloadId,
-    step: &Step,
-    event: &Event,
-    record: Option<&Instance>,
-) {
-    let pool = (workload.to_string(), step.pool.to_string());
-    if let Some(cause) = removal(step, record) {
-        *counters.removals.entry((pool.0.clone(), pool.1.clone(), cause.code().to_owned())).or_default() += 1;
-    }
-
-    let launches = counters.launches.entry(pool.clone()).or_default();
-    match event {
-        Event::LaunchRequested { .. } => launches.requested += 1,
-        Event::LaunchFailed { .. } => launches.refused += 1,
-        Event::Allocated { .. } => launches.allocated += 1,
-        Event::NodeUp { .. } => {
-            launches.joined += 1;
-            launches.join_seconds += record.map_or(0.0, join_seconds);
-        }
-        Event::TerminationFailed { .. } => *counters.terminations_failed.entry(pool).or_default() += 1,
-        Event::MachineGone { .. }
-            if matches!(step.reason, Reason::Removed { .. }) && record.is_none_or(was_terminated) =>
-        {
-            *counters.terminated.entry(pool).or_default() += 1;
-        }
-        Event::DrainCancelled if matches!(step.reason, Reason::DrainRejected { .. }) => {
-            *counters.drains_rejected.entry(workload.to_string()).or_default() += 1;
-        }
-        _ => {}
-    }
-}
-
-/// A removal counts once, when it can no longer be cancelled: at the first request to end the machine, or when the machine
-/// ends by itself after its drain.
-fn removal(step: &Step, record: Option<&Instance>) -> Option<EndCause> {
-    match (step.event.as_ref()?, &step.reason) {
-        (Event::Withdrawn { cause }, _) => Some(*cause),
-        (Event::TerminationRequested { cause }, _) => {
-            record.is_none_or(|record| record.failed_termination().is_none()).then_some(*cause)
-        }
-        (Event::MachineGone { .. }, Reason::Removed { cause }) => {
-            record.is_some_and(|record| !was_terminated(record)).then_some(*cause)
-        }
-        _ => None,
-    }
-}
-
-fn was_terminated(record: &Instance) -> bool {
-    record.history().iter().any(|entered| entered.state == StateName::Terminating)
-}
-
-/// From the first request to the node.
-fn join_seconds(record: &Instance) -> f64 {
-    let entered = |state| record.history().iter().find(|e| e.state == state).map(|e| e.at);
-    match (entered(StateName::Requested), entered(StateName::Running)) {
-        (Some(asked), Some(joined)) => joined.since(asked).0 as f64 / 1000.0,
-        _ => 0.0,
+        Self { status, nodes: Arc::default(), cluster: None, plan: None }
     }
 }
 
 impl ReadModel for StatusStore {
     fn handover_answer(&self) -> serde_json::Value {
-        self.handover_answer.lock().clone()
+        self.handover_response.lock().clone()
     }
 
     fn status(&self) -> Status {
         let mut notices = self.watchdog.lock().problems();
+
+        // Copy what is needed under the lock, and do the expensive work after releasing it, so that the main loop does
+        // not have to wait.
         let state = self.state.lock();
-        let workloads: Vec<Known> = state.workloads.values().cloned().collect();
+        let entries: Vec<WorkloadEntry> = state.workloads.values().cloned().collect();
         let providers = state.providers.values().cloned().collect();
         notices.extend(state.notices());
-        let takes_actions =
+        let accepts_actions =
             self.connections.config().is_some_and(|config| config.api.admin_token_file.is_some());
-        for (workload, plan) in
-            workloads.iter().filter_map(|one| Some((&one.status.workload, one.plan.as_ref()?)))
-        {
-            notices.extend(left_alone(workload, &plan.report, &state.adopt_options, !takes_actions));
+        for entry in &entries {
+            if let Some(plan) = &entry.plan {
+                notices.extend(left_alone(
+                    &entry.status.workload,
+                    &plan.report,
+                    &state.adopt_options,
+                    !accepts_actions,
+                ));
+            }
         }
         let savings: BTreeMap<_, _> =
             state.savings.iter().map(|(id, history)| (id.clone(), history.lines.clone())).collect();
         drop(state);
-        notices.extend(self.archivist.notice());
-        notices.extend(self.unread_scales());
+
+        notices.extend(self.archive.notice());
+        notices.extend(self.stale_scheduler_warnings());
         notices.extend(self.connections.warnings());
-        let whole = |Known { status, nodes, cluster, plan }: Known| {
-            let specs = cluster.as_ref().map_or(&[][..], |cluster| &cluster.specs);
-            let mut report = plan.map(|plan| plan.report.published_with(&status.demand, specs));
-            if let Some((report, lines)) = report.as_mut().zip(savings.get(&status.workload)) {
-                report.would.splice(..0, lines.iter().cloned());
-            }
-            // Polars' nodes are made from the listings, which include the workers of other clusters.
-            let unowned: BTreeSet<_> =
-                report.iter().flat_map(|report| &report.unowned).map(|one| &one.cloud).collect();
-            let nodes =
-                nodes.iter().filter(|node| node.cloud.as_ref().is_none_or(|id| !unowned.contains(id)));
-            let nodes = nodes.map(|node| self.line(&status.workload, node)).collect();
-            let details = self.details(&status.workload, report.as_ref());
-            let mut status = WorkloadStatus { nodes, details, report, ..status };
-            if let Some(cluster) = cluster {
-                status.take_over(&cluster);
-            }
-            status
-        };
-        let workloads = workloads.into_iter().map(whole).collect();
+
+        let mut workloads = Vec::new();
+        for entry in entries {
+            let savings_lines = savings.get(&entry.status.workload);
+            workloads.push(self.workload_status(entry, savings_lines));
+        }
         Status {
             format: Status::FORMAT,
             ostler: env!("CARGO_PKG_VERSION").to_owned(),
@@ -463,7 +467,7 @@ impl ReadModel for StatusStore {
             notices,
             workloads,
             providers,
-            days: self.archivist.days(),
+            days: self.archive.days(),
         }
     }
 
@@ -482,16 +486,17 @@ impl ReadModel for StatusStore {
             pods: pods.collect(),
             ages: ages.collect(),
             plan_delays,
-            costs: self.archivist.costs(),
+            costs: self.archive.costs(),
             ..state.counters.clone()
         }
     }
 
+    /// The liveness probe fails if the main loop hangs, or if planning is stuck for every workload.
     fn alive(&self) -> Result<(), String> {
-        if let Some(time) = self.heartbeat.hangs_for() {
+        if let Some(time) = self.heartbeat.hung_for() {
             return Err(format!("the main loop has been stuck for {} s", time.as_secs()));
         }
-        // This answer needs no token, so it does not name the workloads.
+        // The probe needs no token, so its response must not name the workloads.
         if self.watchdog.lock().is_stuck() {
             return Err("planning has hung or failed for at least 10 minutes".to_owned());
         }
@@ -503,11 +508,11 @@ impl ReadModel for StatusStore {
     }
 
     fn recent(&self) -> Vec<JournalLine> {
-        self.state.lock().recent.iter().cloned().collect()
+        self.state.lock().recent_lines.iter().cloned().collect()
     }
 
     fn archive(&self) -> Option<(Archive, Timestamp)> {
-        Some((self.archivist.archive(), now()))
+        Some((self.archive.snapshot(), now()))
     }
 
     fn journal(&self) -> Option<Journal> {
@@ -515,18 +520,20 @@ impl ReadModel for StatusStore {
         Some(Box::new(move |query| reader.read(query)))
     }
 
+    /// The readiness probe passes if the latest poll of every workload and provider has succeeded, and every workload
+    /// has a plan.
     fn ready(&self) -> Result<(), String> {
         let state = self.state.lock();
         for (source, _) in self.connections.sources() {
             match source {
-                ostler_engine::Source::Workload(id) => match state.workloads.get(&id) {
-                    Some(Known { status: WorkloadStatus { failure: Some(failure), .. }, .. }) => {
+                Source::Workload(id) => match state.workloads.get(&id) {
+                    Some(WorkloadEntry { status: WorkloadStatus { failure: Some(failure), .. }, .. }) => {
                         return Err(format!("workload {id}: {failure}"));
                     }
-                    Some(known) if known.plan.is_some() => {}
+                    Some(entry) if entry.plan.is_some() => {}
                     _ => return Err(format!("workload {id}: not planned yet")),
                 },
-                ostler_engine::Source::Provider(id) => match state.providers.get(&id) {
+                Source::Provider(id) => match state.providers.get(&id) {
                     Some(ProviderStatus { failure: Some(failure), .. }) => {
                         return Err(format!("provider {id}: {failure}"));
                     }
@@ -536,39 +543,5 @@ impl ReadModel for StatusStore {
             }
         }
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use ostler_model::{Failure, FailureClass, NodeKind};
-
-    /// The removals that these events count for a running node.
-    fn removals(events: &[Event]) -> usize {
-        let mut record =
-            Instance::adopted("i".into(), 1, "p".into(), NodeKind::Worker, "c".into(), Timestamp(0));
-        record.transition(&Event::NodeUp { node: "n".into() }, Timestamp(0)).expect("legal");
-
-        let counts = |event: &&Event| {
-            record.transition(event, Timestamp(1)).expect("legal");
-            let reason = Reason::Removed { cause: EndCause::Idle };
-            let step = Step { instance: "i".into(), pool: "p".into(), event: Some((*event).clone()), reason };
-            removal(&step, Some(&record)).is_some()
-        };
-        events.iter().filter(counts).count()
-    }
-
-    #[test]
-    fn a_drained_node_counts_as_one_removal_and_a_cancelled_drain_as_none() {
-        let cause = EndCause::Idle;
-        let drain = || Event::DrainRequested { cause, deadline: None, starting: None };
-        let end = || Event::TerminationRequested { cause };
-        let gone = || Event::MachineGone { cause };
-        let refused = Event::TerminationFailed { failure: Failure::new(FailureClass::Transient, "later") };
-
-        assert_eq!(removals(&[drain(), Event::NodeGone { cause }, end(), refused, end(), gone()]), 1);
-        assert_eq!(removals(&[drain(), gone()]), 1);
-        assert_eq!(removals(&[drain(), Event::DrainCancelled]), 0);
     }
 }

@@ -1,9 +1,12 @@
-//! Opens a provider of type `externalgrpc`, whose ledger is kept beside the store.
+//! Creates a provider of type `externalgrpc`, which speaks Cluster Autoscaler's gRPC protocol for cloud providers.
+//!
+//! That provider has state of its own, which must survive a restart. The state is kept beside Ostler's store: in a JSON
+//! file next to the store's file, or in Kubernetes if the store is there.
 
-use super::{Opened, of_type};
+use super::{OpenResult, running_of_type};
 use crate::clients::connections::Providers;
 use crate::error::DaemonError;
-use crate::run::store_writer::{in_cluster, process_name};
+use crate::run::store_writer::{open_kubernetes_store, process_name};
 use ostler_config::{ClusterStore, Configuration, ExternalGrpcConfig};
 use ostler_model::{Access, ProviderId};
 use ostler_provider_externalgrpc::{Config, ExternalGrpcProvider, Storage};
@@ -12,46 +15,67 @@ use ostler_store_kubernetes::Document;
 use std::io;
 use std::sync::Arc;
 
+/// Creates the provider `id`. If one of the `running` providers owns its state, the new one continues with that state.
 pub(super) fn open(
-    all: &Configuration,
+    config: &Configuration,
     id: &ProviderId,
     settings: ExternalGrpcConfig,
     running: &Providers,
     access: Access,
-) -> Opened {
-    let mut state_file = all.store.path.with_extension("").into_os_string();
+) -> OpenResult {
+    let mut state_file = config.store.path.with_extension("").into_os_string();
     state_file.push(format!("-{id}.json"));
-    let mut config = Config::new(settings, state_file.into(), access)?;
+    let mut provider_config = Config::new(settings, state_file.into(), access)?;
 
-    // Opening a ledger in the cluster takes it over, so a read-only provider does without it.
-    let store = all.store.kubernetes.as_ref().filter(|_| access.may_write());
-    let ledger = store.map(|store| ledger_in_cluster(id, store)).transpose()?;
-    if let Some(ledger) = &ledger {
-        config.state_file = ledger.0.place();
+    // Opening the state in Kubernetes takes ownership of it, so a read-only provider does without it.
+    let storage = match &config.store.kubernetes {
+        Some(store) if access.may_write() => Some(KubernetesStorage::open(id, store)?),
+        _ => None,
+    };
+    if let Some(storage) = &storage {
+        provider_config.state_file = storage.0.place();
     }
 
-    for provider in of_type::<ExternalGrpcProvider>(running) {
-        if let Some(provider) = provider.reconfigured(config.clone())? {
+    for provider in running_of_type::<ExternalGrpcProvider>(running) {
+        if let Some(provider) = provider.reconfigured(provider_config.clone())? {
             return Ok(Arc::new(provider));
         }
     }
-    let opened = match ledger {
-        Some(ledger) => ExternalGrpcProvider::open_with(config, Arc::new(ledger)),
-        None => wait_here(ExternalGrpcProvider::open(config)),
+
+    let provider = match storage {
+        Some(storage) => ExternalGrpcProvider::open_with(provider_config, Arc::new(storage))?,
+        // This call is async, but waits only for a file, so blocking on it is harmless.
+        None => block_on(ExternalGrpcProvider::open(provider_config))?,
     };
-    Ok(Arc::new(opened?))
+    Ok(Arc::new(provider))
 }
 
-/// Opening it is async, though it waits for nothing but a file.
-fn wait_here<T>(future: impl Future<Output = T>) -> T {
+/// Runs a future to completion from synchronous code on a thread of the Tokio runtime.
+fn block_on<T>(future: impl Future<Output = T>) -> T {
     tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(future))
 }
 
-/// What the provider must remember, beside the records.
+/// Keeps the provider's state in a document of the store in Kubernetes.
 #[derive(Debug)]
-struct Ledger(Document);
+struct KubernetesStorage(Document);
 
-impl Storage for Ledger {
+impl KubernetesStorage {
+    /// Takes ownership of the document of the provider `id`. Fails if another Ostler process holds it.
+    fn open(id: &ProviderId, store: &ClusterStore) -> Result<Self, DaemonError> {
+        let document = open_kubernetes_store(store, 1)
+            .map_err(LeaderError::from)
+            .and_then(|store| Document::open(&store, id.as_str(), &process_name()));
+        match document {
+            Ok(document) => Ok(Self(document)),
+            Err(LeaderError::HeldBy { holder, .. }) => {
+                Err(DaemonError::Unusable(format!("provider {id}: {holder} uses it [OSTLER-P303]")))
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+impl Storage for KubernetesStorage {
     fn load(&self) -> io::Result<Option<Vec<u8>>> {
         Ok(self.0.load().map_err(io::Error::other)?.map(String::into_bytes))
     }
@@ -59,15 +83,4 @@ impl Storage for Ledger {
     fn save(&self, bytes: &[u8]) -> io::Result<()> {
         self.0.save(&String::from_utf8_lossy(bytes)).map_err(io::Error::other)
     }
-}
-
-fn ledger_in_cluster(id: &ProviderId, store: &ClusterStore) -> Result<Ledger, DaemonError> {
-    let opened = in_cluster(store, 1).map_err(LeaderError::from);
-    let ledger = opened.and_then(|store| Document::open(&store, id.as_str(), &process_name()));
-    ledger.map(Ledger).map_err(|error| match error {
-        LeaderError::HeldBy { holder, .. } => {
-            DaemonError::Unusable(format!("provider {id}: {holder} uses it [OSTLER-P303]"))
-        }
-        error => error.into(),
-    })
 }

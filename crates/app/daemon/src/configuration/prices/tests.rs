@@ -1,3 +1,5 @@
+//! Tests how node classes, slow prices and a cluster's zones affect the offerings of a pool with `requirements`.
+
 use super::*;
 use crate::clients::connect::RealOutside;
 use ostler_model::kube::{ARCH, Cluster, KubeNode, NODE_POOL, ZONE, node_labels};
@@ -6,8 +8,9 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::path::Path;
 
-/// An API server with the node class `default`, which has no image for Arm, and a NodePool that uses it.
-fn object(path: &str) -> Option<Value> {
+/// The responses of a mock API server, by path. It has the node class `default`, which has no image for Arm, and a
+/// NodePool that uses that class.
+fn mock_response(path: &str) -> Option<Value> {
     let version = json!({"groupVersion": "karpenter.k8s.aws/v1", "version": "v1"});
     let kind = json!({"name": "ec2nodeclasses", "singularName": "", "kind": "EC2NodeClass", "namespaced": false, "verbs": ["get"]});
     let image = json!({"requirements": [{"key": ARCH, "operator": "In", "values": ["amd64"]}]});
@@ -27,7 +30,7 @@ fn object(path: &str) -> Option<Value> {
     })
 }
 
-/// Returns the address of a server that never answers a request for prices.
+/// Starts the mock API server, and returns its URL. Requests for prices, at `/metrics`, never get a response.
 fn serve() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("an address");
@@ -42,13 +45,14 @@ fn serve() -> String {
             }
 
             let (status, body) =
-                object(path).map_or(("503 Unavailable", Value::Null), |body| ("200 OK", body));
+                mock_response(path).map_or(("503 Unavailable", Value::Null), |body| ("200 OK", body));
             let _ = write!(stream, "HTTP/1.1 {status}\r\nconnection: close\r\n\r\n{body}");
         }
     });
     format!("http://{address}")
 }
 
+/// A configuration with one pool of m6g and m6i machines, which uses the node class `class` of a new mock API server.
 fn configuration(directory: &Path, class: &str) -> Configuration {
     let server = serve();
     let kubeconfig = directory.join("kubeconfig");
@@ -81,11 +85,14 @@ async fn slow_prices_do_not_hide_the_node_class_from_the_first_plan() {
     let connections = Arc::new(connections.expect("connections"));
     let offers = |family: &str| {
         let config = connections.config().expect("a configuration");
-        config.workloads[0].offerings.iter().any(|one| one.offering.id.as_str().contains(family))
+        config.workloads[0]
+            .offerings
+            .iter()
+            .any(|configured| configured.offering.id.as_str().contains(family))
     };
     assert!(offers("m6g"));
 
-    first_answers(&mut follow(connections.clone())).await;
+    wait_for_first_refresh(&mut spawn_refresh_task(connections.clone())).await;
     assert!(offers("m6i") && !offers("m6g"));
     assert!(offers("eu-west-1b"));
 }
@@ -94,8 +101,8 @@ async fn slow_prices_do_not_hide_the_node_class_from_the_first_plan() {
 async fn a_node_class_that_cannot_be_read_is_soon_tried_again() {
     let directory = tempfile::tempdir().expect("a directory");
     for (class, is_soon) in [("default", false), ("unavailable", true)] {
-        let answers = ask(&configuration(directory.path(), class), Question::NodeClasses, |_| true).await;
-        let due = Due::after(answers.values().next().expect("an answer"), None, Millis::secs(3600));
+        let responses = fetch(&configuration(directory.path(), class), DataKind::NodeClasses, |_| true).await;
+        let due = NextRefresh::after(responses.values().next().expect("an answer"), None, Millis::secs(3600));
         assert_eq!(due.at < Instant::now() + Duration::from_secs(60), is_soon, "{class}");
     }
 }
@@ -124,10 +131,11 @@ async fn without_a_node_class_the_zones_are_those_of_the_nodes() {
     };
 
     let cluster = Cluster { nodes: vec![node("eu-west-1c"), node("0")], ..Cluster::default() };
-    assert!(connections.observed(&"prod".into(), &cluster));
+    assert!(connections.update_from_cluster(&"prod".into(), &cluster));
 
     let setup = connections.setups().remove(0);
-    let zones: BTreeSet<_> = setup.offerings.iter().map(|one| one.labels.get(ZONE).cloned()).collect();
+    let zones: BTreeSet<_> =
+        setup.offerings.iter().map(|configured| configured.labels.get(ZONE).cloned()).collect();
     assert_eq!(zones, [None, Some("eu-west-1c".into())].into());
 }
 

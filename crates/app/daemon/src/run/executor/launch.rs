@@ -1,6 +1,10 @@
-//! Makes the calls of a launch, and waits between them, as [`LaunchRetry`] decides.
+//! Retries and cancels the launch of one machine.
+//!
+//! A launch call that fails may leave an *open launch* behind: a request at the provider that can still become a
+//! machine. After each failure, [`LaunchRetry`] decides whether to repeat the call with the same launch token, to
+//! cancel the open launch, or to report the failure. This module makes those calls, and waits between them.
 
-use crate::clients::calls::Calls;
+use crate::clients::provider_client::ProviderClient;
 use crate::clock::duration;
 use ostler_engine::{LaunchRetry, RetryStep};
 use ostler_model::{Failure, FailureClass, LaunchToken, Millis};
@@ -8,27 +12,30 @@ use ostler_provider::{LaunchSpec, OpenLaunch};
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 
-/// `provider` follows reloads, and returns `None` once this Ostler must not launch any more. An open launch
-/// is cancelled after `limit`.
-pub(super) async fn until_decided(
-    provider: impl Fn() -> Option<Arc<Calls>>,
+/// Repeats a launch call until it succeeds or [`LaunchRetry`] gives up. A launch that is still open after `timeout` is
+/// cancelled.
+///
+/// `current_provider` is called before each attempt, because a reload may replace the client. It returns `None` once
+/// this process must not launch any more.
+pub(super) async fn launch_with_retries(
+    current_provider: impl Fn() -> Option<Arc<ProviderClient>>,
     spec: &LaunchSpec,
     token: &LaunchToken,
-    limit: Millis,
+    timeout: Millis,
 ) -> Result<(), Failure> {
     let launch = OpenLaunch::of(spec, token);
-    let begun = Instant::now();
-    let mut retry = LaunchRetry::new(limit);
+    let start = Instant::now();
+    let mut retry = LaunchRetry::new(timeout);
 
-    while let Some(current) = provider() {
-        let Err(failure) = current.launch(spec, token).await else { return Ok(()) };
-        let elapsed = Millis(u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX));
+    while let Some(provider) = current_provider() {
+        let Err(failure) = provider.launch(spec, token).await else { return Ok(()) };
+        let elapsed = Millis(u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX));
 
-        match retry.next(failure.class, elapsed, current.may_be_open(&launch)) {
+        match retry.next(failure.class, elapsed, provider.may_be_open(&launch)) {
             RetryStep::Wait(wait) => sleep(duration(wait)).await,
             RetryStep::Cancel => {
-                if let Some(current) = provider()
-                    && let Err(failure) = current.cancel(&launch).await
+                if let Some(provider) = current_provider()
+                    && let Err(failure) = provider.cancel(&launch).await
                 {
                     tracing::warn!(%token, %failure, "cannot cancel a launch, so its machine may still appear");
                 }
@@ -42,18 +49,20 @@ pub(super) async fn until_decided(
     Err(Failure::new(FailureClass::Transient, message))
 }
 
-/// Returns the provider once nothing needs the launch, and the provider could withdraw it.
-pub(super) async fn until_cancellable(
-    provider: impl Fn() -> Option<Arc<Calls>>,
+/// Waits until the launch is no longer needed and can be cancelled, because the provider lists it as open. Returns the
+/// provider's client, so that the caller can cancel the launch.
+pub(super) async fn wait_until_cancellable(
+    current_provider: impl Fn() -> Option<Arc<ProviderClient>>,
     launch: &OpenLaunch,
     is_unneeded: impl Fn() -> bool,
-) -> Arc<Calls> {
+) -> Arc<ProviderClient> {
     loop {
         sleep(duration(LaunchRetry::LONGEST_WAIT)).await;
         if is_unneeded()
-            && let Some(current) = provider().filter(|current| current.lists_as_open(launch))
+            && let Some(provider) = current_provider()
+            && provider.lists_as_open(launch)
         {
-            return current;
+            return provider;
         }
     }
 }
@@ -66,9 +75,9 @@ mod tests {
     use ostler_provider::{Capabilities, Listing, Provider, ProviderError, ServedPool};
     use parking_lot::Mutex;
 
-    const LIMIT: Millis = Millis::secs(600);
+    const TIMEOUT: Millis = Millis::secs(600);
 
-    /// It never has a machine. Without a listing, it cannot be listed either.
+    /// A provider whose launches always fail. If `listing` is `None`, listing fails too.
     #[derive(Debug)]
     struct Stalled {
         listing: Option<Listing>,
@@ -109,13 +118,18 @@ mod tests {
 
         for (listing, may_be_open) in [(Some(open), true), (None, true), (Some(Listing::default()), false)] {
             let provider = Arc::new(Stalled { listing, is_cancelled: Mutex::new(false) });
-            let calls =
-                Arc::new(Calls::new(provider.clone(), config.call_limits["p"].clone(), config.deadlines));
-            let _listed_or_not = calls.list().await;
+            let client = Arc::new(ProviderClient::new(
+                provider.clone(),
+                config.call_limits["p"].clone(),
+                config.deadlines,
+            ));
+            let _listed_or_not = client.list().await;
 
-            let begun = Instant::now();
-            until_decided(|| Some(calls.clone()), &spec, &token, LIMIT).await.expect_err("no machine comes");
-            assert_eq!(begun.elapsed() >= duration(LIMIT), may_be_open, "{provider:?}");
+            let start = Instant::now();
+            launch_with_retries(|| Some(client.clone()), &spec, &token, TIMEOUT)
+                .await
+                .expect_err("no machine comes");
+            assert_eq!(start.elapsed() >= duration(TIMEOUT), may_be_open, "{provider:?}");
             assert_eq!(*provider.is_cancelled.lock(), may_be_open, "{provider:?}");
         }
     }

@@ -1,3 +1,5 @@
+//! Tests that the store's thread survives a full disk, and stops renewing its lease when the main loop hangs.
+
 use super::*;
 use crate::clients::connect::RealOutside;
 use crate::clients::connections::Connections;
@@ -8,22 +10,22 @@ use ostler_store::{JournalQuery, JournalRecord, MemoryStore, Records};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// A store whose disk is full now and then.
+/// An in-memory store whose writes fail while `full` is set, and which records in `renewed` that its lease was renewed.
 #[derive(Debug, Default)]
-struct Disk {
+struct FlakyStore {
     store: MemoryStore,
     full: Arc<AtomicBool>,
     renewed: Arc<AtomicBool>,
 }
 
-impl Disk {
+impl FlakyStore {
     fn write(&self) -> Result<(), StoreError> {
         let full = self.full.load(Ordering::Relaxed);
         if full { Err(StoreError::Full { path: "s.db".into() }) } else { Ok(()) }
     }
 }
 
-impl Store for Disk {
+impl Store for FlakyStore {
     fn load(&self, workload: &WorkloadId) -> Result<Records, StoreError> {
         self.store.load(workload)
     }
@@ -75,10 +77,10 @@ fn plan() -> Arc<Plan> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_disk_is_waited_out() {
+async fn writes_are_retried_until_a_full_disk_has_room() {
     let dir = tempfile::tempdir().expect("a directory");
     let (full, lease) = (Arc::new(AtomicBool::new(true)), Millis(300));
-    let mut store = Disk { full: full.clone(), ..Disk::default() };
+    let mut store = FlakyStore { full: full.clone(), ..FlakyStore::default() };
     let room = async {
         tokio::time::sleep(Duration::from_millis(200)).await;
         full.store(false, Ordering::Relaxed);
@@ -107,12 +109,12 @@ async fn a_full_disk_is_waited_out() {
     writer.stop();
 }
 
-/// Another Ostler takes over once the lease has ended.
+/// A hung process must let its lease expire, so that another replica can take over.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_lease_of_a_loop_that_hangs_ends() {
-    for (heartbeat, hangs) in [(Heartbeat::default(), false), (Heartbeat::of_a_loop_that_hangs(), true)] {
+async fn the_lease_is_not_renewed_while_the_main_loop_hangs() {
+    for (heartbeat, hangs) in [(Heartbeat::default(), false), (Heartbeat::hung(), true)] {
         let (dir, lease) = (tempfile::tempdir().expect("a directory"), Millis(300));
-        let mut store = Disk::default();
+        let mut store = FlakyStore::default();
         let (renewed, term) = (store.renewed.clone(), acquire(&mut store, lease).await.expect("it is free"));
         let (sender, mut inputs) = mpsc::channel(8);
         let status = status(dir.path());
@@ -134,6 +136,6 @@ async fn the_lease_of_a_loop_that_hangs_ends() {
             }
         }
         writer.stop();
-        assert_eq!((renewed.load(Ordering::Relaxed), heartbeat.hangs_for().is_some()), (!hangs, hangs));
+        assert_eq!((renewed.load(Ordering::Relaxed), heartbeat.hung_for().is_some()), (!hangs, hangs));
     }
 }

@@ -1,3 +1,5 @@
+//! Tests when the watchdog reports a workload that is not being planned, and when it counts planning as stuck.
+
 use super::*;
 
 const BEGAN: Event = Event::PlanBegan { snapshot_at: Timestamp(1) };
@@ -29,7 +31,7 @@ impl Fixture {
 
     fn note(&mut self, workload: &str, events: &[Event]) {
         for &event in events {
-            self.watchdog.note(self.now, &workload.into(), event);
+            self.watchdog.apply_event(self.now, &workload.into(), event);
         }
     }
 
@@ -40,7 +42,7 @@ impl Fixture {
         }
     }
 
-    /// Lets the events happen once a second.
+    /// Applies the events once a second, for `seconds` seconds.
     fn repeat(&mut self, seconds: u64, workload: &str, events: &[Event]) {
         for _ in 0..seconds {
             self.note(workload, events);
@@ -106,7 +108,7 @@ fn an_idle_workload_has_no_problem_however_rarely_it_is_observed() {
     fixture.wait(3600);
     assert_eq!(fixture.delay("a"), 0);
 
-    // The engine rests for 30 s, and then takes 20 s for a plan.
+    // The engine plans nothing for 30 s, and then takes 20 s for a plan.
     fixture.repeat(30, "a", &[Event::Observed]);
     fixture.note("a", &[BEGAN]);
     fixture.wait(20);
@@ -115,8 +117,8 @@ fn an_idle_workload_has_no_problem_however_rarely_it_is_observed() {
 }
 
 #[test]
-fn waiting_for_the_outside_is_reported_but_never_stuck() {
-    // Nothing answers; only the workload answers; the store refuses every commit.
+fn an_outage_elsewhere_is_reported_but_never_counts_as_stuck() {
+    // The three cases: nothing responds; only the workload responds; the store refuses every commit.
     for events in [&[], &[Event::Observed][..], REFUSED_COMMIT] {
         let mut fixture = Fixture::new(&["a"]);
         fixture.repeat(3600, "a", events);

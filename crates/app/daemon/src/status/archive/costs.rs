@@ -1,4 +1,5 @@
-//! Adds up cost and evictions by day and pool.
+//! Adds up the cost and the evictions of each pool by day (UTC), for the archive. The rows are kept sorted by day,
+//! workload and pool. Costs are in millionths of the currency, like [`Price`].
 
 use ostler_model::{Millis, Price, Timestamp, WorkloadId};
 use ostler_wire::Day;
@@ -7,70 +8,80 @@ use std::collections::BTreeMap;
 
 const HOUR_MS: u64 = 3600 * 1000;
 const DAY_MS: u64 = Millis::DAY.0;
-/// Machines run on while no Ostler does. Nobody knows for how long, so a longer gap counts as this.
+/// The most time that is charged at once. Machines keep running while Ostler is down, but nobody knows for how long, so
+/// a longer gap counts as one hour.
 const GAP_MAX: Millis = Millis(HOUR_MS);
-/// This is enough for 300 pools, and keeps the head of the archive small.
+/// The most rows that are kept. This is enough for 30 days of 300 pools, and keeps the archive's first page small.
 const ROWS_MAX: usize = 10_000;
 
-/// Charges the time since a workload was last counted. Returns what each pool has cost in that time.
-pub(super) fn count(
+/// Charges a workload's pools, at the hourly prices in `rates`, for the time since they were last charged. Returns what
+/// each pool has cost in that time.
+pub(super) fn accrue(
     days: &mut Vec<Day>,
     workload: &WorkloadId,
     rates: &mut Rates,
     now: Timestamp,
 ) -> BTreeMap<String, u64> {
-    let mut costs = BTreeMap::new();
-    let (mut from, until) = (rates.counted_until.0, now.min(rates.counted_until + GAP_MAX).0);
+    let mut cost_by_pool = BTreeMap::new();
+    let mut from = rates.counted_until.0;
+    let until = now.min(rates.counted_until + GAP_MAX).0;
+
+    // Split the time at midnight, so that each day gets its own share.
     while from < until {
         let midnight = from - from % DAY_MS;
         let to = until.min(midnight + DAY_MS);
         for (pool, &price) in &rates.pools {
-            // Both amounts are rounded down from the same midnight, so many short spans add up exactly.
-            let cost = cost_of(price, to - midnight) - cost_of(price, from - midnight);
-            add(
-                days,
-                Day {
-                    day: Timestamp(midnight),
-                    workload: workload.clone(),
-                    pool: pool.clone(),
-                    cost,
-                    evictions: 0,
-                },
-            );
-            let sum: &mut u64 = costs.entry(pool.clone()).or_default();
-            *sum = sum.saturating_add(cost);
+            // Both amounts are measured from the same midnight, so rounding errors cancel out over many short spans.
+            let cost = cost_for(price, to - midnight) - cost_for(price, from - midnight);
+            let row = Day {
+                day: Timestamp(midnight),
+                workload: workload.clone(),
+                pool: pool.clone(),
+                cost,
+                evictions: 0,
+            };
+            add_row(days, row);
+
+            let total: &mut u64 = cost_by_pool.entry(pool.clone()).or_default();
+            *total = total.saturating_add(cost);
         }
         from = to;
     }
 
     rates.counted_until = now;
-    costs
+    cost_by_pool
 }
 
+/// Counts one eviction from a node of `pool`, on the day of `at`.
 pub(super) fn count_eviction(days: &mut Vec<Day>, workload: &WorkloadId, pool: &str, at: Timestamp) {
     let day = Timestamp(at.0 - at.0 % DAY_MS);
-    add(days, Day { day, workload: workload.clone(), pool: pool.to_owned(), cost: 0, evictions: 1 });
+    add_row(days, Day { day, workload: workload.clone(), pool: pool.to_owned(), cost: 0, evictions: 1 });
 }
 
-/// Adds to the row of the same day and pool. A new row makes old ones expire.
-pub(super) fn add(days: &mut Vec<Day>, more: Day) {
-    let key = (more.day, &more.workload, &more.pool);
+/// Adds the cost and evictions of `addition` to the row with the same day, workload and pool, or inserts it as a new
+/// row.
+pub(super) fn add_row(days: &mut Vec<Day>, addition: Day) {
+    let key = (addition.day, &addition.workload, &addition.pool);
     match days.binary_search_by(|row| (row.day, &row.workload, &row.pool).cmp(&key)) {
         Ok(index) => {
-            days[index].cost = days[index].cost.saturating_add(more.cost);
-            days[index].evictions += more.evictions;
+            days[index].cost = days[index].cost.saturating_add(addition.cost);
+            days[index].evictions += addition.evictions;
         }
         Err(index) => {
-            let oldest = more.day - KEPT;
-            days.insert(index, more);
-            let expired = days.partition_point(|row| row.day <= oldest);
-            days.drain(..expired.max(days.len().saturating_sub(ROWS_MAX)));
+            let cutoff = addition.day - KEPT;
+            days.insert(index, addition);
+
+            // Drop the rows beyond the retention period, and more of the oldest ones if there are still too many.
+            let expired = days.partition_point(|row| row.day <= cutoff);
+            let surplus = days.len().saturating_sub(ROWS_MAX);
+            days.drain(..expired.max(surplus));
         }
     }
 }
 
-fn cost_of(price: Price, ms: u64) -> u64 {
-    u64::try_from(u128::from(price.0) * u128::from(ms) / u128::from(HOUR_MS)).unwrap_or(u64::MAX)
+/// The cost of `ms` milliseconds at an hourly price, rounded down.
+fn cost_for(hourly_price: Price, ms: u64) -> u64 {
+    u64::try_from(u128::from(hourly_price.0) * u128::from(ms) / u128::from(HOUR_MS)).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]
@@ -79,12 +90,13 @@ mod tests {
 
     const START: u64 = 20_000 * DAY_MS;
 
-    /// The cost of each day, if a pool at 0.1 an hour is counted at these times after a midnight.
+    /// The cost of each day for a pool at 0.1 an hour, which is charged from `first` at each of the `later` times. All
+    /// times are milliseconds after a midnight.
     fn costs(first: u64, later: impl IntoIterator<Item = u64>) -> Vec<u64> {
         let pools = [("general".to_owned(), Price(100_000))].into();
         let (mut days, mut rates) = (Vec::new(), Rates { counted_until: Timestamp(START + first), pools });
         for at in later {
-            count(&mut days, &"prod".into(), &mut rates, Timestamp(START + at));
+            accrue(&mut days, &"prod".into(), &mut rates, Timestamp(START + at));
         }
         days.iter().map(|day| day.cost).collect()
     }

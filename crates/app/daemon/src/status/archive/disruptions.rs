@@ -1,7 +1,8 @@
-//! Keeps the record of each disruption in step with the plans and the evictions.
+//! Maintains the archive's record of each disruption: the drain of one or more Kubernetes nodes, with the evicted pods,
+//! the replacement nodes and the saving.
 //!
-//! It compares records with the present state and does not count on seeing each step, so a new leader goes on where the
-//! old one stopped.
+//! After each plan, the open disruptions are compared with the current instance records. Nothing relies on having seen
+//! every step, so a new leader continues where the previous one stopped.
 
 use ostler_console::Moment;
 use ostler_lifecycle::{Instance, StateName};
@@ -12,41 +13,59 @@ use ostler_wire::{DisruptedNode, DisruptedPod, Disruption, NodeOutcome, Replacem
 use ostler_workload::Eviction;
 use std::collections::BTreeMap;
 
-/// A Kubernetes cluster after a plan.
-pub(crate) struct Scene<'a> {
+/// The state of a Kubernetes workload after a plan has taken effect.
+pub(crate) struct ClusterView<'a> {
     pub(crate) workload: &'a WorkloadId,
+    /// The cluster as it was observed for the plan.
     pub(crate) cluster: &'a Cluster,
     pub(crate) records: &'a BTreeMap<&'a InstanceId, &'a Instance>,
+    /// The removals and replacements of nodes that the planner has in progress.
     pub(crate) changes: &'a [ActiveChange],
     pub(crate) report: &'a Report,
 }
 
-/// Brings the disruptions up to date. Returns `None` if nothing has changed, and otherwise the drains that have begun.
-pub(super) fn follow(all: &mut Vec<Disruption>, scene: &Scene<'_>) -> Option<Vec<(Timestamp, Moment)>> {
-    let mut has_changed = false;
-    for disruption in all.iter_mut().filter(|one| one.workload == *scene.workload && one.is_open()) {
-        has_changed |= scene.update(disruption);
-    }
-
-    let mut begun = Vec::new();
-    for record in scene.records.values().filter(|record| is_draining(record)) {
-        if let Some(moment) = scene.begin_drain(all, record) {
-            begun.push((record.since(), moment));
-        }
-    }
-    (has_changed || !begun.is_empty()).then_some(begun)
+/// What [`update`] has found.
+pub(super) struct Update {
+    /// Whether any disruption was added or changed, so that the archive must be saved.
+    pub(super) has_changed: bool,
+    /// The start time and the journal event of each drain that has begun since the last update.
+    pub(super) new_drains: Vec<(Timestamp, Moment)>,
 }
 
-/// Notes an eviction in the newest disruption of its node, and returns that node's offering.
-pub(super) fn evicted(
-    all: &mut [Disruption],
+/// Updates the workload's open disruptions, and adds the drains that are new.
+pub(super) fn update(disruptions: &mut Vec<Disruption>, view: &ClusterView<'_>) -> Update {
+    let mut has_changed = false;
+    for disruption in disruptions.iter_mut() {
+        if disruption.workload == *view.workload && disruption.is_open() {
+            has_changed |= view.update_disruption(disruption);
+        }
+    }
+
+    let mut new_drains = Vec::new();
+    for record in view.records.values().filter(|record| is_draining(record)) {
+        if let Some(event) = view.record_drain(disruptions, record) {
+            new_drains.push((record.since(), event));
+            has_changed = true;
+        }
+    }
+    Update { has_changed, new_drains }
+}
+
+/// Adds an eviction to the newest disruption that has drained the pod's node. Returns the offering of that node, or
+/// `None` if there is no such disruption.
+pub(super) fn record_eviction(
+    disruptions: &mut [Disruption],
     workload: &WorkloadId,
     eviction: &Eviction,
 ) -> Option<OfferingId> {
-    let mut nodes =
-        all.iter_mut().rev().filter(|one| one.workload == *workload).flat_map(|one| &mut one.nodes);
-    let node = nodes.find(|node| node.name == eviction.node && node.drained_at.is_some())?;
+    let node = disruptions
+        .iter_mut()
+        .rev()
+        .filter(|disruption| disruption.workload == *workload)
+        .flat_map(|disruption| &mut disruption.nodes)
+        .find(|node| node.name == eviction.node && node.drained_at.is_some())?;
 
+    // The node's pods were listed when its drain began. A pod that arrived later is added now.
     let evicted_at = Some(eviction.at);
     match node.pods.iter_mut().find(|pod| pod.name == eviction.pod && pod.evicted_at.is_none()) {
         Some(pod) => pod.evicted_at = evicted_at,
@@ -63,125 +82,155 @@ fn is_draining(record: &Instance) -> bool {
     matches!(record.state().name(), StateName::DrainRequested | StateName::Draining)
 }
 
-impl Scene<'_> {
-    /// Returns whether anything has changed.
-    fn update(&self, disruption: &mut Disruption) -> bool {
+/// The entry for a node whose drain has not begun. `None` if the record has no node.
+fn waiting_node(record: &Instance) -> Option<DisruptedNode> {
+    Some(DisruptedNode {
+        name: record.state().node()?.clone(),
+        instance: record.id().clone(),
+        offering: record.offering().clone(),
+        outcome: NodeOutcome::Waiting,
+        drained_at: None,
+        pods: Vec::new(),
+    })
+}
+
+/// The entry for a machine that was launched to replace the drained nodes.
+fn replacement(record: &Instance) -> Replacement {
+    Replacement {
+        instance: record.id().clone(),
+        offering: record.offering().clone(),
+        node: record.state().node().cloned(),
+    }
+}
+
+impl ClusterView<'_> {
+    /// Updates the outcomes of a disruption's nodes, and the names of its replacements. Returns whether any has
+    /// changed.
+    fn update_disruption(&self, disruption: &mut Disruption) -> bool {
         let mut has_changed = false;
         for node in &mut disruption.nodes {
-            let outcome = self.outcome(node);
+            let outcome = self.current_outcome(node);
             if outcome == node.outcome {
                 continue;
             }
+            // If the drain was cancelled, the pods that are still on the node were not disrupted after all.
             if outcome == NodeOutcome::Kept {
-                let staying = self.pods_on(&node.name);
+                let remaining = self.movable_pods(&node.name);
                 node.pods.retain(|pod| {
-                    pod.evicted_at.is_some() || staying.iter().all(|other| other.name != pod.name)
+                    pod.evicted_at.is_some() || remaining.iter().all(|other| other.name != pod.name)
                 });
             }
             node.outcome = outcome;
             has_changed = true;
         }
 
-        for replacement in disruption.replacements.iter_mut().filter(|one| one.node.is_none()) {
+        // The name of a replacement is known only once its node has joined.
+        for replacement in disruption.replacements.iter_mut().filter(|replacement| replacement.node.is_none())
+        {
             replacement.node =
-                self.records.get(&replacement.instance).and_then(|one| one.state().node().cloned());
+                self.records.get(&replacement.instance).and_then(|record| record.state().node().cloned());
             has_changed |= replacement.node.is_some();
         }
         has_changed
     }
 
-    fn outcome(&self, node: &DisruptedNode) -> NodeOutcome {
+    /// What has become of a disrupted node, judged by its instance record. `Removed` and `Kept` are final.
+    fn current_outcome(&self, node: &DisruptedNode) -> NodeOutcome {
         if matches!(node.outcome, NodeOutcome::Removed | NodeOutcome::Kept) {
             return node.outcome;
         }
         let Some(record) = self.records.get(&node.instance) else { return NodeOutcome::Removed };
 
-        let has_its_turn_ahead = node.outcome == NodeOutcome::Waiting && self.change_of(&node.name).is_some();
+        // A running node is either still to be drained as part of its change, or has been spared.
+        let awaits_drain = node.outcome == NodeOutcome::Waiting && self.change_removing(&node.name).is_some();
         match record.state().name() {
             StateName::DrainRequested | StateName::Draining => node.outcome,
-            StateName::Running if has_its_turn_ahead => NodeOutcome::Waiting,
+            StateName::Running if awaits_drain => NodeOutcome::Waiting,
             StateName::Running | StateName::UndrainRequested => NodeOutcome::Kept,
             _ => NodeOutcome::Removed,
         }
     }
 
-    /// Returns `None` if the drain is known already.
-    fn begin_drain(&self, all: &mut Vec<Disruption>, record: &Instance) -> Option<Moment> {
-        let is_its_node = |node: &DisruptedNode| {
+    /// Marks the node of `record` as draining, in its disruption or in a new one. Returns the event for the journal, or
+    /// `None` if the drain is already recorded.
+    fn record_drain(&self, disruptions: &mut Vec<Disruption>, record: &Instance) -> Option<Moment> {
+        let is_open_entry = |node: &DisruptedNode| {
             node.instance == *record.id()
                 && matches!(node.outcome, NodeOutcome::Waiting | NodeOutcome::Draining)
         };
-        let known =
-            all.iter().position(|one| one.workload == *self.workload && one.nodes.iter().any(is_its_node));
-        if known.is_none() {
-            all.push(self.new_disruption(record)?);
+        let existing = disruptions.iter().position(|disruption| {
+            disruption.workload == *self.workload && disruption.nodes.iter().any(is_open_entry)
+        });
+        if existing.is_none() {
+            disruptions.push(self.new_disruption(record)?);
         }
 
-        let index = known.unwrap_or(all.len() - 1);
-        let disruption = &mut all[index];
+        let index = existing.unwrap_or(disruptions.len() - 1);
+        let disruption = &mut disruptions[index];
         let node = disruption
             .nodes
             .iter_mut()
-            .find(|node| is_its_node(node) && node.outcome == NodeOutcome::Waiting)?;
+            .find(|node| is_open_entry(node) && node.outcome == NodeOutcome::Waiting)?;
         node.outcome = NodeOutcome::Draining;
         node.drained_at = Some(record.since());
-        node.pods = self.pods_on(&node.name);
+        node.pods = self.movable_pods(&node.name);
 
         let node = node.clone();
         Some(Moment::drain(disruption, &node))
     }
 
-    /// The record of the change that this machine is part of. All of its nodes still wait.
+    /// Creates the disruption that begins with the drain of `first`. All of its nodes are still `Waiting`.
     fn new_disruption(&self, first: &Instance) -> Option<Disruption> {
-        let (name, reason) = (first.state().node()?, first.state().end_cause()?);
-        let mut old = vec![first];
-        let mut new = Vec::new();
-        if let Some(change) = self.change_of(name).filter(|change| change.is_replacement()) {
-            let is_old = |one: &&Instance| {
-                one.id() != first.id() && one.state().node().is_some_and(|node| change.old.contains(node))
-            };
-            old.extend(self.records.values().copied().filter(is_old));
-            new.extend(change.new.iter().filter_map(|id| self.records.get(id).copied()));
+        let node_name = first.state().node()?;
+        let reason = first.state().end_cause()?;
+
+        // A replacement may remove several nodes and launch several machines, which all belong to one disruption.
+        let mut removed = vec![first];
+        let mut launched = Vec::new();
+        if let Some(change) = self.change_removing(node_name)
+            && change.is_replacement()
+        {
+            for &record in self.records.values() {
+                if record.id() != first.id()
+                    && record.state().node().is_some_and(|node| change.old.contains(node))
+                {
+                    removed.push(record);
+                }
+            }
+            launched.extend(change.new.iter().filter_map(|id| self.records.get(id).copied()));
         }
 
-        let price = |machines: &[&Instance]| {
-            machines.iter().fold(0, |sum, one| self.report.price_of(one.offering()).0.saturating_add(sum))
-        };
-        let saving = Price(price(&old).saturating_sub(price(&new)));
-
-        let node = |one: &&Instance| {
-            let (name, instance, offering) =
-                (one.state().node()?.clone(), one.id().clone(), one.offering().clone());
-            Some(DisruptedNode {
-                name,
-                instance,
-                offering,
-                outcome: NodeOutcome::Waiting,
-                drained_at: None,
-                pods: Vec::new(),
-            })
-        };
-        let replacement = |one: &&Instance| Replacement {
-            instance: one.id().clone(),
-            offering: one.offering().clone(),
-            node: one.state().node().cloned(),
-        };
+        // Report a saving only if saving money was the reason for the disruption.
+        let difference = Price(self.total_price(&removed).0.saturating_sub(self.total_price(&launched).0));
+        let is_saving = Motive::of(reason) == Motive::Saving && !difference.is_zero();
         Some(Disruption {
             workload: self.workload.clone(),
             began_at: first.since(),
             reason,
-            nodes: old.iter().filter_map(node).collect(),
-            replacements: new.iter().map(replacement).collect(),
-            saving: (Motive::of(reason) == Motive::Saving && !saving.is_zero()).then_some(saving),
+            nodes: removed.into_iter().filter_map(waiting_node).collect(),
+            replacements: launched.into_iter().map(replacement).collect(),
+            saving: if is_saving { Some(difference) } else { None },
         })
     }
 
-    fn change_of(&self, node: &NodeId) -> Option<&ActiveChange> {
+    /// The sum of the hourly prices of these records' machines.
+    fn total_price(&self, records: &[&Instance]) -> Price {
+        Price(
+            records
+                .iter()
+                .map(|record| self.report.price_of(record.offering()).0)
+                .fold(0, u64::saturating_add),
+        )
+    }
+
+    /// The change in progress that removes `node`, if there is one.
+    fn change_removing(&self, node: &NodeId) -> Option<&ActiveChange> {
         self.changes.iter().find(|change| change.old.contains(node))
     }
 
-    fn pods_on(&self, node: &NodeId) -> Vec<DisruptedPod> {
-        let record = |pod: &Pod| DisruptedPod {
+    /// The pods on a node that a drain has to move, as entries that are not evicted yet.
+    fn movable_pods(&self, node: &NodeId) -> Vec<DisruptedPod> {
+        let entry = |pod: &Pod| DisruptedPod {
             name: format!("{}/{}", self.cluster.spec(pod.spec).map_or("", |spec| &spec.namespace), pod.name),
             owner: pod.owner.as_ref().map(|owner| format!("{}/{}", owner.kind, owner.name)),
             evicted_at: None,
@@ -190,7 +239,7 @@ impl Scene<'_> {
             .pods
             .iter()
             .filter(|pod| pod.node.as_ref() == Some(node) && pod.is_movable())
-            .map(record)
+            .map(entry)
             .collect()
     }
 }

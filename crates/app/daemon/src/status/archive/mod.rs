@@ -1,15 +1,19 @@
-//! What operators ask about afterwards: each disruption, and the cost of each day. No decision depends on it.
+//! The archive: a history of node disruptions, and of each pool's daily cost and evictions, for operators to query
+//! later. No scaling decision depends on it.
+//!
+//! The main loop updates the archive in memory through the [`ArchiveRecorder`], and the [`ArchiveSaver`] stores it in
+//! the background. Drains and evictions also become journal entries, which are written with the workload's next commit.
 
 mod costs;
 mod disruptions;
 mod saver;
 
-pub(crate) use disruptions::Scene;
-pub(crate) use saver::Saver;
+pub(crate) use disruptions::ClusterView;
+pub(crate) use saver::ArchiveSaver;
 
 use crate::clock::now;
 use ostler_console::{JournalLine, Moment, hourly_price};
-use ostler_model::{Millis, Price, Timestamp, WorkloadId};
+use ostler_model::{Millis, NodeId, OfferingId, Price, Timestamp, WorkloadId};
 use ostler_planner::{PoolReport, Report};
 use ostler_store::JournalEntry;
 use ostler_wire::Day;
@@ -18,52 +22,55 @@ use ostler_workload::Eviction;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
-/// A new leader counts on from the stored prices, so unchanged ones need to be stored only rarely.
+/// How soon accrued costs are saved. This can be long, because a new leader recomputes the rest from the stored prices.
 const SAVE_COSTS_WITHIN: Millis = Millis::secs(15 * 60);
+/// How soon a change of a pool's hourly price is saved.
 const SAVE_PRICES_WITHIN: Millis = Millis::secs(10);
-/// Entries that wait for a commit of their workload.
-const UNJOURNALLED_MAX: usize = 10_000;
+/// The most journal entries that wait for the next commit of one workload. Further ones are dropped.
+const PENDING_ENTRIES_MAX: usize = 10_000;
 
-/// The archive of the leader, in memory.
+/// Holds the leader's archive in memory, and records costs, drains and evictions in it.
 #[derive(Debug)]
-pub(crate) struct Archivist(Mutex<State>);
+pub(crate) struct ArchiveRecorder(Mutex<State>);
 
+/// The state that the [`ArchiveRecorder`] shares with the [`ArchiveSaver`].
 #[derive(Debug)]
 struct State {
     archive: Archive,
-    /// When the changes must be stored, if there are any.
+    /// When the archive must be saved next. `None` if it has no unsaved changes.
     save_at: Option<Timestamp>,
-    /// Why the stored archive cannot be read or written.
-    failure: Option<String>,
-    unjournalled: BTreeMap<WorkloadId, Vec<JournalEntry>>,
-    /// What each pool has cost since this process began to lead.
+    /// Why the stored archive cannot be read or written. `None` while that works.
+    storage_error: Option<String>,
+    /// The journal entries that wait for the next commit of each workload.
+    pending_entries: BTreeMap<WorkloadId, Vec<JournalEntry>>,
+    /// The cost since this process became the leader, by workload and pool, for the metrics.
     costs: BTreeMap<(String, String), u64>,
 }
 
-impl Default for Archivist {
+impl Default for ArchiveRecorder {
     fn default() -> Self {
-        let (unjournalled, costs) = Default::default();
         Self(Mutex::new(State {
             archive: Archive::new(now()),
             save_at: None,
-            failure: None,
-            unjournalled,
-            costs,
+            storage_error: None,
+            pending_entries: BTreeMap::new(),
+            costs: BTreeMap::new(),
         }))
     }
 }
 
-impl Archivist {
-    /// Counts the cost until now, and goes on with the prices of this report.
-    pub(crate) fn follow_prices(&self, workload: &WorkloadId, report: &Report) {
+impl ArchiveRecorder {
+    /// Charges the time until now at the previous hourly prices, and switches to the prices in a plan's report.
+    pub(crate) fn update_prices(&self, workload: &WorkloadId, report: &Report) {
+        // The report has a row for each offering, and the archive has one price for each pool.
         let mut pools: BTreeMap<String, Price> = BTreeMap::new();
         for row in report.pools.iter().filter(|row| !hourly_price(row).is_zero()) {
-            let sum = pools.entry(row.pool_name().to_owned()).or_default();
-            sum.0 = sum.0.saturating_add(hourly_price(row).0);
+            let total = pools.entry(row.pool_name().to_owned()).or_default();
+            total.0 = total.0.saturating_add(hourly_price(row).0);
         }
 
         let mut state = self.0.lock();
-        state.count_costs(workload);
+        state.accrue_costs(workload);
         let rates = state.archive.head.rates.entry(workload.clone()).or_default();
         rates.counted_until = now();
         if rates.pools != pools {
@@ -72,23 +79,28 @@ impl Archivist {
         }
     }
 
-    /// Counts the cost until now. A cluster in which nothing changes has few plans.
-    pub(crate) fn count_costs(&self, workload: &WorkloadId) {
-        self.0.lock().count_costs(workload);
+    /// Charges the time until now. This is also called periodically, because a quiet cluster has few plans.
+    pub(crate) fn accrue_costs(&self, workload: &WorkloadId) {
+        self.0.lock().accrue_costs(workload);
     }
 
-    /// Returns a line for each drain that has begun.
-    pub(crate) fn follow_drains(&self, scene: &Scene<'_>) -> Vec<JournalLine> {
+    /// Updates the disruptions after a plan. Returns a journal line for each drain that has begun.
+    pub(crate) fn update_disruptions(&self, view: &ClusterView<'_>) -> Vec<JournalLine> {
         let mut state = self.0.lock();
-        let Some(begun) = disruptions::follow(&mut state.archive.head.recent, scene) else {
-            return Vec::new();
-        };
-        state.save_within(Millis(0));
-        begun.iter().map(|(at, moment)| state.tell(scene.workload, moment, *at)).collect()
+        let update = disruptions::update(&mut state.archive.head.recent, view);
+        if update.has_changed {
+            state.save_within(Millis(0));
+        }
+
+        let mut lines = Vec::new();
+        for (at, event) in &update.new_drains {
+            lines.push(state.report_event(view.workload, event, *at));
+        }
+        lines
     }
 
-    /// Returns the line for it. `report` is that of the newest plan.
-    pub(crate) fn evicted(
+    /// Records the eviction of a pod, and returns its journal line. `report` is that of the workload's latest plan.
+    pub(crate) fn record_eviction(
         &self,
         workload: &WorkloadId,
         eviction: Eviction,
@@ -96,86 +108,103 @@ impl Archivist {
     ) -> JournalLine {
         let mut state = self.0.lock();
         let head = &mut state.archive.head;
-        let mut records = report.into_iter().flat_map(|report| &report.instances);
-        let offering = disruptions::evicted(&mut head.recent, workload, &eviction)
-            .or_else(|| Some(records.find(|one| one.node.as_ref() == Some(&eviction.node))?.pool.clone()));
+
+        // Count the eviction for the node's pool. If no disruption has the node, the report may still know its
+        // offering.
+        let offering = disruptions::record_eviction(&mut head.recent, workload, &eviction)
+            .or_else(|| offering_of_node(report?, &eviction.node));
         if let Some(offering) = offering {
-            let row = report.into_iter().flat_map(|report| &report.pools).find(|row| row.pool == offering);
+            let row = report.and_then(|report| report.pools.iter().find(|row| row.pool == offering));
             let pool = row.map_or(offering.presumed_pool(), PoolReport::pool_name);
             costs::count_eviction(&mut head.days, workload, pool, eviction.at);
         }
         state.save_within(Millis(0));
 
         let Eviction { at, node, cause, pod, owner } = eviction;
-        state.tell(workload, &Moment::Eviction { node, cause, pod, owner }, at)
+        state.report_event(workload, &Moment::Eviction { node, cause, pod, owner }, at)
     }
 
-    /// The entries for the next commit of a workload. They stay until it is [confirmed](Self::journalled).
-    pub(crate) fn unjournalled(&self, workload: &WorkloadId) -> Vec<JournalEntry> {
-        self.0.lock().unjournalled.get(workload).cloned().unwrap_or_default()
+    /// The journal entries for the next commit of a workload. They stay pending until they are
+    /// [confirmed](Self::confirm_journal_entries), so a failed commit loses none.
+    pub(crate) fn pending_journal_entries(&self, workload: &WorkloadId) -> Vec<JournalEntry> {
+        self.0.lock().pending_entries.get(workload).cloned().unwrap_or_default()
     }
 
-    pub(crate) fn journalled(&self, workload: &WorkloadId, count: usize) {
-        if let Some(entries) = self.0.lock().unjournalled.get_mut(workload) {
+    /// Removes the first `count` pending journal entries of a workload, after a commit has written them.
+    pub(crate) fn confirm_journal_entries(&self, workload: &WorkloadId, count: usize) {
+        if let Some(entries) = self.0.lock().pending_entries.get_mut(workload) {
             entries.drain(..count);
         }
     }
 
-    pub(crate) fn archive(&self) -> Archive {
+    /// A copy of the whole archive.
+    pub(crate) fn snapshot(&self) -> Archive {
         self.0.lock().archive.clone()
     }
 
+    /// The cost and the evictions of each pool on each day.
     pub(crate) fn days(&self) -> Vec<Day> {
         self.0.lock().archive.head.days.clone()
     }
 
+    /// The cost since this process became the leader, by workload and pool.
     pub(crate) fn costs(&self) -> BTreeMap<(String, String), u64> {
         self.0.lock().costs.clone()
     }
 
+    /// The notice for `ostler status` if the archive cannot be stored.
     pub(crate) fn notice(&self) -> Option<String> {
-        let failure = self.0.lock().failure.clone()?;
+        let failure = self.0.lock().storage_error.clone()?;
         Some(format!(
             "Disruptions and daily costs are not stored, and will be lost with this process: {failure}"
         ))
     }
 }
 
+/// The offering of a node, if the report has an instance record for that node.
+fn offering_of_node(report: &Report, node: &NodeId) -> Option<OfferingId> {
+    let record = report.instances.iter().find(|record| record.node.as_ref() == Some(node))?;
+    Some(record.pool.clone())
+}
+
 impl State {
-    fn count_costs(&mut self, workload: &WorkloadId) {
+    /// Charges a workload's pools for the time since they were last charged.
+    fn accrue_costs(&mut self, workload: &WorkloadId) {
         let head = &mut self.archive.head;
         let Some(rates) = head.rates.get_mut(workload) else { return };
-        for (pool, cost) in costs::count(&mut head.days, workload, rates, now()) {
-            let sum = self.costs.entry((workload.to_string(), pool)).or_default();
-            *sum = sum.saturating_add(cost);
+        for (pool, cost) in costs::accrue(&mut head.days, workload, rates, now()) {
+            let total = self.costs.entry((workload.to_string(), pool)).or_default();
+            *total = total.saturating_add(cost);
             self.save_within(SAVE_COSTS_WITHIN);
         }
     }
 
-    fn save_within(&mut self, span: Millis) {
-        let at = now() + span;
-        self.save_at = Some(self.save_at.map_or(at, |earlier| earlier.min(at)));
+    /// Schedules a save after `delay`, unless one is due sooner.
+    fn save_within(&mut self, delay: Millis) {
+        let at = now() + delay;
+        self.save_at = Some(self.save_at.map_or(at, |scheduled| scheduled.min(at)));
     }
 
-    fn tell(&mut self, workload: &WorkloadId, moment: &Moment, at: Timestamp) -> JournalLine {
-        let entries = self.unjournalled.entry(workload.clone()).or_default();
-        if entries.len() < UNJOURNALLED_MAX {
-            entries.push(moment.entry(at));
+    /// Logs a drain or an eviction, and queues its journal entry. Returns its line for the web console.
+    fn report_event(&mut self, workload: &WorkloadId, event: &Moment, at: Timestamp) -> JournalLine {
+        let entries = self.pending_entries.entry(workload.clone()).or_default();
+        if entries.len() < PENDING_ENTRIES_MAX {
+            entries.push(event.entry(at));
         }
 
-        let line = moment.line(workload, at);
+        let line = event.line(workload, at);
         tracing::info!(%workload, "{} [{}]", line.message, line.code);
         line
     }
 
-    /// Goes on with the stored archive, and adds what has happened while it could not be read.
-    fn continue_from(&mut self, stored: Archive) {
-        let own = std::mem::replace(&mut self.archive, stored).head;
+    /// Switches to the stored archive, and adds to it what was recorded in memory before it could be read.
+    fn merge_stored(&mut self, stored: Archive) {
+        let unsaved = std::mem::replace(&mut self.archive, stored).head;
         let head = &mut self.archive.head;
-        head.recent.extend(own.recent);
-        head.rates.extend(own.rates);
-        for day in own.days {
-            costs::add(&mut head.days, day);
+        head.recent.extend(unsaved.recent);
+        head.rates.extend(unsaved.rates);
+        for day in unsaved.days {
+            costs::add_row(&mut head.days, day);
         }
     }
 }

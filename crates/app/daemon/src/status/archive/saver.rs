@@ -1,6 +1,11 @@
-//! Reads and writes the stored archive in the background, so that trouble with it delays no decision.
+//! Loads and saves the archive of costs and disruptions on a thread of its own, so that slow or failing storage never
+//! delays a scaling decision.
+//!
+//! The archive is stored as numbered pages, in files or in Kubernetes. Page 0 is the *head*, with the daily costs and
+//! the recent disruptions. Finished disruptions are *sealed*: moved from the head to the other pages, which form a ring
+//! buffer.
 
-use crate::clients::kubernetes::{Claims, connection};
+use crate::clients::kubernetes::{Claims, read_only_connection};
 use crate::clock::now;
 use crate::status::status_store::StatusStore;
 use ostler_config::Configuration;
@@ -14,129 +19,159 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// A crash loses the evictions of this time, but not the pods of their drain.
-const INTERVAL: Duration = Duration::from_secs(1);
-const AFTER_A_FAILURE: Duration = Duration::from_secs(15);
-/// How long the start and the end of Ostler wait for the archive.
-const PATIENCE: Duration = Duration::from_secs(3);
+/// How often the thread checks for changes to save. A crash loses the evictions of this interval, but not the list of
+/// pods that was saved when their drain began.
+const SAVE_INTERVAL: Duration = Duration::from_secs(1);
+/// The wait after a failure to load or save.
+const RETRY_DELAY: Duration = Duration::from_secs(15);
+/// How long Ostler's startup waits for the first load, and its shutdown for the last save.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Saves until it is dropped.
+/// The handle of the thread that saves the archive. The thread ends when the handle is stopped or dropped.
 #[derive(Debug)]
-pub(crate) struct Saver {
-    stop: mpsc::Sender<()>,
-    stopped: oneshot::Receiver<()>,
+pub(crate) struct ArchiveSaver {
+    /// Dropping this sender tells the thread to save once more and end.
+    stop_sender: mpsc::Sender<()>,
+    /// Completes when the thread has ended.
+    finished: oneshot::Receiver<()>,
 }
 
-impl Saver {
-    /// Returns once the stored archive has been read, unless that is slow or fails.
+impl ArchiveSaver {
+    /// Starts the thread, and waits up to [`WAIT_TIMEOUT`] for its first attempt to load the stored archive.
     pub(crate) async fn start(
         config: Option<Arc<Configuration>>,
         status: Arc<StatusStore>,
-        claims: Claims,
+        leases: Claims,
     ) -> Self {
-        let (stop, stopping) = mpsc::channel();
-        let (has_stopped, stopped) = oneshot::channel();
-        let (has_tried, tried) = oneshot::channel::<()>();
+        let (stop_sender, stop_receiver) = mpsc::channel();
+        let (finished_sender, finished) = oneshot::channel();
+        let (first_attempt_sender, first_attempt) = oneshot::channel::<()>();
 
-        // A shadow disrupts nothing, and pays for nothing.
-        if let Some(config) = config.filter(|config| !config.is_shadow()) {
-            let mut work = Work { config, status, claims, pages: None, unwritten: BTreeMap::new() };
+        // Shadow mode needs no archive, because it disrupts no node and incurs no cost.
+        if let Some(config) = config
+            && !config.is_shadow()
+        {
+            let mut worker = Worker { config, status, leases, pages: None, unwritten_pages: BTreeMap::new() };
             std::thread::spawn(move || {
-                let mut pause = work.step(false);
-                drop(has_tried);
-                while stopping.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
-                    pause = work.step(false);
+                let mut delay = worker.load_or_save(false);
+                drop(first_attempt_sender);
+                while stop_receiver.recv_timeout(delay) == Err(RecvTimeoutError::Timeout) {
+                    delay = worker.load_or_save(false);
                 }
-                work.step(true);
-                let _ = has_stopped.send(());
+                worker.load_or_save(true);
+                let _ = finished_sender.send(());
             });
-            let _ = tokio::time::timeout(PATIENCE, tried).await;
+            let _ = tokio::time::timeout(WAIT_TIMEOUT, first_attempt).await;
         }
-        Self { stop, stopped }
+        Self { stop_sender, finished }
     }
 
-    /// Saves once more.
+    /// Has the thread save the remaining changes, and waits up to [`WAIT_TIMEOUT`] for that.
     pub(crate) async fn stop(self) {
-        drop(self.stop);
-        let _ = tokio::time::timeout(PATIENCE, self.stopped).await;
+        drop(self.stop_sender);
+        let _ = tokio::time::timeout(WAIT_TIMEOUT, self.finished).await;
     }
 }
 
-struct Work {
+/// The state of the saver's thread.
+struct Worker {
     config: Arc<Configuration>,
     status: Arc<StatusStore>,
-    claims: Claims,
-    /// `None` until the stored archive has been read. One that cannot be read is never overwritten.
+    leases: Claims,
+    /// The storage. `None` until the stored archive has been loaded, so that an unreadable archive is never
+    /// overwritten.
     pages: Option<Box<dyn Pages>>,
-    /// Pages of the ring that have changed in memory.
-    unwritten: BTreeMap<usize, Arc<[u8]>>,
+    /// The contents of the ring buffer's pages that have changed and are not written yet, by page number.
+    unwritten_pages: BTreeMap<usize, Arc<[u8]>>,
 }
 
-impl Work {
-    /// Returns the time until the next step.
-    fn step(&mut self, is_last: bool) -> Duration {
-        let failure = if self.pages.is_some() { self.save(is_last) } else { self.load() }.err();
+impl Worker {
+    /// Loads the stored archive if that has not succeeded yet, and saves the changes otherwise. Returns the wait before
+    /// the next call.
+    fn load_or_save(&mut self, is_stopping: bool) -> Duration {
+        let result = if self.pages.is_some() { self.save(is_stopping) } else { self.load() };
 
-        let mut state = self.status.archivist.0.lock();
-        if let Some(error) = failure.as_ref().filter(|_| state.failure.is_none()) {
+        let mut state = self.status.archive.0.lock();
+        if let Err(error) = &result
+            && state.storage_error.is_none()
+        {
             tracing::warn!(error, "cannot store disruptions and daily costs, trying again");
         }
-        // This bounds the memory of an archive that cannot be stored.
+
+        // While there is no storage, seal here, so that the ring buffer still bounds the archive's memory.
         if self.pages.is_none() {
             state.archive.seal(false);
         }
-        state.failure = failure;
-        if state.failure.is_some() { AFTER_A_FAILURE } else { INTERVAL }
+        state.storage_error = result.err();
+        if state.storage_error.is_some() { RETRY_DELAY } else { SAVE_INTERVAL }
     }
 
-    fn open(&self) -> Result<Box<dyn Pages>, StoreError> {
+    /// Opens the archive's storage beside the store: in Kubernetes if the store is there, and on disk otherwise.
+    fn open_pages(&self) -> Result<Box<dyn Pages>, StoreError> {
         let store = self.config.store_to_run();
         let Some(cluster) = &store.kubernetes else {
             return Ok(Box::new(FilePages(store.path.with_extension("archive"))));
         };
-        let connection = connection(&cluster.connection).with(Access::ReadWrite);
+        let connection = read_only_connection(&cluster.connection).with(Access::ReadWrite);
         Ok(Box::new(ClusterPages::open(&connection, &cluster.namespace, &cluster.name)?))
     }
 
+    /// Reads all pages, and merges the stored archive with the one in memory.
     fn load(&mut self) -> Result<(), String> {
-        let mut pages = self.open().map_err(|error| error.to_string())?;
+        let mut pages = self.open_pages().map_err(|error| error.to_string())?;
         let mut contents = <[Vec<u8>; PAGES]>::default();
         for (number, content) in contents.iter_mut().enumerate() {
             *content = pages.read(number).map_err(|error| error.to_string())?;
         }
 
-        let mut state = self.status.archivist.0.lock();
+        let mut state = self.status.archive.0.lock();
         let stored =
             Archive::from_pages(contents, state.archive.head.since).map_err(|error| error.to_string())?;
-        state.continue_from(stored);
+        state.merge_stored(stored);
         self.pages = Some(pages);
         Ok(())
     }
 
-    fn save(&mut self, is_last: bool) -> Result<(), String> {
-        let mut state = self.status.archivist.0.lock();
-        if state.save_at.take_if(|at| is_last || *at <= now()).is_none() || !self.claims.hold() {
+    /// Saves the changes if their save is due, or if the thread is stopping.
+    fn save(&mut self, is_stopping: bool) -> Result<(), String> {
+        let mut state = self.status.archive.0.lock();
+        if !state.save_at.is_some_and(|at| is_stopping || at <= now()) {
             return Ok(());
         }
-        self.unwritten.extend(state.archive.seal(false));
+        state.save_at = None;
+
+        // A former leader must not overwrite the archive of its successor.
+        if !self.leases.are_valid() {
+            return Ok(());
+        }
+
+        // Serialize a copy, so that the main loop does not wait for the lock meanwhile.
+        self.unwritten_pages.extend(state.archive.seal(false));
         let archive = state.archive.clone();
         drop(state);
-
         let mut head = archive.packed_head();
+
+        // With thousands of drains in progress, the head does not fit into a page. Seal the open disruptions too; their
+        // drains continue in new ones.
         if head.len() > PAGE_BYTES_MAX {
-            // Thousands of drains are in progress. They go on in new records.
-            let mut state = self.status.archivist.0.lock();
-            self.unwritten.extend(state.archive.seal(true));
+            let mut state = self.status.archive.0.lock();
+            self.unwritten_pages.extend(state.archive.seal(true));
             head = state.archive.packed_head();
         }
 
-        let written = self.write(&head).map_err(|error| error.to_string());
-        written.inspect_err(|_| self.status.archivist.0.lock().save_within(Millis(0)))
+        // After a failure, the changes are still unsaved.
+        if let Err(error) = self.write_pages(&head) {
+            self.status.archive.0.lock().save_within(Millis(0));
+            return Err(error.to_string());
+        }
+        Ok(())
     }
 
-    fn write(&mut self, head: &[u8]) -> Result<(), StoreError> {
+    /// Writes the changed pages and then the head, so that a crash in between loses no disruption that has left the
+    /// head.
+    fn write_pages(&mut self, head: &[u8]) -> Result<(), StoreError> {
         let Some(pages) = &mut self.pages else { return Ok(()) };
-        while let Some(page) = self.unwritten.first_entry() {
+        while let Some(page) = self.unwritten_pages.first_entry() {
             pages.write(*page.key(), page.get())?;
             page.remove();
         }

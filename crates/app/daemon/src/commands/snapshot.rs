@@ -1,26 +1,30 @@
-//! One look at a cluster that somebody else scales, as a snapshot: a dry run beside the old autoscaler. Nothing is
-//! changed, not even in the cluster's own notes.
+//! Implements `ostler snapshot`: observes a Ray cluster that another autoscaler scales, and builds a snapshot from
+//! which Ostler can plan as a dry run. The connection is read-only, so nothing in the cluster changes, not even its
+//! status.
 
+use crate::clients::connect::ray_connection;
 use crate::clock::now;
 use crate::error::DaemonError;
-use crate::run::sources::within;
+use crate::run::sources::with_timeout;
 use ostler_config::{Configuration, WorkloadConfig, WorkloadKind};
 use ostler_model::{Access, Observed, Offering, WorkloadState};
 use ostler_planner::{Memory, Snapshot};
 use ostler_workload::Workload;
 use ostler_workload_ray::RayWorkload;
 
-/// Looks at the first workload of the configuration. Its nodes are taken for machines of ours, as the old
-/// autoscaler's would be, so that a plan also says which of them should go.
+/// Observes the first workload of the configuration, and returns the planner's snapshot of it. All existing workers are
+/// treated as Ostler's own, so that a plan also shows which of them Ostler would remove.
 ///
 /// # Errors
-/// [`DaemonError::Unusable`] if the cluster cannot be seen.
+/// [`DaemonError::Unusable`] if the workload is not a Ray cluster, or cannot be observed.
 pub async fn look(configuration: &Configuration) -> Result<Snapshot, DaemonError> {
-    let workload = configuration.workloads.first().ok_or_else(not_ray)?;
+    let workload = configuration.workloads.first().ok_or_else(unsupported_workload)?;
     let at = now();
     let state = observe_ray(configuration, workload).await?;
 
-    let offerings: Vec<Offering> = workload.offerings.iter().map(|one| one.offering.clone()).collect();
+    // No provider is called. Each one gets an empty listing, so that the planner considers it reachable.
+    let offerings: Vec<Offering> =
+        workload.offerings.iter().map(|configured| configured.offering.clone()).collect();
     let empty_listing =
         |offering: &Offering| (offering.pool.provider.clone(), Observed { at, result: Ok(Vec::new()) });
     let snapshot = Snapshot {
@@ -42,13 +46,14 @@ pub(crate) async fn observe_ray(
     configuration: &Configuration,
     workload: &WorkloadConfig,
 ) -> Result<WorkloadState, DaemonError> {
-    let WorkloadKind::Ray(ray) = &workload.kind else { return Err(not_ray()) };
-    let (client, _) =
-        crate::clients::connect::ray_client(&workload.id, ray, configuration, Access::ReadOnly)?;
-    let seen = within(configuration.deadlines.observe, RayWorkload::new(client).observe()).await;
-    seen.map_err(|failure| DaemonError::Unusable(format!("workload {}: {failure}", workload.id)))
+    let WorkloadKind::Ray(ray) = &workload.kind else { return Err(unsupported_workload()) };
+    let connection = ray_connection(&workload.id, ray, configuration, Access::ReadOnly)?;
+    let client = RayWorkload::new(connection.client_config);
+    with_timeout(configuration.deadlines.observe, client.observe())
+        .await
+        .map_err(|failure| DaemonError::Unusable(format!("workload {}: {failure}", workload.id)))
 }
 
-fn not_ray() -> DaemonError {
+fn unsupported_workload() -> DaemonError {
     DaemonError::Unusable("`ostler snapshot` supports Ray clusters only [OSTLER-D012]".to_owned())
 }

@@ -1,4 +1,5 @@
-//! The real main loop around a planner that hangs or panics. The watchdog's clock is moved forward instead of waited for.
+//! Tests that the real main loop reports a planner that hangs or panics, and fails the liveness probe. The tests move
+//! the watchdog's clock forward instead of waiting.
 
 use super::*;
 use crate::clients::connect::RealOutside;
@@ -8,10 +9,10 @@ use ostler_store::MemoryStore;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const TEN_MINUTES: Duration = Duration::from_secs(600);
 
-/// Behaves as the name of the workload says.
+/// A planner that hangs for the workload `hangs`, panics for the workload `panics`, and works for any other.
 fn faulty_planner(snapshot: &Snapshot) -> Plan {
     match snapshot.workload.as_str() {
         "hangs" => loop {
@@ -66,15 +67,15 @@ fn with_daemon(workloads: &[&str], check: impl FnOnce(&StatusStore)) {
         result
     });
 
-    check(&status.recv_timeout(PATIENCE).expect("the daemon starts"));
+    check(&status.recv_timeout(TIMEOUT).expect("the daemon starts"));
     drop(stop);
     daemon.join().expect("the main loop does not panic").expect("the daemon stops without an error");
 }
 
 fn wait_until(what: &str, holds: impl Fn() -> bool) {
-    let begun = Instant::now();
+    let start = Instant::now();
     while !holds() {
-        assert!(begun.elapsed() < PATIENCE, "waited in vain for {what}");
+        assert!(start.elapsed() < TIMEOUT, "waited in vain for {what}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
@@ -83,7 +84,7 @@ fn has_notice(status: &StatusStore, text: &str) -> bool {
     status.status().notices.iter().any(|notice| notice.contains(text))
 }
 
-/// Moves the clock forward in steps, because the plan may not have begun yet.
+/// Moves the clock forward in steps, because the plan may not have start yet.
 fn skip_until_the_plan_is_reported(status: &StatusStore) {
     wait_until("the notice about the hung plan", || {
         status.watchdog.lock().skip(Duration::from_millis(200));

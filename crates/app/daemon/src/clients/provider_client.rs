@@ -1,0 +1,250 @@
+//! Wraps a provider with a concurrency limit, a rate limit and timeouts.
+//!
+//! The rate limit adapts: when the provider throttles a call, the interval between calls doubles, and it shrinks again
+//! with each call that is not throttled. Each provider has its own limits, so a slow one does not delay the others.
+
+use crate::clock::duration;
+use crate::run::sources::with_timeout;
+use ostler_config::{CallLimits, Deadlines};
+use ostler_effective_config::{LatestListing, Restrictions};
+use ostler_model::{CloudId, Failure, FailureClass, InstanceId, LaunchToken, Millis};
+use ostler_provider::{Capabilities, LaunchSpec, Listing, OpenLaunch, Provider, ProviderError};
+use parking_lot::Mutex;
+use std::future::Future;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::Semaphore;
+
+/// The default of `max_concurrent_calls`, which limits launches, cancellations and terminations. It is enough to keep
+/// any provider busy, and low enough not to run out of connections when a thousand machines are terminated together.
+const DEFAULT_CONCURRENT_CALLS: u32 = 64;
+/// The least interval between two calls after the provider has throttled one.
+const THROTTLED_INTERVAL_MIN: Duration = Duration::from_millis(50);
+/// The longest interval that throttling leads to. Calls must go on, because machines cost money until they are
+/// terminated.
+const THROTTLED_INTERVAL_MAX: Duration = Duration::from_secs(2);
+
+/// A provider with its limits, and a summary of its latest listing.
+#[derive(Debug)]
+pub(crate) struct ProviderClient {
+    provider: Arc<dyn Provider>,
+    limits: CallLimits,
+    deadlines: Deadlines,
+    /// Enforces `max_concurrent_calls`.
+    permits: Semaphore,
+    rate_limiter: Mutex<RateLimiter>,
+    latest: Mutex<ListingSummary>,
+}
+
+/// What the latest successful listing contained, apart from its machines.
+#[derive(Debug, Default)]
+struct ListingSummary {
+    warnings: Vec<String>,
+    listing: LatestListing,
+}
+
+/// Spaces out the calls to a provider.
+#[derive(Debug)]
+struct RateLimiter {
+    /// The current interval between the starts of two calls.
+    interval: Duration,
+    /// When the next call may begin.
+    next_call_at: Instant,
+    /// When `interval` was last raised. Calls that began earlier say nothing about whether it is long enough now.
+    slowed_at: Instant,
+}
+
+impl ProviderClient {
+    pub(crate) fn new(provider: Arc<dyn Provider>, limits: CallLimits, deadlines: Deadlines) -> Self {
+        let permits =
+            Semaphore::new(limits.max_concurrent_calls.unwrap_or(DEFAULT_CONCURRENT_CALLS) as usize);
+        let now = Instant::now();
+        let rate_limiter =
+            Mutex::new(RateLimiter { interval: min_interval(&limits), next_call_at: now, slowed_at: now });
+        Self { provider, limits, deadlines, permits, rate_limiter, latest: Mutex::default() }
+    }
+
+    /// Whether this client wraps the same provider object with the same limits, so that a reload can keep it.
+    pub(crate) fn matches(
+        &self,
+        provider: &Arc<dyn Provider>,
+        limits: &CallLimits,
+        deadlines: &Deadlines,
+    ) -> bool {
+        Arc::ptr_eq(&self.provider, provider) && self.limits == *limits && self.deadlines == *deadlines
+    }
+
+    pub(crate) fn capabilities(&self) -> Capabilities {
+        self.provider.capabilities()
+    }
+
+    /// See [`Provider::details`].
+    pub(crate) fn details(&self, id: &CloudId) -> Option<String> {
+        self.provider.details(id)
+    }
+
+    /// See [`Provider::launch_details`].
+    pub(crate) fn launch_details(&self, instance: &InstanceId) -> Option<String> {
+        self.provider.launch_details(instance)
+    }
+
+    /// Lists the provider's machines, remembers the rest of the listing, and logs its new warnings.
+    pub(crate) async fn list(&self) -> Result<Listing, Failure> {
+        // A listing counts towards the rate limit, but does not wait for it or for a permit. Only one runs at a time,
+        // and all decisions depend on it, so it must not queue behind hundreds of launches.
+        self.reserve_start_time();
+        let result = self.call(self.deadlines.list, self.provider.list()).await;
+
+        let mut latest = self.latest.lock();
+        if result.is_err() {
+            latest.listing.mark_outdated();
+        }
+        let listing = result?;
+
+        for warning in listing.warnings.iter().filter(|warning| !latest.warnings.contains(warning)) {
+            tracing::warn!("{warning}");
+        }
+        *latest = ListingSummary { warnings: listing.warnings.clone(), listing: LatestListing::of(&listing) };
+        drop(latest);
+        Ok(listing)
+    }
+
+    /// The warnings in the latest successful listing, for `ostler status`.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        self.latest.lock().warnings.clone()
+    }
+
+    /// The restrictions in the latest successful listing.
+    pub(crate) fn restrictions(&self) -> Restrictions {
+        self.latest.lock().listing.restrictions().clone()
+    }
+
+    pub(crate) async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, Failure> {
+        let _permit = self.wait_for_limits().await;
+        self.call(self.deadlines.launch, self.provider.launch(spec, token)).await
+    }
+
+    /// See [`LatestListing::may_be_open`].
+    pub(crate) fn may_be_open(&self, launch: &OpenLaunch) -> bool {
+        self.latest.lock().listing.may_be_open(launch)
+    }
+
+    /// See [`LatestListing::lists_as_open`].
+    pub(crate) fn lists_as_open(&self, launch: &OpenLaunch) -> bool {
+        self.latest.lock().listing.lists_as_open(launch)
+    }
+
+    pub(crate) async fn cancel(&self, launch: &OpenLaunch) -> Result<(), Failure> {
+        let _permit = self.wait_for_limits().await;
+        self.call(self.deadlines.terminate, self.provider.cancel(launch)).await
+    }
+
+    pub(crate) async fn terminate(&self, id: &CloudId) -> Result<(), Failure> {
+        let _permit = self.wait_for_limits().await;
+        self.call(self.deadlines.terminate, self.provider.terminate(id)).await
+    }
+
+    /// Waits for the concurrency limit, and then for the rate limit. The caller holds the permit during its call.
+    async fn wait_for_limits(&self) -> Option<tokio::sync::SemaphorePermit<'_>> {
+        let permit = self.permits.acquire().await;
+        tokio::time::sleep(self.reserve_start_time().saturating_duration_since(Instant::now())).await;
+        permit.ok()
+    }
+
+    /// Reserves the earliest time at which the rate limit allows another call, and returns it.
+    fn reserve_start_time(&self) -> Instant {
+        let mut limiter = self.rate_limiter.lock();
+        let start = limiter.next_call_at.max(Instant::now());
+        limiter.next_call_at = start + limiter.interval;
+        start
+    }
+
+    /// Awaits a call with a timeout, and adjusts the rate limit to its result.
+    async fn call<T>(
+        &self,
+        general_timeout: Millis,
+        call: impl Future<Output = Result<T, ProviderError>>,
+    ) -> Result<T, Failure> {
+        let start = Instant::now();
+
+        // The provider's own `deadline` setting wins. Without one, a provider that is known to need longer than the
+        // general timeout gets that time.
+        let default_timeout = general_timeout.max(self.provider.capabilities().answers_within);
+        let result = with_timeout(self.limits.deadline.unwrap_or(default_timeout), call).await;
+
+        let was_throttled = matches!(&result, Err(failure) if failure.class == FailureClass::Throttled);
+        self.rate_limiter.lock().adjust(was_throttled, start, min_interval(&self.limits));
+        result
+    }
+}
+
+impl RateLimiter {
+    /// Doubles the interval after a throttled call, and shortens it by an eighth after any other, down to
+    /// `min_interval`.
+    fn adjust(&mut self, was_throttled: bool, call_started_at: Instant, min_interval: Duration) {
+        // Calls that were throttled together double the interval only once.
+        if was_throttled && call_started_at >= self.slowed_at {
+            self.interval =
+                (self.interval * 2).clamp(THROTTLED_INTERVAL_MIN, THROTTLED_INTERVAL_MAX).max(min_interval);
+            self.slowed_at = Instant::now();
+            self.next_call_at = self.slowed_at + self.interval;
+        } else if !was_throttled && self.interval > min_interval {
+            // Once the interval is negligible, go straight back to the configured rate.
+            let shorter = self.interval * 7 / 8;
+            self.interval =
+                if shorter < THROTTLED_INTERVAL_MIN / 4 { min_interval } else { shorter.max(min_interval) };
+        }
+    }
+}
+
+/// The interval between calls that `max_calls_per_second` requires, or zero without that setting.
+fn min_interval(limits: &CallLimits) -> Duration {
+    limits.max_calls_per_second.map_or(Duration::ZERO, |rate| duration(Millis::secs(1)) / rate.max(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::configuration::reload::tests::configuration;
+    use ostler_provider::fake::{Call, FakeProvider, Fault, Habits, Trouble};
+
+    fn fake_client(settings: &str) -> (FakeProvider, ProviderClient) {
+        let text = format!("workloads: {{}}\nproviders: {{p: {{type: process, command: 'true'{settings}}}}}");
+        let config = configuration(&text);
+        let provider = FakeProvider::new("site", Habits::default());
+        let limits = config.call_limits["p"].clone();
+        let client = ProviderClient::new(Arc::new(provider.clone()), limits, config.deadlines);
+        (provider, client)
+    }
+
+    async fn time_three_calls(client: &ProviderClient) -> Duration {
+        let start = Instant::now();
+        for _ in 0..3 {
+            client.terminate(&"m".into()).await.expect("it is accepted");
+        }
+        start.elapsed()
+    }
+
+    #[tokio::test]
+    async fn calls_keep_to_their_rate_and_deadline() {
+        let (provider, client) = fake_client(", max_calls_per_second: 10, deadline: 100ms");
+        assert!(time_three_calls(&client).await >= Duration::from_millis(200));
+        let slow = Fault { call: Call::List, pool: None, times: 1, trouble: Trouble::Slow(Millis::secs(9)) };
+        provider.with(|cloud| cloud.order(slow));
+        let failure = client.list().await.expect_err("it is late");
+        assert!(failure.message.contains("no answer within 100 ms"), "{failure}");
+    }
+
+    #[tokio::test]
+    async fn throttling_slows_the_calls_down_for_a_while() {
+        let (provider, client) = fake_client("");
+        let trouble = Trouble::Refuse(FailureClass::Throttled);
+        provider.with(|cloud| cloud.order(Fault { call: Call::Terminate, pool: None, times: 1, trouble }));
+        assert!(client.terminate(&"m".into()).await.is_err(), "asked too often");
+        assert!(time_three_calls(&client).await >= THROTTLED_INTERVAL_MIN);
+        for _ in 0..20 {
+            client.terminate(&"m".into()).await.expect("it is accepted");
+        }
+        assert_eq!(client.rate_limiter.lock().interval, Duration::ZERO, "all is well again");
+    }
+}
