@@ -1,4 +1,5 @@
-//! The configuration as the rest of Ostler sees it. It is checked here and nowhere else.
+//! The validated configuration that the rest of Ostler uses, whichever kind of file it was read from. All validation
+//! happens in this crate; other crates do not repeat it.
 
 pub use crate::kubernetes::{DeploymentName, KubeConnection, KubernetesConfig, LeaseConfig};
 pub use crate::polars::{PolarsConfig, Probe, ProbeKind};
@@ -13,45 +14,43 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-/// Everything that Ostler is told.
+/// The complete configuration of one Ostler process.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Configuration {
-    /// What is scaled.
+    /// The clusters to scale.
     pub workloads: Vec<WorkloadConfig>,
-    /// Where machines come from.
+    /// The providers that launch and terminate machines.
     pub providers: BTreeMap<ProviderId, ProviderConfig>,
-    /// How often they may be called. One that is missing has the default limits.
+    /// The rate limits of calls to each provider. A provider without an entry has the defaults.
     pub call_limits: BTreeMap<ProviderId, CallLimits>,
-    /// Providers whose `site` the user chose. A default one proves nothing, because other clusters may have it too.
+    /// The providers whose `site` (the tag that marks this Ostler's machines) differs from the default. A default site
+    /// is no proof of ownership, because other clusters may use it too.
     pub chosen_sites: BTreeSet<ProviderId>,
-    /// Where state is kept.
     pub store: StoreConfig,
-    /// The HTTP API.
     pub api: ApiConfig,
-    /// Time limits of calls to workloads and providers.
+    /// The timeouts of calls to workloads and providers.
     pub deadlines: Deadlines,
-    /// For `ostler status`, where nobody would see them otherwise: what is wrong with a RayCluster or a NodePool.
+    /// Problems with a RayCluster or a NodePool. `ostler status` shows them, because users would not see them
+    /// otherwise.
     pub warnings: Vec<String>,
-    /// The workload whose pools are Karpenter's NodePools.
+    /// Set if a workload has `follow_node_pools`, and so takes its pools from Karpenter's NodePools.
     pub following: Option<crate::Following>,
 }
 
-/// Something that is scaled.
+/// A Ray, Polars or Kubernetes cluster that Ostler scales.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WorkloadConfig {
-    /// Its name (Ray: `cluster_name`).
+    /// The name of the workload. In a Ray cluster file, it is `cluster_name`.
     pub id: WorkloadId,
-    /// What it is, and how to reach it.
     pub kind: WorkloadKind,
-    /// How to scale it.
     pub policy: Policy,
-    /// The offerings of its pools, in the order of the file (Ray decides by this order).
+    /// The offerings of all pools, in the order of the file. Ray's scaling decisions depend on this order.
     pub offerings: Vec<OfferingConfig>,
-    /// Which of them are offerings of a pool with `requirements`.
+    /// How the pools with `requirements` were expanded into offerings, and the inputs for expanding them again.
     pub expansion: Expansion,
 }
 
-/// The kinds of workload.
+/// The kind of a workload, with its connection settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum WorkloadKind {
     /// A Ray cluster.
@@ -65,45 +64,44 @@ pub enum WorkloadKind {
 /// How to reach a Ray cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RayConfig {
-    /// `HOST:PORT` of the GCS.
+    /// `HOST:PORT` of the GCS, Ray's control plane.
     pub address: String,
-    /// How to authenticate.
     pub auth: RayAuth,
     /// Certificates, if the cluster encrypts its connections.
     pub tls: Option<RayTls>,
     /// Time between two observations when nothing changes.
     pub poll_interval: Millis,
-    /// The port of the head on which the metrics are served beside the API.
+    /// An additional port on the head on which Ostler serves its metrics.
     pub metrics_port: Option<u16>,
     /// What to do when the whole cluster is idle.
     pub idle_stop: Option<Box<IdleStopConfig>>,
 }
 
-/// Where the token for Ray is. The configuration never contains the token itself.
+/// Where to find the token for authenticating with Ray. The configuration never contains the token itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RayAuth {
     /// No token is sent.
     None,
-    /// In the environment variable with this name.
+    /// The token is in the environment variable with this name.
     Variable(String),
-    /// In this file.
+    /// The token is in this file.
     File(PathBuf),
-    /// In this file if it exists, otherwise no token is sent. This is Ray's own default.
+    /// The token is in this file if it exists. Otherwise no token is sent. This is Ray's own default.
     FileIfThere(PathBuf),
 }
 
-/// An offering, and how its provider makes a machine.
+/// An offering (one kind of machine of a pool), with the settings that its provider needs to launch it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct OfferingConfig {
     pub offering: Offering,
-    /// The provider's own settings; `null` if there are none.
+    /// The provider-specific launch settings, or `null` if there are none.
     pub template: serde_json::Value,
     /// The user's tags for each machine.
     pub tags: BTreeMap<String, String>,
 }
 
 impl fmt::Debug for OfferingConfig {
-    /// Without the template, which may contain secrets.
+    /// Omits the template, which may contain secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("OfferingConfig").field("offering", &self.offering).finish_non_exhaustive()
     }
@@ -118,13 +116,13 @@ pub struct Overrides {
     pub store_path: Option<PathBuf>,
     /// `--listen`: the address of the API.
     pub listen: Option<SocketAddr>,
-    /// `--metrics-port`: where the metrics are served beside the API.
+    /// `--metrics-port`: an additional port on which the metrics are served.
     pub metrics_port: Option<u16>,
-    /// `--policy`: how options are compared, for every workload.
+    /// `--policy`: how Ray node types are scored, for every Ray workload.
     pub scoring: Option<Scoring>,
-    /// The cluster is only observed, so any provider will do.
+    /// The command only observes the cluster, so the `provider` of a Ray cluster file is ignored and may have any type.
     pub look_only: bool,
-    /// The file is only checked, perhaps on another host than the one that it is for.
+    /// The command only validates the file, possibly on a different host from the one where it will be used.
     pub check_only: bool,
     /// `--shadow`: only report what would be done, for every workload.
     pub shadow: bool,

@@ -1,23 +1,27 @@
-//! The launch hash: the same for the same way of making a machine, on every host and in every version.
+//! Computes launch hashes. A launch hash identifies the settings from which a machine was created, and a machine whose
+//! hash differs from that of its offering is outdated. The result must be the same on every host and in every release.
 
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 use std::fmt::Write;
 
-/// 32 hex digits over the canonical text of a value: keys sorted, no spaces. 128 bits, since it becomes the tag of
-/// a machine and tags are short.
-pub(crate) fn launch_hash(parts: &Value) -> String {
+/// The SHA-256 of the canonical text of `settings`, as 32 hex digits. It is truncated to 128 bits because machines
+/// carry it as a tag, and tags are short.
+pub(crate) fn launch_hash(settings: &Value) -> String {
     let mut text = String::new();
-    canonical(parts, &mut text);
+    write_canonical(settings, &mut text);
     let digest = Sha256::digest(text.as_bytes());
-    digest[..16].iter().fold(String::new(), |mut hex, byte| {
+
+    let mut hex = String::new();
+    for byte in &digest[..16] {
         write!(hex, "{byte:02x}").expect("a String takes every text");
-        hex
-    })
+    }
+    hex
 }
 
-/// Sorts by itself, since the order of `serde_json`'s maps depends on a feature that any crate may turn on.
-fn canonical(value: &Value, text: &mut String) {
+/// Appends a canonical form of `value`: sorted keys, no spaces, and a comma after every element. Keys are sorted here
+/// because the order of `serde_json`'s maps depends on a Cargo feature that any crate may enable.
+fn write_canonical(value: &Value, text: &mut String) {
     match value {
         Value::Object(map) => {
             let mut entries: Vec<_> = map.iter().collect();
@@ -26,7 +30,7 @@ fn canonical(value: &Value, text: &mut String) {
             for (key, value) in entries {
                 text.push_str(&Value::from(key.as_str()).to_string());
                 text.push(':');
-                canonical(value, text);
+                write_canonical(value, text);
                 text.push(',');
             }
             text.push('}');
@@ -34,7 +38,7 @@ fn canonical(value: &Value, text: &mut String) {
         Value::Array(items) => {
             text.push('[');
             for item in items {
-                canonical(item, text);
+                write_canonical(item, text);
                 text.push(',');
             }
             text.push(']');

@@ -1,4 +1,5 @@
-//! Spare capacity: that of a pool, and `headroom: auto`.
+//! Settings for headroom: spare capacity that is kept free so that new work does not wait for a machine to boot. A pool
+//! can have a fixed amount, and `headroom: auto` on a workload adapts the amount to the growth of demand.
 
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;
@@ -10,10 +11,11 @@ use ostler_model::{
     AutoHeadroom, Millis, Offering, Policy, PoolHeadroom, Quantity, Resources, Timestamp, WorkloadPolicy,
 };
 use serde_json::{Value as Json, json};
+use std::sync::Arc;
 
 settings! {
-    /// Keeps as much room free as demand has recently grown within one boot, in the shapes that arrived. `headroom: auto`
-    /// is this section with its defaults.
+    /// Keeps as much room free as demand has recently grown within one boot, in the shapes that arrived. `headroom:
+    /// auto` is this section with its defaults.
     impl AutoHeadroom("workloads.NAME.headroom") {
         /// Keep a place free if it would recently have been used at least this often. A longer time costs more and
         /// shortens more waits.
@@ -31,12 +33,12 @@ settings! {
     }
 }
 
-/// The word `auto`, or the section that it stands for.
+/// The `headroom` of a workload: either the word `auto`, which means the defaults, or a section.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Auto(pub(crate) AutoHeadroom);
+pub(crate) struct AutoSetting(pub(crate) AutoHeadroom);
 
-impl Value for Auto {
-    fn what() -> String {
+impl Value for AutoSetting {
+    fn description() -> String {
         "`auto`, or a section".to_owned()
     }
     fn schema(range: Range) -> Json {
@@ -45,110 +47,170 @@ impl Value for Auto {
     fn sections() -> Vec<Section> {
         AutoHeadroom::sections()
     }
-    fn read(at: &Cursor<'_>) -> Option<Self> {
-        match &at.node?.value {
-            yaml::Value::Text(word) if word == "auto" => Some(Self::unset(at)),
-            yaml::Value::Map(_) if at.key("count").is_set() || at.key("shape").is_set() => {
+    fn read(cursor: &Cursor<'_>) -> Option<Self> {
+        match &cursor.node?.value {
+            yaml::Value::Text(word) if word == "auto" => Some(Self::fallback(cursor)),
+            yaml::Value::Map(_) if cursor.key("count").is_set() || cursor.key("shape").is_set() => {
                 let message =
-                    format!("{at} has a `count` or a `shape`, which only the `headroom` of a pool has");
-                at.error(Code::UnknownKey, message, "move it to a pool, or write `headroom: auto`");
+                    format!("{cursor} has a `count` or a `shape`, which only the `headroom` of a pool has");
+                cursor.error(Code::UnknownKey, message, "move it to a pool, or write `headroom: auto`");
                 None
             }
-            yaml::Value::Map(_) => at.section(None).map(Self),
-            _ => at.mismatch("`auto` or a section", "write `auto` or `{used_every: 30min}`, or remove it"),
+            yaml::Value::Map(_) => cursor.section(None).map(Self),
+            _ => {
+                cursor.mismatch("`auto` or a section", "write `auto` or `{used_every: 30min}`, or remove it")
+            }
         }
     }
-    fn unset(at: &Cursor<'_>) -> Self {
-        Self(Settings::read(&Cursor::root(at.file, None)))
+    fn fallback(cursor: &Cursor<'_>) -> Self {
+        Self(Settings::read(&Cursor::root(cursor.file, None)))
     }
 }
 
-pub(crate) fn apply_auto(Auto(auto): Auto, at: &Cursor<'_>, policy: &mut Policy) {
-    check_scoring(at, policy);
+/// Enables `headroom: auto` in the policy of a Ray workload.
+pub(crate) fn apply_auto(AutoSetting(auto): AutoSetting, cursor: &Cursor<'_>, policy: &mut Policy) {
+    warn_if_ray_exact(cursor, policy);
     policy.auto_headroom = Some(auto);
 }
 
+/// Validates the fixed headroom of a Ray node type, and adds it to the policy.
 pub(crate) fn apply_to_pool(
     settings: &RayHeadroom,
     offering: &Offering,
-    at: &Cursor<'_>,
+    cursor: &Cursor<'_>,
     policy: &mut Policy,
 ) {
     let headroom =
         PoolHeadroom { pool: (&offering.id).into(), shape: settings.shape.clone(), count: settings.count };
-    check_scoring(at, policy);
-    check_shape(&at.key("shape"), &headroom.shape);
-    check(at, &headroom, &[offering], policy);
+    warn_if_ray_exact(cursor, policy);
+    reject_empty_shape(&cursor.key("shape"), &headroom.shape);
+    warn_if_too_large(cursor, &headroom, &[offering], policy);
 
     if let WorkloadPolicy::Ray(ray) = &mut policy.workload {
         ray.headroom.push(headroom);
     }
 }
 
-fn check_scoring(at: &Cursor<'_>, policy: &Policy) {
+fn warn_if_ray_exact(cursor: &Cursor<'_>, policy: &Policy) {
     if policy.is_ray_exact() {
         let message =
-            format!("{at} has no effect, because `ray-exact` decides as Ray, which has no headroom");
-        at.file.warning(Code::NoEffect, at.key_at, message, "remove it, or use `scoring: ray`");
+            format!("{cursor} has no effect, because `ray-exact` decides as Ray, which has no headroom");
+        cursor.warning_at_key(Code::NoEffect, message, "remove it, or use `scoring: ray`");
     }
 }
 
-fn check_shape(at: &Cursor<'_>, shape: &Resources) {
-    if at.is_set() && shape.iter().all(|(_, amount)| amount.is_zero()) {
-        at.error(Code::BadForm, format!("{at} asks for nothing"), "name a resource, such as `{CPU: 1}`");
+fn reject_empty_shape(cursor: &Cursor<'_>, shape: &Resources) {
+    if cursor.is_set() && shape.iter().all(|(_, amount)| amount.is_zero()) {
+        cursor.error(
+            Code::BadForm,
+            format!("{cursor} asks for nothing"),
+            "name a resource, such as `{CPU: 1}`",
+        );
     }
 }
 
-/// Warns of headroom that cannot be had even while no work runs. `offerings` are the kinds of machines of its pool.
-pub(crate) fn check(at: &Cursor<'_>, headroom: &PoolHeadroom, offerings: &[&Offering], policy: &Policy) {
-    // The size of a pool without `resources` is learned from its nodes.
-    let has_no_size = |offering: &&Offering| offering.resources.0.is_empty();
-    if headroom.count == 0 || at.is_beside("requirements") || offerings.iter().any(has_no_size) {
+/// Warns if the headroom would not fit in its pool even while no work runs. `offerings` are those of the pool.
+pub(crate) fn warn_if_too_large(
+    cursor: &Cursor<'_>,
+    headroom: &PoolHeadroom,
+    offerings: &[&Offering],
+    policy: &Policy,
+) {
+    // The node size is not known yet if the pool has `requirements`, or if Ostler learns it from the pool's nodes.
+    let has_unknown_size = offerings.iter().any(|offering| offering.resources.0.is_empty());
+    if headroom.count == 0 || cursor.has_sibling("requirements") || has_unknown_size {
         return;
     }
-    let asked = || headroom.shape.iter().filter(|(_, amount)| *amount > Quantity::ZERO);
-    let on_one = |offering: &Offering| {
-        let times = |(name, amount): (&std::sync::Arc<str>, Quantity)| {
-            (offering.resources.get(name).as_ten_thousandths() / amount.as_ten_thousandths(), name.clone())
-        };
-        asked().map(times).min()
-    };
-    let Some((each, scarce)) = offerings.iter().filter_map(|offering| on_one(offering)).max() else { return };
-    if each == 0 {
-        let message = format!("{at} fits on no node of the pool, which has too little `{scarce}`");
-        return at.file.warning(Code::HeadroomTooLarge, at.key_at, message, "use a smaller `shape`");
-    }
-    // Offerings can be mixed, so only their sum is certain to be too much.
-    let most = |offering: &&Offering| {
-        let (nodes, limit) = most_nodes(offering, policy);
-        (nodes.saturating_mul(on_one(offering).map_or(0, |(each, _)| each)), limit)
-    };
-    let places = offerings.iter().map(|offering| most(offering).0).fold(0, i128::saturating_add);
-    if let Some((_, limit)) = offerings.iter().map(most).max().filter(|_| places < headroom.count.into()) {
+
+    let fits = offerings.iter().filter_map(|offering| fit_on_node(&headroom.shape, offering));
+    let Some(NodeFit { copies, scarcest_resource }) = fits.max() else { return };
+    if copies == 0 {
         let message =
-            format!("{at} has a `count` of {}, but {limit} leaves room for {places}", headroom.count);
-        at.file.warning(Code::HeadroomTooLarge, at.key_at, message, "lower the count, or raise the limit");
+            format!("{cursor} fits on no node of the pool, which has too little `{scarcest_resource}`");
+        cursor.warning_at_key(Code::HeadroomTooLarge, message, "use a smaller `shape`");
+        return;
+    }
+
+    // A pool can mix its offerings, so the count is certainly too high only if it exceeds the sum over all of them.
+    let mut total_copies: i128 = 0;
+    let mut copies_and_limits = Vec::new();
+    for offering in offerings {
+        let limit = node_limit(offering, policy);
+        let per_node = fit_on_node(&headroom.shape, offering).map_or(0, |fit| fit.copies);
+        let copies = limit.nodes.saturating_mul(per_node);
+        total_copies = total_copies.saturating_add(copies);
+        copies_and_limits.push((copies, limit.setting));
+    }
+
+    // The message names the limit of the offering with the most room.
+    if total_copies < headroom.count.into()
+        && let Some((_, limit)) = copies_and_limits.into_iter().max()
+    {
+        let message = format!(
+            "{cursor} has a `count` of {}, but {limit} leaves room for {total_copies}",
+            headroom.count
+        );
+        cursor.warning_at_key(Code::HeadroomTooLarge, message, "lower the count, or raise the limit");
     }
 }
 
-/// How many nodes the pool could have on its own, and the setting that allows no more.
-fn most_nodes(offering: &Offering, policy: &Policy) -> (i128, String) {
-    let head = i128::from(policy.head_pool() == Some(&offering.id));
-    let total = if policy.kubernetes().is_some() { "`max_nodes`" } else { "`max_workers`" };
-    let mut bounds = vec![(i128::from(offering.max), "the pool's maximum".to_owned())];
-    bounds.extend(policy.max_workers.map(|most| (most.into(), total.to_owned())));
+/// How many copies of a shape fit on one empty node. Ordered by `copies` first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct NodeFit {
+    copies: i128,
+    /// The resource that runs out first.
+    scarcest_resource: Arc<str>,
+}
+
+/// How often `shape` fits on an empty node of `offering`. `None` if the shape requests nothing.
+fn fit_on_node(shape: &Resources, offering: &Offering) -> Option<NodeFit> {
+    shape
+        .iter()
+        .filter(|(_, amount)| *amount > Quantity::ZERO)
+        .map(|(name, amount)| NodeFit {
+            copies: offering.resources.get(name).as_ten_thousandths() / amount.as_ten_thousandths(),
+            scarcest_resource: name.clone(),
+        })
+        .min()
+}
+
+/// An upper bound on the number of nodes.
+#[derive(Default)]
+struct NodeLimit {
+    nodes: i128,
+    /// The setting that imposes the bound, as a message names it.
+    setting: String,
+}
+
+/// The tightest bound on the number of nodes of `offering`, assuming that the workload has no other nodes.
+fn node_limit(offering: &Offering, policy: &Policy) -> NodeLimit {
+    let mut bounds = vec![NodeLimit { nodes: offering.max.into(), setting: "the pool's maximum".to_owned() }];
+    if let Some(max) = policy.max_workers {
+        let setting = if policy.kubernetes().is_some() { "`max_nodes`" } else { "`max_workers`" };
+        bounds.push(NodeLimit { nodes: max.into(), setting: setting.to_owned() });
+    }
+
     if let Some(limits) = &policy.limits {
-        for (name, most) in limits.resources.iter() {
-            let nodes =
-                most.as_ten_thousandths().checked_div(offering.resources.get(name).as_ten_thousandths());
-            bounds.extend(nodes.map(|nodes| (nodes, format!("`limits.resources.{name}`"))));
+        for (name, max) in limits.resources.iter() {
+            let per_node = offering.resources.get(name).as_ten_thousandths();
+            if let Some(nodes) = max.as_ten_thousandths().checked_div(per_node) {
+                bounds.push(NodeLimit { nodes, setting: format!("`limits.resources.{name}`") });
+            }
         }
-        let rates = [("per_hour", limits.per_hour), ("per_month", limits.monthly_rate(None, Timestamp(0)))];
-        for (key, most) in rates {
-            let nodes = most.and_then(|most| most.0.checked_div(offering.price.0));
-            bounds.extend(nodes.map(|nodes| (nodes.into(), format!("`limits.{key}`"))));
+
+        let hourly_limits =
+            [("per_hour", limits.per_hour), ("per_month", limits.monthly_rate(None, Timestamp(0)))];
+        for (key, max) in hourly_limits {
+            if let Some(nodes) = max.and_then(|max| max.0.checked_div(offering.price.0)) {
+                bounds.push(NodeLimit { nodes: nodes.into(), setting: format!("`limits.{key}`") });
+            }
         }
     }
-    let (nodes, limit) = bounds.into_iter().min_by_key(|(nodes, _)| *nodes).unwrap_or_default();
-    (nodes + head, limit)
+
+    let mut tightest = bounds.into_iter().min_by_key(|bound| bound.nodes).unwrap_or_default();
+    // The head of a Ray cluster comes on top of the workers, and has room too.
+    if policy.head_pool() == Some(&offering.id) {
+        tightest.nodes += 1;
+    }
+    tightest
 }

@@ -1,4 +1,4 @@
-//! Limits on what all machines of a workload have and cost together.
+//! The `limits` section of a workload, which caps the total resources and cost of its machines, and its validation.
 
 use crate::configuration::OfferingConfig;
 use crate::reader::cursor::Cursor;
@@ -8,108 +8,141 @@ use crate::service::{DAY, SECOND};
 use ostler_model::{Millis, Offering, Policy, PoolKind, Pools, Price, Resources, Timestamp, Totals};
 
 settings! {
-    /// Limits on all pools together. A machine counts from its launch until it is gone. Limits stop launches; they never remove
-    /// a machine.
+    /// Limits on all pools together. A machine counts from its launch until it is gone. Limits stop launches; they
+    /// never remove a machine.
     impl Totals("workloads.NAME.limits") {
-        /// Totals of the pools' `resources`, such as `{cpu: 2000, memory: 8Ti}`. Use it to stay within a quota or a licence.
+        /// Totals of the pools' `resources`, such as `{cpu: 2000, memory: 8Ti}`. Use it to stay within a quota or a
+        /// licence.
         resources: Resources = ("no limit");
         /// The most that all machines may cost per hour, in the currency of `price`. Use it to contain a runaway job.
         per_hour: Option<Price> = ("no limit");
         /// The budget of a calendar month (UTC). Use it to allow bursts, but stop launching when the money runs out.
         per_month: Option<Price> = ("no limit");
-        /// Launch only if the rest of `per_month` pays for all machines for this long, or until the month ends. With `31d`,
-        /// the budget holds even if no machine is ever removed.
+        /// Launch only if the rest of `per_month` pays for all machines for this long, or until the month ends. With
+        /// `31d`, the budget holds even if no machine is ever removed.
         reserve: Millis [60 * SECOND..=31 * DAY] = "1d";
     }
 }
 
-/// Limits must know what each machine takes of them, and leave room for the minimums.
+/// Checks that every pool declares the resources and the price that the limits count, and that the limits leave room
+/// for the pools' minimums.
 pub(crate) fn check(policy: &Policy, workload: &Cursor<'_>, offerings: &[OfferingConfig]) {
     let Some(limits) = &policy.limits else { return };
-    let named = workload.key("pools");
-    // Such a workload is checked once its pools have their offerings.
-    if offerings.iter().any(|one| named.key(one.offering.id.as_str()).key("requirements").is_set()) {
+
+    // If a pool has `requirements` that are not expanded yet, this check runs again after the expansion.
+    let pools_cursor = workload.key("pools");
+    if offerings
+        .iter()
+        .any(|config| pools_cursor.key(config.offering.id.as_str()).key("requirements").is_set())
+    {
         return;
     }
+
     let offerings: Vec<&Offering> = offerings.iter().map(|config| &config.offering).collect();
-    let at = workload.key("limits");
-    let resources = at.key("resources");
-    if !limits.resources.0.is_empty() && all_declare("resources", &resources, workload, &offerings) {
-        let names = || offerings.iter().flat_map(|offering| offering.resources.0.keys().map(|name| &**name));
-        for (name, most) in &limits.resources.0 {
-            let at = resources.key(name);
-            if names().all(|known| known != &**name) {
-                at.error(
+    let cursor = workload.key("limits");
+    let resources = cursor.key("resources");
+    if !limits.resources.0.is_empty() && check_pools_declare("resources", &resources, workload, &offerings) {
+        let declared_names =
+            || offerings.iter().flat_map(|offering| offering.resources.0.keys().map(|name| &**name));
+        for (name, max) in &limits.resources.0 {
+            let cursor = resources.key(name);
+            if declared_names().all(|declared| declared != &**name) {
+                cursor.error(
                     Code::Conflict,
-                    format!("{at} is set, but no pool has `{name}` in its `resources`"),
-                    suggest(name, names()),
+                    format!("{cursor} is set, but no pool has `{name}` in its `resources`"),
+                    suggest(name, declared_names()),
                 );
             }
-            let each = |offering: &Offering| offering.resources.get(name).as_ten_thousandths();
-            check_minimums(&at, most.as_ten_thousandths(), each, policy, &offerings);
+            let per_machine = |offering: &Offering| offering.resources.get(name).as_ten_thousandths();
+            check_minimums_fit(&cursor, max.as_ten_thousandths(), per_machine, policy, &offerings);
         }
     }
-    for (key, most) in [("per_hour", limits.per_hour), ("per_month", limits.monthly_rate(None, Timestamp(0)))]
-    {
-        let (at, Some(most)) = (at.key(key), most) else { continue };
-        if !all_declare("price", &at, workload, &offerings) {
+
+    let hourly_limits =
+        [("per_hour", limits.per_hour), ("per_month", limits.monthly_rate(None, Timestamp(0)))];
+    for (key, max) in hourly_limits {
+        let Some(max) = max else { continue };
+        let cursor = cursor.key(key);
+        if !check_pools_declare("price", &cursor, workload, &offerings) {
             return;
         }
-        check_minimums(&at, most.0.into(), |offering| offering.price.0.into(), policy, &offerings);
+        check_minimums_fit(&cursor, max.0.into(), |offering| offering.price.0.into(), policy, &offerings);
     }
 }
 
-fn all_declare(key: &str, limit: &Cursor<'_>, workload: &Cursor<'_>, offerings: &[&Offering]) -> bool {
-    let named = workload.key("pools");
-    let declares = |id: &str| {
-        let (pool, offering) = id.split_once('/').unwrap_or((id, ""));
-        let pool = named.key(pool);
-        [key, "requirements"].iter().any(|key| pool.key(key).is_set())
-            || pool.key("offerings").key(offering).key(key).is_set()
+/// Returns whether every offering that can launch machines has the setting `key`, or gets it from `requirements`. If
+/// not, reports an error at `limit`.
+fn check_pools_declare(
+    key: &str,
+    limit: &Cursor<'_>,
+    workload: &Cursor<'_>,
+    offerings: &[&Offering],
+) -> bool {
+    let pools_cursor = workload.key("pools");
+    let declares_key = |offering: &Offering| {
+        // An id is either `POOL` or `POOL/OFFERING`.
+        let id = offering.id.as_str();
+        let (pool_name, offering_name) = id.split_once('/').unwrap_or((id, ""));
+        let pool = pools_cursor.key(pool_name);
+        pool.key(key).is_set()
+            || pool.key("requirements").is_set()
+            || pool.key("offerings").key(offering_name).key(key).is_set()
     };
-    let Some(pool) = offerings.iter().find(|pool| pool.max > 0 && !declares(pool.id.as_str())) else {
+    let Some(incomplete) = offerings.iter().find(|offering| offering.max > 0 && !declares_key(offering))
+    else {
         return true;
     };
+
     limit.error(
         Code::Conflict,
-        format!("{limit} is set, but pool `{}` has no `{key}`", pool.id),
+        format!("{limit} is set, but pool `{}` has no `{key}`", incomplete.id),
         format!("set `{key}` for every pool, so that its machines can be counted"),
     );
     false
 }
 
-fn check_minimums(
-    at: &Cursor<'_>,
-    most: i128,
-    each: impl Fn(&Offering) -> i128,
+/// Reports an error if the minimums of all pools, or any one scheduled minimum on top of them, exceed `limit`.
+/// `per_machine` is how much one machine of an offering counts towards the limit.
+fn check_minimums_fit(
+    cursor: &Cursor<'_>,
+    limit: i128,
+    per_machine: impl Fn(&Offering) -> i128,
     policy: &Policy,
     offerings: &[&Offering],
 ) {
-    let takes = |offering: &Offering, count: u32| each(offering) * i128::from(count);
-    let min = |offering: &Offering| offering.min.max(offering.pool.min);
-    // The minimum of a pool with `requirements` can be had of the offering that takes the least.
+    // A pool with `requirements` can meet its minimum with any offering, so count only the one that uses the least.
     let mut counted: Vec<&Offering> = Vec::new();
-    for (pool, members) in Pools::of(offerings.iter().map(|offering| &offering.pool)).iter() {
-        let members = members.iter().map(|&n| offerings[n]);
+    for (pool, indices) in Pools::of(offerings.iter().map(|offering| &offering.pool)).iter() {
+        let members = indices.iter().map(|&index| offerings[index]);
         match pool.kind {
-            PoolKind::Catalogue => counted.extend(members.min_by_key(|offering| each(offering))),
+            PoolKind::Catalogue => counted.extend(members.min_by_key(|offering| per_machine(offering))),
             PoolKind::Plain | PoolKind::Listed => counted.extend(members),
         }
     }
 
-    let usual: i128 = counted.iter().map(|offering| takes(offering, min(offering))).sum();
-    let scheduled = || {
-        policy.schedule.iter().find_map(|one| {
-            let offering = counted.iter().find(|offering| one.pool.selects(offering))?;
-            (usual + takes(offering, one.min.saturating_sub(min(offering))) > most)
-                .then(|| format!("`schedule.{}.min` of pool `{}`", one.name, one.pool))
-        })
-    };
-    if let Some(minimum) = (usual > most).then(|| "the `min` of the pools".to_owned()).or_else(scheduled) {
-        at.error(
+    let report = |minimum: &str| {
+        cursor.error(
             Code::Conflict,
-            format!("{at} is too low for {minimum}"),
+            format!("{cursor} is too low for {minimum}"),
             "raise the limit, or lower the minimum",
         );
+    };
+    let base_min = |offering: &Offering| offering.min.max(offering.pool.min);
+    let base_usage: i128 =
+        counted.iter().map(|offering| per_machine(offering) * i128::from(base_min(offering))).sum();
+    if base_usage > limit {
+        report("the `min` of the pools");
+        return;
+    }
+
+    for scheduled in &policy.schedule {
+        let Some(offering) = counted.iter().find(|offering| scheduled.pool.selects(offering)) else {
+            continue;
+        };
+        let extra_machines = scheduled.min.saturating_sub(base_min(offering));
+        if base_usage + per_machine(offering) * i128::from(extra_machines) > limit {
+            report(&format!("`schedule.{}.min` of pool `{}`", scheduled.name, scheduled.pool));
+            return;
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! `ostler.yaml`.
+//! The top-level section of `ostler.yaml`, and its conversion to a [`Configuration`].
 
 use crate::configuration::{
     ApiConfig, Configuration, Deadlines, ProviderConfig, StoreConfig, WorkloadConfig,
@@ -22,11 +22,12 @@ use ostler_model::WorkloadId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+/// Reads another file that the configuration refers to, or returns the reason why it cannot.
 pub(crate) type ReadFile<'a> = &'a dyn Fn(&Path) -> Result<String, String>;
 
 settings! {
     /// Any number of workloads and providers.
-    struct Ostler("ostler.yaml") {
+    struct OstlerFile("ostler.yaml") {
         /// What to scale, each under a name of your choice.
         workloads: Named<Workload> = required;
         /// Where machines come from, each under a name of your choice.
@@ -41,7 +42,7 @@ settings! {
 }
 
 one_of! {
-    /// Something to scale.
+    /// The section of a workload, selected by its `kind`.
     enum Workload by "kind" {
         Kubernetes(Kubernetes) = "kubernetes";
         Polars(Polars) = "polars";
@@ -49,49 +50,57 @@ one_of! {
     }
 }
 
+/// Reads and validates a whole `ostler.yaml`. Problems are reported to the file. Returns `None` if the root is not a
+/// mapping.
 pub(crate) fn read(root: &Cursor<'_>, read_file: ReadFile<'_>) -> Option<Configuration> {
-    let settings: Ostler = root.section(None)?;
-    let store = service::store(settings.store, root.file, &root.file.stem());
-    let (workloads_at, providers_at) = (root.key("workloads"), root.key("providers"));
-    let (mut providers, mut call_limits) = (Providers::new(), BTreeMap::new());
+    let settings: OstlerFile = root.section(None)?;
+    let store = service::resolve_store(settings.store, root.file, &root.file.stem());
+
+    // Providers come first, because pools are validated against them.
+    let providers_cursor = root.key("providers");
+    let mut providers = Providers::new();
+    let mut call_limits = BTreeMap::new();
     let mut chosen_sites = BTreeSet::new();
     for (name, mut config) in settings.providers.0 {
         if config.settings_mut().site().is_some_and(|site| !site.is_empty() && *site != name) {
             chosen_sites.insert(name.as_str().into());
         }
-        let at = providers_at.key(&name);
-        check_name(&at, &name);
-        config.complete(&ProviderSection { name: &name, at: &at, store: &store.path });
+        let cursor = providers_cursor.key(&name);
+        check_name(&cursor, &name);
+        config.complete(&ProviderSection { name: &name, cursor: &cursor, store: &store.path });
         providers.insert(name.as_str().into(), config);
-        call_limits.insert(name.as_str().into(), Settings::read(&at));
+        call_limits.insert(name.as_str().into(), Settings::read(&cursor));
     }
+
     if root.file.overrides.address.is_some() && settings.workloads.0.len() > 1 {
         let message = format!("`--address` is given, but there are {} workloads", settings.workloads.0.len());
-        root.file.outside(
-            "command line",
-            Code::Conflict,
-            message,
-            "set `address` for each workload in the file",
-        );
+        let hint = "set `address` for each workload in the file";
+        root.file.external_error("command line", Code::Conflict, message, hint);
     }
+
+    let workloads_cursor = root.key("workloads");
     let mut workloads = Vec::new();
-    for (name, workload) in settings.workloads.0 {
-        let at = workloads_at.key(&name);
-        check_name(&at, &name);
+    for (name, section) in settings.workloads.0 {
+        let cursor = workloads_cursor.key(&name);
+        check_name(&cursor, &name);
         let id = WorkloadId::from(name.as_str());
-        let workload = match workload {
-            Workload::Kubernetes(settings) => Some(kubernetes::workload(id, settings, &at, &providers)),
-            Workload::Polars(settings) => Some(polars::workload(id, settings, &at, &providers)),
-            Workload::Ray(settings) if settings.cluster_yaml.is_some() => {
-                from_cluster_file(id, &settings, &at, read_file, &store, &mut providers)
+        let workload = match section {
+            Workload::Kubernetes(settings) => {
+                Some(kubernetes::build_workload(id, settings, &cursor, &providers))
             }
-            Workload::Ray(settings) => Some(ray::workload(id, settings, &at, &providers)),
+            Workload::Polars(settings) => Some(polars::build_workload(id, settings, &cursor, &providers)),
+            Workload::Ray(settings) if settings.cluster_yaml.is_some() => {
+                workload_from_cluster_file(id, &settings, &cursor, read_file, &store, &mut providers)
+            }
+            Workload::Ray(settings) => Some(ray::build_workload(id, settings, &cursor, &providers)),
         };
-        let expand = |workload| requirements::expand(workload, &at, (&providers, &providers_at), read_file);
-        workloads.extend(workload.map(expand));
+        if let Some(workload) = workload {
+            workloads.push(requirements::expand(workload, &cursor, &providers, &providers_cursor, read_file));
+        }
     }
-    let api = service::api(settings.api, &root.key("api"));
-    polars::check_addresses(&workloads, api.listen, &workloads_at);
+
+    let api = service::resolve_api(settings.api, &root.key("api"));
+    polars::check_listen_addresses(&workloads, api.listen, &workloads_cursor);
     Some(Configuration {
         workloads,
         providers,
@@ -105,23 +114,25 @@ pub(crate) fn read(root: &Cursor<'_>, read_file: ReadFile<'_>) -> Option<Configu
     })
 }
 
-/// A Ray cluster whose policy, pools and provider are in one of Ray's own files.
-fn from_cluster_file(
+/// Builds a Ray workload whose policy, pools and provider are in the Ray cluster file that `cluster_yaml` names. Adds
+/// that provider to `providers`. Returns `None` if the file cannot be read, which is reported.
+fn workload_from_cluster_file(
     id: WorkloadId,
     settings: &Ray,
-    at: &Cursor<'_>,
+    cursor: &Cursor<'_>,
     read_file: ReadFile<'_>,
     store: &StoreConfig,
     providers: &mut Providers,
 ) -> Option<WorkloadConfig> {
-    let cluster_yaml = at.key("cluster_yaml");
+    let cluster_yaml = cursor.key("cluster_yaml");
     for key in ["policy", "pools", "limits"] {
-        let other = at.key(key);
+        let other = cursor.key(key);
         if other.is_set() {
             let message = format!("{other} and `cluster_yaml` exclude each other");
-            at.file.error(Code::Conflict, other.key_at, message, "remove one of them");
+            cursor.file.error(Code::Conflict, other.key_location, message, "remove one of them");
         }
     }
+
     let path = settings.cluster_yaml.as_deref()?;
     let text = match read_file(path) {
         Ok(text) => text,
@@ -130,24 +141,27 @@ fn from_cluster_file(
             return None;
         }
     };
-    let inner = at.file.beside(path, &text);
-    let prefix = format!("{id}-");
-    let root = yaml::parse(&text, Dialect::Ray, &inner);
-    let read = root.as_deref().and_then(|root| {
-        let root = Cursor::root(&inner, Some(root));
-        let cluster = cluster_file::settings(&root)?;
-        let reached = ray::connection_with(cluster.auth_mode, settings, at.file);
-        Some(cluster_file::cluster(cluster, &root, (id, reached), &prefix, store))
+
+    let nested_file = cursor.file.nested_file(path, &text);
+    let provider_prefix = format!("{id}-");
+    let root = yaml::parse(&text, Dialect::Ray, &nested_file);
+    let cluster = root.as_deref().and_then(|root| {
+        let root = Cursor::root(&nested_file, Some(root));
+        let cluster = cluster_file::read_settings(&root)?;
+        let connection = ray::cluster_file_connection(cluster.auth_mode, settings, cursor.file);
+        Some(cluster_file::build_cluster(cluster, &root, id, connection, &provider_prefix, store))
     });
-    at.file.include(inner);
-    let (mut workload, provider) = read?;
-    idle_stop::apply(settings.idle_stop.as_ref(), at, &mut workload.policy);
+    cursor.file.merge_diagnostics(nested_file);
+    let cluster_file::Cluster { mut workload, provider } = cluster?;
+
+    // Apply the settings of `ostler.yaml` that may accompany `cluster_yaml`.
+    idle_stop::apply(settings.idle_stop.as_ref(), cursor, &mut workload.policy);
     let options = RayOptions {
         headroom: settings.headroom,
         consolidate: settings.consolidate,
         pools: Named(Vec::new()),
     };
-    options.apply(at, &mut workload.policy, &mut workload.offerings, &mut Default::default());
+    options.apply(cursor, &mut workload.policy, &mut workload.offerings, &mut Default::default());
     if settings.shadow {
         workload.policy.make_shadow();
     }

@@ -1,15 +1,16 @@
-//! The scaling service of a Polars cluster.
+//! Polars workloads in `ostler.yaml`: the scaling service that the Polars scheduler calls, the readiness probe of the
+//! workers, and the pools. This file declares and validates their settings, and converts them to a [`WorkloadConfig`].
 
 use crate::configuration::{OfferingConfig, WorkloadConfig, WorkloadKind};
 use crate::limits;
-use crate::pools::{Tags, check_pool, check_total, probes_shortages, start_timeouts};
+use crate::pools::{CheckedPool, Tags, check_pool, check_total, probes_shortages, start_timeouts};
 use crate::providers::{ProviderConfig, Providers};
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;
 use crate::reader::settings::settings;
-use crate::reader::value::{Command, Named, Text, choices, texts};
-use crate::requirements::Wishes;
-use crate::schedule::{self, Scheduled};
+use crate::reader::value::{Command, Named, Text, choices, text_values};
+use crate::requirements::RequirementsSetting;
+use crate::schedule::{self, ScheduleEntry};
 use crate::service::DAY;
 use ipnet::IpNet;
 use ostler_model::{
@@ -52,8 +53,8 @@ settings! {
         listen: SocketAddr = required;
     }
 
-    /// Renewed certificates are picked up within 5 seconds, without a restart. If the new files are not valid, Ostler keeps
-    /// using the previous ones and logs an error.
+    /// Renewed certificates are picked up within 5 seconds, without a restart. If the new files are not valid, Ostler
+    /// keeps using the previous ones and logs an error.
     struct Tls("workloads.NAME.tls (kind: polars)") {
         /// PEM file with the certificate, followed by any intermediate certificates.
         certificate_file: PathBuf = required;
@@ -64,13 +65,13 @@ settings! {
         client_ca_file: Option<PathBuf> = ("clients need no certificate");
     }
 
-    /// This host can always use the service. Other hosts need one of these settings, a `client_ca_file` under `tls`, or for
-    /// REST a `secret_path_file`.
+    /// This host can always use the service. Other hosts need one of these settings, a `client_ca_file` under `tls`, or
+    /// for REST a `secret_path_file`.
     struct Access("workloads.NAME.access (kind: polars)") {
         /// Networks that may connect, such as `10.1.0.0/16`.
         networks: Vec<IpNet> = ("all");
-        /// File with the token that clients must send as `authorization: Bearer TOKEN`. The scheduler cannot send one, but
-        /// a proxy in front of Ostler can add it.
+        /// File with the token that clients must send as `authorization: Bearer TOKEN`. The scheduler cannot send one,
+        /// but a proxy in front of Ostler can add it.
         token_file: Option<PathBuf> = ("no token");
         /// Host names in the scheduler's `uri`, such as `my-scaler.internal`. Without a token, secret path or client
         /// certificate, requests to other names are refused, because a web page may have sent them. IP addresses and
@@ -110,7 +111,7 @@ settings! {
 
     /// Scales a Polars cluster: point `[scaling.rest]` or `[scaling.grpc]` of its scheduler to this service.
     struct Polars("workloads.NAME (kind: polars)") {
-        /// The service.
+        /// The endpoints of the scaling service, and who may use them.
         service: PolarsConfig = flat;
         /// Only report what would be done, for example next to another autoscaler. Same as `ostler run --shadow`.
         shadow: bool = false;
@@ -120,8 +121,8 @@ settings! {
         max_workers: Option<u32> = ("the sum of the pools' `max`");
         /// Maximum number of launches in progress, over all pools.
         max_concurrent_launches: u32 = 100;
-        /// How long to avoid a pool after a failed launch, or after a worker that stopped by itself before it had been ready
-        /// for this long. Doubles with each failure in a row.
+        /// How long to avoid a pool after a failed launch, or after a worker that stopped by itself before it had been
+        /// ready for this long. Doubles with each failure in a row.
         launch_backoff: Millis = "5s";
         /// The upper limit for `launch_backoff`.
         launch_backoff_max: Millis = "1min";
@@ -131,8 +132,8 @@ settings! {
         terminate_timeout: Millis = "5min";
         /// Limits on the resources and the cost of all machines together.
         limits: Option<Totals> = ("no limits"), common;
-        /// The largest percentage of a pool's cores that one instance type in one zone gets as spot machines. With `100`,
-        /// only prices decide.
+        /// The largest percentage of a pool's cores that one instance type in one zone gets as spot machines. With
+        /// `100`, only prices decide.
         max_spot_share: Option<u32> [5..=100] = ("a third");
         /// Tags for each machine, for example for cost reports. Machines that already exist keep the tags they have.
         tags: Tags = ("none");
@@ -140,20 +141,20 @@ settings! {
         pools: Named<WorkerPool> = required;
     }
 
-    /// Workers of one kind. New workers come from the first pool that has room. A pool whose launch failed goes to the end
-    /// of the line.
+    /// Workers of one kind. New workers come from the first pool that has room. A pool whose launch failed goes to the
+    /// end of the line.
     struct WorkerPool("workloads.NAME.pools.POOL (kind: polars)") {
         /// One of `providers`.
         provider: String = required, common;
         /// Minimum number of workers.
         min: u32 = 0, common;
-        /// Higher minimums by day and hour, each under a name of your choice. Use it to have machines ready before people or
-        /// nightly jobs need them.
-        schedule: Named<Scheduled> = ("none");
+        /// Higher minimums by day and hour, each under a name of your choice. Use it to have machines ready before
+        /// people or nightly jobs need them.
+        schedule: Named<ScheduleEntry> = ("none");
         /// Maximum number of workers.
         max: u32 = required, common;
-        /// What it wants.
-        wishes: Wishes = flat;
+        /// The `requirements` setting, which selects instance types.
+        selection: RequirementsSetting = flat;
         /// Resources of each machine, for providers that need to know them.
         resources: Resources = ("none");
         /// Price of a machine per hour, in any currency as long as it is the same for all pools.
@@ -171,10 +172,10 @@ settings! {
     }
 }
 
-/// How a worker shows that it is ready.
+/// How Ostler checks that a worker is ready.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProbeKind {
-    /// The provider says that its machine is running.
+    /// The provider reports that the machine is running.
     Running,
     /// A port accepts connections.
     Tcp,
@@ -193,22 +194,22 @@ choices! {
     ];
 }
 
-/// Starts with `/` and does not end with it.
+/// A URL path prefix such as `/analytics`, without a trailing slash.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct UrlPath(pub String);
 
-/// Without scheme and port.
+/// A host name without a scheme or a port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostName(pub String);
 
-texts! { HostName IpNet UrlPath }
+text_values! { HostName IpNet UrlPath }
 
 impl Text for HostName {
     const NAME: &'static str = "host name";
     const EXAMPLE: &'static str = "my-scaler.internal";
     fn parse(text: &str) -> Option<Self> {
-        let fits = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-        (!text.is_empty() && text.chars().all(fits)).then(|| Self(text.to_owned()))
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+        (!text.is_empty() && text.chars().all(is_allowed)).then(|| Self(text.to_owned()))
     }
 }
 
@@ -224,41 +225,38 @@ impl Text for UrlPath {
     const NAME: &'static str = "path";
     const EXAMPLE: &'static str = "/analytics";
     fn parse(text: &str) -> Option<Self> {
-        let fits = |c: char| c.is_ascii_alphanumeric() || "/-_.~".contains(c);
-        let valid = text.starts_with('/') && !text.contains("//") && text.chars().all(fits);
-        valid.then(|| Self(text.trim_end_matches('/').to_owned()))
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "/-_.~".contains(c);
+        let is_valid = text.starts_with('/') && !text.contains("//") && text.chars().all(is_allowed);
+        is_valid.then(|| Self(text.trim_end_matches('/').to_owned()))
     }
 }
 
-pub(crate) fn workload(
+/// Validates the settings of a Polars workload, and converts them.
+pub(crate) fn build_workload(
     id: WorkloadId,
     settings: Polars,
-    at: &Cursor<'_>,
+    cursor: &Cursor<'_>,
     providers: &Providers,
 ) -> WorkloadConfig {
-    check_service(&settings.service, at);
-    cluster(id, settings, at, providers)
+    check_endpoints(&settings.service, cursor);
+    check_access(&settings.service, cursor);
+    build_workload_without_service(id, settings, cursor, providers)
 }
 
-/// Without its service, which a simulated scheduler does not need.
-pub(crate) fn cluster(
+/// Like [`build_workload`], but does not validate the scaling service, which a simulated scheduler does not need.
+pub(crate) fn build_workload_without_service(
     id: WorkloadId,
     settings: Polars,
-    at: &Cursor<'_>,
+    cursor: &Cursor<'_>,
     providers: &Providers,
 ) -> WorkloadConfig {
-    check_probe(&settings.ready.probe, at, &settings.pools, providers);
-    let own = settings.pools.0.iter().map(|(name, pool)| (name.as_str(), pool.start_timeout));
-    let policy = Policy {
-        start_timeouts: start_timeouts(own),
-        probes_shortages: probes_shortages(at),
-        ..policy(&settings)
-    };
-    let named = at.key("pools");
-    let offering = |(name, pool): (String, WorkerPool)| {
-        let (provider, launch_hash) =
-            check_pool(&named.key(&name), &pool.provider, (pool.min, pool.max), providers);
-        let (template, tags) = (pool.template, settings.tags.with(&pool.tags));
+    check_probe(&settings.ready.probe, cursor, &settings.pools, providers);
+
+    let pools_cursor = cursor.key("pools");
+    let mut offerings = Vec::new();
+    for (name, pool) in settings.pools.0.iter().cloned() {
+        let CheckedPool { provider, launch_hash } =
+            check_pool(&pools_cursor.key(&name), &pool.provider, pool.min, pool.max, providers);
         let offering = Offering {
             resources: pool.resources,
             labels: pool.labels,
@@ -269,14 +267,30 @@ pub(crate) fn cluster(
             instance_type: pool.instance_type.unwrap_or_default(),
             ..Offering::only_one_of(Pool::new(name.into(), id.clone(), provider))
         };
-        OfferingConfig { offering, template, tags }
+        offerings.push(OfferingConfig {
+            offering,
+            template: pool.template,
+            tags: settings.tags.merged_with(&pool.tags),
+        });
+    }
+
+    let timeouts = settings.pools.0.iter().map(|(name, pool)| (name.as_str(), pool.start_timeout));
+    let policy = Policy {
+        start_timeouts: start_timeouts(timeouts),
+        probes_shortages: probes_shortages(cursor),
+        schedule: schedule::scheduled_minimums(
+            &settings.pools,
+            |pool| &pool.schedule,
+            &pools_cursor,
+            &offerings,
+        ),
+        limits: settings.limits.clone(),
+        max_spot_share: settings.max_spot_share,
+        ..base_policy(&settings)
     };
-    let offerings: Vec<OfferingConfig> = settings.pools.0.iter().cloned().map(offering).collect();
-    let schedule = schedule::minimums(&settings.pools, |pool| &pool.schedule, &named, &offerings);
-    let policy =
-        Policy { schedule, limits: settings.limits, max_spot_share: settings.max_spot_share, ..policy };
-    limits::check(&policy, at, &offerings);
-    check_total(&at.key("max_workers"), settings.max_workers, &offerings);
+    limits::check(&policy, cursor, &offerings);
+    check_total(&cursor.key("max_workers"), settings.max_workers, &offerings);
+
     WorkloadConfig {
         id,
         kind: WorkloadKind::Polars(Box::new(settings.service), Box::new(settings.ready.probe)),
@@ -286,7 +300,8 @@ pub(crate) fn cluster(
     }
 }
 
-fn policy(settings: &Polars) -> Policy {
+/// The maximum, the launch settings and the timeouts of the policy.
+fn base_policy(settings: &Polars) -> Policy {
     Policy {
         workload: WorkloadPolicy::Polars(PolarsPolicy { shadow: settings.shadow, ..PolarsPolicy::default() }),
         max_workers: settings.max_workers,
@@ -295,7 +310,7 @@ fn policy(settings: &Polars) -> Policy {
         launch_backoff_max: settings.launch_backoff_max,
         timeouts: Timeouts {
             request: settings.launch_timeout,
-            // A second attempt would start a second worker with the same name; a new record has a new one.
+            // A retry would start a second worker with the same name. A new instance record gets a new name instead.
             request_retries: 0,
             allocate: settings.ready.start_deadline,
             node_missing: settings.ready.lost_after,
@@ -306,103 +321,138 @@ fn policy(settings: &Polars) -> Policy {
     }
 }
 
-fn check_service(service: &PolarsConfig, at: &Cursor<'_>) {
+/// Reports a service without any endpoint, and a REST endpoint with both a plain and a secret path.
+fn check_endpoints(service: &PolarsConfig, cursor: &Cursor<'_>) {
     if service.rest.is_none()
         && service.grpc.is_none()
-        && !at.key("rest").is_set()
-        && !at.key("grpc").is_set()
+        && !cursor.key("rest").is_set()
+        && !cursor.key("grpc").is_set()
     {
         let hint = "set the address that the scheduler asks, such as `rest: {listen: 127.0.0.1:4001}`";
-        at.file.error(Code::MissingKey, at.key_at, format!("{at}: `rest` or `grpc` is required"), hint);
+        cursor.error_at_key(Code::MissingKey, format!("{cursor}: `rest` or `grpc` is required"), hint);
     }
     if let Some(Rest { path: Some(_), secret_path_file: Some(_), .. }) = service.rest {
-        let rest = at.key("rest");
+        let rest = cursor.key("rest");
         let path = rest.key("path");
         let message = format!("{path} and `secret_path_file` exclude each other");
-        path.file.error(Code::Conflict, path.key_at, message, "remove one of them");
+        path.error_at_key(Code::Conflict, message, "remove one of them");
     }
+}
+
+/// Reports an endpoint that other hosts could use without any protection.
+fn check_access(service: &PolarsConfig, cursor: &Cursor<'_>) {
+    // A client certificate or a token protects both endpoints.
     let access = &service.access;
-    let mutual_tls = service.tls.as_ref().is_some_and(|tls| tls.client_ca_file.is_some());
-    if mutual_tls || access.token_file.is_some() {
+    let has_mutual_tls = service.tls.as_ref().is_some_and(|tls| tls.client_ca_file.is_some());
+    if has_mutual_tls || access.token_file.is_some() {
         return;
     }
-    let allowed = !access.networks.is_empty() || access.insecure;
-    let rest = service.rest.as_ref().filter(|rest| rest.secret_path_file.is_none()).map(|rest| rest.listen);
-    for (key, address) in [("rest", rest), ("grpc", service.grpc.as_ref().map(|grpc| grpc.listen))] {
-        let Some(address) = address.filter(|address| !address.ip().is_loopback()) else { continue };
-        let at = at.key(key);
-        if !allowed {
-            let message = format!("{at} would be open to other hosts on {address} without any protection");
+
+    // A secret path protects only REST.
+    let rest_address =
+        service.rest.as_ref().filter(|rest| rest.secret_path_file.is_none()).map(|rest| rest.listen);
+    let grpc_address = service.grpc.as_ref().map(|grpc| grpc.listen);
+    let allows_other_hosts = !access.networks.is_empty() || access.insecure;
+    for (key, address) in [("rest", rest_address), ("grpc", grpc_address)] {
+        let Some(address) = address else { continue };
+        if address.ip().is_loopback() {
+            continue;
+        }
+
+        let cursor = cursor.key(key);
+        if !allows_other_hosts {
+            let message =
+                format!("{cursor} would be open to other hosts on {address} without any protection");
             let hint = "set `networks` or `token_file` under `access`, `client_ca_file` under `tls`, or for REST \
                         `secret_path_file`; or allow it with `insecure: true` under `access`";
-            at.error(Code::OpenApi, message, hint);
+            cursor.error(Code::OpenApi, message, hint);
         } else if access.host_names.is_none() {
-            let message = format!("{at} will refuse schedulers whose `uri` has a host name");
+            let message = format!("{cursor} will refuse schedulers whose `uri` has a host name");
             let hint = "list the name, such as `access: {host_names: [my-scaler.internal]}`, or `[]` if the `uri` has an \
                         IP address";
-            at.warning(Code::NoHostNames, message, hint);
+            cursor.warning(Code::NoHostNames, message, hint);
         }
     }
 }
 
+/// Reports a probe without the setting that it needs, and warns if no probe was chosen.
 fn check_probe(probe: &Probe, workload: &Cursor<'_>, pools: &Named<WorkerPool>, providers: &Providers) {
-    let at = workload.key("ready");
-    let needs = match probe.probe {
+    let cursor = workload.key("ready");
+    let required_key = match probe.probe {
         ProbeKind::Running => {
-            // A pod runs once it is ready, by its own probe.
-            let knows =
-                |pool: &WorkerPool| matches!(providers.get(&*pool.provider), Some(ProviderConfig::Pods(_)));
-            if !at.key("probe").is_set() && !pools.0.iter().all(|(_, pool)| knows(pool)) {
+            // The `pods` provider reports a pod as running only once it passes its own readiness probe.
+            let are_all_pods = pools
+                .0
+                .iter()
+                .all(|(_, pool)| matches!(providers.get(&*pool.provider), Some(ProviderConfig::Pods(_))));
+            if !cursor.key("probe").is_set() && !are_all_pods {
                 let message = format!("{workload}: a worker counts as available as soon as its machine runs");
                 let hint = "let Ostler ask the worker, such as `ready: {probe: tcp, port: PORT}`, or set `ready: {probe: running}`";
-                workload.file.warning(Code::NoProbe, workload.key_at, message, hint);
+                workload.warning_at_key(Code::NoProbe, message, hint);
             }
             return;
         }
         ProbeKind::Tcp | ProbeKind::Http => "port",
         ProbeKind::Command => "command",
     };
-    if !at.key(needs).is_set() {
-        let message = format!("{} is required for this probe", at.key(needs));
-        at.key("probe").error(Code::MissingKey, message, "");
+    if !cursor.key(required_key).is_set() {
+        let message = format!("{} is required for this probe", cursor.key(required_key));
+        cursor.key("probe").error(Code::MissingKey, message, "");
     }
 }
 
-/// Services with the same address need different paths, which gRPC does not have. They also need the same `tls`,
-/// because a connection is secured before its first request says what it is for.
-pub(crate) fn check_addresses(workloads: &[WorkloadConfig], api: SocketAddr, at: &Cursor<'_>) {
-    let (mut rest, mut grpc, mut secured) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+/// Reports Polars services whose listen addresses conflict with each other or with Ostler's API.
+///
+/// Services can share an address if their REST paths differ and at most one uses gRPC, which has no path. They also
+/// need the same `tls`, because the handshake happens before a request shows which service it is for.
+pub(crate) fn check_listen_addresses(
+    workloads: &[WorkloadConfig],
+    api: SocketAddr,
+    workloads_cursor: &Cursor<'_>,
+) {
+    const HINT: &str = "use another port, or for REST another `path`";
+
+    let mut rest_owners = BTreeMap::new();
+    let mut grpc_owners = BTreeMap::new();
+    let mut tls_by_address = BTreeMap::new();
     for WorkloadConfig { id, kind, .. } in workloads {
         let WorkloadKind::Polars(service, _) = kind else { continue };
-        let clash = |key: &str, message: &str, other: &WorkloadId, hint: &str| {
-            let workload = at.key(id.as_str());
-            let at = workload.key(key);
-            at.error(Code::Conflict, format!("{at} {message} `{other}`"), hint);
+        let report = |key: &str, message: &str, other: &WorkloadId, hint: &str| {
+            let workload = workloads_cursor.key(id.as_str());
+            let cursor = workload.key(key);
+            cursor.error(Code::Conflict, format!("{cursor} {message} `{other}`"), hint);
         };
-        let rest_at = service.rest.as_ref().map(|rest| rest.listen);
-        let grpc_at = service.grpc.as_ref().map(|grpc| grpc.listen);
-        let overlaps = |address: SocketAddr| {
-            let is_everywhere = address.ip().is_unspecified() || api.ip().is_unspecified();
-            address.port() == api.port() && api.port() != 0 && (is_everywhere || address.ip() == api.ip())
-        };
-        for (key, _) in
-            [("rest", rest_at), ("grpc", grpc_at)].into_iter().filter(|(_, at)| at.is_some_and(overlaps))
-        {
-            clash(key, "has the same port as", &"api.listen".into(), "use another port");
-        }
-        for address in rest_at.into_iter().chain(grpc_at) {
-            let (other, tls) = secured.entry(address).or_insert((id, &service.tls));
-            if *tls != &service.tls {
-                clash("tls", "differs from that of", other, "on the same address, `tls` must be the same");
+        let rest_address = service.rest.as_ref().map(|rest| rest.listen);
+        let grpc_address = service.grpc.as_ref().map(|grpc| grpc.listen);
+
+        for (key, address) in [("rest", rest_address), ("grpc", grpc_address)] {
+            if address.is_some_and(|address| addresses_overlap(address, api)) {
+                report(key, "has the same port as", &"api.listen".into(), "use another port");
             }
         }
-        const HINT: &str = "use another port, or for REST another `path`";
-        let place = service.rest.as_ref().map(|rest| (rest.listen, &rest.path, &rest.secret_path_file));
-        if let Some(other) = place.and_then(|place| rest.insert(place, id)) {
-            clash("rest", "is already used by", other, HINT);
+
+        for address in rest_address.into_iter().chain(grpc_address) {
+            let (other, tls) = tls_by_address.entry(address).or_insert((id, &service.tls));
+            if *tls != &service.tls {
+                report("tls", "differs from that of", other, "on the same address, `tls` must be the same");
+            }
         }
-        if let Some(other) = grpc_at.and_then(|address| grpc.insert(address, id)) {
-            clash("grpc", "is already used by", other, HINT);
+
+        if let Some(rest) = &service.rest
+            && let Some(other) = rest_owners.insert((rest.listen, &rest.path, &rest.secret_path_file), id)
+        {
+            report("rest", "is already used by", other, HINT);
+        }
+        if let Some(address) = grpc_address
+            && let Some(other) = grpc_owners.insert(address, id)
+        {
+            report("grpc", "is already used by", other, HINT);
         }
     }
+}
+
+/// Whether two listeners would compete for a port. Port 0 picks a free port, and `0.0.0.0` covers every address.
+fn addresses_overlap(a: SocketAddr, b: SocketAddr) -> bool {
+    let has_wildcard = a.ip().is_unspecified() || b.ip().is_unspecified();
+    a.port() == b.port() && b.port() != 0 && (has_wildcard || a.ip() == b.ip())
 }

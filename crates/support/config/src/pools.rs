@@ -1,4 +1,4 @@
-//! Checks that the pools of every kind of workload have in common.
+//! Settings and validation that the pools of Kubernetes, Ray and Polars workloads share.
 
 use crate::configuration::OfferingConfig;
 use crate::providers::interface::PoolTemplate;
@@ -12,19 +12,19 @@ use serde_json::{Value as Json, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Tags that a user gives to machines.
+/// The user's tags for machines. Their names must not use the prefix of Ostler's own tags.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Tags(pub(crate) BTreeMap<String, String>);
 
 impl Tags {
-    /// These, and those of a pool, which take precedence.
-    pub(crate) fn with(&self, pool: &Self) -> BTreeMap<String, String> {
-        self.0.iter().chain(&pool.0).map(|(name, value)| (name.clone(), value.clone())).collect()
+    /// Merges the tags of a workload with those of one of its pools, which take precedence.
+    pub(crate) fn merged_with(&self, pool_tags: &Self) -> BTreeMap<String, String> {
+        self.0.iter().chain(&pool_tags.0).map(|(name, value)| (name.clone(), value.clone())).collect()
     }
 }
 
 impl Value for Tags {
-    fn what() -> String {
+    fn description() -> String {
         "names and their values".to_owned()
     }
     fn schema(range: Range) -> Json {
@@ -32,74 +32,92 @@ impl Value for Tags {
         schema["propertyNames"] = json!({ "pattern": format!("^(?!{TAG_PREFIX}).") });
         schema
     }
-    fn read(at: &Cursor<'_>) -> Option<Self> {
-        at.entries().into_iter().flatten().for_each(|tag| check_tag(&tag, tag.key));
-        let tags: BTreeMap<String, Arc<str>> = Value::read(at)?;
+    fn read(cursor: &Cursor<'_>) -> Option<Self> {
+        for tag in cursor.entries().into_iter().flatten() {
+            check_tag(&tag, tag.key);
+        }
+        let tags: BTreeMap<String, Arc<str>> = Value::read(cursor)?;
         Some(Self(tags.into_iter().map(|(name, value)| (name, value.to_string())).collect()))
     }
-    fn unset(_: &Cursor<'_>) -> Self {
+    fn fallback(_: &Cursor<'_>) -> Self {
         Self::default()
     }
 }
 
-pub(crate) fn check_tag(at: &Cursor<'_>, name: &str) {
+/// Reports a tag name that is empty or reserved for Ostler.
+pub(crate) fn check_tag(cursor: &Cursor<'_>, name: &str) {
     if name.trim().is_empty() || name.starts_with(TAG_PREFIX) {
-        let message = format!("{at}: `{name}` is not a valid tag name");
+        let message = format!("{cursor}: `{name}` is not a valid tag name");
         let hint = format!("names that begin with `{TAG_PREFIX}` are for Ostler's own tags");
-        at.file.error(Code::BadForm, at.key_at, message, hint);
+        cursor.error_at_key(Code::BadForm, message, hint);
     }
 }
 
-/// Checks a pool's provider, bounds and template. Returns the provider, and a hash of all that determines what the
-/// pool's machines are.
+/// The result of [`check_pool`].
+pub(crate) struct CheckedPool {
+    pub(crate) provider: ProviderId,
+    /// The hash of the template and of the provider settings that determine what the pool's machines are.
+    pub(crate) launch_hash: String,
+}
+
+/// Validates the `provider`, `min`, `max` and `template` of the pool at `cursor`.
 pub(crate) fn check_pool(
-    at: &Cursor<'_>,
+    cursor: &Cursor<'_>,
     provider: &str,
-    (min, max): (u32, u32),
+    min: u32,
+    max: u32,
     providers: &Providers,
-) -> (ProviderId, String) {
-    let known = providers.get(provider);
-    if known.is_none() && at.key("provider").is_set() {
-        let message = format!("{}: there is no provider `{provider}`", at.key("provider"));
+) -> CheckedPool {
+    // A missing `provider` or `max` has already been reported, and should not cause a second error.
+    let provider_config = providers.get(provider);
+    if provider_config.is_none() && cursor.key("provider").is_set() {
+        let message = format!("{}: there is no provider `{provider}`", cursor.key("provider"));
         let names = providers.keys().map(ProviderId::as_str);
-        at.key("provider").error(Code::UnknownProvider, message, suggest(provider, names));
+        cursor.key("provider").error(Code::UnknownProvider, message, suggest(provider, names));
     }
-    if at.key("max").is_set() {
-        check_bounds(at, ("min", min), ("`max`", max));
+    if cursor.key("max").is_set() {
+        check_bounds(cursor, "min", min, "`max`", max);
     }
-    let pool = PoolTemplate { template: &at.key("template"), at, may_launch: max > 0 };
-    (provider.into(), check_template(known, &pool))
+
+    let pool = PoolTemplate { template: &cursor.key("template"), cursor, may_launch: max > 0 };
+    CheckedPool { provider: provider.into(), launch_hash: check_template(provider_config, &pool) }
 }
 
-/// Pools that have their own `start_timeout`.
+/// Collects the `start_timeout` of each pool that sets one.
 pub(crate) fn start_timeouts(
     pools: impl Iterator<Item = (impl Into<PoolRef>, Option<Millis>)>,
 ) -> BTreeMap<PoolRef, Millis> {
     pools.filter_map(|(name, timeout)| Some((name.into(), timeout?))).collect()
 }
 
-pub(crate) fn check_bounds(at: &Cursor<'_>, (min_key, min): (&str, u32), (limit, max): (&str, u32)) {
-    if min > max {
-        let at = at.key(min_key);
-        let message = format!("{at} is {min}, but {limit} is only {max}");
-        if at.file.is_for_ray_up.get() {
-            at.warning(Code::MinAboveMax, message, "the maximum takes precedence");
-        } else {
-            at.error(Code::MinAboveMax, message, "");
-        }
+/// Reports the setting `min_key` of a section if `min` exceeds `max`. `max_description` names the maximum in the
+/// message.
+pub(crate) fn check_bounds(section: &Cursor<'_>, min_key: &str, min: u32, max_description: &str, max: u32) {
+    if min <= max {
+        return;
+    }
+
+    let cursor = section.key(min_key);
+    let message = format!("{cursor} is {min}, but {max_description} is only {max}");
+    if cursor.file.is_for_ray_up.get() {
+        cursor.warning(Code::MinAboveMax, message, "the maximum takes precedence");
+    } else {
+        cursor.error(Code::MinAboveMax, message, "");
     }
 }
 
-/// If the minimums exceed the overall maximum, the maximum takes precedence.
-pub(crate) fn check_total(at: &Cursor<'_>, max: Option<u32>, offerings: &[OfferingConfig]) {
-    let sum: u64 = offerings.iter().map(|one| u64::from(one.offering.min)).sum();
-    if let Some(max) = max.filter(|max| sum > u64::from(*max)) {
-        let message = format!("{at} is {max}, but the minimums of all pools add up to {sum}");
-        at.warning(Code::MinAboveTotal, message, "the maximum takes precedence");
+/// Warns if the minimums of all offerings add up to more than the workload's `max`, which then takes precedence.
+pub(crate) fn check_total(cursor: &Cursor<'_>, max: Option<u32>, offerings: &[OfferingConfig]) {
+    let Some(max) = max else { return };
+    let sum: u64 = offerings.iter().map(|config| u64::from(config.offering.min)).sum();
+    if sum > u64::from(max) {
+        let message = format!("{cursor} is {max}, but the minimums of all pools add up to {sum}");
+        cursor.warning(Code::MinAboveTotal, message, "the maximum takes precedence");
     }
 }
 
-/// A back-off that the user has set holds for shortages too, even if it equals the default.
-pub(crate) fn probes_shortages(at: &Cursor<'_>) -> bool {
-    !at.key("launch_backoff").is_set() && !at.key("launch_backoff_max").is_set()
+/// Whether to retry a pool that is out of capacity every few minutes, instead of following the launch backoff. A
+/// backoff that the user has set in this section turns that off, even if it equals the default.
+pub(crate) fn probes_shortages(cursor: &Cursor<'_>) -> bool {
+    !cursor.key("launch_backoff").is_set() && !cursor.key("launch_backoff_max").is_set()
 }

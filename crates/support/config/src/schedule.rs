@@ -1,11 +1,11 @@
-//! Days, hours, and minimums that depend on them.
+//! Weekly time windows, and the `schedule` of a pool, which raises its minimum during such a window.
 
 use crate::configuration::OfferingConfig;
 use crate::pools::check_bounds;
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;
 use crate::reader::settings::settings;
-use crate::reader::value::{Named, Text, choices, texts};
+use crate::reader::value::{Named, Text, choices, text_values};
 use crate::service::{DAY, SECOND};
 use ostler_model::calendar::{DAYS, Window, time_of_day};
 use ostler_model::time_zone::{ClockChange, TimeZone};
@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 
 settings! {
     /// A higher minimum at certain hours. If several apply, the highest counts.
-    struct Scheduled("workloads.NAME.pools.POOL.schedule.ENTRY") {
+    struct ScheduleEntry("workloads.NAME.pools.POOL.schedule.ENTRY") {
         /// The pool's minimum during this time.
         min: u32 = required;
         /// The days on which it begins: `mon`, `tue`, `wed`, `thu`, `fri`, `sat`, `sun`.
@@ -28,11 +28,11 @@ settings! {
     }
 }
 
-/// A day of the week; 0 is Monday.
+/// A day of the week, from 0 for Monday to 6 for Sunday.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Day(u8);
 
-/// Since midnight.
+/// The time since midnight, written as `HH:MM`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TimeOfDay(Millis);
 
@@ -40,7 +40,7 @@ choices! {
     Day: std::array::from_fn::<_, 7, _>(|n| (DAYS[n], Day(n as u8)));
 }
 
-texts! { TimeOfDay TimeZone }
+text_values! { TimeOfDay TimeZone }
 
 impl Text for TimeOfDay {
     const NAME: &'static str = "time of day";
@@ -60,6 +60,7 @@ impl Text for TimeZone {
     }
 }
 
+/// Builds a window from the `days`, `from`, `lasts` and `time_zone` of a schedule entry or a disruption budget.
 pub(crate) fn window(
     days: &BTreeSet<Day>,
     from: Option<TimeOfDay>,
@@ -74,69 +75,85 @@ pub(crate) fn window(
     }
 }
 
-/// Warns if the entry begins at a time that does not occur exactly once on some day of the year.
+/// Warns if the window starts at a time that daylight saving time skips or repeats once a year.
 pub(crate) fn check_clock_change(window: &Window, entry: &Cursor<'_>) {
-    let at = entry.key("from");
-    let (Some(zone), Some(change)) = (&window.zone, window.clock_change().filter(|_| at.is_set())) else {
+    let cursor = entry.key("from");
+    if !cursor.is_set() {
         return;
-    };
-    let (what, then) = match change {
+    }
+    let Some(zone) = &window.zone else { return };
+    let Some(change) = window.clock_change() else { return };
+
+    let (verb, consequence) = match change {
         ClockChange::Skips => ("skip", "it begins after the change on that day, and lasts as long as usual"),
         ClockChange::Repeats => ("repeat", "it begins only the first time on that day"),
     };
-    at.warning(
+    cursor.warning(
         Code::Unlikely,
-        format!("once a year, the clocks of {} {what} the time in {at}", zone.name()),
-        format!("{then}; choose another time if that matters"),
+        format!("once a year, the clocks of {} {verb} the time in {cursor}", zone.name()),
+        format!("{consequence}; choose another time if that matters"),
     );
 }
 
-/// The schedules of all pools. Offerings provide a minimum in their order, as they do for `min`.
-pub(crate) fn minimums<T>(
-    settings: &Named<T>,
-    schedule: fn(&T) -> &Named<Scheduled>,
-    at: &Cursor<'_>,
-    pools: &[OfferingConfig],
+/// Validates the schedules of all `pools`, and converts them to minimums per offering. `schedule_of` returns the
+/// `schedule` setting of a pool.
+pub(crate) fn scheduled_minimums<T>(
+    pools: &Named<T>,
+    schedule_of: fn(&T) -> &Named<ScheduleEntry>,
+    pools_cursor: &Cursor<'_>,
+    all_offerings: &[OfferingConfig],
 ) -> Vec<ScheduledMin> {
-    let mut all = Vec::new();
-    for (pool, settings) in &settings.0 {
-        for (name, entry) in &schedule(settings).0 {
-            let offerings: Vec<&Offering> = offerings(pool, pools).collect();
+    let mut minimums = Vec::new();
+    for (pool, settings) in &pools.0 {
+        for (name, entry) in &schedule_of(settings).0 {
+            let offerings: Vec<&Offering> = pool_offerings(pool, all_offerings).collect();
             let window = window(&entry.days, entry.from, entry.lasts, entry.time_zone.as_ref());
-            check(entry.min, &window, &at.key(pool).key("schedule").key(name), &offerings);
-            let mut left = entry.min;
+            check_entry(entry.min, &window, &pools_cursor.key(pool).key("schedule").key(name), &offerings);
+
+            // As with `min`, fill the offerings in order: a minimum of 5 over two with `max: 3` becomes 3 and 2.
+            let mut remaining = entry.min;
             for offering in offerings {
-                let min = left.min(offering.max);
-                left -= min;
-                all.extend((min > 0).then(|| ScheduledMin {
-                    pool: (&offering.id).into(),
-                    name: name.clone(),
-                    min,
-                    window: window.clone(),
-                }));
+                let min = remaining.min(offering.max);
+                remaining -= min;
+                if min > 0 {
+                    minimums.push(ScheduledMin {
+                        pool: (&offering.id).into(),
+                        name: name.clone(),
+                        min,
+                        window: window.clone(),
+                    });
+                }
             }
         }
     }
-    all
+    minimums
 }
 
-/// The pool of this name, or its offerings.
-pub(crate) fn offerings<'p>(name: &str, pools: &'p [OfferingConfig]) -> impl Iterator<Item = &'p Offering> {
-    pools.iter().map(|config| &config.offering).filter(move |offering| offering.pool.name.as_str() == name)
+/// The offerings that belong to the pool with this name.
+pub(crate) fn pool_offerings<'p>(
+    pool_name: &str,
+    offerings: &'p [OfferingConfig],
+) -> impl Iterator<Item = &'p Offering> {
+    offerings
+        .iter()
+        .map(|config| &config.offering)
+        .filter(move |offering| offering.pool.name.as_str() == pool_name)
 }
 
-fn check(min: u32, window: &Window, at: &Cursor<'_>, offerings: &[&Offering]) {
-    check_clock_change(window, at);
-    let sum = |bound: fn(&Offering) -> u32| {
-        offerings.iter().map(|offering| bound(offering)).fold(0, u32::saturating_add)
-    };
-    let shared = offerings.first().and_then(|offering| offering.pool.max).unwrap_or(u32::MAX);
-    check_bounds(at, ("min", min), ("the pool's `max`", sum(|offering| offering.max).min(shared)));
-    let (at, usual) = (at.key("min"), sum(|offering| offering.min));
-    if at.is_set() && min < usual {
-        at.error(
+/// Checks the start time of a schedule entry, and that its `min` is between the pool's own `min` and `max`.
+fn check_entry(min: u32, window: &Window, entry: &Cursor<'_>, offerings: &[&Offering]) {
+    check_clock_change(window, entry);
+
+    let sum_of_maximums = offerings.iter().map(|offering| offering.max).fold(0, u32::saturating_add);
+    let shared_max = offerings.first().and_then(|offering| offering.pool.max).unwrap_or(u32::MAX);
+    check_bounds(entry, "min", min, "the pool's `max`", sum_of_maximums.min(shared_max));
+
+    let pool_min = offerings.iter().map(|offering| offering.min).fold(0, u32::saturating_add);
+    let cursor = entry.key("min");
+    if cursor.is_set() && min < pool_min {
+        cursor.error(
             Code::Conflict,
-            format!("{at} is {min}, but the pool's `min` is {usual}"),
+            format!("{cursor} is {min}, but the pool's `min` is {pool_min}"),
             "a schedule only raises the minimum: set the pool's `min` to the lowest value",
         );
     }

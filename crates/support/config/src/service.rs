@@ -1,15 +1,15 @@
-//! Ostler's own store, API and time limits.
+//! The settings of the Ostler process itself: its store, its HTTP API, and the timeouts of its calls.
 
 use crate::kubernetes::KubeConnection;
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;
-use crate::reader::file::File;
+use crate::reader::file::SourceFile;
 use crate::reader::settings::settings;
 use ostler_model::Millis;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-/// In milliseconds.
+// Durations in milliseconds, for the ranges of settings.
 pub(crate) const SECOND: u64 = 1000;
 pub(crate) const DAY: u64 = 86_400 * SECOND;
 
@@ -18,8 +18,8 @@ settings! {
     struct StoreConfig("store") {
         /// The SQLite file. Some providers keep files next to it, also with `kubernetes`.
         path: PathBuf = ("`ostler/NAME.db` in `$XDG_STATE_HOME` or `~/.local/state`. NAME is the name of this file without `.yaml`; for a Ray cluster file it is `cluster_name`");
-        /// Keep the records in a Kubernetes cluster instead. Use this to run several replicas: one takes over from another
-        /// without a shared disk.
+        /// Keep the records in a Kubernetes cluster instead. Use this to run several replicas: one takes over from
+        /// another without a shared disk.
         kubernetes: Option<ClusterStore> = ("in the file");
         /// Number of journal entries to keep. The oldest are deleted first. A Kubernetes cluster keeps at most 5,000.
         journal_entries: u32 [0..=10_000_000] = 100000;
@@ -28,7 +28,8 @@ settings! {
         lease: Millis [SECOND..=DAY] = "15s";
     }
 
-    /// Records in ConfigMaps of a Kubernetes cluster, enough for about 40,000 machines. `deploy/rbac.yaml` has the permissions.
+    /// Records in ConfigMaps of a Kubernetes cluster, enough for about 40,000 machines. `deploy/rbac.yaml` has the
+    /// permissions.
     struct ClusterStore("store.kubernetes") {
         /// How to reach the API server.
         connection: KubeConnection = flat;
@@ -44,7 +45,8 @@ settings! {
         listen: SocketAddr = "127.0.0.1:8270";
         /// File with the token that clients must send. Required if other hosts can reach the API.
         token_file: Option<PathBuf> = ("no token");
-        /// File with a second token that also allows the console's actions, such as draining a node, and shows the logs of machines.
+        /// File with a second token that also allows the console's actions, such as draining a node, and shows the logs
+        /// of machines.
         admin_token_file: Option<PathBuf> = ("no actions");
     }
 
@@ -67,25 +69,38 @@ settings! {
 
 impl Copy for Deadlines {}
 
-/// The store's path from the command line, the file, or the default for this name.
-pub(crate) fn store(store: StoreConfig, file: &File<'_>, name: &str) -> StoreConfig {
-    let default = || {
-        let home = || file.variable("HOME").map(|home| Path::new(&home).join(".local/state"));
-        let state = file.variable("XDG_STATE_HOME").map(PathBuf::from).or_else(home);
-        state.unwrap_or_else(|| "/var/lib".into()).join("ostler").join(format!("{name}.db"))
+/// Fills in the path of the store. It comes from `--store`, or else from the file, or else is the default for `name`.
+pub(crate) fn resolve_store(store: StoreConfig, file: &SourceFile<'_>, name: &str) -> StoreConfig {
+    let path = if let Some(path) = &file.overrides.store_path {
+        path.clone()
+    } else if !store.path.as_os_str().is_empty() {
+        store.path
+    } else {
+        state_home(file).join("ostler").join(format!("{name}.db"))
     };
-    let in_file = Some(store.path).filter(|path| !path.as_os_str().is_empty());
-    StoreConfig { path: file.overrides.store_path.clone().or(in_file).unwrap_or_else(default), ..store }
+    StoreConfig { path, ..store }
 }
 
-pub(crate) fn api(api: ApiConfig, at: &Cursor<'_>) -> ApiConfig {
-    let listen = at.file.overrides.listen.unwrap_or(api.listen);
+/// The base directory for application state, by the XDG convention. Without a home directory, it is `/var/lib`.
+fn state_home(file: &SourceFile<'_>) -> PathBuf {
+    if let Some(state_home) = file.env_var("XDG_STATE_HOME") {
+        return state_home.into();
+    }
+    match file.env_var("HOME") {
+        Some(home) => Path::new(&home).join(".local/state"),
+        None => "/var/lib".into(),
+    }
+}
+
+/// Applies `--listen`, and reports an error if other hosts could reach the API without a token.
+pub(crate) fn resolve_api(api: ApiConfig, cursor: &Cursor<'_>) -> ApiConfig {
+    let listen = cursor.file.overrides.listen.unwrap_or(api.listen);
     if !listen.ip().is_loopback() && api.token_file.is_none() {
         let message = format!("the API would be open to other hosts on {listen} without a token");
         let hint = "set `api.token_file`, or listen on 127.0.0.1";
-        match at.file.overrides.listen {
-            Some(_) => at.file.outside("command line", Code::OpenApi, message, hint),
-            None => at.key("listen").error(Code::OpenApi, message, hint),
+        match cursor.file.overrides.listen {
+            Some(_) => cursor.file.external_error("command line", Code::OpenApi, message, hint),
+            None => cursor.key("listen").error(Code::OpenApi, message, hint),
         }
     }
     ApiConfig { listen, ..api }

@@ -1,13 +1,14 @@
-//! What shadow mode means for a whole configuration: which clients may write, and where the records are.
+//! Shadow mode, in which Ostler only reports what it would do. This file decides which clients are read-only, and which
+//! store a shadow run uses.
 
 use crate::configuration::{Configuration, StoreConfig, WorkloadConfig};
 use ostler_model::{Access, ProviderId};
 use std::path::{Path, PathBuf};
 
-const EXTENSION: &str = "shadow.db";
+const SHADOW_EXTENSION: &str = "shadow.db";
 
 impl Configuration {
-    /// Is every workload in shadow mode?
+    /// Whether there are workloads, and all of them are in shadow mode.
     pub fn is_shadow(&self) -> bool {
         !self.workloads.is_empty() && self.workloads.iter().all(|workload| workload.policy.is_shadow())
     }
@@ -17,36 +18,41 @@ impl Configuration {
         if self.is_shadow() { self.store.of_shadow() } else { self.store.clone() }
     }
 
-    /// A provider is read-only if it serves only shadows. One without pools may still have machines to terminate.
+    /// Whether Ostler may write to a provider. It is read-only if all workloads that use it are in shadow mode. A
+    /// provider without pools may still have machines to terminate, so it stays writable unless every workload is in
+    /// shadow mode.
     pub fn access_to(&self, provider: &ProviderId) -> Access {
-        let uses = |workload: &&WorkloadConfig| {
-            workload.offerings.iter().any(|one| one.offering.pool.provider == *provider)
+        let uses_provider = |workload: &&WorkloadConfig| {
+            workload.offerings.iter().any(|config| config.offering.pool.provider == *provider)
         };
-        let mut users = self.workloads.iter().filter(uses).peekable();
-        let serves_only_shadows = users.peek().is_some() && users.all(|workload| workload.policy.is_shadow());
+        let users: Vec<&WorkloadConfig> = self.workloads.iter().filter(uses_provider).collect();
+        let serves_only_shadows =
+            !users.is_empty() && users.iter().all(|workload| workload.policy.is_shadow());
         if serves_only_shadows || self.is_shadow() { Access::ReadOnly } else { Access::ReadWrite }
     }
 }
 
 impl WorkloadConfig {
-    /// A shadow only reads its cluster.
+    /// Whether Ostler may write to the workload's cluster. In shadow mode it only reads.
     pub fn access(&self) -> Access {
         if self.policy.is_shadow() { Access::ReadOnly } else { Access::ReadWrite }
     }
 }
 
 impl StoreConfig {
-    /// A shadow keeps its records in a file of its own, so that a live Ostler with the same settings never meets them.
+    /// The store for shadow mode. It is a separate file, so that a live Ostler with the same settings never reads its
+    /// records.
     #[must_use]
     pub fn of_shadow(&self) -> Self {
         Self { path: shadow_store(&self.path), kubernetes: None, ..self.clone() }
     }
 }
 
-/// `NAME.shadow.db` for `NAME.db`.
+/// The path of the shadow store: `NAME.shadow.db` for `NAME.db`. A path that already has this form is returned
+/// unchanged.
 pub fn shadow_store(path: &Path) -> PathBuf {
-    if path.to_string_lossy().ends_with(&format!(".{EXTENSION}")) {
+    if path.to_string_lossy().ends_with(&format!(".{SHADOW_EXTENSION}")) {
         return path.to_owned();
     }
-    path.with_extension(EXTENSION)
+    path.with_extension(SHADOW_EXTENSION)
 }

@@ -1,19 +1,25 @@
-//! Puts the settings of NodePools into the tree of a file, so that both are checked like any other configuration.
+//! Merges the settings that were converted from Karpenter's NodePools into the YAML tree of `ostler.yaml`, for a
+//! workload with `follow_node_pools`. The merged tree is then read and validated like any other configuration.
+//!
+//! Each NodePool becomes a pool of the same name. Settings in the file take precedence over converted ones.
 
+use super::tree::{TreeEditor, child, entries};
 use super::{Following, NodePools};
 use crate::reader::cursor::Cursor;
-use crate::reader::diagnostic::{Code, Place};
-use crate::reader::file::File;
-use crate::reader::yaml::{Entry, Node, Value};
+use crate::reader::diagnostic::Code;
+use crate::reader::file::SourceFile;
+use crate::reader::yaml::Node;
 use ostler_model::kube::CONVERTED_FROM;
 use serde_json::{Value as Json, json};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
-const SETTING: &str = "follow_node_pools";
-/// `ostler init` gives the provider this name too, so the same NodeClaims are found with and without following.
-const PROVIDER: &str = "karpenter";
-/// What `ostler init` writes into a pool. In a converted file, these would hide each later change of the NodePool.
-const CONVERTED: [&str; 18] = [
+const FOLLOW_KEY: &str = "follow_node_pools";
+/// The default name of the provider. `ostler init` uses it too, so the same NodeClaims are found with and without
+/// `follow_node_pools`.
+const DEFAULT_PROVIDER: &str = "karpenter";
+/// The pool settings that `ostler init` writes. In a converted file, they would override later changes of the NodePool.
+const CONVERTED_KEYS: [&str; 18] = [
     "drain_first",
     "kubelet",
     "labels",
@@ -33,300 +39,270 @@ const CONVERTED: [&str; 18] = [
     "template",
     "time_slices",
 ];
-const RENEWALS: [&str; 3] = ["max_age", "drain_first", "renewal_room"];
-const MINIMUMS: [&str; 3] = ["min", "schedule", "headroom"];
+/// The pool settings for replacing old nodes.
+const RENEWAL_KEYS: [&str; 3] = ["max_age", "drain_first", "renewal_room"];
+/// The pool settings that launch or keep nodes without any demand.
+const MINIMUM_KEYS: [&str; 3] = ["min", "schedule", "headroom"];
 
-/// A file with the NodePools in it.
+/// The result of [`merge`].
 pub(crate) struct Merged {
+    /// The tree of the file, with the pools and the provider for the NodePools.
     pub(crate) root: Rc<Node>,
     pub(crate) following: Following,
-    /// For `ostler status`.
+    /// Warnings for `ostler status`.
     pub(crate) warnings: Vec<String>,
 }
 
-/// `None` if no workload follows NodePools.
-pub(crate) fn merge(root: &Rc<Node>, file: &File<'_>, node_pools: NodePools<'_>) -> Option<Merged> {
-    let top = Cursor::root(file, Some(root));
-    let (workloads, providers) = (top.key("workloads"), top.key("providers"));
-    let at = follower(&workloads)?;
-    let provider = provider_name(&providers, &at);
-    let tree = Tree(at.key(SETTING).key_at);
+/// Merges `node_pools` into the tree of a file. Returns `None` if no workload has `follow_node_pools`.
+pub(crate) fn merge(root: &Rc<Node>, file: &SourceFile<'_>, node_pools: NodePools<'_>) -> Option<Merged> {
+    let root_cursor = Cursor::root(file, Some(root));
+    let workloads = root_cursor.key("workloads");
+    let providers = root_cursor.key("providers");
+    let workload = find_following_workload(&workloads)?;
+    let provider = provider_name(&providers, &workload);
 
+    // Problems with generated settings are reported at `follow_node_pools`.
+    let editor = TreeEditor::new(workload.key(FOLLOW_KEY).key_location);
     let mut warnings = Vec::new();
-    let workload = tree.workload(&at, &provider, node_pools, &mut warnings);
-    let root = tree.put(Some(root), &["workloads", at.key], Some(workload));
+    let merged_workload = merge_workload(editor, &workload, &provider, node_pools, &mut warnings);
+    let root = editor.set(Some(root), &["workloads", workload.key], Some(merged_workload));
 
-    let mut usual = json!({"type": "nodeclaims"});
+    // Unless the file declares the provider with a `type`, it connects to the same cluster as the workload.
+    let mut provider_defaults = json!({"type": "nodeclaims"});
     if !providers.key(&provider).key("type").is_set() {
         for key in ["kubeconfig", "context"] {
-            usual[key] = json_at(&at.key(key));
+            provider_defaults[key] = json_at(&workload.key(key));
         }
     }
     if let NodePools::Read(settings) = node_pools {
-        usual["prices_url"] = json!(settings.prices_url);
+        provider_defaults["prices_url"] = json!(settings.prices_url);
     }
-    let section = tree.over(child(child(Some(&root), "providers"), &provider), &tree.node(&usual));
+    let declared_provider = child(child(Some(&root), "providers"), &provider);
+    let merged_provider = editor.overlay(declared_provider, &editor.node(&provider_defaults));
+    let root = editor.set(Some(&root), &["providers", &provider], Some(merged_provider));
 
     let following = Following {
-        workload: at.key.into(),
+        workload: workload.key.into(),
         provider: provider.as_str().into(),
-        takes_any_scheduler: !at.key("schedulers").is_set(),
+        takes_any_scheduler: !workload.key("schedulers").is_set(),
         node_classes: Default::default(),
         with_karpenter: Default::default(),
         source: Default::default(),
     };
-    Some(Merged {
-        root: tree.put(Some(&root), &["providers", &provider], Some(section)),
-        following,
-        warnings,
-    })
+    Some(Merged { root, following, warnings })
 }
 
-fn follower<'a>(workloads: &'a Cursor<'_>) -> Option<Cursor<'a>> {
-    let follows =
-        |at: &Cursor<'_>| json_at(&at.key(SETTING)) == true && json_at(&at.key("kind")) == "kubernetes";
-    let mut all = workloads.entries()?.filter(follows);
-    let first = all.next()?;
+/// The first Kubernetes workload with `follow_node_pools`. Any further one is reported as an error.
+fn find_following_workload<'a>(workloads: &'a Cursor<'_>) -> Option<Cursor<'a>> {
+    let mut following = workloads.entries()?.filter(|workload| {
+        json_at(&workload.key(FOLLOW_KEY)) == true && json_at(&workload.key("kind")) == "kubernetes"
+    });
+    let first = following.next()?;
 
-    for other in all {
-        let at = other.key(SETTING);
-        at.error(
+    for other in following {
+        let cursor = other.key(FOLLOW_KEY);
+        cursor.error(
             Code::Conflict,
-            format!("{at} is set, but {first} follows NodePools too"),
+            format!("{cursor} is set, but {first} follows NodePools too"),
             "run an Ostler for each cluster",
         );
     }
     Some(first)
 }
 
-/// The file's only provider of NodeClaims, or else the one of the usual name.
+/// The provider for the NodePools: the file's only provider of type `nodeclaims`, or else [`DEFAULT_PROVIDER`]. Reports
+/// an error if the choice is ambiguous.
 fn provider_name(providers: &Cursor<'_>, workload: &Cursor<'_>) -> String {
-    let makes_claims = |at: &Cursor<'_>| json_at(&at.key("type")) == "nodeclaims";
-    let names: Vec<&str> =
-        providers.entries().into_iter().flatten().filter(makes_claims).map(|at| at.key).collect();
+    let is_nodeclaims = |provider: &Cursor<'_>| json_at(&provider.key("type")) == "nodeclaims";
+    let names: Vec<&str> = providers
+        .entries()
+        .into_iter()
+        .flatten()
+        .filter(is_nodeclaims)
+        .map(|provider| provider.key)
+        .collect();
     if let [only] = names[..] {
         return only.to_owned();
     }
 
-    // A section of the usual name needs no `type`.
-    let usual = providers.key(PROVIDER);
-    let is_clear =
-        if usual.is_set() { makes_claims(&usual) || !usual.key("type").is_set() } else { names.is_empty() };
-    if !is_clear {
-        let at = workload.key(SETTING);
+    // A section with the default name may omit its `type`.
+    let default = providers.key(DEFAULT_PROVIDER);
+    let is_unambiguous = if default.is_set() {
+        is_nodeclaims(&default) || !default.key("type").is_set()
+    } else {
+        names.is_empty()
+    };
+    if !is_unambiguous {
+        let cursor = workload.key(FOLLOW_KEY);
         let hint = format!(
-            "give the name `{PROVIDER}` to the provider of type `nodeclaims` that launches their nodes"
+            "give the name `{DEFAULT_PROVIDER}` to the provider of type `nodeclaims` that launches their nodes"
         );
-        at.error(
+        cursor.error(
             Code::Conflict,
-            format!("{at} is set, but it is not clear which provider the NodePools have"),
+            format!("{cursor} is set, but it is not clear which provider the NodePools have"),
             hint,
         );
     }
-    PROVIDER.to_owned()
+    DEFAULT_PROVIDER.to_owned()
 }
 
-/// What a pool of the file is to the NodePools.
+/// How a pool in the file relates to the NodePool of the same name.
 #[derive(PartialEq, Eq)]
-enum Role {
-    /// It adds to the NodePool of its name.
+enum PoolRole {
+    /// The pool only adds settings to the NodePool.
     Addition,
-    /// `ostler init` has made it of the NodePool of its name.
-    Copy,
-    /// It has nothing to do with them.
-    Own,
+    /// `ostler init` converted the pool from the NodePool at some earlier time.
+    ConvertedCopy,
+    /// The pool is complete by itself, and independent of any NodePool.
+    Independent,
 }
 
-impl Role {
-    fn of(name: &str, pool: &Json, provider: &str) -> Self {
+impl PoolRole {
+    /// Classifies the section of a pool. `provider` is the provider for the NodePools.
+    fn classify(name: &str, pool: &Json, provider: &str) -> Self {
         if pool["template"]["node_pool"]["name"] == name || pool["labels"][CONVERTED_FROM] == name {
-            return Self::Copy;
+            return Self::ConvertedCopy;
         }
 
         let is_complete = pool["provider"] != provider || !pool["template"]["node_class"].is_null();
-        if !pool["provider"].is_null() && is_complete { Self::Own } else { Self::Addition }
+        if !pool["provider"].is_null() && is_complete { Self::Independent } else { Self::Addition }
     }
 }
 
-/// Edits the tree of a file. What it adds has this place.
-#[derive(Clone, Copy)]
-struct Tree(Place);
+/// Returns the section of the workload at `cursor`, with the converted workload settings and a pool for each NodePool.
+fn merge_workload(
+    editor: TreeEditor,
+    cursor: &Cursor<'_>,
+    provider: &str,
+    node_pools: NodePools<'_>,
+    warnings: &mut Vec<String>,
+) -> Rc<Node> {
+    let mut converted_workload = match node_pools {
+        NodePools::Read(settings) if settings.workload.is_object() => settings.workload.clone(),
+        _ => json!({}),
+    };
+    let mut converted_pools = converted_workload["pools"].as_object().cloned().unwrap_or_default();
+    converted_workload["pools"] = json!({});
 
-impl Tree {
-    fn workload(
-        self,
-        at: &Cursor<'_>,
-        provider: &str,
-        node_pools: NodePools<'_>,
-        warnings: &mut Vec<String>,
-    ) -> Rc<Node> {
-        let mut given = match node_pools {
-            NodePools::Read(settings) if settings.workload.is_object() => settings.workload.clone(),
-            _ => json!({}),
-        };
-        let mut converted = given["pools"].as_object().cloned().unwrap_or_default();
-        given["pools"] = json!({});
-
-        let (mut workload, written) =
-            (Rc::new(self.section(at.node.map(entries).unwrap_or_default())), at.key("pools"));
-        let mut additions = Vec::new();
-        for pool in written.entries().into_iter().flatten() {
-            let (name, node) = (pool.key, child(child(Some(&workload), "pools"), pool.key).cloned());
-            let role = Role::of(name, &json_at(&pool), provider);
-            if role == Role::Own {
-                if converted.remove(name).is_some() {
-                    warnings.push(format!("NodePool {name} is not followed, because the file has a pool of that name. Remove its `provider` and `template` [OSTLER-P633]"));
-                }
-                continue;
+    // Take the pools that refer to a NodePool out of the workload, and remember what the user has added in them.
+    let mut workload = Rc::new(editor.section(cursor.node.map(entries).unwrap_or_default()));
+    let mut additions: BTreeMap<&str, Option<Rc<Node>>> = BTreeMap::new();
+    let pools_cursor = cursor.key("pools");
+    for pool in pools_cursor.entries().into_iter().flatten() {
+        let name = pool.key;
+        let role = PoolRole::classify(name, &json_at(&pool), provider);
+        if role == PoolRole::Independent {
+            if converted_pools.remove(name).is_some() {
+                warnings.push(format!("NodePool {name} is not followed, because the file has a pool of that name. Remove its `provider` and `template` [OSTLER-P633]"));
             }
-
-            workload = self.put(Some(&workload), &["pools", name], None);
-            if matches!(node_pools, NodePools::Unknown) {
-                converted.insert(name.to_owned(), any_node_pool());
-            }
-            if role == Role::Copy {
-                workload = self.without_budgets_of(&workload, name);
-                additions.push((name, node.map(|node| self.without_converted(&node, &pool))));
-            } else if converted.contains_key(name) {
-                additions.push((name, node));
-            } else {
-                warnings.push(format!("The file has settings for pool {name}, but no NodePool of that name is followed [OSTLER-P633]"));
-            }
+            continue;
         }
 
-        let mut workload = self.without_replace_outdated(&self.over(Some(&workload), &self.node(&given)), at);
-        let keeps_all = json_at(&at.key("scale_down").key("enabled")) == false;
-        for (name, mut settings) in converted {
-            settings["provider"] = provider.into();
-            let addition = additions.iter().find(|(own, _)| *own == name).and_then(|(_, node)| node.as_ref());
-            if keeps_all || addition.is_some_and(|node| node.to_json()["scale_down"]["enabled"] == false) {
-                settings
-                    .as_object_mut()
-                    .into_iter()
-                    .for_each(|all| all.retain(|key, _| !RENEWALS.contains(&&**key)));
-            }
-
-            let mut pool = self.over(addition, &self.node(&settings));
-            if matches!(node_pools, NodePools::Read(settings) if settings.closed.contains(&name)) {
-                pool = self.closed(&pool);
-            }
-            workload = self.put(Some(&workload), &["pools", &name], Some(pool));
-        }
-        workload
-    }
-
-    /// What the user has added to a converted pool. One whose nodes are never removed stays so.
-    fn without_converted(self, pool: &Node, at: &Cursor<'_>) -> Rc<Node> {
-        let message =
-            format!("{at} was converted from a NodePool, whose present settings apply in its place");
-        at.file.warning(Code::NoEffect, at.key_at, message, "remove all but your own additions to the pool");
-
-        let added = self.without(pool, |key| CONVERTED.contains(&key));
-        if pool.to_json()["scale_down"]["enabled"] == false {
-            return self.over(Some(&self.node(&json!({"scale_down": {"enabled": false}}))), &added);
-        }
-        added
-    }
-
-    /// `ostler init` numbers the budgets of a pool.
-    fn without_budgets_of(self, workload: &Rc<Node>, pool: &str) -> Rc<Node> {
-        let Some(budgets) = child(child(Some(workload), "scale_down"), "budgets") else {
-            return workload.clone();
-        };
-        let is_converted = |name: &str| {
-            name.rsplit_once('-').is_some_and(|(own, n)| own == pool && n.parse::<u32>().is_ok())
-        };
-        self.put(Some(workload), &["scale_down", "budgets"], Some(self.without(budgets, is_converted)))
-    }
-
-    /// The same NodePool may be converted differently by another release, and that must not replace its nodes.
-    fn without_replace_outdated(self, workload: &Rc<Node>, at: &Cursor<'_>) -> Rc<Node> {
-        let at = at.key("replace_outdated");
-        if json_at(&at) != true {
-            return workload.clone();
+        let section = child(child(Some(&workload), "pools"), name).cloned();
+        workload = editor.set(Some(&workload), &["pools", name], None);
+        if matches!(node_pools, NodePools::Unknown) {
+            converted_pools.insert(name.to_owned(), placeholder_node_pool());
         }
 
-        let message = format!(
-            "{at} has no effect with `{SETTING}`: nodes are renewed when Karpenter reports their drift"
-        );
-        at.warning(Code::NoEffect, message, "remove it");
-        self.put(Some(workload), &["replace_outdated"], None)
+        if role == PoolRole::ConvertedCopy {
+            workload = remove_converted_budgets(editor, &workload, name);
+            additions.insert(name, section.map(|section| remove_converted_settings(editor, &section, &pool)));
+        } else if converted_pools.contains_key(name) {
+            additions.insert(name, section);
+        } else {
+            warnings.push(format!("The file has settings for pool {name}, but no NodePool of that name is followed [OSTLER-P633]"));
+        }
     }
 
-    fn closed(self, pool: &Node) -> Rc<Node> {
-        let only_empties = json!({
-            "limits": {"resources": {"nodes": 0}},
-            "scale_down": {"utilization_threshold": 0, "consolidate": false},
-            "template": {"node_pool": {"renew_drifted": false}},
-        });
-        let rest = self.without(pool, |key| RENEWALS.contains(&key) || MINIMUMS.contains(&key));
-        self.over(Some(&self.node(&only_empties)), &rest)
-    }
+    workload = editor.overlay(Some(&workload), &editor.node(&converted_workload));
+    workload = remove_replace_outdated(editor, &workload, cursor);
 
-    /// Sections are merged, and any other value of `upper` replaces that of `lower`.
-    fn over(self, upper: Option<&Rc<Node>>, lower: &Rc<Node>) -> Rc<Node> {
-        let Some(upper) = upper.filter(|node| !matches!(node.value, Value::Null)) else {
-            return lower.clone();
-        };
-        if !matches!((&upper.value, &lower.value), (Value::Map(_), Value::Map(_))) {
-            return upper.clone();
+    // Add a pool for each NodePool, with the user's additions on top.
+    let is_scale_down_disabled = json_at(&cursor.key("scale_down").key("enabled")) == false;
+    for (name, mut settings) in converted_pools {
+        settings["provider"] = provider.into();
+        let addition = additions.get(name.as_str()).and_then(Option::as_ref);
+
+        // Nodes that are never removed cannot be replaced, so renewal settings would be reported as a conflict.
+        if (is_scale_down_disabled || addition.is_some_and(|pool| disables_scale_down(pool)))
+            && let Some(settings) = settings.as_object_mut()
+        {
+            settings.retain(|key, _| !RENEWAL_KEYS.contains(&key.as_str()));
         }
 
-        let merged = entries(upper).into_iter().map(|entry| match child(Some(lower), &entry.key) {
-            Some(below) => Entry { value: self.over(Some(&entry.value), below), ..entry },
-            None => entry,
-        });
-        Rc::new(Tree(upper.at).section(merged.chain(entries(lower))))
-    }
-
-    /// Sets or removes the value at a path. What is no section stays, so that it is reported.
-    fn put(self, section: Option<&Rc<Node>>, path: &[&str], value: Option<Rc<Node>>) -> Rc<Node> {
-        if let Some(other) = section.filter(|node| !matches!(node.value, Value::Map(_) | Value::Null)) {
-            return other.clone();
+        let mut pool = editor.overlay(addition, &editor.node(&settings));
+        if matches!(node_pools, NodePools::Read(settings) if settings.closed.contains(&name)) {
+            pool = close_pool(editor, &pool);
         }
-        let key = path[0];
-        let value =
-            if path.len() > 1 { Some(self.put(child(section, key), &path[1..], value)) } else { value };
-
-        let mut all = section.map(|node| entries(node)).unwrap_or_default();
-        match (all.iter().position(|entry| entry.key == key), value) {
-            (Some(n), Some(value)) => all[n].value = value,
-            (Some(n), None) => _ = all.remove(n),
-            (None, Some(value)) => all.push(Entry { key: key.to_owned(), key_at: self.0, value }),
-            (None, None) => {}
-        }
-        Rc::new(Tree(section.map_or(self.0, |node| node.at)).section(all))
+        workload = editor.set(Some(&workload), &["pools", &name], Some(pool));
     }
-
-    fn without(self, section: &Node, is_dropped: impl Fn(&str) -> bool) -> Rc<Node> {
-        Rc::new(self.section(entries(section).into_iter().filter(|entry| !is_dropped(&entry.key))))
-    }
-
-    /// The first of two equal keys counts.
-    fn section(self, entries: impl IntoIterator<Item = Entry>) -> Node {
-        Node::new(self.0, Value::Map(entries.into_iter().collect()))
-    }
-
-    fn node(self, value: &Json) -> Rc<Node> {
-        Node::of_json(value, self.0)
-    }
+    workload
 }
 
-/// Stands for a NodePool while only the file is checked.
-fn any_node_pool() -> Json {
+fn disables_scale_down(pool: &Node) -> bool {
+    pool.to_json()["scale_down"]["enabled"] == false
+}
+
+/// Reduces a pool that `ostler init` converted to the user's own additions, with a warning. `scale_down.enabled: false`
+/// is kept, so that nodes which were never removed do not become removable.
+fn remove_converted_settings(editor: TreeEditor, pool: &Node, cursor: &Cursor<'_>) -> Rc<Node> {
+    let message =
+        format!("{cursor} was converted from a NodePool, whose present settings apply in its place");
+    cursor.warning_at_key(Code::NoEffect, message, "remove all but your own additions to the pool");
+
+    let additions = editor.remove_keys(pool, |key| CONVERTED_KEYS.contains(&key));
+    if disables_scale_down(pool) {
+        return editor.overlay(Some(&editor.node(&json!({"scale_down": {"enabled": false}}))), &additions);
+    }
+    additions
+}
+
+/// Removes the budgets that `ostler init` converted for a pool. They are named `POOL-NUMBER`.
+fn remove_converted_budgets(editor: TreeEditor, workload: &Rc<Node>, pool: &str) -> Rc<Node> {
+    let Some(budgets) = child(child(Some(workload), "scale_down"), "budgets") else {
+        return workload.clone();
+    };
+    let is_converted = |name: &str| {
+        name.rsplit_once('-').is_some_and(|(prefix, number)| prefix == pool && number.parse::<u32>().is_ok())
+    };
+    editor.set(Some(workload), &["scale_down", "budgets"], Some(editor.remove_keys(budgets, is_converted)))
+}
+
+/// Removes `replace_outdated: true` from the workload, with a warning. Another release of Ostler may convert the same
+/// NodePool differently, and that must not replace its nodes.
+fn remove_replace_outdated(editor: TreeEditor, workload: &Rc<Node>, cursor: &Cursor<'_>) -> Rc<Node> {
+    let cursor = cursor.key("replace_outdated");
+    if json_at(&cursor) != true {
+        return workload.clone();
+    }
+
+    let message = format!(
+        "{cursor} has no effect with `{FOLLOW_KEY}`: nodes are renewed when Karpenter reports their drift"
+    );
+    cursor.warning(Code::NoEffect, message, "remove it");
+    editor.set(Some(workload), &["replace_outdated"], None)
+}
+
+/// Changes a pool so that it launches and replaces no nodes, and only its empty nodes are removed.
+fn close_pool(editor: TreeEditor, pool: &Node) -> Rc<Node> {
+    let overrides = json!({
+        "limits": {"resources": {"nodes": 0}},
+        "scale_down": {"utilization_threshold": 0, "consolidate": false},
+        "template": {"node_pool": {"renew_drifted": false}},
+    });
+    let remaining =
+        editor.remove_keys(pool, |key| RENEWAL_KEYS.contains(&key) || MINIMUM_KEYS.contains(&key));
+    editor.overlay(Some(&editor.node(&overrides)), &remaining)
+}
+
+/// The settings of a fake NodePool, used to validate a file before the real NodePools have been read.
+fn placeholder_node_pool() -> Json {
     let class = json!({"group": "karpenter.k8s.aws", "kind": "EC2NodeClass", "name": "any"});
     let template = json!({"node_class": class, "node_pool": {"name": "any", "followed": true}});
     json!({"max": 5000, "max_age": "720h", "requirements": [], "template": template})
 }
 
-fn json_at(at: &Cursor<'_>) -> Json {
-    at.node.map_or(Json::Null, Node::to_json)
-}
-
-fn child<'n>(section: Option<&'n Rc<Node>>, key: &str) -> Option<&'n Rc<Node>> {
-    Some(&section?.entry(key)?.value)
-}
-
-fn entries(section: &Node) -> Vec<Entry> {
-    if let Value::Map(map) = &section.value { map.entries.clone() } else { Vec::new() }
+/// The value at a cursor as JSON, or `null` if it is not set.
+fn json_at(cursor: &Cursor<'_>) -> Json {
+    cursor.node.map_or(Json::Null, Node::to_json)
 }

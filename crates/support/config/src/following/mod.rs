@@ -1,6 +1,10 @@
-//! A workload with `follow_node_pools`: its file is read again together with the settings that Karpenter's NodePools give.
+//! Supports `follow_node_pools`, with which a Kubernetes workload takes its pools from Karpenter's NodePools.
+//!
+//! [`load`] validates the file without the NodePools, and remembers everything that it read. Whenever the NodePools
+//! change, [`Following::load_with`] reads the remembered file again, with their settings merged in.
 
 mod merge;
+mod tree;
 
 pub(crate) use merge::merge;
 
@@ -15,99 +19,112 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The workload that follows the NodePools of its cluster.
+/// The state of the workload that has `follow_node_pools`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Following {
     pub workload: WorkloadId,
-    /// The provider of their pools.
+    /// The provider that launches the nodes of the NodePools.
     pub provider: ProviderId,
-    /// The file names no `schedulers`. Karpenter launches nodes for the pods of any.
+    /// Whether the file leaves `schedulers` unset. Like Karpenter, Ostler then launches nodes for the pods of any
+    /// scheduler.
     pub takes_any_scheduler: bool,
-    /// By the `node_class` of a pool's template, as JSON.
+    /// The node classes, keyed by the JSON text of `template.node_class` in a pool.
     pub node_classes: BTreeMap<String, NodeClass>,
-    /// The pools whose NodePools have not been handed over.
+    /// The pools whose NodePools Karpenter still scales, because they have not been handed over to Ostler.
     pub with_karpenter: BTreeSet<String>,
     source: Arc<Source>,
 }
 
-/// What the NodePools of a cluster say.
+/// The NodePools of a cluster, converted to Ostler's settings.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodePoolSettings {
-    /// The section of a workload, as in `ostler.yaml`. The file takes precedence.
+    /// A workload section as in `ostler.yaml`, with a pool for each NodePool. Settings in the file take precedence.
     pub workload: Json,
-    /// The pools that only lose their empty nodes, whatever the file says.
+    /// The pools that must not launch or replace nodes, whatever the file says. Only their empty nodes are removed.
     pub closed: BTreeSet<String>,
-    /// See [`Following::with_karpenter`].
+    /// The NodePools that Karpenter still scales, because they have not been handed over to Ostler.
     pub with_karpenter: BTreeSet<String>,
-    /// Where Karpenter serves its metrics.
+    /// The URL of Karpenter's metrics, which contain its prices.
     pub prices_url: Option<String>,
     /// See [`Following::node_classes`].
     pub node_classes: BTreeMap<String, NodeClass>,
-    /// See [`Configuration::warnings`].
+    /// Problems with the NodePools. They are added to [`Configuration::warnings`].
     pub warnings: Vec<String>,
 }
 
-/// The NodePools with which a file is read.
+/// The NodePools to merge into a file.
 #[derive(Clone, Copy)]
 pub(crate) enum NodePools<'a> {
-    /// They have not been read, so each pool of the file is checked as if there were one of its name.
+    /// The NodePools have not been read yet. Each pool in the file is validated as if a NodePool of its name existed.
     Unknown,
     Read(&'a NodePoolSettings),
 }
 
-/// All that a configuration was read from.
+/// All inputs from which a configuration was read, so that it can be read again without any IO.
 #[derive(Default, PartialEq, Eq)]
 pub(crate) struct Source {
     text: String,
     path: PathBuf,
     overrides: Overrides,
+    /// The environment variables that were looked up.
     variables: BTreeMap<String, String>,
+    /// The contents of the other files that were read.
     files: BTreeMap<PathBuf, String>,
 }
 
 impl fmt::Debug for Source {
-    /// Without the texts, which may contain secrets.
+    /// Omits everything but the path, because the rest may contain secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Source").field("path", &self.path).finish_non_exhaustive()
     }
 }
 
 impl Following {
-    /// The configuration with the pools of these NodePools.
+    /// Reads the configuration again, with a pool for each of the given NodePools.
     ///
     /// # Errors
-    /// They are invalid, or contradict the file.
+    /// The converted settings are invalid, or contradict the file.
     pub fn with(&self, settings: &NodePoolSettings) -> Result<Loaded, Diagnostics> {
         let Source { text, path, overrides, variables, files } = &*self.source;
         let env = |name: &str| variables.get(name).cloned();
         let read = |path: &Path| files.get(path).cloned().ok_or_else(|| "it could not be read".to_owned());
 
-        let mut loaded = crate::load_once(text, path, &env, &read, overrides, NodePools::Read(settings))?;
+        let mut loaded =
+            crate::load_with_node_pools(text, path, &env, &read, overrides, NodePools::Read(settings))?;
         let configuration = &mut loaded.configuration;
         configuration.warnings.extend(settings.warnings.iter().cloned());
-        // A pool of the file may have taken the place of a NodePool.
-        let followed = configuration
+
+        // Not every NodePool is followed: an independent pool in the file may have the same name.
+        let followed_pools: BTreeSet<&str> = configuration
             .workloads
             .iter()
             .flat_map(|workload| &workload.offerings)
-            .filter(|one| one.template["node_pool"]["followed"] == true);
-        let names: BTreeSet<&str> = followed.map(|one| one.offering.pool.name.as_str()).collect();
-        let with_karpenter =
-            settings.with_karpenter.iter().filter(|name| names.contains(name.as_str())).cloned().collect();
+            .filter(|config| config.template["node_pool"]["followed"] == true)
+            .map(|config| config.offering.pool.name.as_str())
+            .collect();
+        let with_karpenter = settings
+            .with_karpenter
+            .iter()
+            .filter(|name| followed_pools.contains(name.as_str()))
+            .cloned()
+            .collect();
         configuration.following =
             Some(Self { node_classes: settings.node_classes.clone(), with_karpenter, ..self.clone() });
         Ok(loaded)
     }
 
-    /// The provider's own table of instance types.
+    /// The text of the provider's price table, from `prices` or `prices_file`. `None` if it has neither.
     pub fn prices<'a>(&'a self, configuration: &'a Configuration) -> Option<&'a str> {
         let config = configuration.providers.get(&self.provider)?.prices()?;
-        let file = || self.source.files.get(config.prices_file.as_ref()?);
-        config.prices.as_ref().or_else(file).map(String::as_str)
+        if let Some(table) = &config.prices {
+            return Some(table);
+        }
+        self.source.files.get(config.prices_file.as_ref()?).map(String::as_str)
     }
 }
 
-/// Reads a file. If it follows NodePools, the result has none of their pools yet, and remembers what it was read from.
+/// Reads `ostler.yaml`. If a workload has `follow_node_pools`, the result has no pools for the NodePools yet, and its
+/// [`Following`] remembers the inputs.
 pub(crate) fn load(
     text: &str,
     path: &Path,
@@ -115,29 +132,44 @@ pub(crate) fn load(
     read: &dyn Fn(&Path) -> Result<String, String>,
     overrides: &Overrides,
 ) -> Result<Loaded, Diagnostics> {
-    let source = RefCell::new(Source::default());
-    let env = |name: &str| {
-        env(name).inspect(|value| _ = source.borrow_mut().variables.insert(name.into(), value.clone()))
+    // Record every variable and file that is read.
+    let recorded = RefCell::new(Source::default());
+    let recording_env = |name: &str| {
+        let value = env(name)?;
+        recorded.borrow_mut().variables.insert(name.into(), value.clone());
+        Some(value)
     };
-    let read = |path: &Path| {
-        read(path).inspect(|text| _ = source.borrow_mut().files.insert(path.into(), text.clone()))
+    let recording_read = |path: &Path| {
+        let contents = read(path)?;
+        recorded.borrow_mut().files.insert(path.into(), contents.clone());
+        Ok(contents)
     };
 
-    let checked = crate::load_once(text, path, &env, &read, overrides, NodePools::Unknown)?;
-    let Some(following) = checked.configuration.following.clone() else { return Ok(checked) };
+    let validated = crate::load_with_node_pools(
+        text,
+        path,
+        &recording_env,
+        &recording_read,
+        overrides,
+        NodePools::Unknown,
+    )?;
+    let Some(following) = validated.configuration.following.clone() else { return Ok(validated) };
 
-    // So far, only the pools of the file have needed the table. A failure is reported for the first NodePool that does.
-    let provider = checked.configuration.providers.get(&following.provider).and_then(ProviderConfig::prices);
-    if let Some(table) = provider.and_then(|prices| prices.prices_file.as_ref()) {
-        let _ = read(table);
+    // Record the price table now, even if no pool has needed it yet. If it cannot be read, that is reported for the
+    // first NodePool that needs it.
+    let prices = validated.configuration.providers.get(&following.provider).and_then(ProviderConfig::prices);
+    if let Some(table_path) = prices.and_then(|prices| prices.prices_file.as_ref()) {
+        let _ = recording_read(table_path);
     }
 
+    // The validated configuration contains placeholder pools, so read it again without any NodePools.
     let source = Source {
         text: text.to_owned(),
         path: path.to_owned(),
         overrides: overrides.clone(),
-        ..source.take()
+        ..recorded.take()
     };
-    let bare = Following { source: Arc::new(source), ..following }.with(&NodePoolSettings::default())?;
-    Ok(Loaded { configuration: Configuration { warnings: Vec::new(), ..bare.configuration }, ..checked })
+    let following = Following { source: Arc::new(source), ..following };
+    let without_node_pools = following.with(&NodePoolSettings::default())?.configuration;
+    Ok(Loaded { configuration: Configuration { warnings: Vec::new(), ..without_node_pools }, ..validated })
 }

@@ -1,4 +1,4 @@
-//! What nodes cost beyond their price.
+//! The `cost` section of a Kubernetes workload: the costs other than node prices that count when plans are compared.
 
 use crate::reader::cursor::Cursor;
 use crate::reader::settings::settings;
@@ -11,8 +11,8 @@ use std::sync::Arc;
 settings! {
     /// What counts when Ostler compares plans. Amounts are in the currency of `price`.
     struct Cost("workloads.NAME.cost (kind: kubernetes)") {
-        /// How long to search for a cheaper plan and its lower bound. Ostler counts steps instead of time, so the plan is
-        /// the same on every machine. With `0s`, it uses the first plan.
+        /// How long to search for a cheaper plan and its lower bound. Ostler counts steps instead of time, so the plan
+        /// is the same on every machine. With `0s`, it uses the first plan.
         search: Millis [0..=10 * SECOND] = "500ms";
         /// What every node costs per hour on top of its price, such as for licenses or monitoring. Favors large nodes.
         per_node: Price = 0;
@@ -29,13 +29,16 @@ settings! {
 }
 
 impl Cost {
-    pub(super) fn check(&self, at: &Cursor<'_>) {
-        for (label, _) in self.max_share.iter().filter(|(_, percent)| !(1..=100).contains(*percent)) {
-            let _: Option<()> = at.key("max_share").key(label).out_of_range(1, 100);
+    /// Reports each entry of `max_share` that is not a percentage between 1 and 100.
+    pub(super) fn check(&self, cursor: &Cursor<'_>) {
+        for (label, percent) in &self.max_share {
+            if !(1..=100).contains(percent) {
+                cursor.key("max_share").key(label).out_of_range::<()>(1, 100);
+            }
         }
     }
 
-    pub(super) fn policy(&self) -> CostPolicy {
+    pub(super) fn to_policy(&self) -> CostPolicy {
         let Self { search, per_node, per_interruption, per_move, lifetime, max_share } = self.clone();
         CostPolicy { search, per_node, per_interruption, per_move, lifetime, max_share }
     }

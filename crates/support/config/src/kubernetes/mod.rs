@@ -1,456 +1,116 @@
-//! The nodes of a Kubernetes cluster.
+//! Kubernetes workloads in `ostler.yaml`. [`settings`] declares their settings, and [`build_workload`] validates them
+//! and converts them to a policy and a list of offerings.
 
 mod cost;
 mod pools;
 mod repair;
 mod rules;
+mod settings;
 
 pub(crate) use pools::count_as_a_node;
+pub(crate) use settings::Kubernetes;
+pub use settings::{DeploymentName, KubeConnection, KubernetesConfig, LeaseConfig};
 
-use crate::configuration::{OfferingConfig, WorkloadConfig, WorkloadKind};
-use crate::headroom::Auto;
-use crate::limits;
-use crate::pools::{Tags, check_total, probes_shortages, start_timeouts};
+use crate::configuration::{WorkloadConfig, WorkloadKind};
+use crate::pools::{check_total, probes_shortages};
 use crate::providers::Providers;
 use crate::reader::cursor::Cursor;
-use crate::reader::settings::settings;
-use crate::reader::value::{Named, NodeResources, Text, choices, texts};
-use crate::requirements::{KubeletSettings, Wishes};
-use crate::schedule::{self, Day, Scheduled, TimeOfDay};
-use crate::service::{DAY, SECOND};
-use ostler_model::kube::{
-    DrainBudget, DrainReason, DrainRules, Expander, Filter, KubePolicy, PODS, PoolHeadroom, Share, Taint,
-    TaintEffect, WhilePending,
-};
-use ostler_model::time_zone::TimeZone;
+use crate::{headroom, limits, schedule};
+use ostler_model::kube::{DrainBudget, DrainRules, KubePolicy, PODS, PoolHeadroom};
 use ostler_model::{
-    FailureClass, Labels, Millis, Offering, Policy, PoolRef, Price, Quantity, Resources, Timeouts, Totals,
-    WorkloadId, WorkloadPolicy,
+    Millis, Offering, Policy, PoolRef, Quantity, Resources, Timeouts, WorkloadId, WorkloadPolicy,
 };
-use rules::Rules;
-use serde_json::{Value as Json, json};
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use settings::{Budget, NodePool};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-settings! {
-    /// How to reach the API server.
-    struct KubeConnection("") {
-        /// The kubeconfig.
-        kubeconfig: Option<PathBuf> = ("`$KUBECONFIG` or `~/.kube/config`; inside a cluster, the service account of the pod");
-        /// The context in the kubeconfig.
-        context: Option<String> = ("the current context");
-    }
-
-    /// Where the cluster is, and how Ostler works with it.
-    struct KubernetesConfig("workloads.NAME (kind: kubernetes)") {
-        /// How to reach the API server.
-        connection: KubeConnection = flat;
-        /// The namespace for Ostler's own objects: the ConfigMap `ostler-status` and the Lease.
-        namespace: String = "ostler";
-        /// Leader election. Required if you run more than one Ostler for the cluster.
-        lease: Option<LeaseConfig> = ("no leader election");
-        /// How to drain a node.
-        drain: DrainConfig = ("defaults");
-        /// How long to collect changes before planning.
-        batch: BatchConfig = ("defaults");
-        /// While this Deployment has replicas, Ostler removes no node of an Auto Scaling group.
-        cluster_autoscaler: Option<DeploymentName> = ("none");
-    }
-
-    /// The Deployment of the Cluster Autoscaler from which Ostler takes over.
-    struct DeploymentName("workloads.NAME.cluster_autoscaler (kind: kubernetes)") {
-        /// The namespace in which Cluster Autoscaler runs.
-        namespace: String = "kube-system";
-        /// The name that `kubectl get deployments` shows for Cluster Autoscaler.
-        name: String = "cluster-autoscaler";
-    }
-
-    /// Leader election with a Lease in `namespace`.
-    struct LeaseConfig("workloads.NAME.lease (kind: kubernetes)") {
-        /// The name of the Lease.
-        name: String = "ostler";
-        /// How long the leader may go without renewing the Lease before another Ostler takes over.
-        duration: Millis [2 * SECOND..=DAY] = "10s";
-    }
-
-    /// To drain a node, Ostler taints it, checks once more that it may be removed, and then evicts its pods.
-    struct DrainConfig("workloads.NAME.drain (kind: kubernetes)") {
-        /// How long to wait after tainting a node, so that the scheduler has seen the taint before the last check.
-        settle: Millis [0..=DAY] = "2s";
-        /// How long a drain may take. After that, the node is put back into service, and the reason is reported. For a drain
-        /// that leaves each app a ready replica, the time begins anew with each eviction.
-        timeout: Millis [SECOND..=DAY] = "10min";
-        /// How long to keep a machine after the first eviction, so that external load balancers can stop sending traffic to its
-        /// node. Set it to `0s` if you have none.
-        load_balancers: Millis [0..=DAY] = "10s";
-        /// How long to keep a machine after the last pod has left, if volumes are still attached to it or DaemonSet pods with the
-        /// annotation `enable-ds-eviction` are still stopping.
-        detach: Millis [0..=DAY] = "2min";
-    }
-
-    /// Pods that are created together are planned together.
-    struct BatchConfig("workloads.NAME.batch (kind: kubernetes)") {
-        /// Plan once nothing has changed for this long.
-        idle: Millis [0..=DAY] = "1s";
-        /// Plan after this long, even if changes keep coming.
-        max: Millis [0..=DAY] = "10s";
-    }
-
-    /// Scales the nodes of a Kubernetes cluster: adds nodes for pods that cannot be scheduled, and removes nodes that are
-    /// not needed.
-    struct Kubernetes("workloads.NAME (kind: kubernetes)") {
-        /// Where the cluster is.
-        cluster: KubernetesConfig = flat;
-        /// Only report what would be done, for example next to another autoscaler. Same as `ostler run --shadow`.
-        shadow: bool = false;
-        /// How to choose between pools that would all do.
-        expander: Expander = "cost";
-        /// What nodes cost beyond their price, and how long to search for the cheapest plan.
-        cost: cost::Cost = ("defaults");
-        /// Maximum number of nodes in all pools together.
-        max_nodes: Option<u32> = ("the sum of the pools' `max`");
-        /// Spare capacity that follows the growth of demand. Use it if pods often wait for a boot.
-        headroom: Option<Auto> = ("none");
-        /// Which nodes to remove, and when.
-        scale_down: ScaleDown = ("defaults");
-        /// Which nodes count as broken, and when to replace them.
-        repair: repair::Repair = ("defaults");
-        /// Add nodes only for pods of these schedulers.
-        schedulers: Option<BTreeSet<Arc<str>>> = ("`default-scheduler`");
-        /// Scheduler plug-ins that your scheduler's profile turns off, such as `PodTopologySpread`.
-        filters_off: BTreeSet<Filter> = ("none");
-        /// Pods with a lower priority than this never add a node and never keep one.
-        expendable_below: i32 = "-10";
-        /// How long a pod must have been pending before a node is added for it.
-        new_pod_delay: Millis [0..=DAY] = "0s";
-        /// Launch nodes that meet the preferences of pending pods, also if that costs more, and keep them: preferred node
-        /// affinity, pod affinity and anti-affinity, and topology spread constraints with `ScheduleAnyway`. Karpenter does
-        /// this by default.
-        buy_for_preferences: bool = false;
-        /// How long a new node may take to get the labels that its pool declares, and to lose taints that it does
-        /// not. After that, Ostler plans with what the node has.
-        node_settle: Millis [0..=DAY] = "5min";
-        /// How long to launch no more nodes of a pool for a pod that the scheduler did not place on one of them,
-        /// although it should fit.
-        not_taken_retry: Millis [0..=30 * DAY] = "24h";
-        /// Maximum number of launches in progress, over all pools.
-        max_concurrent_launches: u32 = 1000;
-        /// How long to avoid a pool after a failed launch. Doubles with each failure in a row. Other pools take over
-        /// immediately. Unless you set this or `launch_backoff_max`, a shortage is probed every three minutes while pods wait.
-        launch_backoff: Millis = "1min";
-        /// The upper limit for `launch_backoff`.
-        launch_backoff_max: Millis = "30min";
-        /// How long to wait for a launched machine to appear before launching again.
-        launch_timeout: Millis = "10min";
-        /// How long a machine may take until its node is ready and has everything its pool declares. After that, it is
-        /// replaced.
-        node_timeout: Millis = "15min";
-        /// How long a terminated machine may still be listed before it is terminated again.
-        terminate_timeout: Millis = "5min";
-        /// Replace nodes that were created from an older configuration of their pool. With `kwok` and `nodeclaims` that
-        /// means other labels, taints, resources, `instance_type` or `template`; for `externalgrpc` another `template` of an
-        /// offering, because only the server knows the rest.
-        replace_outdated: bool = false;
-        /// Limits on the resources and the cost of all machines together.
-        limits: Option<Totals> = ("no limits"), common;
-        /// The largest percentage of a pool's cores that one instance type in one zone gets as spot machines. With `100`,
-        /// only prices decide.
-        max_spot_share: Option<u32> [5..=100] = ("a third");
-        /// Tags for each machine, for example for cost reports. Machines that already exist keep the tags they have.
-        tags: Tags = ("none");
-        /// Have a pool for each of Karpenter's NodePools, and follow their changes. `pools` is then optional, and adds
-        /// settings to the NodePools of the same names. See `docs/providers/karpenter.md`.
-        follow_node_pools: bool = false, common;
-        /// The node pools, each under a name of your choice.
-        pools: Named<NodePool> = required;
-    }
-
-    /// A node is removed only if all of its pods can run elsewhere.
-    struct ScaleDown("workloads.NAME.scale_down (kind: kubernetes)") {
-        /// Whether to remove nodes at all.
-        enabled: bool = true;
-        /// With `consolidate: false`, remove only nodes whose utilization is below this percentage. Utilization is what the
-        /// pods request of CPU or memory, whichever is higher, or of GPUs if the node has any.
-        utilization_threshold: u32 [0..=100] = 50;
-        /// How long a node must have been unneeded. Time in which it is needed in between is taken off. While new
-        /// pods keep arriving, `consolidate` waits up to five times as long before it moves the pods of a well-used node.
-        unneeded: Option<Millis> [0..=DAY] = ("`15min`"), common;
-        /// The same for a node without pods, other than those of DaemonSets.
-        empty: Option<Millis> [0..=DAY] = ("`unneeded` if that is set, otherwise `1min`");
-        /// How long a node must have been not ready.
-        unready: Millis [0..=DAY] = "20min";
-        /// If a larger percentage of all nodes is not ready, keep them all: the fault is more likely in the network or the
-        /// API server.
-        max_unready: u32 [0..=100] = 20;
-        /// Number of nodes that may always be removed because they are not ready, whatever `max_unready` says.
-        ok_unready: u32 = 1;
-        /// How long to remove no node at all after one was added.
-        delay_after_add: Millis [0..=DAY] = "0s";
-        /// How long to leave a node alone after it could not be drained. The wait grows with each failure in a row.
-        delay_after_failure: Millis [0..=DAY] = "3min";
-        /// Also replace nodes with cheaper ones.
-        consolidate: bool = true;
-        /// Give nodes that should be removed the taint `ostler.dev/closed:PreferNoSchedule`, so that new pods go elsewhere.
-        close: bool = true;
-        /// Set `pod-deletion-cost` on a few replicas of each Deployment, so that it empties nodes when it shrinks. See
-        /// `docs/guides/moves.md`.
-        deletion_costs: bool = true;
-        /// The least that a replacement must save, as a percentage of the price of what it replaces.
-        min_saving: Option<u32> [0..=100] = ("`15`, or `4` for nodes that have overspent `move_cost`");
-        /// Moving a pod costs as much as running it for this long. A node is replaced once it has overspent that much. See
-        /// `docs/guides/scale-down.md`.
-        move_cost: Millis [0..=DAY] = "10min";
-        /// Pending pods keep the nodes that they could run on (`reachable`), or all nodes (`strict`). Nodes above a
-        /// maximum and outdated ones are removed in either case.
-        while_pending: WhilePending = "reachable";
-        /// How long a pending pod keeps the nodes that it could run on, with `while_pending: reachable`.
-        pending_hold: Millis [0..=DAY] = "15min";
-        /// Move pods with `emptyDir` or `hostPath` volumes, whose data they lose.
-        local_storage: bool = false;
-        /// Move pods with `emptyDir` volumes, whose data they lose. Pods with a `hostPath` volume need `local_storage`.
-        empty_dir: bool = false, common;
-        /// Evict pods without a controller. Nothing creates them again.
-        uncontrolled: bool = false;
-        /// Keep a node until the pods on it that run to completion have finished: those of Jobs and RayClusters, and all whose
-        /// `restartPolicy` is not `Always`.
-        let_jobs_finish: bool = true;
-        /// Limits on the number of nodes that are removed at the same time, each under a name of your choice. The tightest
-        /// applies.
-        budgets: Named<Budget> = ("no limit"), common;
-    }
-
-    /// Limits how many nodes are removed at the same time, or within some time.
-    struct Budget("workloads.NAME.scale_down.budgets.BUDGET") {
-        /// A number of nodes, or a percentage of all nodes, rounded up.
-        nodes: Share = required;
-        /// Count all drains that began within this time. Use it if pods need time to warm up after they were moved.
-        within: Option<Millis> [SECOND..=7 * DAY] = ("count the drains in progress");
-        /// Apply the limit separately for each value of this node label, such as `topology.kubernetes.io/zone`.
-        per: Option<String> = ("over all nodes");
-        /// Apply the limit only to nodes with these labels, such as those of one pool. A percentage is then one of these nodes.
-        labels: Labels = ("all nodes");
-        /// Apply the limit only to nodes removed for these reasons: `empty`, `underused`, `outdated`, `over_max`, `unready`.
-        /// Without `empty`, empty nodes do not count. `outdated` includes `max_age`, and `unready` includes broken nodes.
-        reasons: BTreeSet<DrainReason> = ("all");
-        /// Apply the limit only on these days: `mon`, `tue`, `wed`, `thu`, `fri`, `sat`, `sun`.
-        days: BTreeSet<Day> = ("every day");
-        /// Apply the limit from this time of day, for as long as `lasts` says.
-        from: Option<TimeOfDay> = ("all day");
-        /// How long the limit applies, starting at `from`.
-        lasts: Millis = "24h";
-        /// The time zone of `days` and `from`. Its changes of the clocks are followed.
-        time_zone: Option<TimeZone> = ("UTC");
-    }
-
-    /// Nodes of one kind, or of several kinds with common limits (`offerings`).
-    struct NodePool("workloads.NAME.pools.POOL (kind: kubernetes)") {
-        /// One of `providers`.
-        provider: String = required, common;
-        /// Minimum number of nodes. With `offerings`, the first one provides them as far as its `max` allows, then the next.
-        min: u32 = 0, common;
-        /// Higher minimums by day and hour, each under a name of your choice. Use it to have machines ready before people or
-        /// nightly jobs need them.
-        schedule: Named<Scheduled> = ("none");
-        /// Maximum number of nodes.
-        max: u32 = required, common;
-        /// What it wants.
-        wishes: Wishes = flat;
-        /// With `requirements`: the node class makes the local disks of a type, if it has any, the node's `ephemeral-storage`.
-        local_disks: bool = false;
-        /// With `requirements`: each GPU counts as so many `nvidia.com/gpu`. Set it to the `replicas` of the device plugin.
-        time_slices: u32 = 1;
-        /// With `requirements`: the kubelet's reservations, which Ostler subtracts from each instance type.
-        kubelet: KubeletSettings = ("the defaults of the instance type");
-        /// What a node offers to pods: `cpu`, `memory`, `pods` (110 if not set), `ephemeral-storage`, or devices such as
-        /// `nvidia.com/gpu`. A node that lacks one of these is not considered ready.
-        resources: NodeResources = ("learned from the pool's nodes");
-        /// What a machine has before Kubernetes reserves its part, such as `{cpu: 4, memory: 16Gi}`. Only the pool's `limits`
-        /// count it.
-        capacity: NodeResources = ("`resources`");
-        /// Limits on the resources of all nodes of this pool together.
-        limits: PoolLimits = ("no limits");
-        /// Labels of each node.
-        labels: Labels = ("none"), common;
-        /// Taints of each node, written as for `kubectl taint`.
-        taints: Vec<Taint> = ("none"), common;
-        /// Taints that a node starts with and loses before it accepts pods.
-        startup_taints: Vec<Taint> = ("none");
-        /// Price of a node per hour, in any currency as long as it is the same for all pools.
-        price: Price = 0;
-        /// The nodes are already paid for, as with a Savings Plan or Reserved Instances, so plans count them as free. Set
-        /// `limits` or `max` to what you have paid for.
-        prepaid: bool = false;
-        /// For spot nodes: interruptions per 100 nodes per month. Each costs `cost.per_interruption`.
-        interruption_rate: u32 = 0;
-        /// How long you pay for a node before it runs pods. Matters if `cost.lifetime` is short.
-        boot_time: Millis [0..=DAY] = "0s";
-        /// For `expander: priority`: higher values come first.
-        priority: i32 = 0;
-        /// How long a machine of this pool may take to become a ready node.
-        start_timeout: Option<Millis> = ("`node_timeout`");
-        /// Number of volumes that can be attached to a node, by CSI driver. Needed only until the pool's first node reports
-        /// it.
-        attach_limits: BTreeMap<Arc<str>, u32> = ("unknown");
-        /// The provider's name for this type of machine.
-        instance_type: Option<String> = ("none");
-        /// Spare capacity to keep free on nodes of this pool.
-        headroom: Option<Headroom> = ("none"), common;
-        /// When its nodes are removed.
-        rules: Rules = flat;
-        /// Tags for each machine of this pool, in addition to those of the workload.
-        tags: Tags = ("none");
-        /// Settings for the provider. See the sections about templates.
-        template: Json = ("the provider's defaults");
-        /// Several kinds of machines with common limits, each under a name of your choice. Ostler chooses between them.
-        offerings: Named<OfferingSettings> = ("one kind of machine");
-    }
-
-    /// Limits on all offerings of a pool together. They stop launches; they never remove a node.
-    struct PoolLimits("workloads.NAME.pools.POOL.limits") {
-        /// Totals of the nodes' `capacity`, such as `{cpu: 1000, memory: 1000Gi}`. `nodes` counts the nodes.
-        resources: NodeResources = ("no limit");
-    }
-
-    /// Spare capacity.
-    struct Headroom("workloads.NAME.pools.POOL.headroom") {
-        /// How many pods of this shape must always fit.
-        count: u32 = required;
-        /// The resources of one such pod, such as `{cpu: 1, memory: 2Gi}`.
-        shape: NodeResources = required;
-    }
-
-    /// One kind of machine in a pool. Settings that are missing here are those of the pool.
-    struct OfferingSettings("workloads.NAME.pools.POOL.offerings.OFFERING") {
-        /// Maximum number of nodes of this kind, for example the number that you have reserved.
-        max: Option<u32> = ("the pool's");
-        /// What a node offers to pods.
-        resources: Option<NodeResources> = ("the pool's");
-        /// What a machine has before Kubernetes reserves its part.
-        capacity: Option<NodeResources> = ("the pool's");
-        /// Labels of each node, in addition to those of the pool.
-        labels: Labels = ("none");
-        /// Taints of each node, instead of those of the pool.
-        taints: Option<Vec<Taint>> = ("the pool's");
-        /// Price of a node per hour.
-        price: Option<Price> = ("the pool's");
-        /// The nodes are already paid for.
-        prepaid: Option<bool> = ("the pool's");
-        /// Interruptions per 100 nodes per month.
-        interruption_rate: Option<u32> = ("the pool's");
-        /// How long you pay for a node before it runs pods.
-        boot_time: Option<Millis> [0..=DAY] = ("the pool's");
-        /// The provider's name for this type of machine.
-        instance_type: Option<String> = ("the pool's");
-        /// Settings for the provider.
-        template: Option<Json> = ("the pool's");
-    }
-}
-
-choices! {
-    Expander: [
-        ("cost", Expander::Cost),
-        ("least-waste", Expander::LeastWaste),
-        ("priority", Expander::Priority),
-        ("most-pods", Expander::MostPods),
-    ];
-    WhilePending: [("reachable", WhilePending::Reachable), ("strict", WhilePending::Strict)];
-    Filter: Filter::ALL.map(|filter| (filter.name(), filter));
-    DrainReason: DrainReason::ALL.map(|reason| (reason.name(), reason));
-    FailureClass: [
-        ("out_of_capacity", FailureClass::OutOfCapacity),
-        ("quota", FailureClass::Quota),
-        ("denied", FailureClass::Denied),
-        ("transient", FailureClass::Transient),
-    ];
-}
-
-texts! { Taint Share }
-
-impl Text for Taint {
-    const NAME: &'static str = "taint";
-    const EXAMPLE: &'static str = "dedicated=special:NoSchedule";
-    fn instead_of(value: &Json) -> Option<String> {
-        crate::reader::karpenter_hints::for_taint(value)
-    }
-    fn parse(text: &str) -> Option<Self> {
-        let (name, effect) = text.rsplit_once(':')?;
-        let effect = TaintEffect::parse(effect)?;
-        let (key, value) = name.split_once('=').unwrap_or((name, ""));
-        (!key.is_empty()).then(|| Self { key: key.into(), value: value.into(), effect })
-    }
-}
-
-impl Text for Share {
-    const NAME: &'static str = "number of nodes";
-    const EXAMPLE: &'static str = "10%";
-    const SCHEMA: fn() -> Json = || json!({ "type": ["string", "integer"] });
-    fn parse(text: &str) -> Option<Self> {
-        match text.strip_suffix('%') {
-            Some(percent) => percent.parse().ok().filter(|percent| *percent <= 100).map(Self::Percent),
-            None => text.parse().ok().map(Self::Count),
-        }
-    }
-}
-
-pub(crate) fn workload(
+/// Validates the settings of a Kubernetes workload, and converts them. Pools with `requirements` are expanded later.
+pub(crate) fn build_workload(
     id: WorkloadId,
     settings: Kubernetes,
-    at: &Cursor<'_>,
+    cursor: &Cursor<'_>,
     providers: &Providers,
 ) -> WorkloadConfig {
-    let named = at.key("pools");
-    let pools = settings.pools.0.iter();
-    let pools: Vec<OfferingConfig> = pools
-        .flat_map(|(name, pool)| {
-            pools::node_pool(name, pool, &named.key(name), (&id, &settings.tags), providers)
-        })
-        .collect();
-    settings.cost.check(&at.key("cost"));
-    check_total(&at.key("max_nodes"), settings.max_nodes, &pools);
-    let own = settings.pools.0.iter().flat_map(|(name, pool)| {
-        let offerings = pool.offerings.0.iter().map(move |(offering, _)| format!("{name}/{offering}"));
-        offerings.chain([name.clone()]).map(|id| (id, pool.start_timeout))
-    });
-    let start_timeouts = start_timeouts(own);
+    let pools_cursor = cursor.key("pools");
+    let mut offerings = Vec::new();
+    for (name, pool) in &settings.pools.0 {
+        offerings.extend(pools::read_pool(
+            name,
+            pool,
+            &pools_cursor.key(name),
+            &id,
+            &settings.tags,
+            providers,
+        ));
+    }
+
+    settings.cost.check(&cursor.key("cost"));
+    check_total(&cursor.key("max_nodes"), settings.max_nodes, &offerings);
     for (name, budget) in &settings.scale_down.budgets.0 {
         for window in &drain_budget(budget).windows {
-            schedule::check_clock_change(window, &at.key("scale_down").key("budgets").key(name));
+            schedule::check_clock_change(window, &cursor.key("scale_down").key("budgets").key(name));
         }
     }
-    let schedule = schedule::minimums(&settings.pools, |pool| &pool.schedule, &named, &pools);
+
     let mut policy = Policy {
-        start_timeouts,
-        probes_shortages: probes_shortages(at),
-        schedule,
+        start_timeouts: start_timeouts(&settings),
+        probes_shortages: probes_shortages(cursor),
+        schedule: schedule::scheduled_minimums(
+            &settings.pools,
+            |pool| &pool.schedule,
+            &pools_cursor,
+            &offerings,
+        ),
         limits: settings.limits.clone(),
         max_spot_share: settings.max_spot_share,
         auto_headroom: settings.headroom.map(|auto| auto.0),
-        ..policy(&settings)
+        ..base_policy(&settings)
     };
     if let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
-        kube.pools = rules::of_pools(&settings, &named, &pools);
+        kube.pools = rules::rules_by_offering(&settings, &pools_cursor, &offerings);
     }
-    limits::check(&policy, at, &pools);
+
+    // These checks need the finished policy.
+    limits::check(&policy, cursor, &offerings);
     for (name, pool) in &settings.pools.0 {
-        let Some(headroom) = headroom(name, pool) else { continue };
-        let offerings: Vec<&Offering> = crate::schedule::offerings(name, &pools).collect();
-        crate::headroom::check(&named.key(name).key("headroom"), &headroom, &offerings, &policy);
+        let Some(headroom) = pool_headroom(name, pool) else { continue };
+        let pool_offerings: Vec<&Offering> = schedule::pool_offerings(name, &offerings).collect();
+        headroom::warn_if_too_large(
+            &pools_cursor.key(name).key("headroom"),
+            &headroom,
+            &pool_offerings,
+            &policy,
+        );
     }
+
     WorkloadConfig {
         id,
         kind: WorkloadKind::Kubernetes(Box::new(settings.cluster)),
         policy,
-        offerings: pools,
+        offerings,
         expansion: Default::default(),
     }
 }
 
-fn policy(settings: &Kubernetes) -> Policy {
+/// The `start_timeout` of each pool that sets one, under the pool's name and under the id of each listed offering.
+fn start_timeouts(settings: &Kubernetes) -> BTreeMap<PoolRef, Millis> {
+    let mut timeouts = BTreeMap::new();
+    for (name, pool) in &settings.pools.0 {
+        let Some(timeout) = pool.start_timeout else { continue };
+        for (offering, _) in &pool.offerings.0 {
+            timeouts.insert(format!("{name}/{offering}").into(), timeout);
+        }
+        timeouts.insert(name.clone().into(), timeout);
+    }
+    timeouts
+}
+
+/// The policy without its limits, schedules, automatic headroom and per-pool rules, which [`build_workload`] adds.
+fn base_policy(settings: &Kubernetes) -> Policy {
     Policy {
         workload: WorkloadPolicy::Kubernetes(Box::new(kube_policy(settings))),
         max_workers: settings.max_nodes,
-        // Pods say how many nodes are needed; growing step by step would only make them wait.
+        // Pending pods determine how many nodes are needed, so scaling up in steps would only delay them.
         upscaling_speed_percent: u32::MAX,
         max_concurrent_launches: settings.max_concurrent_launches,
         replace_outdated: settings.replace_outdated,
@@ -467,69 +127,82 @@ fn policy(settings: &Kubernetes) -> Policy {
     }
 }
 
+/// The Kubernetes-specific part of the policy, without the per-pool rules.
 fn kube_policy(settings: &Kubernetes) -> KubePolicy {
-    let down = &settings.scale_down;
-    let usual = KubePolicy::default();
+    let scale_down = &settings.scale_down;
+    let defaults = KubePolicy::default();
+
+    // If only `unneeded` is set, it applies to empty nodes too, which the policy expresses as `None`.
+    let empty = match (scale_down.empty, scale_down.unneeded) {
+        (Some(empty), _) => Some(empty),
+        (None, Some(_)) => None,
+        (None, None) => defaults.empty,
+    };
+
     KubePolicy {
         ablated_rules: Vec::new(),
         expander: settings.expander,
-        cost: settings.cost.policy(),
-        utilization_threshold_percent: down.utilization_threshold,
-        unneeded: down.unneeded.unwrap_or(usual.unneeded),
-        empty: down.empty.or(usual.empty.filter(|_| down.unneeded.is_none())),
-        unready: down.unready,
-        ok_unready: down.ok_unready,
-        max_unready_percent: down.max_unready,
-        delay_after_add: down.delay_after_add,
-        delay_after_failure: down.delay_after_failure,
+        cost: settings.cost.to_policy(),
+        utilization_threshold_percent: scale_down.utilization_threshold,
+        unneeded: scale_down.unneeded.unwrap_or(defaults.unneeded),
+        empty,
+        unready: scale_down.unready,
+        ok_unready: scale_down.ok_unready,
+        max_unready_percent: scale_down.max_unready,
+        delay_after_add: scale_down.delay_after_add,
+        delay_after_failure: scale_down.delay_after_failure,
         new_pod_delay: settings.new_pod_delay,
         buy_for_preferences: settings.buy_for_preferences,
-        scale_down: down.enabled,
-        consolidate: down.consolidate,
-        close: down.close,
-        deletion_costs: down.deletion_costs,
-        min_saving_percent: down.min_saving.unwrap_or_else(|| KubePolicy::default().min_saving_percent),
-        takes_small_savings: down.min_saving.is_none(),
-        move_cost: down.move_cost,
-        while_pending: down.while_pending,
-        pending_hold: down.pending_hold,
+        scale_down: scale_down.enabled,
+        consolidate: scale_down.consolidate,
+        close: scale_down.close,
+        deletion_costs: scale_down.deletion_costs,
+        min_saving_percent: scale_down.min_saving.unwrap_or(defaults.min_saving_percent),
+        takes_small_savings: scale_down.min_saving.is_none(),
+        move_cost: scale_down.move_cost,
+        while_pending: scale_down.while_pending,
+        pending_hold: scale_down.pending_hold,
         not_taken_retry: settings.not_taken_retry,
         node_settle: settings.node_settle,
-        budgets: down.budgets.0.iter().map(|(_, budget)| drain_budget(budget)).collect(),
+        budgets: scale_down.budgets.0.iter().map(|(_, budget)| drain_budget(budget)).collect(),
         drain: DrainRules {
-            evict_local_storage: down.local_storage,
-            evict_empty_dir: down.empty_dir,
-            evict_uncontrolled: down.uncontrolled,
-            let_jobs_finish: down.let_jobs_finish,
+            evict_local_storage: scale_down.local_storage,
+            evict_empty_dir: scale_down.empty_dir,
+            evict_uncontrolled: scale_down.uncontrolled,
+            let_jobs_finish: scale_down.let_jobs_finish,
             ..DrainRules::default()
         },
-        repair: settings.repair.policy(),
-        schedulers: settings.schedulers.clone().unwrap_or(usual.schedulers),
+        repair: settings.repair.to_policy(),
+        schedulers: settings.schedulers.clone().unwrap_or(defaults.schedulers),
         expendable_below: settings.expendable_below,
         filters_off: settings.filters_off.clone(),
-        headroom: settings.pools.0.iter().filter_map(|(name, pool)| headroom(name, pool)).collect(),
+        headroom: settings.pools.0.iter().filter_map(|(name, pool)| pool_headroom(name, pool)).collect(),
         pools: BTreeMap::new(),
         shadow: settings.shadow,
     }
 }
 
-fn headroom(name: &str, pool: &NodePool) -> Option<PoolHeadroom> {
+/// The fixed headroom of a pool, if it has any. In a pool that lists `offerings`, it refers to the first one.
+fn pool_headroom(name: &str, pool: &NodePool) -> Option<PoolHeadroom> {
     let headroom = pool.headroom.as_ref()?;
     let id = pool.offerings.0.first().map_or_else(|| name.to_owned(), |(first, _)| format!("{name}/{first}"));
+
+    // Like a real pod, each copy of the shape takes one of the node's pod slots.
     let mut shape: Resources = headroom.shape.0.clone();
     shape.0.entry(PODS.into()).or_insert(Quantity::ONE);
     Some(PoolHeadroom { pool: PoolRef::new(id), shape, count: headroom.count })
 }
 
+/// Converts a disruption budget. One without `days` and `from` gets no window, and so always applies.
 fn drain_budget(budget: &Budget) -> DrainBudget {
     let window = schedule::window(&budget.days, budget.from, budget.lasts, budget.time_zone.as_ref());
-    let always = budget.days.is_empty() && budget.from.is_none();
+    let always_applies = budget.days.is_empty() && budget.from.is_none();
     DrainBudget {
         nodes: budget.nodes,
         within: budget.within,
         per: budget.per.as_deref().map(Arc::from),
         labels: budget.labels.clone(),
         reasons: budget.reasons.clone(),
-        windows: if always { Vec::new() } else { vec![window] },
+        windows: if always_applies { Vec::new() } else { vec![window] },
     }
 }

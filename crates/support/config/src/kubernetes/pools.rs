@@ -1,9 +1,10 @@
-//! Node pools and their offerings.
+//! Converts the pools of a Kubernetes workload to offerings. A pool without an `offerings` section becomes a single
+//! offering; otherwise each entry of that section becomes one, and inherits the settings that it does not override.
 
-use super::{NodePool, OfferingSettings};
+use super::settings::{NodePool, OfferingSettings};
 use crate::configuration::{OfferingConfig, ProviderConfig};
 use crate::hash::launch_hash;
-use crate::pools::{Tags, check_bounds, check_pool};
+use crate::pools::{CheckedPool, Tags, check_bounds, check_pool};
 use crate::providers::Providers;
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;
@@ -11,142 +12,176 @@ use crate::reader::value::Named;
 use crate::reader::yaml::MAX_VALUES;
 use crate::requirements::architectures;
 use ostler_model::kube::{NODE_POOL, NodeTemplate, OWN_POOL, PODS, Taint, Terms, label_value};
-use ostler_model::{Labels, Offering, OfferingId, Pool, PoolKind, ProviderId, Quantity, WorkloadId};
+use ostler_model::{Labels, Offering, OfferingId, Pool, PoolKind, Quantity, WorkloadId};
 use serde_json::{Value as Json, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The kubelet's own default.
+/// The kubelet's default for `maxPods`.
 const PODS_PER_NODE: i64 = 110;
-/// As in Karpenter, the limit on this resource is one on the number of nodes.
+/// As in Karpenter, a pool's limit on this pseudo-resource limits its number of nodes.
 const NODES: &str = "nodes";
 
+/// If the pool limits `nodes`, gives the offering one unit of that resource, so that each node counts towards the
+/// limit.
 pub(crate) fn count_as_a_node(offering: &mut Offering) {
     if offering.pool.limits.0.contains_key(NODES) {
         offering.capacity.0.insert(NODES.into(), Quantity::ONE);
     }
 }
 
-/// The offerings of a pool. One with `requirements` counts as plain until these are expanded.
-pub(super) fn node_pool(
+/// Validates a pool, and returns its offerings. A pool with `requirements` gets a single one here, which is replaced
+/// when the requirements are expanded.
+pub(super) fn read_pool(
     name: &str,
     settings: &NodePool,
-    at: &Cursor<'_>,
-    owner: (&WorkloadId, &Tags),
+    cursor: &Cursor<'_>,
+    workload: &WorkloadId,
+    workload_tags: &Tags,
     providers: &Providers,
 ) -> Vec<OfferingConfig> {
-    let offerings = offerings(name, settings, at, owner, providers);
-
-    let provider = providers.get(&ProviderId::from(settings.provider.as_str()));
-    if matches!(provider, Some(ProviderConfig::NodeClaims(_))) && settings.wishes.requirements.is_none() {
-        architectures::check_node_claims(&offerings, at);
+    let CheckedPool { provider, launch_hash: pool_hash } =
+        check_pool(cursor, &settings.provider, settings.min, settings.max, providers);
+    let provider_config = providers.get(&provider);
+    let has_requirements = settings.selection.requirements.is_some();
+    if !has_requirements {
+        warn_of_uncounted_limits(settings, cursor);
+        warn_of_unused_kubelet(&cursor.key("kubelet"));
     }
-    offerings
-}
 
-fn offerings(
-    name: &str,
-    settings: &NodePool,
-    at: &Cursor<'_>,
-    (workload, tags): (&WorkloadId, &Tags),
-    providers: &Providers,
-) -> Vec<OfferingConfig> {
-    let (provider, hash) = check_pool(at, &settings.provider, (settings.min, settings.max), providers);
-    let known = providers.get(&provider);
-    let from_settings = matches!(known, Some(ProviderConfig::Kwok(_) | ProviderConfig::NodeClaims(_)));
-    let is_plain = settings.offerings.0.is_empty();
+    let lists_offerings = !settings.offerings.0.is_empty();
     let pool = Pool {
-        kind: if is_plain { PoolKind::Plain } else { PoolKind::Listed },
-        max: (!is_plain).then_some(settings.max),
+        kind: if lists_offerings { PoolKind::Listed } else { PoolKind::Plain },
+        max: if lists_offerings { Some(settings.max) } else { None },
         limits: settings.limits.resources.0.clone(),
         priority: settings.priority,
         ..Pool::new(name.into(), workload.clone(), provider)
     };
-    let source = Source { pool: Arc::new(pool), from_settings, tags: tags.with(&settings.tags) };
-    if settings.wishes.requirements.is_none() {
-        check_limits(settings, at);
-        check_unused_kubelet(&at.key("kubelet"));
+    let builder = OfferingBuilder {
+        pool: Arc::new(pool),
+        defines_nodes: matches!(
+            provider_config,
+            Some(ProviderConfig::Kwok(_) | ProviderConfig::NodeClaims(_))
+        ),
+        tags: workload_tags.merged_with(&settings.tags),
+    };
+    let offerings = if lists_offerings {
+        listed_offerings(name, settings, cursor, &builder, &pool_hash)
+    } else {
+        vec![builder.build(name.into(), settings.clone(), pool_hash)]
+    };
+
+    if matches!(provider_config, Some(ProviderConfig::NodeClaims(_))) && !has_requirements {
+        architectures::check_node_claims(&offerings, cursor);
     }
-    if is_plain {
-        return vec![source.offering(name.into(), settings.clone(), hash)];
-    }
-    let weight = |at: &Cursor<'_>| at.node.map_or(0, |node| node.weight);
-    let shared = weight(at).saturating_sub(weight(&at.key("offerings")));
-    let count = settings.offerings.0.len();
-    if shared.saturating_mul(count) > MAX_VALUES {
-        let message = format!("{at} is too large, because its settings are copied for {count} offerings");
-        at.error(Code::TooLarge, message, "move settings to the offerings that need them");
+    offerings
+}
+
+/// Builds an offering for each entry in the `offerings` of a pool. `pool_hash` is the launch hash of the pool's
+/// template.
+fn listed_offerings(
+    pool_name: &str,
+    pool: &NodePool,
+    cursor: &Cursor<'_>,
+    builder: &OfferingBuilder,
+    pool_hash: &str,
+) -> Vec<OfferingConfig> {
+    // Each offering gets a copy of the pool's settings, so limit the total size of those copies.
+    let expanded_size = |cursor: &Cursor<'_>| cursor.node.map_or(0, |node| node.expanded_size);
+    let shared_size = expanded_size(cursor).saturating_sub(expanded_size(&cursor.key("offerings")));
+    let count = pool.offerings.0.len();
+    if shared_size.saturating_mul(count) > MAX_VALUES {
+        let message = format!("{cursor} is too large, because its settings are copied for {count} offerings");
+        cursor.error(Code::TooLarge, message, "move settings to the offerings that need them");
         return Vec::new();
     }
-    let common = NodePool { offerings: Named(Vec::new()), ..settings.clone() };
-    let mut min = settings.min;
-    let offering = |(own_name, own): &(String, OfferingSettings)| {
-        let max = own.max.map_or(settings.max, |max| max.min(settings.max));
-        let own_min = min.min(max);
-        min -= own_min;
-        let mut labels = settings.labels.clone();
-        labels.extend(own.labels.clone());
-        let merged = NodePool {
-            min: own_min,
-            max,
-            labels,
-            resources: own.resources.clone().unwrap_or_else(|| settings.resources.clone()),
-            capacity: own.capacity.clone().unwrap_or_else(|| settings.capacity.clone()),
-            taints: own.taints.clone().unwrap_or_else(|| settings.taints.clone()),
-            price: own.price.unwrap_or(settings.price),
-            prepaid: own.prepaid.unwrap_or(settings.prepaid),
-            interruption_rate: own.interruption_rate.unwrap_or(settings.interruption_rate),
-            boot_time: own.boot_time.unwrap_or(settings.boot_time),
-            instance_type: own.instance_type.clone().or_else(|| settings.instance_type.clone()),
-            template: own.template.clone().unwrap_or_else(|| settings.template.clone()),
-            ..common.clone()
-        };
-        let hash = launch_hash(&json!([hash, own.template]));
-        source.offering(OfferingId::new(format!("{name}/{own_name}")), merged, hash)
-    };
-    let pools: Vec<OfferingConfig> = settings.offerings.0.iter().map(offering).collect();
-    if settings.min <= settings.max {
-        check_bounds(at, ("min", settings.min), ("the sum of the offerings' `max`", settings.min - min));
+
+    // The offerings provide the pool's minimum in order: `min: 5` over two with `max: 3` becomes 3 and 2.
+    let inherited = NodePool { offerings: Named(Vec::new()), ..pool.clone() };
+    let mut unassigned_min = pool.min;
+    let mut offerings = Vec::new();
+    for (name, overrides) in &pool.offerings.0 {
+        let max = overrides.max.map_or(pool.max, |max| max.min(pool.max));
+        let min = unassigned_min.min(max);
+        unassigned_min -= min;
+
+        let settings = NodePool { min, max, ..apply_overrides(&inherited, overrides) };
+        let hash = launch_hash(&json!([pool_hash, overrides.template]));
+        offerings.push(builder.build(OfferingId::new(format!("{pool_name}/{name}")), settings, hash));
     }
-    pools
+
+    // A `min` above the pool's own `max` has already been reported.
+    if pool.min <= pool.max {
+        check_bounds(cursor, "min", pool.min, "the sum of the offerings' `max`", pool.min - unassigned_min);
+    }
+    offerings
 }
 
-fn check_unused_kubelet(at: &Cursor<'_>) {
-    if at.is_set() {
-        let message = format!("{at} has no effect, because the pool has no `requirements`");
-        at.warning(Code::NoEffect, message, "subtract the reservations from `resources`");
+/// The settings of a pool with those of one of its offerings applied, except for `max`.
+fn apply_overrides(pool: &NodePool, overrides: &OfferingSettings) -> NodePool {
+    let mut labels = pool.labels.clone();
+    labels.extend(overrides.labels.clone());
+    NodePool {
+        labels,
+        resources: overrides.resources.clone().unwrap_or_else(|| pool.resources.clone()),
+        capacity: overrides.capacity.clone().unwrap_or_else(|| pool.capacity.clone()),
+        taints: overrides.taints.clone().unwrap_or_else(|| pool.taints.clone()),
+        price: overrides.price.unwrap_or(pool.price),
+        prepaid: overrides.prepaid.unwrap_or(pool.prepaid),
+        interruption_rate: overrides.interruption_rate.unwrap_or(pool.interruption_rate),
+        boot_time: overrides.boot_time.unwrap_or(pool.boot_time),
+        instance_type: overrides.instance_type.clone().or_else(|| pool.instance_type.clone()),
+        template: overrides.template.clone().unwrap_or_else(|| pool.template.clone()),
+        ..pool.clone()
     }
 }
 
-/// A limit counts only what the pool declares, not what Ostler learns from its nodes.
-fn check_limits(settings: &NodePool, at: &Cursor<'_>) {
-    let own = settings.offerings.0.iter().flat_map(|(_, own)| own.resources.iter().chain(&own.capacity));
-    let declared = own.chain([&settings.resources, &settings.capacity]);
-    let limits = at.key("limits");
-    let limits = limits.key("resources");
-    for (name, _) in settings.limits.resources.0.iter().filter(|(name, _)| &***name != NODES) {
-        if declared.clone().all(|resources| resources.0.get(name).is_zero()) {
-            let at = limits.key(name);
-            let message = format!("{at} has no effect, because the pool has no `{name}` in its `resources`");
-            at.warning(Code::Conflict, message, "declare what each node has, so that it can be counted");
+/// Warns if a pool without `requirements` has a `kubelet` section.
+fn warn_of_unused_kubelet(cursor: &Cursor<'_>) {
+    if cursor.is_set() {
+        let message = format!("{cursor} has no effect, because the pool has no `requirements`");
+        cursor.warning(Code::NoEffect, message, "subtract the reservations from `resources`");
+    }
+}
+
+/// Warns about a limit on a resource that the pool does not declare. Limits count only declared resources, not those
+/// that Ostler learns from the pool's nodes.
+fn warn_of_uncounted_limits(pool: &NodePool, cursor: &Cursor<'_>) {
+    let mut declared = vec![&pool.resources, &pool.capacity];
+    for (_, offering) in &pool.offerings.0 {
+        declared.extend(offering.resources.iter().chain(&offering.capacity));
+    }
+
+    let limits = cursor.key("limits");
+    let limited_resources = limits.key("resources");
+    for (name, _) in pool.limits.resources.0.iter() {
+        if &**name != NODES && declared.iter().all(|resources| resources.0.get(name).is_zero()) {
+            let cursor = limited_resources.key(name);
+            let message =
+                format!("{cursor} has no effect, because the pool has no `{name}` in its `resources`");
+            cursor.warning(Code::Conflict, message, "declare what each node has, so that it can be counted");
         }
     }
 }
 
-/// What the offerings of a pool have in common.
-struct Source {
+/// Builds the offerings of one pool from the parts that they share.
+struct OfferingBuilder {
     pool: Arc<Pool>,
-    /// The nodes are created from these settings.
-    from_settings: bool,
+    /// Whether the provider creates nodes from the pool's labels, taints and resources (`kwok` and `nodeclaims`). For
+    /// other providers, those settings only describe the nodes.
+    defines_nodes: bool,
     tags: BTreeMap<String, String>,
 }
 
-impl Source {
-    fn offering(&self, id: OfferingId, settings: NodePool, launch_hash: String) -> OfferingConfig {
+impl OfferingBuilder {
+    /// Builds one offering. If the settings define the nodes, a hash of them replaces `launch_hash`.
+    fn build(&self, id: OfferingId, settings: NodePool, launch_hash: String) -> OfferingConfig {
+        // Leave empty `resources` empty, so that they are learned from the pool's nodes.
         let mut resources = settings.resources.0;
         if !resources.0.is_empty() {
             resources.0.entry(PODS.into()).or_insert(Quantity::units(PODS_PER_NODE));
         }
+
         let node = NodeTemplate {
             taints: settings.taints,
             startup_taints: settings.startup_taints,
@@ -171,7 +206,7 @@ impl Source {
             ..Offering::new(id, self.pool.clone())
         };
         count_as_a_node(&mut offering);
-        if self.from_settings {
+        if self.defines_nodes {
             offering.launch_hash = node_hash(&offering, &node, &template);
             add_taints(&mut template, &node);
         }
@@ -180,19 +215,22 @@ impl Source {
     }
 }
 
-/// With the node classes of AWS and Azure, a node gets its pool's label and an empty NodePool label. Pods that must not
-/// depend on an autoscaler, such as Karpenter's own, avoid nodes by them. EKS Auto Mode marks its nodes too.
-fn provider_labels(pool: &OfferingId, template: &Json) -> Labels {
+/// The labels that the provider adds to each node, which depend on its node class.
+///
+/// On AWS and Azure, a node gets the label of its offering and an empty NodePool label. Pods that must not depend on an
+/// autoscaler, such as Karpenter's own, use these to avoid the node. EKS Auto Mode labels its nodes too.
+fn provider_labels(offering: &OfferingId, template: &Json) -> Labels {
     match template["node_class"]["group"].as_str() {
         Some("karpenter.k8s.aws" | "karpenter.azure.com") => {
-            [(NODE_POOL.into(), "".into()), (OWN_POOL.into(), label_value(pool.as_str()).into())].into()
+            [(NODE_POOL.into(), "".into()), (OWN_POOL.into(), label_value(offering.as_str()).into())].into()
         }
         Some("eks.amazonaws.com") => [("eks.amazonaws.com/compute-type".into(), "auto".into())].into(),
         _ => Labels::new(),
     }
 }
 
-/// Everything that a node is created from. For other providers, only the provider knows.
+/// The launch hash for providers that create nodes from the pool's settings. Changing its input makes all of their
+/// nodes outdated.
 fn node_hash(offering: &Offering, node: &NodeTemplate, template: &Json) -> String {
     let amounts = offering.resources.iter().map(|(name, amount)| (name.to_string(), amount.to_string()));
     launch_hash(&json!({
@@ -204,17 +242,17 @@ fn node_hash(offering: &Offering, node: &NodeTemplate, template: &Json) -> Strin
     }))
 }
 
-/// A node gets the taints of its pool.
+/// Copies the pool's taints into the provider's template, unless the template sets its own.
 fn add_taints(template: &mut Json, node: &NodeTemplate) {
     if template.is_null() {
         *template = json!({});
     }
-    let texts = |taints: &[Taint]| taints.iter().map(ToString::to_string).collect::<Vec<_>>();
+    let to_strings = |taints: &[Taint]| taints.iter().map(ToString::to_string).collect::<Vec<_>>();
     if let Some(template) = template.as_object_mut() {
         for (key, taints) in [("taints", &node.taints), ("startup_taints", &node.startup_taints)] {
             // A key without a value counts as not set.
             if template.get(key).is_none_or(Json::is_null) {
-                template.insert(key.to_owned(), json!(texts(taints)));
+                template.insert(key.to_owned(), json!(to_strings(taints)));
             }
         }
     }

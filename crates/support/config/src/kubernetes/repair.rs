@@ -1,7 +1,7 @@
-//! Which nodes count as broken.
+//! The `repair` section of a Kubernetes workload: which Ready nodes count as broken, and when they are replaced.
 
 use crate::reader::settings::settings;
-use crate::reader::value::{Text, texts};
+use crate::reader::value::{Text, text_values};
 use crate::service::DAY;
 use ostler_model::Millis;
 use ostler_model::kube::RepairPolicy;
@@ -10,36 +10,39 @@ use std::sync::Arc;
 settings! {
     /// Nodes that are Ready but broken are closed, and then replaced within the budgets.
     struct Repair("workloads.NAME.repair (kind: kubernetes)") {
-        /// A node is broken if it offers fewer of a device that its pool declares, such as `nvidia.com/gpu`, than it once did.
+        /// A node is broken if it offers fewer of a device that its pool declares, such as `nvidia.com/gpu`, than it
+        /// once did.
         devices: bool = true;
         /// A node is broken if it has one of these conditions, such as `KernelDeadlock=True`.
         conditions: Vec<Condition> = ("none");
         /// How long a node must have been broken before it is replaced.
         after: Millis [0..=DAY] = "10min";
-        /// If several nodes and a larger percentage of a pool or of all nodes are broken, replace none of them: new ones would
-        /// probably break too.
+        /// If several nodes and a larger percentage of a pool or of all nodes are broken, replace none of them: new
+        /// ones would probably break too.
         max_broken: u32 [0..=100] = 20;
     }
 }
 
-/// `TYPE=STATUS`
+/// A node condition that marks a node as broken, written as `TYPE=STATUS`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Condition(Arc<str>);
 
-texts! { Condition }
+text_values! { Condition }
 
 impl Text for Condition {
     const NAME: &'static str = "node condition other than `Ready`";
     const EXAMPLE: &'static str = "KernelDeadlock=True";
     fn parse(text: &str) -> Option<Self> {
-        let (kind, status) = text.split_once('=')?;
-        let is_kind = !kind.is_empty() && kind != "Ready" && !kind.contains(char::is_whitespace);
-        (is_kind && ["True", "False", "Unknown"].contains(&status)).then(|| Self(text.into()))
+        let (condition_type, status) = text.split_once('=')?;
+        let is_valid_type = !condition_type.is_empty()
+            && condition_type != "Ready"
+            && !condition_type.contains(char::is_whitespace);
+        (is_valid_type && ["True", "False", "Unknown"].contains(&status)).then(|| Self(text.into()))
     }
 }
 
 impl Repair {
-    pub(super) fn policy(&self) -> RepairPolicy {
+    pub(super) fn to_policy(&self) -> RepairPolicy {
         RepairPolicy {
             devices: self.devices,
             conditions: self.conditions.iter().map(|condition| condition.0.clone()).collect(),

@@ -1,11 +1,11 @@
-//! When the nodes of one pool are removed.
+//! The settings of a Kubernetes pool that control when its nodes are removed or replaced, and their validation.
 
-use super::{Kubernetes, NodePool};
+use super::settings::{Kubernetes, NodePool};
 use crate::configuration::OfferingConfig;
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;
 use crate::reader::settings::settings;
-use crate::schedule::offerings;
+use crate::schedule::pool_offerings;
 use crate::service::{DAY, SECOND};
 use ostler_model::kube::PoolRules;
 use ostler_model::{Millis, PoolRef};
@@ -15,17 +15,18 @@ use std::sync::Arc;
 settings! {
     /// When the nodes of a pool are removed.
     struct Rules("") {
-        /// Other scale-down settings for this pool. Use it to release expensive nodes sooner, or keep slow starters longer.
+        /// Other scale-down settings for this pool. Use it to release expensive nodes sooner, or keep slow starters
+        /// longer.
         scale_down: PoolScaleDown = ("the workload's");
         /// Replace nodes of this age, within the budgets. Use it to pick up patched images regularly.
         max_age: Option<Millis> [60 * SECOND..=3650 * DAY] = ("no limit"), common;
-        /// If a node is outdated, too old, broken or too expensive and there is no room for its replacement, drain it first; its pods wait
-        /// for the new node. Use it for reserved machines, of which you cannot have one more.
+        /// If a node is outdated, too old, broken or too expensive and there is no room for its replacement, drain it
+        /// first; its pods wait for the new node. Use it for reserved machines, of which you cannot have one more.
         drain_first: bool = false;
         /// So many nodes of `max` are only for renewals, and not for pending pods. Use it in a pool of a fixed size.
         renewal_room: Option<u32> = ("none");
-        /// Remove no node of this pool while one of them has a taint with one of these keys. Use it if another tool rolls the
-        /// pool. Cordoned nodes have `node.kubernetes.io/unschedulable`.
+        /// Remove no node of this pool while one of them has a taint with one of these keys. Use it if another tool
+        /// rolls the pool. Cordoned nodes have `node.kubernetes.io/unschedulable`.
         rollout_taints: BTreeSet<Arc<str>> = ("none");
     }
 
@@ -42,15 +43,15 @@ settings! {
     }
 }
 
-/// Each offering has the rules of its pool.
-pub(super) fn of_pools(
+/// Validates the rules of all pools, and returns them for each offering. Pools with the default rules are omitted.
+pub(super) fn rules_by_offering(
     settings: &Kubernetes,
-    at: &Cursor<'_>,
-    pools: &[OfferingConfig],
+    pools_cursor: &Cursor<'_>,
+    offerings: &[OfferingConfig],
 ) -> BTreeMap<PoolRef, PoolRules> {
-    let mut all = BTreeMap::new();
+    let mut by_offering = BTreeMap::new();
     for (name, pool) in &settings.pools.0 {
-        check(settings, pool, &at.key(name));
+        check_conflicts(settings, pool, &pools_cursor.key(name));
         let Rules { scale_down, max_age, drain_first, renewal_room, rollout_taints } = pool.rules.clone();
         let rules = PoolRules {
             keep: scale_down.enabled == Some(false),
@@ -64,57 +65,67 @@ pub(super) fn of_pools(
             rollout_taints,
         };
         if rules != PoolRules::default() {
-            all.extend(offerings(name, pools).map(|offering| ((&offering.id).into(), rules.clone())));
+            for offering in pool_offerings(name, offerings) {
+                by_offering.insert((&offering.id).into(), rules.clone());
+            }
         }
     }
-    all
+    by_offering
 }
 
-fn check(workload: &Kubernetes, pool: &NodePool, at: &Cursor<'_>) {
+/// Reports the rules of a pool that other settings would make ineffective.
+fn check_conflicts(workload: &Kubernetes, pool: &NodePool, cursor: &Cursor<'_>) {
     let rules = &pool.rules;
-    let conflict = |at: Cursor<'_>, other: &str, hint: &str| {
-        at.error(Code::Conflict, format!("{at} is set, but {other}"), hint)
-    };
     if rules.scale_down.enabled == Some(true) && !workload.scale_down.enabled {
-        conflict(
-            at.key("scale_down").key("enabled"),
+        report_conflict(
+            &cursor.key("scale_down").key("enabled"),
             "the workload's `scale_down.enabled` is `false`",
             "enable it for the workload, and disable it for the other pools",
         );
     }
-    let renews = [("max_age", rules.max_age.is_some()), ("drain_first", rules.drain_first)];
-    if let Some((key, _)) = renews.iter().find(|(_, set)| *set)
-        && !rules.scale_down.enabled.unwrap_or(workload.scale_down.enabled)
-    {
-        conflict(
-            at.key(key),
+
+    // Replacing a node requires scale-down, and `drain_first` requires some reason to replace a node.
+    let can_scale_down = rules.scale_down.enabled.unwrap_or(workload.scale_down.enabled);
+    if !can_scale_down && (rules.max_age.is_some() || rules.drain_first) {
+        let key = if rules.max_age.is_some() { "max_age" } else { "drain_first" };
+        report_conflict(
+            &cursor.key(key),
             "`scale_down.enabled` is `false`",
             "nodes that are never removed cannot be replaced",
         );
     } else if rules.drain_first
-        && !at.key("max_age").is_set()
+        && !cursor.key("max_age").is_set()
         && !workload.replace_outdated
-        && !may_break(workload, pool)
+        && !repair_applies(workload, pool)
     {
-        conflict(
-            at.key("drain_first"),
+        report_conflict(
+            &cursor.key("drain_first"),
             "neither `max_age` nor `replace_outdated` is",
             "set one of them, or no node is ever replaced",
         );
     }
+
+    // If every node had a rollout taint, no node of the pool could ever be removed.
     if let Some(taint) = pool.taints.iter().find(|taint| rules.rollout_taints.contains(&taint.key)) {
-        conflict(
-            at.key("rollout_taints"),
+        report_conflict(
+            &cursor.key("rollout_taints"),
             &format!("`taints` gives every node `{}`", taint.key),
             "name a taint that nodes have only during a rollout",
         );
     }
 }
 
-/// Can a node of the pool count as broken?
-fn may_break(workload: &Kubernetes, pool: &NodePool) -> bool {
-    let offered = pool.offerings.0.iter().filter_map(|(_, offering)| offering.resources.as_ref());
-    let mut resources = offered.chain([&pool.resources]).flat_map(|resources| resources.0.iter());
-    !workload.repair.conditions.is_empty()
-        || workload.repair.devices && resources.any(|(name, _)| name.contains('/'))
+fn report_conflict(cursor: &Cursor<'_>, reason: &str, hint: &str) {
+    cursor.error(Code::Conflict, format!("{cursor} is set, but {reason}"), hint);
+}
+
+/// Whether `repair` can find a node of the pool to be broken: by a node condition, or because it has lost a device such
+/// as `nvidia.com/gpu`.
+fn repair_applies(workload: &Kubernetes, pool: &NodePool) -> bool {
+    let offering_resources = pool.offerings.0.iter().filter_map(|(_, offering)| offering.resources.as_ref());
+    let declares_devices = offering_resources
+        .chain([&pool.resources])
+        .flat_map(|resources| resources.0.iter())
+        .any(|(name, _)| name.contains('/'));
+    !workload.repair.conditions.is_empty() || workload.repair.devices && declares_devices
 }

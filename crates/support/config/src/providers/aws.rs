@@ -1,4 +1,4 @@
-//! Machines that are EC2 instances.
+//! The settings of the `aws` provider, which launches EC2 instances directly or through an Auto Scaling group.
 
 use super::interface::{MachineTraits, PoolTemplate, ProviderSettings, type_and_site};
 use crate::providers::custom::Url;
@@ -15,19 +15,21 @@ use std::fmt;
 use std::path::Path;
 
 settings! {
-    /// Launches an EC2 instance for each machine. `docs/providers/aws.md` shows how, and which permissions Ostler needs.
+    /// Launches an EC2 instance for each machine. `docs/providers/aws.md` shows how, and which permissions Ostler
+    /// needs.
     struct AwsConfig("providers.NAME (type: aws)") {
         /// The region, such as `eu-central-1`.
         region: String = required;
-        /// How all pools launch their instances.
+        /// The default launch settings for all pools.
         template: AwsLaunch = flat;
-        /// Marks the instances of this Ostler, as the tag `ostler-site`. Set it if several of them use the same account.
+        /// Marks the instances of this Ostler, as the tag `ostler-site`. Set it if several of them use the same
+        /// account.
         site: String = ("the provider's name");
         /// Profile in `~/.aws/config` or `~/.aws/credentials`.
         profile: Option<String> = ("`$AWS_PROFILE`; see `docs/providers/aws.md`");
         /// Where EC2's API is, if you use an endpoint of your own.
         endpoint: Option<Url> = ("AWS's own for the region");
-        /// What its machines are and cost.
+        /// The sources of instance types and prices.
         prices: PriceConfig = flat;
     }
 
@@ -35,11 +37,13 @@ settings! {
     #[derive(Default, Deserialize)]
     #[serde(default, deny_unknown_fields)]
     struct AwsTemplate("workloads.NAME.pools.POOL.template (provider type: aws)") {
-        /// Name of an Auto Scaling group that launches the instances, with its own settings in place of all others here.
+        /// Name of an Auto Scaling group that launches the instances, with its own settings in place of all others
+        /// here.
         auto_scaling_group: Option<String> = ("Ostler launches them itself");
-        /// Also use the group while it does not protect new instances from scale-in. Managed node groups of EKS never need to.
+        /// Also use the group while it does not protect new instances from scale-in. Managed node groups of EKS never
+        /// need to.
         allow_unprotected: bool = false;
-        /// How Ostler launches them itself.
+        /// The launch settings, if there is no `auto_scaling_group`.
         #[serde(flatten)]
         launch: AwsLaunch = flat;
     }
@@ -62,8 +66,9 @@ settings! {
         user_data: Option<String> = ("the launch template's");
         /// Environment variables for `user_data`.
         environment: Environment = ("none");
-        /// More parameters of `RunInstances`, by the names in AWS's API reference: `{KeyName: ops, SecurityGroupId: [sg-1]}`.
-        #[serde(deserialize_with = "section")]
+        /// More parameters of `RunInstances`, by the names in AWS's API reference: `{KeyName: ops, SecurityGroupId:
+        /// [sg-1]}`.
+        #[serde(deserialize_with = "deserialize_object")]
         parameters: Option<Json> = ("none");
     }
 }
@@ -71,7 +76,7 @@ settings! {
 impl AwsTemplate {
     /// The names of all its settings. Serde does not list them in its errors, because some are flattened.
     pub fn setting_names() -> Vec<&'static str> {
-        Section::of::<Self>().settings.iter().map(|setting| setting.spec.name).collect()
+        Section::new::<Self>().settings.iter().map(|setting| setting.spec.name).collect()
     }
 }
 
@@ -82,18 +87,18 @@ impl AwsLaunch {
     }
 }
 
-/// Deserializes a JSON object, and refuses other values.
-fn section<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::Error> {
+/// Deserializes a JSON object, and rejects any other value.
+fn deserialize_object<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::Error> {
     Ok(Some(Json::Object(Deserialize::deserialize(deserializer)?)))
 }
 
-/// How an instance is paid for.
+/// The EC2 purchase option of an instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CapacityType {
-    /// At the full price, for as long as it is needed.
+    /// Runs at the full price until it is terminated.
     OnDemand,
-    /// Cheaper, until AWS needs it.
+    /// Costs less, but AWS may reclaim it.
     Spot,
 }
 
@@ -120,36 +125,36 @@ impl ProviderSettings for AwsConfig {
         format!("{} in {}", type_and_site("aws", &self.site), self.region)
     }
 
-    fn machines(&self) -> MachineTraits {
+    fn machine_traits(&self) -> MachineTraits {
         MachineTraits::CLOUD
     }
 
-    fn check(&self, at: &Cursor<'_>) {
-        check_launch(at);
+    fn check(&self, cursor: &Cursor<'_>) {
+        check_launch(cursor);
     }
 
     fn check_template(&self, pool: &PoolTemplate<'_>) {
         let template = pool.template;
-        let own = template.section::<AwsTemplate>(None);
+        let settings = template.section::<AwsTemplate>(None);
         check_launch(template);
-        if own.is_some_and(|own| own.auto_scaling_group.is_some()) {
-            if let Some(other) = template
-                .entries()
-                .into_iter()
-                .flatten()
-                .find(|one| !["auto_scaling_group", "allow_unprotected"].contains(&one.key))
-            {
-                let message = format!("{other} has no effect with `auto_scaling_group`");
-                other.error(Code::Conflict, message, "set it in the group's launch template");
+
+        // An Auto Scaling group launches instances with its own settings, so any here would be ignored.
+        if settings.is_some_and(|settings| settings.auto_scaling_group.is_some()) {
+            let is_ignored =
+                |entry: &Cursor<'_>| !["auto_scaling_group", "allow_unprotected"].contains(&entry.key);
+            if let Some(ignored) = template.entries().into_iter().flatten().find(is_ignored) {
+                let message = format!("{ignored} has no effect with `auto_scaling_group`");
+                ignored.error(Code::Conflict, message, "set it in the group's launch template");
             }
             return;
         }
-        let general = &self.template;
-        let is_set = template.key("image").is_set() || template.key("launch_template").is_set();
-        if !is_set && general.image.is_none() && general.launch_template.is_none() && pool.may_launch {
+
+        let pool_has_image = template.key("image").is_set() || template.key("launch_template").is_set();
+        let provider_has_image = self.template.image.is_some() || self.template.launch_template.is_some();
+        if !pool_has_image && !provider_has_image && pool.may_launch {
             let message = format!("{template}: `image` or `launch_template` is required");
             let hint = "set one of them here or in the provider, to say what a machine starts from";
-            pool.at.file.error(Code::MissingKey, pool.at.key_at, message, hint);
+            pool.cursor.error_at_key(Code::MissingKey, message, hint);
         }
     }
 
@@ -170,25 +175,32 @@ impl ProviderSettings for AwsConfig {
     }
 }
 
-/// Checks the settings of [`AwsLaunch`], in a provider or in a template.
-fn check_launch(at: &Cursor<'_>) {
-    let user_data = at.key("user_data");
+/// Validates the [`AwsLaunch`] settings in a provider or a template: `user_data` must not be plain text, which an
+/// instance would ignore, and `parameters` must be a mapping.
+fn check_launch(cursor: &Cursor<'_>) {
+    let user_data = cursor.key("user_data");
     if let Some(Value::Text(text)) = user_data.node.map(|node| &node.value)
         && text.starts_with(|c: char| c.is_ascii_alphabetic())
-        && !["MIME-Version:", "Content-Type:"].iter().any(|head| text.starts_with(head))
+        && !["MIME-Version:", "Content-Type:"].iter().any(|header| text.starts_with(header))
     {
         let message = format!("{user_data} is not a script, so an instance would ignore it");
         user_data.error(Code::BadForm, message, "begin with a line such as `#!/bin/sh`");
     }
-    let parameters = at.key("parameters");
+    let parameters = cursor.key("parameters");
     if parameters.is_set() && parameters.entries().is_none() {
         parameters.mismatch::<()>("a section", "write `{KeyName: ops}`");
     }
 }
 
-/// Can Ostler find out what the pool's machines have?
-pub(crate) fn knows_size(config: &AwsConfig, template: &Cursor<'_>, instance_type: Option<&str>) -> bool {
-    let is_launched = !template.key("auto_scaling_group").is_set();
-    let in_template = template.key("instance_types").is_set() || !config.template.instance_types.is_empty();
-    instance_type.is_some() || is_launched && in_template
+/// Whether the settings name an instance type for a pool, so that Ostler can look up the resources of its machines.
+pub(crate) fn names_instance_type(
+    config: &AwsConfig,
+    template: &Cursor<'_>,
+    instance_type: Option<&str>,
+) -> bool {
+    // An Auto Scaling group ignores `instance_types`.
+    let uses_group = template.key("auto_scaling_group").is_set();
+    let has_instance_types =
+        template.key("instance_types").is_set() || !config.template.instance_types.is_empty();
+    instance_type.is_some() || !uses_group && has_instance_types
 }

@@ -1,4 +1,4 @@
-//! Nodes that Cluster API creates.
+//! The settings of the `cluster-api` provider, which scales the MachineDeployments and MachineSets of Cluster API.
 
 use super::interface::{MachineTraits, PoolTemplate, ProviderSettings};
 use crate::kubernetes::KubeConnection;
@@ -48,7 +48,7 @@ impl ProviderSettings for ClusterApiConfig {
         "`type: cluster-api`".to_owned()
     }
 
-    fn machines(&self) -> MachineTraits {
+    fn machine_traits(&self) -> MachineTraits {
         MachineTraits { are_found_by_pool: true, ..MachineTraits::KUBERNETES }
     }
 

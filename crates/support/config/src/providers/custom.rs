@@ -1,7 +1,7 @@
-//! What the providers `exec` and `webhook` have in common.
+//! The settings that the `exec` and `webhook` providers share, and the type of URL settings.
 
 use crate::reader::settings::settings;
-use crate::reader::value::{Text, texts};
+use crate::reader::value::{Text, text_values};
 use crate::service::DAY;
 use ostler_model::Millis;
 use std::net::IpAddr;
@@ -23,11 +23,11 @@ settings! {
     }
 }
 
-/// An address on the web, without a slash at its end.
+/// An HTTP or HTTPS URL without credentials, a query, a fragment or a trailing slash.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Url(pub String);
 
-texts! { Url }
+text_values! { Url }
 
 impl Text for Url {
     const NAME: &'static str = "URL";
@@ -36,16 +36,17 @@ impl Text for Url {
         || serde_json::json!({ "type": "string", "pattern": "^https?://" });
     fn parse(text: &str) -> Option<Self> {
         let rest = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"))?;
-        // A password in a URL would show in messages.
-        let fits = |c: char| c.is_ascii_graphic() && !"@?#\"<>\\^`{|}".contains(c);
-        let valid = !rest.starts_with(['/', ':']) && !rest.is_empty() && rest.chars().all(fits);
-        valid.then(|| Self(text.trim_end_matches('/').to_owned()))
+        // `@` is rejected because a password in a URL would appear in messages.
+        let is_allowed = |c: char| c.is_ascii_graphic() && !"@?#\"<>\\^`{|}".contains(c);
+        let is_valid = !rest.starts_with(['/', ':']) && !rest.is_empty() && rest.chars().all(is_allowed);
+        is_valid.then(|| Self(text.trim_end_matches('/').to_owned()))
     }
 }
 
 impl Url {
-    /// Can others read what is sent there?
-    pub(crate) fn is_exposed(&self) -> bool {
+    /// Whether requests would cross the network unencrypted: the scheme is `http`, and the host is not a loopback
+    /// address.
+    pub(crate) fn is_unencrypted_remote(&self) -> bool {
         let Some(rest) = self.0.strip_prefix("http://") else { return false };
         let authority = rest.split('/').next().unwrap_or_default();
         let host = authority.rsplit_once(':').map_or(authority, |(host, _)| host);
@@ -60,7 +61,7 @@ mod tests {
 
     #[test]
     fn only_this_host_needs_no_encryption() {
-        let exposed = |text| Url::parse(text).map(|url| url.is_exposed());
+        let exposed = |text| Url::parse(text).map(|url| url.is_unencrypted_remote());
         for text in ["https://a.example/x/", "http://127.0.0.1:8100", "http://[::1]:1/a", "http://localhost/"]
         {
             assert_eq!(exposed(text), Some(false), "{text}");

@@ -1,4 +1,4 @@
-//! Machines from the user's own command.
+//! The settings of the `exec` provider, which runs a user's command to list, launch and terminate machines.
 
 use super::custom::CallsConfig;
 use super::interface::{MachineTraits, ProviderSection, ProviderSettings, Trial, type_and_site};
@@ -10,14 +10,14 @@ use std::path::{Path, PathBuf};
 settings! {
     /// Your own command lists, launches and terminates machines. `docs/providers/custom.md` shows how to write one.
     struct ExecConfig("providers.NAME (type: exec)") {
-        /// The command: a text for `/bin/sh`, or a list of words to run without a shell. Its last argument is `list`, `launch` or
-        /// `terminate`.
+        /// The command: a text for `/bin/sh`, or a list of words to run without a shell. Its last argument is `list`,
+        /// `launch` or `terminate`.
         command: Command = required;
         /// Directory to run the command in.
         working_dir: PathBuf = ("the directory of this file");
         /// Environment variables to add to Ostler's own.
         environment: Environment = ("none");
-        /// What commands and webhooks have in common.
+        /// The settings that are shared with the `webhook` provider.
         calls: CallsConfig = flat;
     }
 }
@@ -35,7 +35,7 @@ impl ProviderSettings for ExecConfig {
         type_and_site("exec", &self.calls.site)
     }
 
-    fn machines(&self) -> MachineTraits {
+    fn machine_traits(&self) -> MachineTraits {
         MachineTraits::CLOUD
     }
 
@@ -46,7 +46,7 @@ impl ProviderSettings for ExecConfig {
 
     fn isolate(&mut self, trial: &Trial<'_>) -> bool {
         self.calls.site.push_str("-check");
-        // A command may rely on its state directory after a restart.
+        // A command may rely on its state directory after a restart, so both halves of the trial use the same one.
         self.calls.state_dir = trial.scratch.join("command");
         true
     }

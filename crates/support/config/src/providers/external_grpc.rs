@@ -1,4 +1,5 @@
-//! Machines of a server that implements Cluster Autoscaler's external gRPC protocol.
+//! The settings of the `externalgrpc` provider, a client for Cluster Autoscaler's external gRPC cloud provider
+//! protocol.
 
 use super::interface::{MachineTraits, ProviderSettings};
 use crate::reader::cursor::Cursor;
@@ -40,19 +41,19 @@ impl ProviderSettings for ExternalGrpcConfig {
         "`type: externalgrpc`".to_owned()
     }
 
-    fn machines(&self) -> MachineTraits {
+    fn machine_traits(&self) -> MachineTraits {
         MachineTraits { may_be_shared: false, are_found_by_pool: true, ..MachineTraits::CLOUD }
     }
 
-    fn check(&self, at: &Cursor<'_>) {
+    fn check(&self, cursor: &Cursor<'_>) {
         if self.cert_file.is_some() != self.key_file.is_some() {
-            let message = format!("{at}: `cert_file` and `key_file` must be set together");
-            at.file.error(Code::MissingKey, at.key_at, message, "set both or neither");
+            let message = format!("{cursor}: `cert_file` and `key_file` must be set together");
+            cursor.error_at_key(Code::MissingKey, message, "set both or neither");
         }
     }
 
     fn launch_hash_input(&self, _: Json) -> Json {
-        // The server decides what the machines of a node group are.
+        // The server defines the machines of a node group, so no setting here can make them outdated.
         Json::Null
     }
 }

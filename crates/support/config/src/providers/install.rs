@@ -1,4 +1,5 @@
-//! How the providers `ssh` and `ray` log in to a machine and make it a worker.
+//! The settings that the `ssh` and `ray` providers share: how to log in to a machine, and how to install a worker on
+//! it.
 
 use crate::reader::settings::settings;
 use serde::Deserialize;

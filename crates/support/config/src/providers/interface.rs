@@ -1,9 +1,9 @@
-//! What the rest of Ostler asks of a provider's settings. Each file of this folder answers for one type of provider.
+//! The [`ProviderSettings`] trait, which the settings of every type of provider implement, and its argument types.
 
 use crate::configuration::Overrides;
 use crate::reader::cursor::Cursor;
-use crate::reader::diagnostic::Place;
-use crate::reader::file::File;
+use crate::reader::diagnostic::Location;
+use crate::reader::file::SourceFile;
 use crate::reader::settings::Settings;
 use crate::reader::yaml::Node;
 use crate::requirements::PriceConfig;
@@ -13,41 +13,44 @@ use std::path::{Path, PathBuf};
 
 /// The settings of one type of provider.
 pub(crate) trait ProviderSettings {
-    /// The setting `site`, which marks the machines of this Ostler. It defaults to the provider's name.
+    /// The `site` setting, a tag that marks the machines of this Ostler. It defaults to the provider's name. `None` if
+    /// this type of provider has no such setting.
     fn site(&mut self) -> Option<&mut String>;
 
-    /// The settings that decide which machines the provider finds. A reload that changes this text is refused while the
-    /// provider has machines.
+    /// A text with the settings that determine which machines the provider lists. A reload that changes it is rejected
+    /// while the provider has machines.
     fn identity(&self, name: &ProviderId) -> String;
 
-    /// The same for a restart, in words for users. Stores keep this text, so it must not change between releases. It leaves
-    /// out how the provider is reached, which may differ between `ostler run` in a cluster and `ostler down` on a laptop.
+    /// Like [`identity`](Self::identity), but compared across restarts and shown to users. Stores save this text, so it
+    /// must not change between releases. It omits the connection settings, which may differ between `ostler run` in a
+    /// cluster and `ostler down` on a laptop.
     fn stored_identity(&self, name: &ProviderId, store: &Path) -> String;
 
     /// How far Ostler can trust the provider's list of machines.
-    fn machines(&self) -> MachineTraits;
+    fn machine_traits(&self) -> MachineTraits;
 
     /// Sets the defaults that depend on the rest of the configuration.
     fn fill_defaults(&mut self, _section: &ProviderSection<'_>) {}
 
-    /// Reports the mistakes that the types of the settings cannot express. `at` is the provider's section.
-    fn check(&self, _at: &Cursor<'_>) {}
+    /// Reports errors that the types of the settings cannot express. The cursor points at the provider's section.
+    fn check(&self, _cursor: &Cursor<'_>) {}
 
-    /// Reports the mistakes in the `template` of a pool.
+    /// Reports errors in the `template` of a pool.
     fn check_template(&self, _pool: &PoolTemplate<'_>) {}
 
-    /// All that determines what the machines of a pool with this template are. Machines carry a hash of it, and are
-    /// replaced when it changes, so it must not change between releases.
+    /// The input of the launch hash: all settings that determine what a machine with this template is. Machines carry
+    /// the hash, and become outdated when it changes, so the result must not change between releases.
     fn launch_hash_input(&self, template: Json) -> Json {
         json!({ "template": template })
     }
 
-    /// Where instance types and prices come from, if the provider's pools may have `requirements`.
+    /// The sources of instance types and prices. `None` if this type of provider does not support `requirements`.
     fn prices(&self) -> Option<&PriceConfig> {
         None
     }
 
-    /// Changes the settings so that a running Ostler does not see the machines of a trial. Returns `false` if that is impossible.
+    /// Changes the settings so that a running Ostler does not see the machines of a trial launch. Returns `false` if
+    /// this type of provider cannot do that.
     fn isolate(&mut self, _trial: &Trial<'_>) -> bool {
         false
     }
@@ -56,8 +59,8 @@ pub(crate) trait ProviderSettings {
 /// How far Ostler can trust a provider's list of machines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MachineTraits {
-    /// Another cluster with the same `site` could have machines with the same tags there. This cannot happen to machines in
-    /// a group that the configuration names, in the workload's own cluster, or in a locked directory.
+    /// Another cluster with the same `site` could have machines with the same tags in this provider. That is impossible
+    /// for machines in a group that the configuration names, in the workload's own cluster, or in a locked directory.
     pub may_be_shared: bool,
     /// The list can be incomplete without an error.
     pub may_be_omitted: bool,
@@ -80,11 +83,12 @@ impl MachineTraits {
     pub(crate) const KUBERNETES: Self = Self { may_be_shared: false, may_be_omitted: false, ..Self::CLOUD };
 }
 
-/// The section of one provider in a file.
+/// The context for validating one provider, and for filling in its defaults.
 pub(crate) struct ProviderSection<'a> {
     pub(crate) name: &'a str,
-    pub(crate) at: &'a Cursor<'a>,
-    /// The file of the store.
+    /// Points at the provider's section.
+    pub(crate) cursor: &'a Cursor<'a>,
+    /// The path of the store.
     pub(crate) store: &'a Path,
 }
 
@@ -101,40 +105,43 @@ impl ProviderSection<'_> {
     /// Sets an unset `working_dir` to the directory of the configuration file.
     pub(crate) fn fill_working_dir(&self, working_dir: &mut PathBuf) {
         if working_dir.as_os_str().is_empty() {
-            *working_dir = self.at.file.resolve(".");
+            *working_dir = self.cursor.file.resolve_path(".");
         }
     }
 }
 
-/// The `template` of one pool in a file.
+/// The context for validating the `template` of one pool.
 pub(crate) struct PoolTemplate<'a> {
     pub(crate) template: &'a Cursor<'a>,
-    /// The pool's section, where a missing setting is reported.
-    pub(crate) at: &'a Cursor<'a>,
-    /// A pool with `max: 0` launches nothing, so its template may be incomplete.
+    /// Points at the pool's section, where a missing setting is reported.
+    pub(crate) cursor: &'a Cursor<'a>,
+    /// `false` for a pool with `max: 0`. It launches nothing, so its template may be incomplete.
     pub(crate) may_launch: bool,
 }
 
-/// Reads the template that a provider was given as JSON, by the rules that apply in a file. Serde cannot do this for
-/// settings whose types are written in another way in a file than in the store, such as durations and taints.
+/// Reads a template that a provider received as JSON, by the same rules as in a file. Serde cannot be used for types
+/// that are written differently in a file and in the store, such as durations and taints.
+///
+/// # Errors
+/// The messages of all problems, separated by semicolons.
 pub(crate) fn read_template<T: Settings>(template: &Json) -> Result<T, String> {
     let overrides = Overrides::default();
-    let file = File::new(Path::new("template"), "", &|_| None, &overrides);
-    // Required settings are only demanded of a section that exists.
+    let file = SourceFile::new(Path::new("template"), "", &|_| None, &overrides);
+    // Replace `null` with an empty section, because missing settings are only reported for a section that exists.
     let empty = json!({});
-    let node = Node::of_json(if template.is_null() { &empty } else { template }, Place::START);
-    let mut at = Cursor::root(&file, Some(&node));
-    at.key = "template";
-    let settings = at.section(None);
+    let node = Node::from_json(if template.is_null() { &empty } else { template }, Location::START);
+    let mut cursor = Cursor::root(&file, Some(&node));
+    cursor.key = "template";
+    let settings = cursor.section(None);
 
-    if let Err(problems) = file.verdict() {
+    if let Err(problems) = file.into_result() {
         let messages: Vec<String> = problems.all.into_iter().map(|problem| problem.message).collect();
         return Err(messages.join("; "));
     }
     Ok(settings.expect("a section that cannot be read causes an error"))
 }
 
-/// A trial of a provider by `ostler check`, with real machines.
+/// A trial launch, in which `ostler check` tests a provider with real machines.
 pub(crate) struct Trial<'a> {
     /// A temporary directory.
     pub(crate) scratch: &'a Path,
@@ -142,7 +149,7 @@ pub(crate) struct Trial<'a> {
     pub(crate) is_restarted: bool,
 }
 
-/// The usual [`ProviderSettings::stored_identity`].
+/// Formats the [`ProviderSettings::stored_identity`] of a provider that is identified by its type and its site.
 pub(crate) fn type_and_site(kind: &str, site: &str) -> String {
     format!("`type: {kind}` and `site: {site}`")
 }

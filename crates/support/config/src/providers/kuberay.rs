@@ -1,4 +1,4 @@
-//! Workers of a RayCluster, whose pods KubeRay creates.
+//! The settings of the `kuberay` provider, which scales the worker groups of a RayCluster.
 
 use super::interface::{MachineTraits, ProviderSettings};
 use crate::kubernetes::KubeConnection;
@@ -9,18 +9,18 @@ use serde_json::Value as Json;
 use std::path::Path;
 
 settings! {
-    /// Scales the worker groups of a RayCluster. The KubeRay operator creates and deletes the pods. Each pool is the worker
-    /// group with the same name.
+    /// Scales the worker groups of a RayCluster. The KubeRay operator creates and deletes the pods. Each pool is the
+    /// worker group with the same name.
     struct KubeRayConfig("providers.NAME (type: kuberay)") {
         /// The name of the RayCluster.
         cluster: String = required;
         /// The namespace of the RayCluster.
         namespace: String = "default";
-        /// How long a pod may wait for a node. After that, Ostler deletes it and tries other pools first. Allow enough time for
-        /// nodes to be added.
+        /// How long a pod may wait for a node. After that, Ostler deletes it and tries other pools first. Allow enough
+        /// time for nodes to be added.
         give_up_after: OrNever = "5min";
-        /// Annotate the head, and workers that may be at work, so that node autoscalers leave their nodes alone. `false` removes
-        /// these annotations.
+        /// Annotate the head, and workers that may be at work, so that node autoscalers leave their nodes alone.
+        /// `false` removes these annotations.
         mark_busy: bool = true;
         /// How long a worker must have been idle before its node may be removed.
         unmark_after: OrNever = "1min";
@@ -42,12 +42,12 @@ impl ProviderSettings for KubeRayConfig {
         "`type: kuberay`".to_owned()
     }
 
-    fn machines(&self) -> MachineTraits {
+    fn machine_traits(&self) -> MachineTraits {
         MachineTraits::KUBERNETES
     }
 
     fn launch_hash_input(&self, _: Json) -> Json {
-        // The RayCluster decides what the pods of a worker group are.
+        // The RayCluster defines the pods of a worker group, so no setting here can make them outdated.
         Json::Null
     }
 }

@@ -1,4 +1,5 @@
-//! Simulated nodes.
+//! The settings of the `kwok` provider, which creates fake Node objects without machines. The simulator's scenarios use
+//! the same template.
 
 use super::interface::{MachineTraits, PoolTemplate, ProviderSettings, read_template};
 use super::nodeclaims::NodeClaimsTemplate;
@@ -15,7 +16,7 @@ settings! {
     struct KwokConfig("providers.NAME (type: kwok)") {
         /// How to reach the API server.
         connection: KubeConnection = flat;
-        /// What its machines are and cost.
+        /// The sources of instance types and prices.
         prices: PriceConfig = flat;
     }
 
@@ -63,13 +64,13 @@ impl ProviderSettings for KwokConfig {
         format!("`type: kwok` and the name {name}")
     }
 
-    fn machines(&self) -> MachineTraits {
+    fn machine_traits(&self) -> MachineTraits {
         MachineTraits { are_reachable_from_other_hosts: false, ..MachineTraits::KUBERNETES }
     }
 
     fn check_template(&self, pool: &PoolTemplate<'_>) {
-        // A scenario may simulate a pool of Karpenter without changes.
-        if pool.at.file.is_scenario() && pool.template.key("node_class").is_set() {
+        // A scenario also accepts a `nodeclaims` template, so that a real Karpenter pool can be simulated unchanged.
+        if pool.cursor.file.is_scenario() && pool.template.key("node_class").is_set() {
             pool.template.section::<NodeClaimsTemplate>(None);
         } else {
             pool.template.section::<KwokTemplate>(None);

@@ -1,5 +1,5 @@
-//! Where machines come from. Each type of provider has a file here, which declares its settings and implements
-//! [`ProviderSettings`] for them.
+//! The `providers` section of `ostler.yaml`. A provider lists, launches and terminates machines. Each type of provider
+//! has a module here, which declares its settings and implements [`ProviderSettings`] for them.
 
 pub(crate) mod aws;
 pub(crate) mod cluster_api;
@@ -48,7 +48,7 @@ use std::path::Path;
 pub(crate) type Providers = BTreeMap<ProviderId, ProviderConfig>;
 
 one_of! {
-    /// Where machines come from.
+    /// The settings of a provider, selected by its `type`.
     enum ProviderConfig: ProviderSettings by "type" with CallLimits {
         Aws(AwsConfig) = "aws";
         ClusterApi(ClusterApiConfig) = "cluster-api";
@@ -69,8 +69,8 @@ one_of! {
 }
 
 settings! {
-    /// How often Ostler calls a provider, whatever its type. If the provider answers that this is too often, Ostler slows down
-    /// by itself.
+    /// How often Ostler calls a provider, whatever its type. If the provider answers that this is too often, Ostler
+    /// slows down by itself.
     #[derive(Default)]
     struct CallLimits("providers.NAME") {
         /// Maximum number of calls per second. Further calls wait.
@@ -83,35 +83,37 @@ settings! {
 }
 
 impl ProviderConfig {
-    /// All settings that decide which machines the provider finds. It must stay the same across a reload.
+    /// A text with the settings that determine which machines the provider lists. A reload must not change it while the
+    /// provider has machines.
     pub fn identity(&self, name: &ProviderId) -> String {
         self.settings().identity(name)
     }
 
-    /// The part of [`identity`](Self::identity) that must stay the same across restarts, as stores keep it.
+    /// The part of [`identity`](Self::identity) that is saved in the store, and must stay the same across restarts.
     pub fn stored_identity(&self, name: &ProviderId, store: &Path) -> String {
         self.settings().stored_identity(name, store)
     }
 
     /// How far Ostler can trust the provider's list of machines.
     pub fn machines(&self) -> MachineTraits {
-        self.settings().machines()
+        self.settings().machine_traits()
     }
 
-    /// Where its types and prices come from, if its pools may have `requirements`.
+    /// The sources of instance types and prices. `None` if this type of provider does not support `requirements`.
     pub fn prices(&self) -> Option<&PriceConfig> {
         self.settings().prices()
     }
 
-    /// The same provider with machines that a running Ostler does not see, for a trial; `None` if it cannot be tried in this way.
-    /// `is_restarted` is for the second half of the trial, which simulates a restart.
+    /// A copy of the provider for a trial launch by `ostler check`, whose machines a running Ostler does not see.
+    /// `None` if this type cannot be isolated. `scratch` is a temporary directory, and `is_restarted` selects the
+    /// second half of the trial, which simulates a restart.
     pub fn apart(&self, scratch: &Path, is_restarted: bool) -> Option<Self> {
         let mut provider = self.clone();
         let is_isolated = provider.settings_mut().isolate(&Trial { scratch, is_restarted });
         is_isolated.then_some(provider)
     }
 
-    /// Checks the settings together, and sets the defaults that depend on the rest of the configuration.
+    /// Validates the combination of settings, and fills in the defaults that depend on the rest of the configuration.
     pub(crate) fn complete(&mut self, section: &ProviderSection<'_>) {
         let settings = self.settings_mut();
         if let Some(site) = settings.site()
@@ -120,14 +122,15 @@ impl ProviderConfig {
             section.name.clone_into(site);
         }
         if let Some(prices) = settings.prices() {
-            prices.check(section.at);
+            prices.check(section.cursor);
         }
-        settings.check(section.at);
+        settings.check(section.cursor);
         settings.fill_defaults(section);
     }
 }
 
-/// Checks the template of a pool, and hashes everything that determines what its machines are.
+/// Validates the template of a pool, and returns the pool's launch hash. `provider` is `None` if the pool names an
+/// unknown provider.
 pub(crate) fn check_template(provider: Option<&ProviderConfig>, pool: &PoolTemplate<'_>) -> String {
     let Some(settings) = provider.map(ProviderConfig::settings) else { return launch_hash(&Json::Null) };
     settings.check_template(pool);

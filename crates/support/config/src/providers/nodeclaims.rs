@@ -1,4 +1,4 @@
-//! Nodes that Karpenter launches.
+//! The settings of the `nodeclaims` provider, which creates NodeClaims for Karpenter to launch.
 
 use super::interface::{MachineTraits, PoolTemplate, ProviderSettings, read_template, type_and_site};
 use crate::kubernetes::KubeConnection;
@@ -11,13 +11,15 @@ use serde_json::Value as Json;
 use std::path::Path;
 
 settings! {
-    /// Creates a NodeClaim for each node, which the Karpenter of the cluster launches. `docs/providers/karpenter.md` shows how.
+    /// Creates a NodeClaim for each node, which the Karpenter of the cluster launches. `docs/providers/karpenter.md`
+    /// shows how.
     struct NodeClaimsConfig("providers.NAME (type: nodeclaims)") {
         /// How to reach the API server.
         connection: KubeConnection = flat;
-        /// Marks the NodeClaims of this Ostler, as the label `ostler.dev/site`. Set it if several of them use the same cluster.
+        /// Marks the NodeClaims of this Ostler, as the label `ostler.dev/site`. Set it if several of them use the same
+        /// cluster.
         site: String = ("the provider's name");
-        /// What its machines are and cost.
+        /// The sources of instance types and prices.
         prices: PriceConfig = flat;
     }
 
@@ -49,10 +51,11 @@ settings! {
         hash_version: Option<String> = ("none");
         /// Renew the nodes whose image or node class has changed.
         renew_drifted: bool = true;
-        /// `follow_node_pools` sets this. Nodes that the pool no longer allows then stay until Karpenter reports their drift.
+        /// `follow_node_pools` sets this. Nodes that the pool no longer allows then stay until Karpenter reports their
+        /// drift.
         followed: bool = false;
-        /// `follow_node_pools` sets this to the time of the NodePool's last change. Older nodes that have drifted from the
-        /// NodePool are renewed.
+        /// `follow_node_pools` sets this to the time of the NodePool's last change. Older nodes that have drifted from
+        /// the NodePool are renewed.
         changed_at: Option<String> = ("none");
     }
 
@@ -92,7 +95,7 @@ impl ProviderSettings for NodeClaimsConfig {
         type_and_site("nodeclaims", &self.site)
     }
 
-    fn machines(&self) -> MachineTraits {
+    fn machine_traits(&self) -> MachineTraits {
         MachineTraits::KUBERNETES
     }
 

@@ -1,4 +1,4 @@
-//! Machines that are pods.
+//! The settings of the `pods` provider, which runs each worker as a Kubernetes pod.
 
 use super::interface::{MachineTraits, PoolTemplate, ProviderSettings, type_and_site};
 use crate::kubernetes::KubeConnection;
@@ -17,7 +17,8 @@ settings! {
         connection: KubeConnection = flat;
         /// The namespace of the pods.
         namespace: Option<String> = ("the one of the context, or of Ostler's own pod");
-        /// Marks the pods of this Ostler, as the label `ostler.dev/site`. Set it if several of them use the same namespace.
+        /// Marks the pods of this Ostler, as the label `ostler.dev/site`. Set it if several of them use the same
+        /// namespace.
         site: String = ("the provider's name");
         /// How long a pod may take to start. After that, Ostler tries other pools.
         start_timeout: Millis [0..=DAY] = "3min";
@@ -47,7 +48,7 @@ impl ProviderSettings for PodsConfig {
         type_and_site("pods", &self.site)
     }
 
-    fn machines(&self) -> MachineTraits {
+    fn machine_traits(&self) -> MachineTraits {
         // The workers of several Polars or Ray clusters may be in one namespace.
         MachineTraits { may_be_shared: true, ..MachineTraits::KUBERNETES }
     }
@@ -55,14 +56,16 @@ impl ProviderSettings for PodsConfig {
     fn check_template(&self, pool: &PoolTemplate<'_>) {
         let template = pool.template;
         template.section::<PodsTemplate>(None);
-        let (deployment, pod) = (template.key("deployment"), template.key("pod"));
+
+        let deployment = template.key("deployment");
+        let pod = template.key("pod");
         if deployment.is_set() && pod.is_set() {
             let message = format!("{template}: `deployment` and `pod` cannot both be set");
             pod.error(Code::Conflict, message, "remove one of them");
         } else if !deployment.is_set() && !pod.is_set() && pool.may_launch {
             let message = format!("{template}: `deployment` or `pod` is required");
             let hint = "`deployment` names a Deployment whose pod template is used";
-            pool.at.file.error(Code::MissingKey, pool.at.key_at, message, hint);
+            pool.cursor.error_at_key(Code::MissingKey, message, hint);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Machines that are processes on this host.
+//! The settings of the `process` provider, which runs each machine as a process group on Ostler's own host.
 
 use super::interface::{MachineTraits, PoolTemplate, ProviderSection, ProviderSettings};
 use crate::reader::diagnostic::Code;
@@ -13,8 +13,8 @@ use std::path::{Path, PathBuf};
 settings! {
     /// Starts each machine as a group of processes on this host.
     struct ProcessConfig("providers.NAME (type: process)") {
-        /// The command that starts a machine: a text for `/bin/sh -c`, or a list of words to run without a shell. It must
-        /// stay in the foreground for as long as the machine lives.
+        /// The command that starts a machine: a text for `/bin/sh -c`, or a list of words to run without a shell. It
+        /// must stay in the foreground for as long as the machine lives.
         command: Option<Command> = ("each pool sets its own in its `template`");
         /// The user that machines run as, so that their work cannot read Ostler's store and secrets. Ostler must run as
         /// root for this.
@@ -51,14 +51,15 @@ impl ProviderSettings for ProcessConfig {
     }
 
     fn stored_identity(&self, _: &ProviderId, store: &Path) -> String {
-        // The directory is named after the store by default, and the two may be moved together.
+        // By default the directory is named `STORE-NAME`, and it may be moved or renamed together with the store. So
+        // only the part after `STORE-` identifies it.
         let store = store.file_stem().unwrap_or_default().to_string_lossy();
         let name = self.state_dir.file_name().unwrap_or_default().to_string_lossy();
-        let end = name.strip_prefix(&format!("{store}-")).unwrap_or(&name);
-        format!("`type: process` and a `state_dir` that ends with {end}")
+        let suffix = name.strip_prefix(&format!("{store}-")).unwrap_or(&name);
+        format!("`type: process` and a `state_dir` that ends with {suffix}")
     }
 
-    fn machines(&self) -> MachineTraits {
+    fn machine_traits(&self) -> MachineTraits {
         // The state directory is locked, and `/proc` shows every process.
         MachineTraits {
             may_be_shared: false,
@@ -69,8 +70,8 @@ impl ProviderSettings for ProcessConfig {
     }
 
     fn fill_defaults(&mut self, section: &ProviderSection<'_>) {
-        // A command that is not valid has been reported, and is not reported as missing once more for each pool.
-        if self.command.is_none() && section.at.key("command").is_set() {
+        // An invalid command has already been reported. A placeholder keeps each pool from reporting it as missing too.
+        if self.command.is_none() && section.cursor.key("command").is_set() {
             self.command = Some(Command::Words(Vec::new()));
         }
         section.fill_state_dir(&mut self.state_dir);
@@ -78,10 +79,10 @@ impl ProviderSettings for ProcessConfig {
 
     fn check_template(&self, pool: &PoolTemplate<'_>) {
         pool.template.section::<ProcessTemplate>(None);
-        let own = pool.template.key("command");
-        if !own.is_set() && self.command.is_none() && pool.may_launch {
+        let command = pool.template.key("command");
+        if !command.is_set() && self.command.is_none() && pool.may_launch {
             let hint = "set it here or in the provider, to say what starts a machine";
-            pool.at.file.error(Code::MissingKey, pool.at.key_at, format!("{own} is required"), hint);
+            pool.cursor.error_at_key(Code::MissingKey, format!("{command} is required"), hint);
         }
     }
 
@@ -91,7 +92,7 @@ impl ProviderSettings for ProcessConfig {
 }
 
 impl ProcessConfig {
-    /// The settings that determine what a machine is.
+    /// The provider settings that go into the launch hash. `user` is included only if it is set.
     pub(crate) fn hashed_settings(&self) -> Json {
         let command = self.command.as_ref().map(Command::to_json);
         let mut settings = json!({ "command": command, "environment": self.environment.0 });

@@ -1,4 +1,4 @@
-//! Machines from a node provider of Ray.
+//! The settings of the `ray` provider, which launches machines through one of Ray's Python node providers.
 
 use super::install::{InstallTemplate, LoginConfig};
 use super::interface::{MachineTraits, PoolTemplate, ProviderSection, ProviderSettings, type_and_site};
@@ -12,7 +12,8 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 settings! {
-    /// Uses a node provider of Ray: a cloud that `ray up` knows, or a Python class of your own. Needs Ray on this host. See `docs/guides/ray.md`.
+    /// Uses a node provider of Ray: a cloud that `ray up` knows, or a Python class of your own. Needs Ray on this host.
+    /// See `docs/guides/ray.md`.
     struct RayNodesConfig("providers.NAME (type: ray)") {
         /// The `provider` section of a Ray cluster file, such as `{type: aws, region: us-west-2}`.
         provider: Hidden = required;
@@ -58,7 +59,7 @@ impl ProviderSettings for RayNodesConfig {
         format!("{} in cluster {}", type_and_site("ray", &self.site), self.cluster_name)
     }
 
-    fn machines(&self) -> MachineTraits {
+    fn machine_traits(&self) -> MachineTraits {
         MachineTraits::CLOUD
     }
 
@@ -78,7 +79,7 @@ impl ProviderSettings for RayNodesConfig {
     }
 }
 
-/// Settings that may hold secrets, so `Debug` does not show them.
+/// A section that is passed on as JSON. It may contain secrets, so `Debug` does not show it.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Hidden(pub Json);
 
@@ -89,19 +90,19 @@ impl fmt::Debug for Hidden {
 }
 
 impl Value for Hidden {
-    fn what() -> String {
+    fn description() -> String {
         "a section".to_owned()
     }
     fn schema(_: Range) -> Json {
         json!({ "type": "object" })
     }
-    fn read(at: &Cursor<'_>) -> Option<Self> {
-        match at.entries() {
-            Some(_) => Json::read(at).map(Self),
-            None => at.mismatch("a section", "write `{type: aws, region: us-west-2}`"),
+    fn read(cursor: &Cursor<'_>) -> Option<Self> {
+        match cursor.entries() {
+            Some(_) => Json::read(cursor).map(Self),
+            None => cursor.mismatch("a section", "write `{type: aws, region: us-west-2}`"),
         }
     }
-    fn unset(_: &Cursor<'_>) -> Self {
+    fn fallback(_: &Cursor<'_>) -> Self {
         Self::default()
     }
 }

@@ -1,4 +1,4 @@
-//! Machines that are Slurm jobs.
+//! The settings of the `slurm` provider, which runs each machine as a Slurm job.
 
 use super::interface::{
     MachineTraits, PoolTemplate, ProviderSection, ProviderSettings, Trial, type_and_site,
@@ -16,8 +16,8 @@ use std::sync::Arc;
 settings! {
     /// Submits a Slurm job for each machine. `docs/providers/slurm.md` shows how.
     struct SlurmConfig("providers.NAME (type: slurm)") {
-        /// What a job runs: a text for `/bin/sh`, or a list of words to run without a shell. It must stay in the foreground
-        /// for as long as the machine lives.
+        /// What a job runs: a text for `/bin/sh`, or a list of words to run without a shell. It must stay in the
+        /// foreground for as long as the machine lives.
         command: Option<Command> = ("each pool sets its own in its `template`");
         /// Partitions in order of preference. A job starts in the first one with room.
         partitions: Vec<String> = ("the cluster's default partition");
@@ -27,8 +27,8 @@ settings! {
         environment: Environment = ("none");
         /// Directory that jobs run in. Their output goes there, too. It must exist on all nodes.
         working_dir: PathBuf = ("the directory of this file");
-        /// How long before its time limit a job is replaced, at most a quarter of the limit. Allow for the time that the
-        /// new job waits in the queue.
+        /// How long before its time limit a job is replaced, at most a quarter of the limit. Allow for the time that
+        /// the new job waits in the queue.
         end_notice: Millis [0..=DAY] = "15min";
         /// Marks the jobs of this Ostler. Set it if several of them use the same account.
         site: String = ("the provider's name");
@@ -68,7 +68,7 @@ impl ProviderSettings for SlurmConfig {
         type_and_site("slurm", &self.site)
     }
 
-    fn machines(&self) -> MachineTraits {
+    fn machine_traits(&self) -> MachineTraits {
         MachineTraits::CLOUD
     }
 
@@ -82,7 +82,7 @@ impl ProviderSettings for SlurmConfig {
         let command = template.key("command");
         if !command.is_set() && self.command.is_none() && pool.may_launch {
             let hint = "set it here or in the provider, to say what a job runs";
-            pool.at.file.error(Code::MissingKey, pool.at.key_at, format!("{command} is required"), hint);
+            pool.cursor.error_at_key(Code::MissingKey, format!("{command} is required"), hint);
         }
     }
 

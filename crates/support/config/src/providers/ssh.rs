@@ -1,4 +1,4 @@
-//! Hosts of the user's own, which Ostler logs in to.
+//! The settings of the `ssh` provider, which starts workers on a fixed list of hosts over SSH.
 
 use super::install::{InstallTemplate, LoginConfig};
 use super::interface::{MachineTraits, PoolTemplate, ProviderSection, ProviderSettings, type_and_site};
@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 settings! {
-    /// Uses hosts of your own. Ostler logs in to them over SSH, and uses each for one machine at a time. See `docs/providers/ssh.md`.
+    /// Uses hosts of your own. Ostler logs in to them over SSH, and uses each for one machine at a time. See
+    /// `docs/providers/ssh.md`.
     struct SshConfig("providers.NAME (type: ssh)") {
         /// The hosts, as `HOST`, `USER@HOST` or `HOST:PORT`. The first ones are used first.
         hosts: Vec<Arc<str>> = required;
@@ -47,7 +48,7 @@ impl ProviderSettings for SshConfig {
         type_and_site("ssh", &self.site)
     }
 
-    fn machines(&self) -> MachineTraits {
+    fn machine_traits(&self) -> MachineTraits {
         MachineTraits::CLOUD
     }
 

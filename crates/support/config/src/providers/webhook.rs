@@ -1,4 +1,4 @@
-//! Machines from the user's own HTTP endpoint.
+//! The settings of the `webhook` provider, which calls a user's HTTP endpoint to list, launch and terminate machines.
 
 use super::custom::{CallsConfig, Url};
 use super::interface::{MachineTraits, ProviderSection, ProviderSettings, Trial, type_and_site};
@@ -9,7 +9,8 @@ use ostler_model::ProviderId;
 use std::path::{Path, PathBuf};
 
 settings! {
-    /// Your own HTTP endpoint lists, launches and terminates machines. `docs/providers/custom.md` shows how to write one.
+    /// Your own HTTP endpoint lists, launches and terminates machines. `docs/providers/custom.md` shows how to write
+    /// one.
     struct WebhookConfig("providers.NAME (type: webhook)") {
         /// Where it is. Ostler sends `POST` requests to `URL/list`, `URL/launch` and `URL/terminate`.
         url: Url = required;
@@ -19,7 +20,7 @@ settings! {
         token_variable: Option<String> = ("no token");
         /// PEM file with the authorities that may have signed the endpoint's certificate.
         ca_file: Option<PathBuf> = ("those that the system trusts");
-        /// What commands and webhooks have in common.
+        /// The settings that are shared with the `exec` provider.
         calls: CallsConfig = flat;
     }
 }
@@ -37,7 +38,7 @@ impl ProviderSettings for WebhookConfig {
         type_and_site("webhook", &self.calls.site)
     }
 
-    fn machines(&self) -> MachineTraits {
+    fn machine_traits(&self) -> MachineTraits {
         MachineTraits::CLOUD
     }
 
@@ -45,20 +46,21 @@ impl ProviderSettings for WebhookConfig {
         section.fill_state_dir(&mut self.calls.state_dir);
     }
 
-    fn check(&self, at: &Cursor<'_>) {
+    fn check(&self, cursor: &Cursor<'_>) {
         if self.token_file.is_some() && self.token_variable.is_some() {
-            let message = format!("{at}: `token_file` and `token_variable` exclude each other");
-            at.file.error(Code::Conflict, at.key_at, message, "keep one of them");
+            let message = format!("{cursor}: `token_file` and `token_variable` exclude each other");
+            cursor.error_at_key(Code::Conflict, message, "keep one of them");
         }
-        if self.url.is_exposed() {
-            let message = format!("{at}: the token and the secrets of machines are sent unencrypted");
-            at.key("url").warning(Code::Unencrypted, message, "use `https://`");
+        if self.url.is_unencrypted_remote() {
+            let message = format!("{cursor}: the token and the secrets of machines are sent unencrypted");
+            cursor.key("url").warning(Code::Unencrypted, message, "use `https://`");
         }
     }
 
     fn isolate(&mut self, trial: &Trial<'_>) -> bool {
         self.calls.site.push_str("-check");
-        // A webhook must work without the state directory after a restart.
+        // A webhook must work without the state directory after a restart, so the second half of the trial gets a new
+        // one.
         self.calls.state_dir = trial.scratch.join(if trial.is_restarted { "restarted" } else { "webhook" });
         true
     }

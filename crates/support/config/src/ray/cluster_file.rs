@@ -1,4 +1,5 @@
-//! Ray's own cluster files (Ray 2.61.0), with Ray's defaults and environment variables.
+//! Reads the cluster files of `ray up` (as of Ray 2.61.0), with Ray's defaults and environment variables. Each node
+//! type becomes a pool with one offering.
 
 use crate::configuration::{
     Configuration, OfferingConfig, ProviderConfig, RayConfig, StoreConfig, WorkloadConfig, WorkloadKind,
@@ -8,16 +9,16 @@ use crate::pools::{check_bounds, check_tag, check_total};
 use crate::providers::interface::{PoolTemplate, ProviderSettings};
 use crate::ray;
 use crate::ray::options::RayOptions;
-use crate::ray::prices::{Prices, asks_for_spot};
+use crate::ray::prices::{Prices, requests_spot};
 use crate::ray::provider::{RayLogin, RayProcess, RayProvider};
 use crate::ray::up;
 use crate::ray::variables::RayVariables;
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::{Code, suggest};
-use crate::reader::file::File;
+use crate::reader::file::SourceFile;
 use crate::reader::quantity::check_ray_names;
 use crate::reader::settings::{Settings, settings};
-use crate::reader::value::{Address, Hundredths, Minutes, Named, Seconds, check_name, valid_name};
+use crate::reader::value::{Address, Hundredths, Minutes, Named, Seconds, check_name, sanitize_name};
 use crate::requirements::Expansion;
 use crate::service;
 use ostler_model::{
@@ -37,8 +38,8 @@ settings! {
         auth_mode: Option<ray::RayAuthMode> = ("`$RAY_AUTH_MODE`, or a token if there is one");
         /// Maximum number of workers of all node types together.
         max_workers: u32 = 2;
-        /// How many nodes of a type to launch at once, as a multiple of those that are running. At least one. `ray up` fills in 1.0
-        /// by itself, so in its files that value counts as not set.
+        /// How many nodes of a type to launch at once, as a multiple of those that are running. At least one. `ray up`
+        /// fills in 1.0 by itself, so in its files that value counts as not set.
         upscaling_speed: Option<Hundredths> = ("no limit, or 1.0 with `ray-exact`");
         /// Remove nodes that have been idle for this many minutes.
         idle_timeout_minutes: Minutes = 5;
@@ -82,7 +83,8 @@ settings! {
         head_node: Json = ("none");
         /// From old versions of Ray. Has no effect.
         worker_nodes: Json = ("none");
-        /// Minimum number of workers with `type: local`. Otherwise it has no effect; set `min_workers` of a node type instead.
+        /// Minimum number of workers with `type: local`. Otherwise it has no effect; set `min_workers` of a node type
+        /// instead.
         min_workers: Option<u32> = ("all hosts");
     }
 
@@ -111,280 +113,342 @@ settings! {
     }
 }
 
+/// A list of shell commands. `None` means that the list is not set, which differs from an empty one.
 type Commands = Option<Vec<Arc<str>>>;
 
 impl RayCluster {
-    /// Has `ray up` completed the file, for the head?
+    /// Whether this is the file that `ray up` completes and copies to the head. Only that file has `no_restart`.
     pub(crate) fn is_prepared(&self) -> bool {
         !self.no_restart.is_null()
     }
 }
 
-/// Reads the settings as strictly as their provider asks for.
-pub(crate) fn settings(root: &Cursor<'_>) -> Option<RayCluster> {
+/// Reads the settings of a cluster file. If its provider is one of Ray's own, whatever `ray up` accepts is valid;
+/// otherwise Ostler's stricter rules apply.
+pub(crate) fn read_settings(root: &Cursor<'_>) -> Option<RayCluster> {
     let provider = up::provider_type(root);
     root.file.is_for_ray_up.set(!up::default_node_types(provider).is_empty());
-    let mut settings: RayCluster = root.section_with_others(None, &[], |key| up::allows(root, key))?;
+    let mut settings: RayCluster =
+        root.section_with_foreign_keys(None, &[], |key| up::ray_accepts_key(root, key))?;
+
+    // Ray's vSphere provider has a default of its own.
     if provider == "vsphere" && !root.key("max_workers").is_set() {
         settings.max_workers = 5;
     }
     Some(settings)
 }
 
-/// The short form: one cluster file is the whole configuration.
+/// Reads a cluster file as the whole configuration, as with `ostler run --ray`. Everything else has its default.
 pub(crate) fn read(root: &Cursor<'_>) -> Option<Configuration> {
-    let settings = settings(root)?;
+    let settings = read_settings(root)?;
     if !root.file.is_for_ray_up.get() {
         check_name(&root.key("cluster_name"), &settings.cluster_name);
     }
-    // Ray allows any name, but that of a workload becomes part of paths. The provider gets the name as it is.
-    let name = valid_name(&settings.cluster_name);
-    let nothing = Cursor::root(root.file, None);
-    let store = service::store(Settings::read(&nothing), root.file, &name);
-    let poll_interval = RayVariables::of(root.file).AUTOSCALER_UPDATE_INTERVAL_S.seconds();
-    let mut connection: ray::Ray = Settings::read(&nothing);
-    if root.file.variable("RAY_ADDRESS").is_none_or(|address| address == "auto") {
-        let port = up::gcs_port(&settings).filter(|_| root.file.is_for_ray_up.get());
-        connection.address = port.map(|port| Address(format!("127.0.0.1:{port}")));
+
+    // Ray allows any cluster name, but a workload name is used in file paths. The provider still gets the original
+    // name.
+    let name = sanitize_name(&settings.cluster_name);
+    let defaults = Cursor::root(root.file, None);
+    let store = service::resolve_store(Settings::read(&defaults), root.file, &name);
+    let poll_interval = RayVariables::from_env(root.file).AUTOSCALER_UPDATE_INTERVAL_S.seconds();
+
+    // Without an address in the environment, use the GCS port from the head's start command.
+    let mut workload_settings: ray::Ray = Settings::read(&defaults);
+    if root.file.env_var("RAY_ADDRESS").is_none_or(|address| address == "auto")
+        && root.file.is_for_ray_up.get()
+        && let Some(port) = up::gcs_port(&settings)
+    {
+        workload_settings.address = Some(Address(format!("127.0.0.1:{port}")));
     }
-    let reached =
-        RayConfig { poll_interval, ..ray::connection_with(settings.auth_mode, &connection, root.file) };
+    let connection = RayConfig {
+        poll_interval,
+        ..ray::cluster_file_connection(settings.auth_mode, &workload_settings, root.file)
+    };
+
     let id = WorkloadId::from(name.as_str());
-    let (workload, provider) = cluster(settings, root, (id, reached), "", &store);
+    let Cluster { workload, provider } = build_cluster(settings, root, id, connection, "", &store);
     Some(Configuration {
         workloads: vec![workload],
         providers: provider.into_iter().collect(),
         call_limits: BTreeMap::new(),
         chosen_sites: [].into(),
         store,
-        api: service::api(Settings::read(&nothing), &nothing),
-        deadlines: Settings::read(&nothing),
+        api: service::resolve_api(Settings::read(&defaults), &defaults),
+        deadlines: Settings::read(&defaults),
         warnings: Vec::new(),
         following: None,
     })
 }
 
-/// The cluster that a file describes, and its provider unless the cluster is only observed. The provider's name begins with `prefix`.
-pub(crate) fn cluster(
+/// The workload and the provider that a cluster file describes.
+pub(crate) struct Cluster {
+    pub(crate) workload: WorkloadConfig,
+    /// `None` if the cluster is only observed, or if the `provider` section is invalid.
+    pub(crate) provider: Option<(ProviderId, ProviderConfig)>,
+}
+
+/// Validates the settings of a cluster file, and converts them. The provider's name starts with `provider_prefix`.
+pub(crate) fn build_cluster(
     mut settings: RayCluster,
     root: &Cursor<'_>,
-    (id, reached): (WorkloadId, RayConfig),
-    prefix: &str,
+    id: WorkloadId,
+    connection: RayConfig,
+    provider_prefix: &str,
     store: &StoreConfig,
-) -> (WorkloadConfig, Option<(ProviderId, ProviderConfig)>) {
+) -> Cluster {
     let provider = settings.provider.clone();
-    provider.check_rest(&settings, root);
-    provider.settle(&mut settings, root);
-    let head = head_type(&settings, root);
+    provider.check_cluster(&settings, root);
+    provider.fill_local_defaults(&mut settings, root);
+    let head = head_node_type(&settings, root);
+    if let RayProvider::Process(process) = &provider {
+        check_process_cluster(&settings, process, root);
+    }
+
+    let provider_cursor = root.key("provider");
+    let provider_name = format!("{provider_prefix}{}", provider.name());
+    let provider_config = provider.config(&provider_name, &settings, &provider_cursor, store);
+
+    let node_types = root.key("available_node_types");
     let mut prices = Prices::default();
-    let own_prices = match &provider {
-        RayProvider::Process(ours) => {
-            check_required(&settings, ours, root);
-            Some(&ours.prices)
+    let mut offerings = Vec::new();
+    for (name, node_type) in &settings.available_node_types.0 {
+        let cursor = node_types.key(name);
+        let is_head = head.as_ref() == Some(name);
+        let max = node_type.max_workers.unwrap_or(if is_head { 0 } else { settings.max_workers });
+        check_bounds(&cursor, "min_workers", node_type.min_workers, "`max_workers`", max);
+        check_ray_names(&cursor.key("resources"));
+        if !is_head {
+            warn_of_missing_resources(&settings, node_type, &cursor);
         }
-        _ => None,
-    };
-    let maker = format!("{prefix}{}", provider.name());
-    let config = provider.config(&maker, &settings, &root.key("provider"), store);
-    let types = root.key("available_node_types");
-    let offering = |(name, node_type): &(String, ClusterNodeType)| {
-        let (at, is_head) = (types.key(name), head.as_ref() == Some(name));
-        let most = node_type.max_workers.unwrap_or(if is_head { 0 } else { settings.max_workers });
-        check_bounds(&at, ("min_workers", node_type.min_workers), ("`max_workers`", most));
-        check_ray_names(&at.key("resources"));
-        if root.file.overrides.look_only
-            && !settings.is_prepared()
-            && !is_head
-            && node_type.resources.0.is_empty()
-        {
-            let message = format!("{at} has no `resources`, so no work fits on it");
-            let hint = "use `~/ray_bootstrap_config.yaml` on the head, where `ray up` has filled them in";
-            at.file.warning(Code::NotPrepared, at.key_at, message, hint);
-        }
-        if let Some(ProviderConfig::Process(process)) = &config {
+        if let Some(ProviderConfig::Process(process)) = &provider_config {
             process.check_template(&PoolTemplate {
-                template: &at.key("node_config"),
-                at: &at,
-                may_launch: most > 0,
+                template: &cursor.key("node_config"),
+                cursor: &cursor,
+                may_launch: max > 0,
             });
         }
+
+        let pool = Pool {
+            priority: node_type.priority,
+            idle_timeout: node_type.idle_timeout_s.map(|limit| limit.0),
+            ..Pool::new(PoolName::from(name.as_str()), id.clone(), provider_name.as_str().into())
+        };
         let mut offering = Offering {
             resources: node_type.resources.clone(),
             labels: node_type.labels.clone(),
-            min: node_type.min_workers.min(most),
-            max: most,
-            launch_hash: hash(&settings, node_type, is_head),
+            min: node_type.min_workers.min(max),
+            max,
+            launch_hash: node_type_hash(&settings, node_type, is_head),
             instance_type: instance_type(up::provider_type(root), &node_type.node_config),
-            ..Offering::only_one_of(Pool {
-                priority: node_type.priority,
-                idle_timeout: node_type.idle_timeout_s.map(|limit| limit.0),
-                ..Pool::new(PoolName::from(name.as_str()), id.clone(), maker.as_str().into())
-            })
+            ..Offering::only_one_of(pool)
         };
-        if let Some(&price) = own_prices.and_then(|prices| prices.get(name.as_str())) {
+        if let RayProvider::Process(process) = &provider
+            && let Some(&price) = process.prices.get(name.as_str())
+        {
             prices.set(&mut offering, price);
         }
-        if asks_for_spot(&node_type.node_config) {
+        if requests_spot(&node_type.node_config) {
             prices.spot.insert(offering.id.clone());
         }
-        let (template, tags) = (provider.template(&settings, node_type), tags(&at.key("node_config")));
-        OfferingConfig { offering, template, tags }
-    };
-    let mut offerings: Vec<OfferingConfig> = settings.available_node_types.0.iter().map(offering).collect();
-    check_total(&root.key("max_workers"), Some(settings.max_workers), &offerings);
-    let mut policy = policy(&settings, head, root.file);
 
-    let in_provider = root.key("provider");
-    let at = in_provider.key("ostler");
-    if let Some(options) = at.section::<RayOptions>(None) {
-        options.apply(&at, &mut policy, &mut offerings, &mut prices);
+        let template = provider.template(&settings, node_type);
+        offerings.push(OfferingConfig { offering, template, tags: read_tags(&cursor.key("node_config")) });
     }
-    prices.list_machines(&mut offerings);
-    prices.complete(offerings.iter_mut(), root.file);
+    check_total(&root.key("max_workers"), Some(settings.max_workers), &offerings);
 
-    (
-        WorkloadConfig {
+    // Prices from `provider.ostler` take precedence over list prices, and those over estimates.
+    let mut policy = build_policy(&settings, head, root.file);
+    let options_cursor = provider_cursor.key("ostler");
+    if let Some(options) = options_cursor.section::<RayOptions>(None) {
+        options.apply(&options_cursor, &mut policy, &mut offerings, &mut prices);
+    }
+    prices.set_instance_list_prices(&mut offerings);
+    prices.estimate_and_warn(offerings.iter_mut(), root.file);
+
+    Cluster {
+        workload: WorkloadConfig {
             id,
-            kind: WorkloadKind::Ray(reached),
+            kind: WorkloadKind::Ray(connection),
             policy,
             offerings,
             expansion: Expansion::of_ray(prices),
         },
-        config.map(|config| (maker.as_str().into(), config)),
-    )
+        provider: provider_config.map(|config| (provider_name.as_str().into(), config)),
+    }
 }
 
-/// The cloud's name for the machines of a node type.
-fn instance_type(provider: &str, config: &Json) -> String {
+/// For commands that only observe the cluster, warns about a worker type whose `resources` `ray up` has not filled in
+/// yet.
+fn warn_of_missing_resources(settings: &RayCluster, node_type: &ClusterNodeType, cursor: &Cursor<'_>) {
+    if cursor.file.overrides.look_only && !settings.is_prepared() && node_type.resources.0.is_empty() {
+        let message = format!("{cursor} has no `resources`, so no work fits on it");
+        let hint = "use `~/ray_bootstrap_config.yaml` on the head, where `ray up` has filled them in";
+        cursor.warning_at_key(Code::NotPrepared, message, hint);
+    }
+}
+
+/// The instance type in the `node_config` of a node type. Empty if there is none, or the provider is not a known cloud.
+fn instance_type(provider: &str, node_config: &Json) -> String {
     let name = match provider {
-        "aws" | "aliyun" => &config["InstanceType"],
-        "gcp" => &config["machineType"],
-        "azure" => &config["azure_arm_parameters"]["vmSize"],
+        "aws" | "aliyun" => &node_config["InstanceType"],
+        "gcp" => &node_config["machineType"],
+        "azure" => &node_config["azure_arm_parameters"]["vmSize"],
         _ => return String::new(),
     };
     name.as_str().unwrap_or_default().to_owned()
 }
 
-/// Where Ray has the tags of EC2 instances and the labels of GCP instances.
-fn tags(at: &Cursor<'_>) -> BTreeMap<String, String> {
-    let config = at.node.map_or(Json::Null, |node| node.to_json());
-    let lists = config["TagSpecifications"].as_array().into_iter().flatten();
-    let lists =
-        lists.filter(|list| list["ResourceType"] == "instance").filter_map(|list| list["Tags"].as_array());
-    let aws = lists.flatten().filter_map(|tag| Some((tag["Key"].as_str()?, tag["Value"].as_str()?)));
-    let gcp = config["labels"].as_object().into_iter().flatten();
-    let gcp = gcp.filter_map(|(name, value)| Some((name.as_str(), value.as_str()?)));
-    let tags = aws.chain(gcp).map(|(name, value)| (name.to_owned(), value.to_owned()));
-    tags.inspect(|(name, _)| check_tag(at, name)).collect()
+/// Reads the EC2 instance tags and the GCP labels in a `node_config`, and validates their names.
+fn read_tags(cursor: &Cursor<'_>) -> BTreeMap<String, String> {
+    let node_config = cursor.node.map_or(Json::Null, |node| node.to_json());
+    let aws_tags = node_config["TagSpecifications"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|specification| specification["ResourceType"] == "instance")
+        .filter_map(|specification| specification["Tags"].as_array())
+        .flatten()
+        .filter_map(|tag| Some((tag["Key"].as_str()?, tag["Value"].as_str()?)));
+    let gcp_labels = node_config["labels"]
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter_map(|(name, value)| Some((name.as_str(), value.as_str()?)));
+
+    let mut tags = BTreeMap::new();
+    for (name, value) in aws_tags.chain(gcp_labels) {
+        check_tag(cursor, name);
+        tags.insert(name.to_owned(), value.to_owned());
+    }
+    tags
 }
 
-/// For other providers Ray fills in what is missing, so only ours can ask for it.
-fn check_required(settings: &RayCluster, ours: &RayProcess, root: &Cursor<'_>) {
-    let required = |at: &Cursor<'_>, hint: &str| {
-        if !at.is_set() {
-            at.file.error(Code::MissingKey, at.key_at, format!("{at} is required"), hint);
+/// Validates a file with `type: ostler-process`. Only here are the node types and their resources required, because for
+/// Ray's own providers `ray up` fills them in.
+fn check_process_cluster(settings: &RayCluster, process: &RayProcess, root: &Cursor<'_>) {
+    let require = |cursor: &Cursor<'_>, hint: &str| {
+        if !cursor.is_set() {
+            cursor.error_at_key(Code::MissingKey, format!("{cursor} is required"), hint);
         }
     };
-    let (types, max_workers) = (root.key("available_node_types"), root.key("max_workers"));
-    required(&types, "The node types, by name.");
+    let node_types = root.key("available_node_types");
+    require(&node_types, "The node types, by name.");
     for (name, _) in &settings.available_node_types.0 {
-        required(&types.key(name).key("resources"), "Resources of each machine, such as `{CPU: 4}`.");
+        require(&node_types.key(name).key("resources"), "Resources of each machine, such as `{CPU: 4}`.");
     }
+
+    let max_workers = root.key("max_workers");
     if !max_workers.is_set() {
         let message =
             format!("{max_workers} is not set, so Ray's default of {} applies", settings.max_workers);
-        root.file.warning(Code::RayDefault, root.key_at, message, "set `max_workers`");
+        root.warning_at_key(Code::RayDefault, message, "set `max_workers`");
     }
-    let names = || settings.available_node_types.0.iter().map(|(name, _)| name.as_str());
+
+    // Each entry of `provider.prices` must name a node type.
+    let type_names = || settings.available_node_types.0.iter().map(|(name, _)| name.as_str());
     let provider = root.key("provider");
     let prices = provider.key("prices");
-    for name in ours.prices.keys().filter(|price| names().all(|name| name != &***price)) {
-        let at = prices.key(name);
-        at.file.error(
-            Code::UnknownPool,
-            at.key_at,
-            format!("{at}: there is no such node type"),
-            suggest(name, names()),
-        );
+    for name in process.prices.keys() {
+        if type_names().all(|type_name| type_name != &**name) {
+            let cursor = prices.key(name);
+            let hint = suggest(name, type_names());
+            cursor.error_at_key(Code::UnknownPool, format!("{cursor}: there is no such node type"), hint);
+        }
     }
 }
 
-/// The head's node type: as the file says, Ray's default for the provider, or the only one.
-fn head_type(settings: &RayCluster, root: &Cursor<'_>) -> Option<String> {
-    let own: Vec<&str> = settings.available_node_types.0.iter().map(|(name, _)| name.as_str()).collect();
-    let (at, provider) = (root.key("head_node_type"), up::provider_type(root));
+/// The node type of the head: `head_node_type`, or else Ray's default for the provider, or else the only node type.
+fn head_node_type(settings: &RayCluster, root: &Cursor<'_>) -> Option<String> {
+    let declared: Vec<&str> = settings.available_node_types.0.iter().map(|(name, _)| name.as_str()).collect();
+    let provider = up::provider_type(root);
     let defaults = up::default_node_types(provider);
-    // For `type: local`, Ray replaces the head's node type too.
-    let names = if own.is_empty() && provider != "local" { defaults } else { &own };
-    let default = defaults.first().filter(|default| own.contains(default));
-    match (&settings.head_node_type, default, &own[..]) {
-        (None, Some(&head), _) | (None, None, &[head]) => return Some(head.to_owned()),
-        (None, None, [_, _, ..]) => {
-            at.error(Code::MissingKey, format!("{at} is required"), "The node type of the head.");
+    let cursor = root.key("head_node_type");
+
+    if let Some(head) = &settings.head_node_type {
+        // A file without node types gets Ray's defaults. For `type: local`, Ray replaces the head's node type too, so
+        // any name is accepted then.
+        let known = if declared.is_empty() && provider != "local" { defaults } else { &declared };
+        if !known.is_empty() && !known.contains(&head.as_str()) {
+            let hint = suggest(head, known.iter().copied());
+            cursor.error(Code::UnknownPool, format!("{cursor}: there is no node type `{head}`"), hint);
         }
-        (Some(head), ..) if !names.is_empty() && !names.contains(&head.as_str()) => {
-            let hint = suggest(head, names.iter().copied());
-            at.error(Code::UnknownPool, format!("{at}: there is no node type `{head}`"), hint);
-        }
-        _ => {}
+        return Some(head.clone());
     }
-    settings.head_node_type.clone()
+
+    if let Some(&default) = defaults.first()
+        && declared.contains(&default)
+    {
+        return Some(default.to_owned());
+    }
+    match declared[..] {
+        [] => None,
+        [only] => Some(only.to_owned()),
+        _ => {
+            cursor.error(Code::MissingKey, format!("{cursor} is required"), "The node type of the head.");
+            None
+        }
+    }
 }
 
-/// Everything that determines what a machine is. Its resources and labels do not: they are promises about it.
-fn hash(settings: &RayCluster, own: &ClusterNodeType, is_head: bool) -> String {
+/// The launch hash of a node type. It omits `resources` and `labels`, which only describe the machines. Changing its
+/// input makes all running machines outdated.
+fn node_type_hash(settings: &RayCluster, node_type: &ClusterNodeType, is_head: bool) -> String {
+    // For Ray's own providers, the template already contains all commands.
     let provider = &settings.provider;
-    if let RayProvider::Hosts(_) | RayProvider::Nodes(..) = provider {
+    if let RayProvider::Hosts(_) | RayProvider::NodeProvider(..) = provider {
         return launch_hash(
-            &json!({ "provider": provider.parts(), "template": provider.template(settings, own) }),
+            &json!({ "provider": provider.hashed_settings(), "template": provider.template(settings, node_type) }),
         );
     }
-    fn either<'a>(own: &'a Commands, general: &'a Commands) -> &'a Commands {
-        if own.is_some() { own } else { general }
-    }
-    let (setup, start) = match is_head {
-        true => (&settings.head_setup_commands, &settings.head_start_ray_commands),
-        false => (
-            either(&own.worker_setup_commands, &settings.worker_setup_commands),
-            &settings.worker_start_ray_commands,
-        ),
+
+    let initialization =
+        node_type.initialization_commands.as_ref().or(settings.initialization_commands.as_ref());
+    let setup = if is_head {
+        settings.head_setup_commands.as_ref()
+    } else {
+        node_type.worker_setup_commands.as_ref().or(settings.worker_setup_commands.as_ref())
     };
+    let start = if is_head { &settings.head_start_ray_commands } else { &settings.worker_start_ray_commands };
     launch_hash(&json!({
-        "node_config": own.node_config,
-        "provider": provider.parts(),
-        "initialization_commands": either(&own.initialization_commands, &settings.initialization_commands),
+        "node_config": node_type.node_config,
+        "provider": provider.hashed_settings(),
+        "initialization_commands": initialization,
         "setup_commands": [&settings.setup_commands, setup],
         "start_ray_commands": start,
     }))
 }
 
-fn policy(settings: &RayCluster, head: Option<String>, file: &File<'_>) -> Policy {
+fn build_policy(settings: &RayCluster, head: Option<String>, file: &SourceFile<'_>) -> Policy {
+    // `ray up` writes `upscaling_speed: 1.0` if it is not set, so in a prepared file that value counts as not set.
+    let upscaling_speed = match settings.upscaling_speed {
+        Some(Hundredths(100)) if settings.is_prepared() => None,
+        speed => speed,
+    };
     Policy {
         max_workers: Some(settings.max_workers),
-        upscaling_speed_percent: ray::speed_percent(
-            settings.upscaling_speed.filter(|speed| !(settings.is_prepared() && speed.0 == 100)),
-        ),
+        upscaling_speed_percent: ray::speed_percent(upscaling_speed),
         replace_outdated: settings.provider.replaces_outdated(),
         ..policy_from_variables(head.map(OfferingId::from), settings.idle_timeout_minutes.0, file)
     }
 }
 
-/// What Ray's environment variables say, and the defaults for the rest.
+/// Builds a Ray policy from the environment variables of Ray's autoscaler, with the defaults for everything else.
 pub(crate) fn policy_from_variables(
     head_pool: Option<OfferingId>,
     idle_timeout: Millis,
-    file: &File<'_>,
+    file: &SourceFile<'_>,
 ) -> Policy {
-    let variables = RayVariables::of(file);
+    let variables = RayVariables::from_env(file);
     let pending_idle = variables.RAY_AUTOSCALER_PENDING_NODE_IDLE_TIMEOUT_S;
-    let standard = Policy::default();
+    let pending_idle_timeout = if pending_idle.0 >= 0 { Some(pending_idle.seconds()) } else { None };
+    let defaults = Policy::default();
     Policy {
         workload: WorkloadPolicy::Ray(RayPolicy {
             scoring: file.overrides.scoring.unwrap_or_default(),
             head_pool,
             idle_timeout: Some(idle_timeout),
-            pending_idle_timeout: (pending_idle.0 >= 0).then(|| pending_idle.seconds()),
-            gives_up_unneeded: file.variable("RAY_AUTOSCALER_PENDING_NODE_IDLE_TIMEOUT_S").is_none(),
+            pending_idle_timeout,
+            gives_up_unneeded: file.env_var("RAY_AUTOSCALER_PENDING_NODE_IDLE_TIMEOUT_S").is_none(),
             conserve_gpu: variables.AUTOSCALER_CONSERVE_GPU_NODES.0 != 0,
             ..RayPolicy::default()
         }),
@@ -398,8 +462,8 @@ pub(crate) fn policy_from_variables(
             drain_request: variables.RAY_AUTOSCALER_RECONCILE_RAY_STOP_REQUESTED_STATUS_TIMEOUT_S.seconds(),
             terminate: variables.RAY_AUTOSCALER_RECONCILE_TERMINATING_STATUS_TIMEOUT_S.seconds(),
             warn: variables.RAY_AUTOSCALER_RECONCILE_TRANSIENT_STATUS_WARN_INTERVAL_S.seconds(),
-            ..standard.timeouts
+            ..defaults.timeouts
         },
-        ..standard
+        ..defaults
     }
 }

@@ -1,4 +1,4 @@
-//! What to do when a whole Ray cluster is idle.
+//! The `idle_stop` section of a Ray workload, which runs a command or calls a webhook once the whole cluster is idle.
 
 use crate::providers::custom::Url;
 use crate::reader::cursor::Cursor;
@@ -10,14 +10,14 @@ use ostler_model::{IdleStop, Millis, Policy, WorkloadPolicy};
 use std::path::PathBuf;
 
 settings! {
-    /// Runs your command or calls your webhook when nothing has run or waited in the cluster for a while. It may be repeated,
-    /// after a failure or a restart of Ostler.
+    /// Runs your command or calls your webhook when nothing has run or waited in the cluster for a while. It may be
+    /// repeated, after a failure or a restart of Ostler.
     struct IdleStopConfig("workloads.NAME.idle_stop (kind: ray)") {
         /// How long all nodes, including the head, must have been idle.
         after: Millis [SECOND..=30 * DAY] = required;
         /// How long before the stop to warn, in the log, in `ostler status` and in Ray's events.
         warning: Millis [SECOND..=DAY] = "5min";
-        /// What stops the cluster.
+        /// The command or webhook that stops the cluster.
         stop: Hook = flat;
         /// Another command or webhook for the warning, for example to post it in a chat.
         notify: Option<Hook> = ("none");
@@ -25,7 +25,8 @@ settings! {
 
     /// A command or a webhook.
     struct Hook("workloads.NAME.idle_stop.notify") {
-        /// The command. Its environment has `OSTLER_WORKLOAD`, `OSTLER_EVENT` (`idle_warning` or `idle_stop`) and `OSTLER_TEXT`.
+        /// The command. Its environment has `OSTLER_WORKLOAD`, `OSTLER_EVENT` (`idle_warning` or `idle_stop`) and
+        /// `OSTLER_TEXT`.
         command: Option<Command> = ("none");
         /// Directory to run the command in.
         working_dir: PathBuf = ".";
@@ -38,41 +39,46 @@ settings! {
     }
 }
 
-/// Checks the section, and gives the planner its times.
+/// Validates the `idle_stop` section of a Ray workload, if it has one, and copies its durations into the policy.
 pub(crate) fn apply(settings: Option<&IdleStopConfig>, workload: &Cursor<'_>, policy: &mut Policy) {
-    let (Some(settings), WorkloadPolicy::Ray(ray)) = (settings, &mut policy.workload) else { return };
-    let (at, after, warning) = (workload.key("idle_stop"), settings.after, settings.warning);
+    let Some(settings) = settings else { return };
+    let WorkloadPolicy::Ray(ray) = &mut policy.workload else { return };
+    let cursor = workload.key("idle_stop");
+    let IdleStopConfig { after, warning, .. } = *settings;
+
+    // `after` is zero only if it is missing or invalid, which has already been reported.
     if after > Millis(0) && warning > after {
-        let at = at.key("after");
-        at.error(
+        let cursor = cursor.key("after");
+        cursor.error(
             Code::Conflict,
-            format!("{at} is {after}, but `warning` is {warning}"),
+            format!("{cursor} is {after}, but `warning` is {warning}"),
             "set a shorter `warning`",
         );
     }
-    check(&settings.stop, &at);
+    check_hook(&settings.stop, &cursor);
     if let Some(notify) = &settings.notify {
-        check(notify, &at.key("notify"));
+        check_hook(notify, &cursor.key("notify"));
     }
+
     ray.idle_stop = Some(IdleStop { after, warning });
 }
 
-fn check(hook: &Hook, at: &Cursor<'_>) {
-    let command = at.key("command");
-    match (command.is_set(), at.key("url").is_set()) {
-        (true, true) => command.error(
+/// Checks that a hook has exactly one of `command` and `url`, and warns if its token would be sent unencrypted.
+fn check_hook(hook: &Hook, cursor: &Cursor<'_>) {
+    let command = cursor.key("command");
+    let has_url = cursor.key("url").is_set();
+    if command.is_set() && has_url {
+        command.error(
             Code::Conflict,
             format!("{command} and `url` exclude each other"),
             "remove one of them",
-        ),
-        (false, false) => at.error(Code::MissingKey, format!("{at}: `command` or `url` is required"), ""),
-        _ => {}
-    }
-    if hook.token_file.is_some() && hook.url.as_ref().is_some_and(Url::is_exposed) {
-        at.key("url").warning(
-            Code::Unencrypted,
-            format!("{at}: the token is sent unencrypted"),
-            "use `https://`",
         );
+    } else if !command.is_set() && !has_url {
+        cursor.error(Code::MissingKey, format!("{cursor}: `command` or `url` is required"), "");
+    }
+
+    if hook.token_file.is_some() && hook.url.as_ref().is_some_and(Url::is_unencrypted_remote) {
+        let message = format!("{cursor}: the token is sent unencrypted");
+        cursor.key("url").warning(Code::Unencrypted, message, "use `https://`");
     }
 }

@@ -1,6 +1,8 @@
-//! Ray clusters in `ostler.yaml`.
+//! Ray workloads. This file declares their settings in `ostler.yaml`, and converts them to a policy and offerings. The
+//! submodules [`cluster_file`] and [`kuberay`] read Ray's own formats instead.
 
 pub(crate) mod cluster_file;
+mod connection;
 pub(crate) mod idle_stop;
 pub(crate) mod kuberay;
 pub(crate) mod options;
@@ -9,20 +11,21 @@ pub(crate) mod provider;
 pub(crate) mod up;
 pub(crate) mod variables;
 
-use crate::configuration::{OfferingConfig, RayAuth, RayConfig, WorkloadConfig, WorkloadKind};
-use crate::headroom::Auto;
+pub(crate) use connection::{cluster_file_connection, resolve_connection};
+
+use crate::configuration::{OfferingConfig, WorkloadConfig, WorkloadKind};
+use crate::headroom::AutoSetting;
 use crate::limits;
-use crate::pools::{Tags, check_pool, check_total, probes_shortages};
+use crate::pools::{CheckedPool, Tags, check_pool, check_total, probes_shortages};
 use crate::providers::aws;
 use crate::providers::{ProviderConfig, Providers};
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::{Code, suggest};
-use crate::reader::file::File;
 use crate::reader::quantity::check_ray_names;
 use crate::reader::settings::settings;
-use crate::reader::value::{Address, Hundredths, Named, OrNever, Text, choices};
+use crate::reader::value::{Address, Hundredths, Named, OrNever, choices};
 use crate::requirements::Expansion;
-use crate::requirements::Wishes;
+use crate::requirements::RequirementsSetting;
 use crate::service::{DAY, SECOND};
 use idle_stop::IdleStopConfig;
 use options::{PoolOptions, RayOptions};
@@ -32,7 +35,7 @@ use ostler_model::{
 };
 use prices::Prices;
 use serde_json::Value as Json;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 settings! {
     /// Scales a Ray cluster.
@@ -55,13 +58,13 @@ settings! {
         idle_stop: Option<IdleStopConfig> = ("never");
         /// Limits on the resources and the cost of all machines together.
         limits: Option<Totals> = ("no limits"), common;
-        /// The largest percentage of a pool's cores that one instance type in one zone gets as spot machines. With `100`,
-        /// only prices decide.
+        /// The largest percentage of a pool's cores that one instance type in one zone gets as spot machines. With
+        /// `100`, only prices decide.
         max_spot_share: Option<u32> [5..=100] = ("a third");
         /// Spare capacity that follows the growth of demand. Use it if tasks often wait for a boot.
-        headroom: Option<Auto> = ("none");
-        /// Drain nodes whose short tasks have fitted on other nodes, or on a cheaper type, for an idle timeout. Leave it off if
-        /// tasks return references to the results of other tasks.
+        headroom: Option<AutoSetting> = ("none");
+        /// Drain nodes whose short tasks have fitted on other nodes, or on a cheaper type, for an idle timeout. Leave
+        /// it off if tasks return references to the results of other tasks.
         consolidate: bool = false;
         /// Tags for each machine, for example for cost reports. Machines that already exist keep the tags they have.
         tags: Tags = ("none");
@@ -71,15 +74,15 @@ settings! {
 
     /// The configuration never contains the token, only where to find it.
     struct Auth("workloads.NAME.auth") {
-        /// `token` requires a token, `none` sends none. `auto` does what Ray does: it follows `$RAY_AUTH_MODE`, or if that is
-        /// not set, sends a token if there is one.
+        /// `token` requires a token, `none` sends none. `auto` does what Ray does: it follows `$RAY_AUTH_MODE`, or if
+        /// that is not set, sends a token if there is one.
         mode: AuthMode = "auto";
         /// File with the token.
         token_file: Option<PathBuf> = ("`$RAY_AUTH_TOKEN`, `$RAY_AUTH_TOKEN_PATH` or `~/.ray/auth_token`");
     }
 
-    /// The certificates of a Ray cluster. In Ray, each member identifies itself with one. Ostler also tells the machines that it
-    /// launches where the files are.
+    /// The certificates of a Ray cluster. In Ray, each member identifies itself with one. Ostler also tells the
+    /// machines that it launches where the files are.
     struct RayTls("workloads.NAME.tls (kind: ray)") {
         /// PEM file with the authorities that may have signed certificates of the cluster (`$RAY_TLS_CA_CERT`).
         ca_file: PathBuf = required;
@@ -91,8 +94,8 @@ settings! {
 
     /// How to scale a Ray cluster.
     struct PolicySettings("workloads.NAME.policy") {
-        /// How to choose node types. `ray` follows Ray's documented rules without their flaws, `ray-exact` decides exactly as
-        /// Ray 2.60.0 does.
+        /// How to choose node types. `ray` follows Ray's documented rules without their flaws, `ray-exact` decides
+        /// exactly as Ray 2.60.0 does.
         scoring: Scoring = "ray";
         /// The node type of the head. Ostler does nothing until a head is running.
         head_pool: Option<String> = ("no head");
@@ -103,8 +106,8 @@ settings! {
         /// Cancel launches that have not been needed for this long. With `never`, machines that were requested from the
         /// provider may join, and launches that were not requested yet are dropped at once (except with `ray-exact`).
         pending_idle_timeout: Option<OrNever> = ("as `never`, but a node that nothing has needed for most of its boot is removed when it has joined");
-        /// How many nodes of a type to launch at once, as a multiple of those that are running. At least one. It does not limit
-        /// minimums, `request_resources` and placement groups.
+        /// How many nodes of a type to launch at once, as a multiple of those that are running. At least one. It does
+        /// not limit minimums, `request_resources` and placement groups.
         upscaling_speed: Option<Hundredths> = ("no limit, or 1.0 with `ray-exact`");
         /// Maximum number of launches in progress, over all node types.
         max_concurrent_launches: u32 = 10;
@@ -112,19 +115,20 @@ settings! {
         replace_outdated: bool = false;
         /// Use machines with GPUs only as a last resort for work that needs none.
         conserve_gpu: bool = true;
-        /// How long a free node may ignore a pending task that fits on it. After that, it no longer counts as capacity. If a
-        /// second node ignores the task too, no more nodes are launched for it.
+        /// How long a free node may ignore a pending task that fits on it. After that, it no longer counts as capacity.
+        /// If a second node ignores the task too, no more nodes are launched for it.
         not_taken_after: Millis [SECOND..=DAY] = "5min";
         /// How long it takes until a node type whose machines failed to start is fully trusted again.
         availability_recovery: Millis = "10min";
-        /// How long to avoid a node type after a failed launch, or after a machine that stopped by itself before it had been
-        /// up for this long. Doubles with each failure in a row. Unless you set this or `launch_backoff_max`, a shortage is probed
-        /// every three minutes while work waits.
+        /// How long to avoid a node type after a failed launch, or after a machine that stopped by itself before it had
+        /// been up for this long. Doubles with each failure in a row. Unless you set this or `launch_backoff_max`, a
+        /// shortage is probed every three minutes while work waits.
         launch_backoff: Millis = "30s";
         /// The upper limit for `launch_backoff`.
         launch_backoff_max: Millis = "10min";
-        /// How long the work on a busy node may take to finish when the node must be removed, for example because of a lower limit.
-        /// A node with actors or a placement group stays until they are gone, unless you drain it or its provider takes it away.
+        /// How long the work on a busy node may take to finish when the node must be removed, for example because of a
+        /// lower limit. A node with actors or a placement group stays until they are gone, unless you drain it or its
+        /// provider takes it away.
         drain_grace: Millis = "10min";
         /// What to do with machines that make no progress.
         timeouts: Timeouts = ("defaults");
@@ -134,8 +138,8 @@ settings! {
     struct NodeType("workloads.NAME.pools.POOL (kind: ray)") {
         /// One of `providers`.
         provider: String = required, common;
-        /// What it wants.
-        wishes: Wishes = flat;
+        /// The `requirements` setting, which selects instance types.
+        selection: RequirementsSetting = flat;
         /// Resources of each machine, such as `{CPU: 4, GPU: 1, memory: 16GiB}`.
         resources: Resources = ("those of the instance type, which `type: aws` knows; required for others"), common;
         /// Labels of each machine.
@@ -144,7 +148,7 @@ settings! {
         min: u32 = 0, common;
         /// Maximum number of workers, not counting the head.
         max: u32 = required, common;
-        /// What cluster files and RayClusters can set too.
+        /// The settings that cluster files and RayClusters accept too.
         options: PoolOptions = flat;
         /// Settings for the provider. See the sections about templates.
         template: Json = ("the provider's defaults");
@@ -166,8 +170,8 @@ settings! {
         drain_request: Millis = "5min";
         /// How long a terminated machine may still be listed before it is terminated again.
         terminate: Millis = "5min";
-        /// How long a node may be missing from the cluster before it counts as lost. This gives a restarted head time to hear
-        /// from its nodes; Ray itself does not wait.
+        /// How long a node may be missing from the cluster before it counts as lost. This gives a restarted head time
+        /// to hear from its nodes; Ray itself does not wait.
         node_missing: Millis = "10s";
         /// How long any other step may take before there is a warning.
         warn: Millis = "90s";
@@ -177,36 +181,40 @@ settings! {
 /// How to authenticate with Ray.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AuthMode {
-    /// As Ray does.
-    Auto,
+    /// Follow `$RAY_AUTH_MODE`. If it is not set, send a token if there is one.
+    AutoSetting,
     /// Send no token.
     None,
     /// Require a token.
     Token,
 }
 
-/// The same in the words of Ray's cluster files.
+/// The `auth_mode` of a Ray cluster file, which says `disabled` instead of `none`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RayAuthMode(AuthMode);
 
 choices! {
     RayAuthMode: [("token", RayAuthMode(AuthMode::Token)), ("disabled", RayAuthMode(AuthMode::None))];
-    AuthMode: [("auto", AuthMode::Auto), ("none", AuthMode::None), ("token", AuthMode::Token)];
+    AuthMode: [("auto", AuthMode::AutoSetting), ("none", AuthMode::None), ("token", AuthMode::Token)];
     Scoring: [("ray", Scoring::Ray), ("ray-exact", Scoring::RayExact)];
 }
 
-pub(crate) fn workload(
+/// Validates the settings of a Ray workload that has no `cluster_yaml`, and converts them.
+pub(crate) fn build_workload(
     id: WorkloadId,
     settings: Ray,
-    at: &Cursor<'_>,
+    cursor: &Cursor<'_>,
     providers: &Providers,
 ) -> WorkloadConfig {
-    let reached = connection(&settings, at.file);
-    let named = at.key("pools");
-    let offering = |(name, pool): (String, NodeType)| {
-        let at = named.key(&name);
-        let (provider, launch_hash) = check_pool(&at, &pool.provider, (pool.min, pool.max), providers);
-        check_resources(&at, &pool, providers.get(&provider));
+    let connection = resolve_connection(&settings, cursor.file);
+
+    let pools_cursor = cursor.key("pools");
+    let mut offerings = Vec::new();
+    for (name, pool) in settings.pools.0.iter().cloned() {
+        let cursor = pools_cursor.key(&name);
+        let CheckedPool { provider, launch_hash } =
+            check_pool(&cursor, &pool.provider, pool.min, pool.max, providers);
+        check_resources(&cursor, &pool, providers.get(&provider));
         let offering = Offering {
             resources: pool.resources,
             labels: pool.labels,
@@ -215,62 +223,77 @@ pub(crate) fn workload(
             launch_hash,
             ..Offering::only_one_of(Pool::new(name.into(), id.clone(), provider))
         };
-        OfferingConfig { offering, template: pool.template, tags: settings.tags.0.clone() }
-    };
-    let mut offerings: Vec<OfferingConfig> = settings.pools.0.iter().cloned().map(offering).collect();
+        offerings.push(OfferingConfig { offering, template: pool.template, tags: settings.tags.0.clone() });
+    }
+
     let mut policy = Policy {
         limits: settings.limits,
         max_spot_share: settings.max_spot_share,
-        ..policy(settings.policy, &at.key("policy"), &offerings)
+        ..build_policy(settings.policy, &cursor.key("policy"), &offerings)
     };
 
+    // Apply the settings that cluster files and RayClusters have too.
     let pools = Named(settings.pools.0.into_iter().map(|(name, pool)| (name, pool.options)).collect());
     let options = RayOptions { headroom: settings.headroom, consolidate: settings.consolidate, pools };
     let mut prices = Prices::default();
-    options.apply(at, &mut policy, &mut offerings, &mut prices);
-    limits::check(&policy, at, &offerings);
-    let has_one_type =
-        |one: &&mut OfferingConfig| !named.key(one.offering.id.as_str()).key("requirements").is_set();
-    prices.complete(offerings.iter_mut().filter(has_one_type), at.file);
+    options.apply(cursor, &mut policy, &mut offerings, &mut prices);
+    limits::check(&policy, cursor, &offerings);
 
-    idle_stop::apply(settings.idle_stop.as_ref(), at, &mut policy);
+    // A pool with `requirements` gets its prices from the catalogue later, so it needs no estimate.
+    let without_requirements = offerings
+        .iter_mut()
+        .filter(|config| !pools_cursor.key(config.offering.id.as_str()).key("requirements").is_set());
+    prices.estimate_and_warn(without_requirements, cursor.file);
+
+    idle_stop::apply(settings.idle_stop.as_ref(), cursor, &mut policy);
     if settings.shadow {
         policy.make_shadow();
     }
     WorkloadConfig {
         id,
-        kind: WorkloadKind::Ray(reached),
+        kind: WorkloadKind::Ray(connection),
         policy,
         offerings,
         expansion: Expansion::of_ray(prices),
     }
 }
 
+/// Checks the names in a pool's `resources`, and requires that setting unless an instance type or `requirements` imply
+/// it.
 fn check_resources(pool: &Cursor<'_>, settings: &NodeType, provider: Option<&ProviderConfig>) {
-    let at = pool.key("resources");
-    check_ray_names(&at);
-    let is_known = match provider {
+    let cursor = pool.key("resources");
+    check_ray_names(&cursor);
+
+    let has_instance_type = match provider {
         Some(ProviderConfig::Aws(config)) => {
-            aws::knows_size(config, &pool.key("template"), settings.options.instance_type.as_deref())
+            aws::names_instance_type(config, &pool.key("template"), settings.options.instance_type.as_deref())
         }
         _ => false,
     };
-    if !at.is_set() && pool.is_set() && !is_known && !pool.key("requirements").is_set() {
+    if !cursor.is_set() && pool.is_set() && !has_instance_type && !pool.key("requirements").is_set() {
         let hint = "Resources of each machine, such as `{CPU: 4, GPU: 1, memory: 16GiB}`.";
-        at.file.error(Code::MissingKey, at.key_at, format!("{at} is required"), hint);
+        cursor.error_at_key(Code::MissingKey, format!("{cursor} is required"), hint);
     }
 }
 
-fn policy(settings: PolicySettings, at: &Cursor<'_>, offerings: &[OfferingConfig]) -> Policy {
-    let names = || offerings.iter().map(|one| one.offering.id.as_str());
-    if let Some(head) = settings.head_pool.as_deref().filter(|head| names().all(|name| name != *head)) {
-        let at = at.key("head_pool");
-        at.error(Code::UnknownPool, format!("{at}: there is no pool `{head}`"), suggest(head, names()));
+/// Validates the `policy` section against the pools, and converts it.
+fn build_policy(settings: PolicySettings, cursor: &Cursor<'_>, offerings: &[OfferingConfig]) -> Policy {
+    let names = || offerings.iter().map(|config| config.offering.id.as_str());
+    if let Some(head) = &settings.head_pool
+        && names().all(|name| name != head)
+    {
+        let cursor = cursor.key("head_pool");
+        cursor.error(
+            Code::UnknownPool,
+            format!("{cursor}: there is no pool `{head}`"),
+            suggest(head, names()),
+        );
     }
-    check_total(&at.key("max_workers"), settings.max_workers, offerings);
+    check_total(&cursor.key("max_workers"), settings.max_workers, offerings);
+
     Policy {
         workload: WorkloadPolicy::Ray(RayPolicy {
-            scoring: at.file.overrides.scoring.unwrap_or(settings.scoring),
+            scoring: cursor.file.overrides.scoring.unwrap_or(settings.scoring),
             head_pool: settings.head_pool.map(OfferingId::from),
             idle_timeout: settings.idle_timeout.0,
             pending_idle_timeout: settings.pending_idle_timeout.and_then(|timeout| timeout.0),
@@ -286,118 +309,14 @@ fn policy(settings: PolicySettings, at: &Cursor<'_>, offerings: &[OfferingConfig
         availability_recovery: settings.availability_recovery,
         launch_backoff: settings.launch_backoff,
         launch_backoff_max: settings.launch_backoff_max,
-        probes_shortages: probes_shortages(at),
+        probes_shortages: probes_shortages(cursor),
         drain_grace: settings.drain_grace,
         timeouts: settings.timeouts,
         ..Policy::default()
     }
 }
 
+/// Converts `upscaling_speed` to a percentage. An explicit speed stays below the value that means "no limit".
 pub(crate) fn speed_percent(setting: Option<Hundredths>) -> u32 {
     setting.map_or(Policy::NO_SPEED_LIMIT, |speed| speed.0.min(Policy::NO_SPEED_LIMIT - 1))
-}
-
-/// The same for a cluster file. Its `auth_mode` counts unless `auth.mode` is set.
-pub(crate) fn connection_with(auth_mode: Option<RayAuthMode>, settings: &Ray, file: &File<'_>) -> RayConfig {
-    let mut settings = settings.clone();
-    if let (AuthMode::Auto, Some(RayAuthMode(mode))) = (settings.auth.mode, auth_mode) {
-        settings.auth.mode = mode;
-    }
-    connection(&settings, file)
-}
-
-pub(crate) fn connection(settings: &Ray, file: &File<'_>) -> RayConfig {
-    RayConfig {
-        address: gcs(settings.address.as_ref(), file),
-        auth: auth(&settings.auth, file),
-        tls: settings.tls.clone().or_else(|| tls(file)),
-        poll_interval: settings.poll_interval,
-        metrics_port: file.overrides.metrics_port,
-        idle_stop: settings.idle_stop.clone().map(Box::new),
-    }
-}
-
-/// The GCS from the command line, the file, `$RAY_ADDRESS`, or Ray's own port on this host.
-fn gcs(in_file: Option<&Address>, file: &File<'_>) -> String {
-    let (source, name, text) = match (&file.overrides.address, in_file, file.variable("RAY_ADDRESS")) {
-        (Some(text), ..) => ("command line", "--address", text.clone()),
-        (None, Some(address), _) => return address.0.clone(),
-        (None, None, Some(text)) if text != "auto" => ("environment", "RAY_ADDRESS", text),
-        _ => return Address::EXAMPLE.to_owned(),
-    };
-    if text.starts_with("ray://") || Address::parse(&text).is_none() {
-        let what = if text.starts_with("ray://") { "is for Ray clients" } else { "is not valid" };
-        let hint = format!("use the address of the GCS, such as `{}`", Address::EXAMPLE);
-        file.outside(source, Code::BadVariable, format!("`{name}`: the address `{text}` {what}"), hint);
-    }
-    text
-}
-
-/// The certificates that Ray itself would use.
-fn tls(file: &File<'_>) -> Option<RayTls> {
-    let wanted = file.variable("RAY_USE_TLS")?.to_lowercase();
-    if !["1", "true"].contains(&wanted.as_str()) {
-        return None;
-    }
-    let path = |name: &str| {
-        let path = file.variable(name).map(PathBuf::from);
-        if path.is_none() {
-            let message = format!("`RAY_USE_TLS` is set, but `{name}` is not");
-            file.outside(
-                "environment",
-                Code::MissingKey,
-                message,
-                "set all variables that Ray needs for TLS",
-            );
-        }
-        path
-    };
-    let files = (path("RAY_TLS_CA_CERT"), path("RAY_TLS_SERVER_CERT"), path("RAY_TLS_SERVER_KEY"));
-    let (Some(ca_file), Some(cert_file), Some(key_file)) = files else { return None };
-    Some(RayTls { ca_file, cert_file, key_file })
-}
-
-/// Where KubeRay mounts the service account token for Kubernetes token authentication.
-const KUBERNETES_TOKEN: &str = "/var/run/secrets/ray.io/serviceaccount/token";
-
-/// Where the token is: as the file says, or where Ray itself looks for it.
-fn auth(settings: &Auth, file: &File<'_>) -> RayAuth {
-    let required =
-        match (settings.mode, file.variable("RAY_AUTH_MODE").map(|mode| mode.to_lowercase()).as_deref()) {
-            (AuthMode::None, _) | (AuthMode::Auto, Some("disabled")) => return RayAuth::None,
-            (AuthMode::Token, _) | (AuthMode::Auto, Some("token")) => true,
-            (AuthMode::Auto, None) => false,
-            (AuthMode::Auto, Some(other)) => {
-                let message = format!("`RAY_AUTH_MODE`: `{other}` is not a valid value");
-                file.outside("environment", Code::BadVariable, message, "use `token` or `disabled`");
-                false
-            }
-        };
-    if let Some(path) = &settings.token_file {
-        return RayAuth::File(path.clone());
-    }
-    if file.variable("RAY_AUTH_TOKEN").is_some() {
-        return RayAuth::Variable("RAY_AUTH_TOKEN".to_owned());
-    }
-    if let Some(path) = file.variable("RAY_AUTH_TOKEN_PATH") {
-        return RayAuth::File(path.into());
-    }
-    if file
-        .variable("RAY_ENABLE_K8S_TOKEN_AUTH")
-        .is_some_and(|on| on == "1" || on.eq_ignore_ascii_case("true"))
-    {
-        return RayAuth::File(KUBERNETES_TOKEN.into());
-    }
-    let default = file.variable("HOME").map(|home| Path::new(&home).join(".ray/auth_token"));
-    match default {
-        Some(path) if required => RayAuth::File(path),
-        Some(path) => RayAuth::FileIfThere(path),
-        None => {
-            if required {
-                let message = "a token is required, but there is none".to_owned();
-                file.outside("environment", Code::MissingKey, message, "set `RAY_AUTH_TOKEN_PATH`");
-            }
-            RayAuth::None
-        }
-    }
 }

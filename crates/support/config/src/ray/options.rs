@@ -1,17 +1,17 @@
-//! The settings of a Ray cluster that Ray's own files lack. `ostler.yaml`, `provider.ostler` of a cluster file and the
-//! annotation of a RayCluster share them.
+//! Ostler's own settings for a Ray cluster, such as headroom and prices, which Ray does not have. The same settings can
+//! be written in `ostler.yaml`, under `provider.ostler` in a Ray cluster file, or in an annotation of a RayCluster.
 
 use crate::configuration::OfferingConfig;
-use crate::headroom::{self, Auto, RayHeadroom};
+use crate::headroom::{self, AutoSetting, RayHeadroom};
 use crate::pools::{Tags, start_timeouts};
 use crate::ray::prices::Prices;
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::{Code, suggest};
-use crate::reader::file::File;
+use crate::reader::file::SourceFile;
 use crate::reader::settings::settings;
 use crate::reader::value::{Named, OrNever};
 use crate::reader::yaml::{self, Dialect};
-use crate::schedule::{self, Scheduled};
+use crate::schedule::{self, ScheduleEntry};
 use ostler_model::demand::is_special;
 use ostler_model::{Millis, Offering, Policy, Price, Scoring, WorkloadPolicy};
 use std::path::Path;
@@ -24,20 +24,20 @@ settings! {
     /// `ostler.dev/settings`.
     struct RayOptions("provider.ostler") {
         /// Spare capacity that follows the growth of demand.
-        headroom: Option<Auto> = ("none");
-        /// Drain nodes whose short tasks have fitted on other nodes, or on a cheaper type, for an idle timeout. Leave it off if
-        /// tasks return references to the results of other tasks.
+        headroom: Option<AutoSetting> = ("none");
+        /// Drain nodes whose short tasks have fitted on other nodes, or on a cheaper type, for an idle timeout. Leave
+        /// it off if tasks return references to the results of other tasks.
         consolidate: bool = false;
         /// Settings of node types or worker groups, by name.
         pools: Named<PoolOptions> = ("none");
     }
 
-    /// Settings of one node type or worker group. They take precedence over Ray's. An EC2 type has its list price unless you
-    /// set another.
+    /// Settings of one node type or worker group. They take precedence over Ray's. An EC2 type has its list price
+    /// unless you set another.
     struct PoolOptions("provider.ostler.pools.NAME") {
-        /// Higher minimums by day and hour, each under a name of your choice. Use it to have machines ready before people or
-        /// nightly jobs need them.
-        schedule: Named<Scheduled> = ("none");
+        /// Higher minimums by day and hour, each under a name of your choice. Use it to have machines ready before
+        /// people or nightly jobs need them.
+        schedule: Named<ScheduleEntry> = ("none");
         /// Spare capacity to keep free on nodes of this type.
         headroom: Option<RayHeadroom> = ("none");
         /// Remove nodes of this type that have been idle for this long.
@@ -59,53 +59,48 @@ settings! {
 }
 
 impl RayOptions {
-    /// `at` is the section that has these settings.
+    /// Validates the options, and applies them to the policy, the offerings and their prices. The cursor points at the
+    /// section that contains the options.
     pub(crate) fn apply(
         &self,
-        at: &Cursor<'_>,
+        cursor: &Cursor<'_>,
         policy: &mut Policy,
         offerings: &mut [OfferingConfig],
         prices: &mut Prices,
     ) {
         if let Some(auto) = self.headroom {
-            headroom::apply_auto(auto, &at.key("headroom"), policy);
+            headroom::apply_auto(auto, &cursor.key("headroom"), policy);
         }
         if self.consolidate {
-            consolidate(&at.key("consolidate"), policy);
+            enable_consolidation(&cursor.key("consolidate"), policy);
         }
 
-        let named = at.key("pools");
+        let pools_cursor = cursor.key("pools");
         for (name, options) in &self.pools.0 {
-            let at = named.key(name);
-            let Some(config) = offerings.iter_mut().find(|one| one.offering.id.as_str() == name) else {
-                let hint = suggest(name, offerings.iter().map(|one| one.offering.id.as_str()));
-                at.file.error(
-                    Code::UnknownPool,
-                    at.key_at,
-                    format!("{at}: there is no such node type"),
-                    hint,
-                );
+            let cursor = pools_cursor.key(name);
+            let Some(config) = offerings.iter_mut().find(|config| config.offering.id.as_str() == name) else {
+                let hint = suggest(name, offerings.iter().map(|config| config.offering.id.as_str()));
+                cursor.error_at_key(Code::UnknownPool, format!("{cursor}: there is no such node type"), hint);
                 continue;
             };
             if let Some(price) = options.price {
                 prices.set(&mut config.offering, price);
             }
-            options.apply(&at, policy, config);
+            options.apply(&cursor, policy, config);
         }
 
         let timeouts = self.pools.0.iter().map(|(name, options)| (name.as_str(), options.start_timeout));
         policy.start_timeouts.extend(start_timeouts(timeouts));
-        policy.schedule.extend(schedule::minimums(
-            &self.pools,
-            |options| &options.schedule,
-            &named,
-            offerings,
-        ));
+        let minimums =
+            schedule::scheduled_minimums(&self.pools, |options| &options.schedule, &pools_cursor, offerings);
+        policy.schedule.extend(minimums);
     }
 }
 
 impl PoolOptions {
-    fn apply(&self, at: &Cursor<'_>, policy: &mut Policy, config: &mut OfferingConfig) {
+    /// Applies the options of one node type, except for `price`, `start_timeout` and `schedule`, which the caller
+    /// handles.
+    fn apply(&self, cursor: &Cursor<'_>, policy: &mut Policy, config: &mut OfferingConfig) {
         config.tags.extend(self.tags.0.clone());
 
         let offering = &mut config.offering;
@@ -115,71 +110,81 @@ impl PoolOptions {
         if let Some(timeout) = self.idle_timeout {
             offering.pool_mut().idle_timeout = Some(timeout.0.unwrap_or(Millis::NEVER));
         }
-        if at.key("priority").is_set() {
+        // The default must not overwrite the priority from Ray's own settings.
+        if cursor.key("priority").is_set() {
             offering.pool_mut().priority = self.priority;
         }
 
         if self.reserved {
-            reserve(offering, &at.key("reserved"), policy);
+            reserve_pool(offering, &cursor.key("reserved"), policy);
         }
         if let Some(headroom) = &self.headroom {
-            headroom::apply_to_pool(headroom, offering, &at.key("headroom"), policy);
+            headroom::apply_to_pool(headroom, offering, &cursor.key("headroom"), policy);
         }
     }
 }
 
-fn consolidate(at: &Cursor<'_>, policy: &mut Policy) {
+fn enable_consolidation(cursor: &Cursor<'_>, policy: &mut Policy) {
     let WorkloadPolicy::Ray(ray) = &mut policy.workload else { return };
     if ray.scoring == Scoring::RayExact {
-        let message = format!("{at} has no effect, because `ray-exact` removes only idle nodes");
-        at.file.warning(Code::NoEffect, at.key_at, message, "remove it, or use `scoring: ray`");
+        let message = format!("{cursor} has no effect, because `ray-exact` removes only idle nodes");
+        cursor.warning_at_key(Code::NoEffect, message, "remove it, or use `scoring: ray`");
     }
     ray.consolidate = true;
 }
 
-fn reserve(offering: &Offering, at: &Cursor<'_>, policy: &mut Policy) {
+/// Reserves a pool for work that requests one of its accelerators or custom resources. Reports an error if it has none.
+fn reserve_pool(offering: &Offering, cursor: &Cursor<'_>, policy: &mut Policy) {
     let WorkloadPolicy::Ray(ray) = &mut policy.workload else { return };
     let resources = &offering.resources;
-    // `ray up` adds the GPUs of an instance type to what a cluster file declares.
-    let is_declared =
-        !resources.0.is_empty() && !at.is_beside("requirements") && !at.file.is_for_ray_up.get();
+
+    // More resources may be added later: from `requirements`, or by `ray up`, which adds the GPUs of the instance type.
+    let are_resources_final =
+        !resources.0.is_empty() && !cursor.has_sibling("requirements") && !cursor.file.is_for_ray_up.get();
+    let has_special_resource = resources.iter().any(|(name, amount)| is_special(name) && !amount.is_zero());
 
     if ray.scoring == Scoring::RayExact {
-        let message = format!("{at} is set, but `ray-exact` knows no reservations");
-        at.error(Code::Conflict, message, "remove it, or use `scoring: ray`");
-    } else if is_declared && !resources.iter().any(|(name, has)| is_special(name) && !has.is_zero()) {
-        let message = format!("{at} is set, but the pool has no accelerator and no custom resource");
-        at.error(Code::Conflict, message, "add the resource that its work asks for, such as `GPU: 1`");
+        let message = format!("{cursor} is set, but `ray-exact` knows no reservations");
+        cursor.error(Code::Conflict, message, "remove it, or use `scoring: ray`");
+    } else if are_resources_final && !has_special_resource {
+        let message = format!("{cursor} is set, but the pool has no accelerator and no custom resource");
+        cursor.error(Code::Conflict, message, "add the resource that its work asks for, such as `GPU: 1`");
     }
     ray.reserved.insert(offering.pool.name.clone());
 }
 
-/// An invalid annotation is ignored with a warning, because the cluster must still be scaled.
+/// Applies the `text` of a RayCluster's [`ANNOTATION`]. An invalid annotation is ignored as a whole, with warnings,
+/// because the cluster must still be scaled.
 pub(crate) fn apply_annotation(
     text: &str,
-    file: &File<'_>,
+    file: &SourceFile<'_>,
     policy: &mut Policy,
     offerings: &mut Vec<OfferingConfig>,
     prices: &mut Prices,
 ) {
-    let inner = file.beside(Path::new(ANNOTATION), text);
-    let before = (policy.clone(), offerings.clone(), prices.clone());
-    if let Some(root) = yaml::parse(text, Dialect::Ostler, &inner) {
-        let at = Cursor::root(&inner, Some(&root));
-        if let Some(options) = at.section::<RayOptions>(None) {
-            options.apply(&at, policy, offerings, prices);
+    let annotation_file = file.nested_file(Path::new(ANNOTATION), text);
+    let original_policy = policy.clone();
+    let original_offerings = offerings.clone();
+    let original_prices = prices.clone();
+    if let Some(root) = yaml::parse(text, Dialect::Ostler, &annotation_file) {
+        let cursor = Cursor::root(&annotation_file, Some(&root));
+        if let Some(options) = cursor.section::<RayOptions>(None) {
+            options.apply(&cursor, policy, offerings, prices);
         }
     }
 
-    let (problems, verdict) = match inner.verdict() {
+    let (problems, outcome) = match annotation_file.into_result() {
         Ok(warnings) => (warnings, ""),
         Err(errors) => {
-            (*policy, *offerings, *prices) = before;
+            // Undo the options that were valid too.
+            *policy = original_policy;
+            *offerings = original_offerings;
+            *prices = original_prices;
             (errors.all, " is ignored")
         }
     };
     for problem in problems {
-        let message = format!("annotation `{ANNOTATION}`{verdict}: {}", problem.message);
+        let message = format!("annotation `{ANNOTATION}`{outcome}: {}", problem.message);
         let hint = if problem.hint.is_empty() { "correct it in the RayCluster" } else { &problem.hint };
         file.general_warning(problem.code, message, hint);
     }

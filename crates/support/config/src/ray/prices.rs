@@ -1,33 +1,42 @@
-//! The prices of Ray's node types: the user's own, EC2's list prices, or an estimate. Only a `price` of 0 is free.
+//! Determines the price of each Ray node type. The user's own price comes first, then EC2's list price, then the price
+//! that the provider reports, and last an estimate from the node's size. A missing price does not mean free; only
+//! `price: 0` does.
 
 use crate::configuration::{OfferingConfig, WorkloadConfig};
 use crate::reader::diagnostic::Code;
-use crate::reader::file::File;
+use crate::reader::file::SourceFile;
 use ostler_catalogue::{ec2_price, ec2_type};
 use ostler_model::{Offering, OfferingId, Price};
 use serde_json::Value as Json;
 use std::collections::BTreeSet;
 
-/// Real discounts are mostly larger, but change by the hour.
-const SPOT_SHARE: f64 = 0.5;
-/// About what the large clouds ask for a unit of [`size`], in millionths of a dollar per hour.
-const USUAL_RATE: f64 = 32_000.0;
+/// The assumed price of a spot machine, as a fraction of the on-demand price. Real discounts are usually larger, but
+/// change by the hour.
+const SPOT_PRICE_FACTOR: f64 = 0.5;
+/// Roughly what the large clouds charge for one unit of [`size`], in millionths of a dollar per hour.
+const DEFAULT_RATE: f64 = 32_000.0;
 
+/// What is known about the prices of a Ray workload's node types. The prices themselves are in the offerings.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(crate) struct Prices {
+    /// The offerings whose price is not an estimate.
     known: BTreeSet<OfferingId>,
+    /// The offerings that launch spot machines.
     pub(crate) spot: BTreeSet<OfferingId>,
 }
 
 impl WorkloadConfig {
-    /// Gives the provider's price to each offering that has none, or only an estimate. Those of Ray that are left are
-    /// estimated again.
-    pub fn learn_prices(&mut self, of_provider: impl Fn(&OfferingId) -> Option<Price>) {
-        let (is_ray, prices) = (self.policy.ray().is_some(), &mut self.expansion.ray_prices);
+    /// Applies the non-zero prices from `provider_price` to the offerings that have no price or only an estimate. In a
+    /// Ray workload, the remaining estimates are then computed again.
+    pub fn learn_prices(&mut self, provider_price: impl Fn(&OfferingId) -> Option<Price>) {
+        let is_ray = self.policy.ray().is_some();
+        let prices = &mut self.expansion.ray_prices;
         for OfferingConfig { offering, .. } in &mut self.offerings {
-            let is_open = offering.price.is_zero()
-                || is_ray && !offering.is_from_catalogue() && !prices.known.contains(&offering.id);
-            if let Some(price) = of_provider(&offering.id).filter(|price| is_open && !price.is_zero()) {
+            let needs_price = offering.price.is_zero() || is_ray && !prices.is_known(offering);
+            if let Some(price) = provider_price(&offering.id)
+                && needs_price
+                && !price.is_zero()
+            {
                 prices.set(offering, price);
             }
         }
@@ -39,46 +48,55 @@ impl WorkloadConfig {
 }
 
 impl Prices {
+    /// Sets the price of an offering, and records that it is not an estimate.
     pub(crate) fn set(&mut self, offering: &mut Offering, price: Price) {
         offering.price = price;
         self.known.insert(offering.id.clone());
     }
 
-    /// Prices the node types that are EC2 instances.
-    pub(crate) fn list_machines(&mut self, offerings: &mut [OfferingConfig]) {
+    /// Whether the offering has a price that is not an estimate.
+    fn is_known(&self, offering: &Offering) -> bool {
+        offering.is_from_catalogue() || self.known.contains(&offering.id)
+    }
+
+    /// Gives EC2's list price to each node type that has an EC2 instance type and no known price.
+    pub(crate) fn set_instance_list_prices(&mut self, offerings: &mut [OfferingConfig]) {
         for config in offerings {
-            self.list(&mut config.offering, 1.0);
+            self.set_list_price(&mut config.offering, 1.0);
         }
     }
 
-    /// Prices the worker groups whose pods select an EC2 type. A pod pays for the largest share that it takes of its node.
-    pub(crate) fn list_pods(&mut self, offerings: &mut [OfferingConfig]) {
+    /// Gives a share of EC2's list price to each KubeRay worker group whose pods select an EC2 instance type. A pod
+    /// pays for the resource of which it takes the most: with half of the CPUs and a quarter of the memory, it pays
+    /// half.
+    pub(crate) fn set_pod_list_prices(&mut self, offerings: &mut [OfferingConfig]) {
         for OfferingConfig { offering, .. } in offerings {
             let Some(machine) = ec2_type(&offering.instance_type) else { continue };
-            let whole = [
+            let capacity = [
                 ("CPU", machine.millicpus as f64 / 1000.0),
                 ("memory", machine.memory as f64),
                 ("GPU", machine.devices().get("nvidia.com/gpu").to_f64()),
             ];
-            let shares = whole.map(|(name, has)| offering.resources.get(name).to_f64() / has.max(1.0));
-            self.list(offering, shares.into_iter().fold(0.01, f64::max).min(1.0));
+            let shares = capacity.map(|(name, total)| offering.resources.get(name).to_f64() / total.max(1.0));
+            self.set_list_price(offering, shares.into_iter().fold(0.01, f64::max).min(1.0));
         }
     }
 
-    fn list(&mut self, offering: &mut Offering, share: f64) {
+    /// Sets the price to `share` of the instance type's list price, unless the offering already has a known price.
+    fn set_list_price(&mut self, offering: &mut Offering, share: f64) {
         if !self.known.contains(&offering.id)
             && let Some(list_price) = ec2_price(&offering.instance_type)
         {
-            let price = list_price.0 as f64 * share * self.discount(offering);
+            let price = list_price.0 as f64 * share * self.spot_factor(offering);
             self.set(offering, Price(price.round() as u64));
         }
     }
 
-    /// Estimates the missing prices, with a warning for each.
-    pub(crate) fn complete<'o>(
+    /// Estimates the missing prices, and reports a warning for each.
+    pub(crate) fn estimate_and_warn<'o>(
         &self,
         offerings: impl Iterator<Item = &'o mut OfferingConfig>,
-        file: &File<'_>,
+        file: &SourceFile<'_>,
     ) {
         for Offering { id, price, .. } in self.estimate(offerings) {
             let message = format!("`{id}` has no known price, so it is estimated at {price} per hour");
@@ -86,40 +104,52 @@ impl Prices {
         }
     }
 
-    /// Returns the types that it has priced at the highest rate of the others. If there is nothing but size to compare,
-    /// all types stay without a price.
+    /// Estimates the missing prices from the size of each node type, and returns the offerings that it changed.
     fn estimate<'o>(&self, offerings: impl Iterator<Item = &'o mut OfferingConfig>) -> Vec<&'o mut Offering> {
-        let is_known = |one: &&mut Offering| one.is_from_catalogue() || self.known.contains(&one.id);
         let (known, mut missing): (Vec<_>, Vec<_>) =
-            offerings.map(|config| &mut config.offering).partition(is_known);
-        missing.retain(|one| one.max > 0);
+            offerings.map(|config| &mut config.offering).partition(|offering| self.is_known(offering));
+        missing.retain(|offering| offering.max > 0);
 
-        let highest = known.iter().map(|one| one.price).max().unwrap_or_default();
-        let spot_types = missing.iter().filter(|one| self.spot.contains(&one.id)).count();
-        if highest.is_zero() && !(1..missing.len()).contains(&spot_types) {
+        // Without any known price or a mix of spot and on-demand types, estimates would only restate the sizes.
+        let highest_price = known.iter().map(|offering| offering.price).max().unwrap_or_default();
+        let spot_count = missing.iter().filter(|offering| self.spot.contains(&offering.id)).count();
+        let mixes_spot_and_on_demand = spot_count > 0 && spot_count < missing.len();
+        if highest_price.is_zero() && !mixes_spot_and_on_demand {
             return Vec::new();
         }
 
-        let rates = known.iter().filter_map(|one| Some(one.price.0 as f64 / self.discount(one) / size(one)?));
-        let rate = rates.filter(|&rate| rate > 0.0).reduce(f64::max).unwrap_or(USUAL_RATE);
+        // Use the highest on-demand price per unit of size, so that an estimate does not undercut a known price.
+        let rate = known
+            .iter()
+            .filter_map(|offering| {
+                Some(offering.price.0 as f64 / self.spot_factor(offering) / size(offering)?)
+            })
+            .filter(|&rate| rate > 0.0)
+            .reduce(f64::max)
+            .unwrap_or(DEFAULT_RATE);
         for offering in &mut missing {
-            let on_demand = size(offering).map_or(rate.max(highest.0 as f64), |size| size * rate);
-            offering.price = Price((on_demand * self.discount(offering)).ceil() as u64);
+            let on_demand_price = match size(offering) {
+                Some(size) => size * rate,
+                None => rate.max(highest_price.0 as f64),
+            };
+            offering.price = Price((on_demand_price * self.spot_factor(offering)).ceil() as u64);
         }
         missing
     }
 
-    fn discount(&self, offering: &Offering) -> f64 {
-        if self.spot.contains(&offering.id) { SPOT_SHARE } else { 1.0 }
+    /// The price of the offering as a fraction of the on-demand price.
+    fn spot_factor(&self, offering: &Offering) -> f64 {
+        if self.spot.contains(&offering.id) { SPOT_PRICE_FACTOR } else { 1.0 }
     }
 }
 
+/// The size of a node in CPU equivalents, including memory and accelerators. `None` if it declares none of them.
 fn size(offering: &Offering) -> Option<f64> {
     Some(offering.resources.ray_size().to_f64()).filter(|&size| size > 0.0)
 }
 
-/// Whether the `node_config` of a cluster file asks for spot machines of AWS, Google Cloud, Azure or Alibaba Cloud.
-pub(crate) fn asks_for_spot(config: &Json) -> bool {
+/// Whether a `node_config` of a cluster file requests spot machines on AWS, Google Cloud, Azure or Alibaba Cloud.
+pub(crate) fn requests_spot(config: &Json) -> bool {
     let scheduling = config["scheduling"].get(0).unwrap_or(&config["scheduling"]);
     config["InstanceMarketOptions"]["MarketType"] == "spot"
         || scheduling["preemptible"] == true

@@ -1,4 +1,5 @@
-//! The `provider` section of Ray's cluster files, and what its machines are made of.
+//! The `provider` and `auth` sections of a Ray cluster file. They are translated to one of Ostler's providers
+//! (`process`, `ssh` or `ray`), and each node type to a template for that provider.
 
 use crate::configuration::{ProcessConfig, ProviderConfig, StoreConfig};
 use crate::providers::interface::ProviderSection;
@@ -19,11 +20,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 settings! {
-    /// Starts each machine as a group of processes on this host. Other types are Ray's own: `aws`, `azure`, `gcp`, `aliyun`, `vsphere` and
-    /// `external`, with the settings that they have there, and `local`.
+    /// Starts each machine as a group of processes on this host. Other types are Ray's own: `aws`, `azure`, `gcp`,
+    /// `aliyun`, `vsphere` and `external`, with the settings that they have there, and `local`.
     struct RayProcess("provider (type: ostler-process)") {
-        /// The command that starts a machine: a text for `/bin/sh -c`, or a list of words to run without a shell. It must
-        /// stay in the foreground for as long as the machine lives.
+        /// The command that starts a machine: a text for `/bin/sh -c`, or a list of words to run without a shell. It
+        /// must stay in the foreground for as long as the machine lives.
         command: Option<Command> = ("each node type sets its own in its `node_config`");
         /// The user that machines run as, so that their work cannot read Ostler's store and secrets. Ostler must run as
         /// root for this.
@@ -47,7 +48,8 @@ settings! {
         disable_node_updaters: bool = true;
     }
 
-    /// Hosts of your own. There is one node type for all of them, `local.cluster.node`, and by default all of them are workers.
+    /// Hosts of your own. There is one node type for all of them, `local.cluster.node`, and by default all of them are
+    /// workers.
     struct RayHosts("provider (type: local)") {
         /// The host of the head.
         head_ip: Arc<str> = required;
@@ -65,20 +67,22 @@ settings! {
 /// The only node type of clusters of `type: local`.
 pub(crate) const LOCAL_NODE_TYPE: &str = "local.cluster.node";
 
-/// Where the machines of a cluster file come from.
+/// The `provider` section of a Ray cluster file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum RayProvider {
+    /// `type: ostler-process`: processes on this host.
     Process(RayProcess),
+    /// `type: local` without a coordinator: a fixed list of hosts, which Ostler reaches over SSH.
     Hosts(RayHosts),
-    /// A node provider of Ray, by its type, with its settings.
-    Nodes(&'static str, Hidden),
-    /// The cluster is only observed, or the section is not valid.
+    /// One of Ray's Python node providers, with its `type` and its whole section.
+    NodeProvider(&'static str, Hidden),
+    /// The cluster is only observed, or the section is invalid.
     None,
 }
 
 impl Value for RayProvider {
-    fn what() -> String {
-        RayProcess::what()
+    fn description() -> String {
+        RayProcess::description()
     }
     fn schema(range: Range) -> Json {
         RayProcess::schema(range)
@@ -86,147 +90,173 @@ impl Value for RayProvider {
     fn sections() -> Vec<Section> {
         RayProcess::sections().into_iter().chain(RayHosts::sections()).collect()
     }
-    fn read(at: &Cursor<'_>) -> Option<Self> {
-        const NAMES: [&str; 8] =
+    fn read(cursor: &Cursor<'_>) -> Option<Self> {
+        const TYPES: [&str; 8] =
             ["ostler-process", "aws", "azure", "gcp", "aliyun", "vsphere", "local", "external"];
-        const OTHERS: [&str; 5] = ["fake_multinode", "fake_multinode_docker", "kuberay", "readonly", "spark"];
-        if at.file.overrides.look_only {
+        const UNSUPPORTED_TYPES: [&str; 5] =
+            ["fake_multinode", "fake_multinode_docker", "kuberay", "readonly", "spark"];
+        if cursor.file.overrides.look_only {
             return Some(Self::None);
         }
-        let name = at.tag("type", &NAMES, &[("ostler-local", NAMES[0])], &OTHERS, "");
+
+        let name = cursor.read_tag("type", &TYPES, &[("ostler-local", TYPES[0])], &UNSUPPORTED_TYPES, "");
         Some(match name {
-            Some("ostler-process") => at.section(Some("type")).map_or(Self::None, Self::Process),
-            Some("local") if !at.key("coordinator_address").is_set() => {
-                at.section(Some("type")).map_or(Self::None, Self::Hosts)
+            Some("ostler-process") => cursor.section(Some("type")).map_or(Self::None, Self::Process),
+            Some("local") if !cursor.key("coordinator_address").is_set() => {
+                cursor.section(Some("type")).map_or(Self::None, Self::Hosts)
             }
-            Some(name) => Hidden::read(at).map_or(Self::None, |mut settings| {
-                // These are not for the provider, and a change of them must not make its machines outdated.
-                settings.0.as_object_mut().and_then(|settings| settings.remove("ostler"));
-                Self::Nodes(name, settings)
-            }),
+            Some(name) => {
+                let Some(mut settings) = Hidden::read(cursor) else { return Some(Self::None) };
+                // Ostler's own options are not for the node provider, and changing them must not make machines
+                // outdated.
+                if let Some(section) = settings.0.as_object_mut() {
+                    section.remove("ostler");
+                }
+                Self::NodeProvider(name, settings)
+            }
             None => Self::None,
         })
     }
-    fn unset(_: &Cursor<'_>) -> Self {
+    fn fallback(_: &Cursor<'_>) -> Self {
         Self::None
     }
 }
 
 impl RayProvider {
-    /// What people call it, and the end of its directory's name.
+    /// The name that the provider gets in Ostler. Its default state directory ends with this name too.
     pub(crate) fn name(&self) -> &'static str {
         match self {
-            Self::Nodes(name, _) => name,
+            Self::NodeProvider(name, _) => name,
             Self::Hosts(_) => "ssh",
             Self::Process(_) | Self::None => "local",
         }
     }
 
+    /// Whether outdated machines are replaced, which `disable_launch_config_check: false` turns on.
     pub(crate) fn replaces_outdated(&self) -> bool {
         match self {
-            Self::Process(ours) => !ours.disable_launch_config_check,
-            Self::Nodes(_, Hidden(settings)) => settings["disable_launch_config_check"] == json!(false),
+            Self::Process(process) => !process.disable_launch_config_check,
+            Self::NodeProvider(_, Hidden(settings)) => {
+                settings["disable_launch_config_check"] == json!(false)
+            }
             Self::Hosts(_) | Self::None => false,
         }
     }
 
-    /// The provider as `ostler.yaml` would configure it.
+    /// The equivalent provider of `ostler.yaml`. `None` if the cluster is only observed, or the section is invalid.
     pub(crate) fn config(
         &self,
         name: &str,
         cluster: &RayCluster,
-        at: &Cursor<'_>,
+        cursor: &Cursor<'_>,
         store: &StoreConfig,
     ) -> Option<ProviderConfig> {
         // The settings that a cluster file lacks have the defaults of `ostler.yaml`.
-        let nothing = Cursor::root(at.file, None);
+        let defaults = Cursor::root(cursor.file, None);
         let mut provider = match self {
-            Self::Process(ours) => ProviderConfig::Process(ours.config()),
+            Self::Process(process) => ProviderConfig::Process(process.config()),
             Self::Hosts(hosts) => ProviderConfig::Ssh(SshConfig {
                 hosts: hosts.worker_ips.clone(),
-                login: cluster.auth.login(),
+                login: cluster.auth.to_login_config(),
                 site: cluster.cluster_name.clone(),
-                ..Settings::read(&nothing)
+                ..Settings::read(&defaults)
             }),
-            Self::Nodes(_, settings) => ProviderConfig::Ray(RayNodesConfig {
+            Self::NodeProvider(_, settings) => ProviderConfig::Ray(RayNodesConfig {
                 provider: settings.clone(),
                 cluster_name: cluster.cluster_name.clone(),
                 site: cluster.cluster_name.clone(),
-                login: cluster.auth.login(),
-                ..Settings::read(&nothing)
+                login: cluster.auth.to_login_config(),
+                ..Settings::read(&defaults)
             }),
             Self::None => return None,
         };
-        provider.settings_mut().fill_defaults(&ProviderSection { name, at, store: &store.path });
+        provider.settings_mut().fill_defaults(&ProviderSection { name, cursor, store: &store.path });
         Some(provider)
     }
 
-    /// The node types, where the provider settles them.
-    pub(crate) fn settle(&self, cluster: &mut RayCluster, root: &Cursor<'_>) {
+    /// For `type: local`, creates the only node type as Ray would, and makes `max_workers` default to the number of
+    /// hosts. Does nothing for other providers.
+    pub(crate) fn fill_local_defaults(&self, cluster: &mut RayCluster, root: &Cursor<'_>) {
         let Self::Hosts(hosts) = self else { return };
-        let count = u32::try_from(hosts.worker_ips.len()).unwrap_or(u32::MAX);
+        let host_count = u32::try_from(hosts.worker_ips.len()).unwrap_or(u32::MAX);
         if !root.key("max_workers").is_set() {
-            cluster.max_workers = count;
+            cluster.max_workers = host_count;
         }
-        let types = &mut cluster.available_node_types.0;
-        if let Some((other, _)) =
-            types.first().filter(|_| types.iter().all(|(name, _)| name != LOCAL_NODE_TYPE))
-        {
-            let at = root.key("available_node_types");
-            let message = format!("{at}: clusters of `type: local` have no node type `{other}`");
-            root.file.error(Code::Conflict, at.key_at, message, "remove it");
-        } else if types.is_empty() {
-            let mut only = <ClusterNodeType as Settings>::read(&Cursor::root(root.file, None));
-            only.max_workers = Some(cluster.max_workers.min(count));
-            only.min_workers = cluster.min_workers.unwrap_or(count).min(cluster.max_workers).min(count);
-            types.push((LOCAL_NODE_TYPE.to_owned(), only));
+
+        let node_types = &mut cluster.available_node_types.0;
+        if node_types.is_empty() {
+            let mut node_type = <ClusterNodeType as Settings>::read(&Cursor::root(root.file, None));
+            node_type.max_workers = Some(cluster.max_workers.min(host_count));
+            node_type.min_workers =
+                cluster.min_workers.unwrap_or(host_count).min(cluster.max_workers).min(host_count);
+            node_types.push((LOCAL_NODE_TYPE.to_owned(), node_type));
             cluster.head_node_type = Some(LOCAL_NODE_TYPE.to_owned());
+        } else if node_types.iter().all(|(name, _)| name != LOCAL_NODE_TYPE) {
+            let (first, _) = &node_types[0];
+            let cursor = root.key("available_node_types");
+            let message = format!("{cursor}: clusters of `type: local` have no node type `{first}`");
+            root.file.error(Code::Conflict, cursor.key_location, message, "remove it");
         }
     }
 
-    /// How a machine of a node type is made.
-    pub(crate) fn template(&self, cluster: &RayCluster, own: &ClusterNodeType) -> Json {
+    /// The template with which the provider launches and sets up the machines of a node type. For Ray's own providers
+    /// it is part of the launch hash.
+    pub(crate) fn template(&self, cluster: &RayCluster, node_type: &ClusterNodeType) -> Json {
         if let Self::Process(_) | Self::None = self {
-            return own.node_config.clone();
+            return node_type.node_config.clone();
         }
+
         let mut docker = cluster.docker.clone();
-        if let (Some(all), Some(own)) = (docker.as_object_mut(), own.docker.as_object()) {
-            all.extend(own.clone());
+        if let Some(section) = docker.as_object_mut()
+            && let Some(overrides) = node_type.docker.as_object()
+        {
+            section.extend(overrides.clone());
         }
-        let common = cluster.setup_commands.iter().flatten();
-        let general = cluster.worker_setup_commands.iter().flatten();
-        let setup: Vec<_> = match &own.worker_setup_commands {
-            Some(own) => own.iter().collect(),
-            // `ray up` has put them together already.
-            None if cluster.is_prepared() => general.collect(),
-            None => common.chain(general).collect(),
+
+        let common_setup = cluster.setup_commands.iter().flatten();
+        let worker_setup = cluster.worker_setup_commands.iter().flatten();
+        let setup: Vec<_> = match &node_type.worker_setup_commands {
+            Some(commands) => commands.iter().collect(),
+            // `ray up` has already prepended `setup_commands` to `worker_setup_commands`.
+            None if cluster.is_prepared() => worker_setup.collect(),
+            None => common_setup.chain(worker_setup).collect(),
         };
-        let start = cluster.worker_start_ray_commands.clone();
-        let standard = || vec!["ray stop".into(), "ray start --address=$RAY_HEAD_IP:6379".into()];
+        let initialization =
+            node_type.initialization_commands.as_ref().or(cluster.initialization_commands.as_ref());
+        let start = match &cluster.worker_start_ray_commands {
+            Some(commands) => commands.clone(),
+            None => vec!["ray stop".into(), "ray start --address=$RAY_HEAD_IP:6379".into()],
+        };
         let mut template = json!({
-            "node_config": own.node_config,
+            "node_config": node_type.node_config,
             "file_mounts": cluster.file_mounts,
             "cluster_synced_files": cluster.cluster_synced_files,
             "rsync_exclude": cluster.rsync_exclude,
             "rsync_filter": cluster.rsync_filter,
-            "initialization_commands":
-                own.initialization_commands.as_ref().or(cluster.initialization_commands.as_ref()).unwrap_or(&Vec::new()),
+            "initialization_commands": initialization.unwrap_or(&Vec::new()),
             "docker": docker,
             "setup_commands": setup,
-            "start_commands": start.unwrap_or_else(standard),
+            "start_commands": start,
         });
-        // Such a file can only be checked, and no launch can be tried before `ray up` has added the network and the key.
-        if matches!(self, Self::Nodes(name, _) if *name != "external") && !cluster.is_prepared() {
+
+        // Until `ray up` has added the network and the SSH key, the file can be checked, but no launch can be tried.
+        if self.requires_ray_up() && !cluster.is_prepared() {
             template["awaits_ray_up"] = json!(true);
         }
         template
     }
 
-    /// What in the provider determines what its machines are.
-    pub(crate) fn parts(&self) -> Json {
+    /// Whether the provider only works with a file that `ray up` has completed. That holds for Ray's built-in node
+    /// providers.
+    fn requires_ray_up(&self) -> bool {
+        matches!(self, Self::NodeProvider(name, _) if *name != "external")
+    }
+
+    /// The provider settings that go into the launch hash.
+    pub(crate) fn hashed_settings(&self) -> Json {
         match self {
-            Self::Process(ours) => ours.config().hashed_settings(),
-            Self::Nodes(_, Hidden(settings)) => {
+            Self::Process(process) => process.config().hashed_settings(),
+            Self::NodeProvider(_, Hidden(settings)) => {
                 let mut settings = settings.clone();
                 if let Some(settings) = settings.as_object_mut() {
                     settings.remove("_config_cache_path");
@@ -237,49 +267,55 @@ impl RayProvider {
         }
     }
 
-    /// Warns of what means nothing to this provider, and of what only `ray up` can complete.
-    pub(crate) fn check_rest(&self, cluster: &RayCluster, root: &Cursor<'_>) {
-        let is_launched = matches!(self, Self::Hosts(_) | Self::Nodes(..));
-        let awaits_ray_up = is_launched && !cluster.is_prepared() && root.file.overrides.check_only;
-        let mut unused = if awaits_ray_up { Vec::new() } else { vec!["head_node", "worker_nodes"] };
+    /// Validates the rest of the cluster file for this provider: settings without an effect, and problems with `ray
+    /// up`.
+    pub(crate) fn check_cluster(&self, cluster: &RayCluster, root: &Cursor<'_>) {
+        let uses_ray_up = matches!(self, Self::Hosts(_) | Self::NodeProvider(..));
+        // The user is checking a file that they will pass to `ray up`.
+        let awaits_ray_up = uses_ray_up && !cluster.is_prepared() && root.file.overrides.check_only;
+
+        // If the file is for `ray up`, `check_refusals` reports `head_node` and `worker_nodes` instead.
+        let mut unused_keys = if awaits_ray_up { Vec::new() } else { vec!["head_node", "worker_nodes"] };
         match self {
             Self::Process(_) | Self::None => {
-                unused.extend(["docker", "file_mounts", "cluster_synced_files", "min_workers"]);
+                unused_keys.extend(["docker", "file_mounts", "cluster_synced_files", "min_workers"]);
             }
-            Self::Hosts(_) | Self::Nodes("local", _) => {}
-            Self::Nodes(..) => unused.push("min_workers"),
+            Self::Hosts(_) | Self::NodeProvider("local", _) => {}
+            Self::NodeProvider(..) => unused_keys.push("min_workers"),
         }
-        for key in unused {
-            let at = root.key(key);
-            let empty = at.node.is_none_or(|node| match &node.value {
-                yaml::Value::Map(map) => map.entries.is_empty(),
-                yaml::Value::List(items) => items.is_empty(),
-                _ => false,
-            });
-            if !empty {
-                at.file.warning(Code::NoEffect, at.key_at, format!("{at} has no effect in Ostler"), "");
-            }
+        for key in unused_keys {
+            warn_unless_empty(&root.key(key));
         }
+
         if awaits_ray_up {
-            up::check_refusals(cluster, root, matches!(self, Self::Nodes(name, _) if *name != "external"));
+            up::check_refusals(cluster, root, self.requires_ray_up());
         }
-        if awaits_ray_up || is_launched && cluster.is_prepared() {
-            up::check_start(cluster, root);
+        if awaits_ray_up || uses_ray_up && cluster.is_prepared() {
+            up::check_head_starts_ostler(cluster, root);
         }
-        if let Self::Nodes(name, _) = self
-            && !matches!(*name, "external")
-            && !cluster.is_prepared()
-            && !root.file.overrides.check_only
-        {
-            let at = root.key("provider");
-            let message = format!("{at}: `{name}` needs what `ray up` adds to this file");
+        if self.requires_ray_up() && !cluster.is_prepared() && !root.file.overrides.check_only {
+            let cursor = root.key("provider");
+            let message = format!("{cursor}: `{}` needs what `ray up` adds to this file", self.name());
             let hint = "run Ostler on the head, with the file that `ray up` puts there: `~/ray_bootstrap_config.yaml`";
-            at.file.error(Code::NotPrepared, at.key_at, message, hint);
+            cursor.error_at_key(Code::NotPrepared, message, hint);
         }
     }
 }
 
+/// Warns that a setting has no effect, unless it is unset or an empty list or mapping.
+fn warn_unless_empty(cursor: &Cursor<'_>) {
+    let is_empty = cursor.node.is_none_or(|node| match &node.value {
+        yaml::Value::Map(map) => map.entries.is_empty(),
+        yaml::Value::List(items) => items.is_empty(),
+        _ => false,
+    });
+    if !is_empty {
+        cursor.warning_at_key(Code::NoEffect, format!("{cursor} has no effect in Ostler"), "");
+    }
+}
+
 impl RayProcess {
+    /// The equivalent `process` provider of `ostler.yaml`.
     pub(crate) fn config(&self) -> ProcessConfig {
         ProcessConfig {
             command: self.command.clone(),
@@ -309,7 +345,7 @@ settings! {
 }
 
 impl RayLogin {
-    fn login(&self) -> LoginConfig {
+    fn to_login_config(&self) -> LoginConfig {
         LoginConfig {
             user: self.ssh_user.clone(),
             key_file: self.ssh_private_key.clone(),

@@ -1,15 +1,17 @@
-//! What is wrong with a configuration: each problem with its place, a stable code and a hint.
+//! Errors and warnings about a configuration. Each has a location, a stable code and a hint, and is printed in the
+//! style of a compiler error.
 
 use ostler_model::counted;
 use std::borrow::Cow;
 use std::fmt;
 
-/// Longer lines are cut when they are shown.
+/// The maximum length of the source line that a diagnostic shows, in characters.
 const SNIPPET_CHARS: usize = 120;
 
+/// Declares [`Code`]. Each line has the variant, its stable number, and its description for the reference page.
 macro_rules! codes {
     ($($name:ident $text:literal $meaning:literal;)*) => {
-        /// The kind of a problem. Its text never changes its meaning (`docs/reference/errors.md`).
+        /// The kind of a diagnostic. The meaning of a code never changes; `docs/reference/errors.md` lists them.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Code {$(
             #[doc = $meaning]
@@ -85,34 +87,34 @@ pub enum Severity {
     Warning,
 }
 
-/// One problem.
+/// An error or a warning about a configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Diagnostic {
-    /// Whether the configuration is refused.
     pub severity: Severity,
-    /// The kind of the problem.
     pub code: Code,
-    /// The file as it was named to us, `environment` or `command line`.
+    /// The path of the file as the caller gave it, or another source such as `environment` or `command line`.
     pub file: String,
-    /// Where in the file; `None` outside of files.
-    pub place: Option<Place>,
-    /// The line of the place, with secrets blanked out.
+    /// `None` if the problem is not at a particular location in a file.
+    pub place: Option<Location>,
+    /// The source line at that location, with secrets redacted.
     pub snippet: String,
-    /// What is wrong.
     pub message: String,
-    /// What to do; may be empty.
+    /// How to fix the problem. May be empty.
     pub hint: String,
 }
 
-/// A place in a file. Lines and columns start at 1; columns count characters.
+/// A range of characters in a file. Lines and columns start at 1, and columns count characters.
+///
+/// The default, line 0, marks a value that does not come from the file, such as an environment variable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub struct Place {
+pub struct Location {
     pub line: usize,
     pub column: usize,
+    /// The number of characters to underline.
     pub length: usize,
 }
 
-impl Place {
+impl Location {
     /// The beginning of a file.
     pub(crate) const START: Self = Self { line: 1, column: 1, length: 1 };
 }
@@ -129,7 +131,7 @@ impl fmt::Display for Diagnostic {
                 if !self.snippet.is_empty() {
                     let carets = "^".repeat(place.length.clamp(1, SNIPPET_CHARS));
                     write!(f, "\n{number} | {}", self.snippet)?;
-                    // There is nothing to point at in what was cut or blanked out.
+                    // Omit the carets if the column is in the part of the line that was truncated or redacted.
                     if place.column <= self.snippet.chars().count() + 1 {
                         write!(f, "\n{indent} | {}{carets}", " ".repeat(place.column.saturating_sub(1)))?;
                     }
@@ -144,12 +146,12 @@ impl fmt::Display for Diagnostic {
     }
 }
 
-/// Why a configuration was refused: all problems at once, including the warnings.
+/// The error for a rejected configuration. It lists all errors, and the warnings too.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Diagnostics {
-    /// The first hundred, by file and place.
+    /// The first 100 diagnostics that were found, sorted by file and location.
     pub all: Vec<Diagnostic>,
-    /// How many more there are.
+    /// The number of further diagnostics that were only counted.
     pub left_off: usize,
 }
 
@@ -158,7 +160,7 @@ impl fmt::Display for Diagnostics {
         for diagnostic in &self.all {
             write!(f, "{diagnostic}\n\n")?;
         }
-        let errors = self.all.iter().filter(|one| one.severity == Severity::Error).count();
+        let errors = self.all.iter().filter(|diagnostic| diagnostic.severity == Severity::Error).count();
         let warnings = self.all.len() - errors;
         write!(f, "{}", counted(errors, "error"))?;
         if warnings > 0 {
@@ -173,49 +175,59 @@ impl fmt::Display for Diagnostics {
 
 impl std::error::Error for Diagnostics {}
 
-/// A line of a file as it may be shown, and the part of the place that is still in it.
-pub(crate) fn snippet(line: &str, place: Place) -> (Place, String) {
-    let shown = blank_secret(line);
+/// Redacts and truncates a source line for display. Also returns `location`, shortened to fit the result.
+pub(crate) fn snippet(line: &str, location: Location) -> (Location, String) {
+    let redacted = redact_secret(line);
     let snippet: String =
-        shown.chars().map(|c| if c == '\t' { ' ' } else { c }).take(SNIPPET_CHARS).collect();
-    let room = snippet.chars().count().saturating_sub(place.column - 1);
-    (Place { length: place.length.min(room).max(1), ..place }, snippet)
+        redacted.chars().map(|c| if c == '\t' { ' ' } else { c }).take(SNIPPET_CHARS).collect();
+    let remaining = snippet.chars().count().saturating_sub(location.column - 1);
+    (Location { length: location.length.min(remaining).max(1), ..location }, snippet)
 }
 
-/// Diagnostics end up in logs and bug reports, so whatever follows a key that sounds like a secret is blanked out.
-pub(crate) fn blank_secret(line: &str) -> Cow<'_, str> {
+/// Replaces the rest of the line with `***` after a key whose name suggests a secret. Diagnostics end up in logs and
+/// bug reports.
+pub(crate) fn redact_secret(line: &str) -> Cow<'_, str> {
     const WORDS: [&str; 6] = ["token", "password", "secret", "credential", "private_key", "access_key"];
-    let lower = line.to_ascii_lowercase();
-    let value_after = |(start, word): (usize, &str)| {
-        let after = start + word.len();
-        let mark = after + lower[after..].find([':', '='])?;
-        let names_a_file = lower[after..mark].ends_with("_file") || lower[after..mark].ends_with("_path");
-        let is_text = !line[mark + 1..].trim().is_empty();
-        (is_text && !names_a_file).then_some(mark + 1)
-    };
-    match WORDS.iter().filter_map(|word| lower.match_indices(word).find_map(value_after)).min() {
+    let lowercase = line.to_ascii_lowercase();
+    match WORDS.iter().filter_map(|word| find_secret_value(&lowercase, word)).min() {
         Some(start) => format!("{} ***", &line[..start]).into(),
         None => line.into(),
     }
 }
 
-/// `did you mean …?`, or a list of what there is.
+/// The byte offset of the first non-empty value whose key contains `word`. Keys such as `token_file` are skipped,
+/// because their value is only a path.
+fn find_secret_value(line: &str, word: &str) -> Option<usize> {
+    for (start, _) in line.match_indices(word) {
+        let word_end = start + word.len();
+        let separator = word_end + line[word_end..].find([':', '='])?;
+        let key_suffix = &line[word_end..separator];
+        let is_path = key_suffix.ends_with("_file") || key_suffix.ends_with("_path");
+        let has_value = !line[separator + 1..].trim().is_empty();
+        if has_value && !is_path {
+            return Some(separator + 1);
+        }
+    }
+    None
+}
+
+/// The hint for an unknown `word`: the most similar of `names`, or else all of them if there are at most 30.
 pub(crate) fn suggest<'a>(word: &str, names: impl IntoIterator<Item = &'a str>) -> String {
     let names: Vec<&str> = names.into_iter().collect();
-    // Swapped letters, the usual typing error, count as one edit.
+    // The OSA distance counts two swapped letters, the most common typo, as one edit.
     let nearest = names.iter().map(|name| (strsim::osa_distance(word, name), *name)).min();
     match nearest {
         Some((edits, name)) if edits <= 1.max(word.chars().count() / 3) => format!("did you mean `{name}`?"),
-        _ if names.len() <= 30 && !names.is_empty() => format!("use {}", any_of(&names)),
+        _ if names.len() <= 30 && !names.is_empty() => format!("use {}", format_alternatives(&names)),
         _ => String::new(),
     }
 }
 
-/// `` `a`, `b` or `c` ``.
-pub(crate) fn any_of(names: &[&str]) -> String {
+/// Formats alternatives for a message: `` `a`, `b` or `c` ``.
+pub(crate) fn format_alternatives(names: &[&str]) -> String {
     match names {
         [] => String::new(),
-        [one] => format!("`{one}`"),
+        [only] => format!("`{only}`"),
         [first @ .., last] => format!("`{}` or `{last}`", first.join("`, `")),
     }
 }
@@ -235,7 +247,7 @@ mod tests {
             ("  gcp_credentials:", "  gcp_credentials:"),
             ("mode: token", "mode: token"),
         ] {
-            assert_eq!(blank_secret(line), shown);
+            assert_eq!(redact_secret(line), shown);
         }
     }
 }

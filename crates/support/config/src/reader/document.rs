@@ -1,7 +1,7 @@
-//! The declared settings as a reference page and as a schema for editors.
+//! Generates the reference page and the JSON schema of `ostler.yaml` from the declared settings.
 
 use crate::kubernetes::KubeConnection;
-use crate::ostler::{Ostler, Workload};
+use crate::ostler::{OstlerFile, Workload};
 use crate::providers::cluster_api::ClusterApiTemplate;
 use crate::providers::custom::CallsConfig;
 use crate::providers::install::{InstallTemplate, LoginConfig};
@@ -14,22 +14,23 @@ use crate::providers::{AwsTemplate, CallLimits, ProcessTemplate, SlurmTemplate};
 use crate::ray::cluster_file::RayCluster;
 use crate::ray::variables::RayVariables;
 use crate::reader::diagnostic::Code;
-use crate::reader::settings::{Default, Section, Setting};
+use crate::reader::settings::{DefaultValue, Section, Setting};
 use crate::reader::value::Value;
-use crate::requirements::{PriceConfig, Wishes};
+use crate::requirements::{PriceConfig, RequirementsSetting};
 use serde_json::{Map, Value as Json, json};
 
 const TABLE_HEAD: &str = "| setting | value | default | meaning |\n|---|---|---|---|\n";
 
 /// The JSON schema of `ostler.yaml` (draft 2020-12).
 pub fn schema() -> Json {
-    let mut schema = section_schema(&Section::of::<Ostler>());
+    let mut schema = section_schema(&Section::new::<OstlerFile>());
     schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
     schema["patternProperties"] = json!({ "^x-": {} });
     schema["title"] = json!("Configuration of Ostler");
     schema
 }
 
+/// The JSON schema of one section, including the sections nested in it.
 pub(crate) fn section_schema(section: &Section) -> Json {
     let mut properties = Map::new();
     let mut required = Vec::new();
@@ -41,19 +42,19 @@ pub(crate) fn section_schema(section: &Section) -> Json {
         let mut schema = schema(spec.range);
         schema["description"] = json!(spec.doc.trim());
         match spec.default {
-            // Numbers and flags are written as they are, everything else is text.
-            Default::Is(text) => {
+            // A default that parses as JSON is a number or a boolean. Any other default is a string.
+            DefaultValue::Literal(text) => {
                 schema["default"] = serde_json::from_str(text).unwrap_or_else(|_| json!(text))
             }
-            Default::Required => required.push(spec.name),
-            Default::Unset(_) | Default::Flat => {}
+            DefaultValue::Required => required.push(spec.name),
+            DefaultValue::Unset(_) | DefaultValue::Flat => {}
         }
         properties.insert(spec.name.to_owned(), schema);
     }
     // An empty section (`store:`) is valid if it has no required settings.
-    let kinds = if required.is_empty() { json!(["object", "null"]) } else { json!("object") };
+    let json_types = if required.is_empty() { json!(["object", "null"]) } else { json!("object") };
     json!({
-        "type": kinds,
+        "type": json_types,
         "description": section.about.trim(),
         "properties": properties,
         "required": required,
@@ -61,7 +62,7 @@ pub(crate) fn section_schema(section: &Section) -> Json {
     })
 }
 
-/// `docs/reference/configuration.md`.
+/// Generates the Markdown of `docs/reference/configuration.md`.
 pub fn reference_page() -> String {
     let mut page = String::from(
         "# Configuration\n\nThis page is generated from the declarations in `crates/support/config/src`.\n\n\
@@ -83,19 +84,19 @@ pub fn reference_page() -> String {
 
     page.push_str("\n# ostler.yaml\n");
     let shared = shared_sections();
-    let of_ostler = [
-        Section::of::<Ostler>(),
-        Section::of::<ProcessTemplate>(),
-        Section::of::<KwokTemplate>(),
-        Section::of::<ClusterApiTemplate>(),
-        Section::of::<NodeClaimsTemplate>(),
-        Section::of::<PodsTemplate>(),
-        Section::of::<AwsTemplate>(),
-        Section::of::<SlurmTemplate>(),
-        Section::of::<SshTemplate>(),
-        Section::of::<RayNodesTemplate>(),
+    let top_level_sections = [
+        Section::new::<OstlerFile>(),
+        Section::new::<ProcessTemplate>(),
+        Section::new::<KwokTemplate>(),
+        Section::new::<ClusterApiTemplate>(),
+        Section::new::<NodeClaimsTemplate>(),
+        Section::new::<PodsTemplate>(),
+        Section::new::<AwsTemplate>(),
+        Section::new::<SlurmTemplate>(),
+        Section::new::<SshTemplate>(),
+        Section::new::<RayNodesTemplate>(),
     ];
-    for section in &of_ostler {
+    for section in &top_level_sections {
         write_section_without(&mut page, section, &shared);
     }
 
@@ -105,22 +106,23 @@ pub fn reference_page() -> String {
     }
 
     page.push_str("\n# Ray cluster files\n");
-    write_section_without(&mut page, &Section::of::<RayCluster>(), &shared);
-    write_section(&mut page, &Section::of::<RayVariables>());
+    write_section_without(&mut page, &Section::new::<RayCluster>(), &shared);
+    write_section(&mut page, &Section::new::<RayVariables>());
     page
 }
 
-/// One table for a kind of workload, with the settings of its pools first.
+/// Writes the table of common settings for one kind of workload, with the settings of its pools first.
 fn write_common_settings(page: &mut String, workload: &Section) {
     let (tag, kind) = workload.tag.expect("each workload has a kind");
     page.push_str(&format!("\n## Common settings ({tag}: {kind})\n\n{TABLE_HEAD}"));
 
-    let (of_pools, others): (Vec<_>, Vec<_>) =
+    let (pool_rows, other_rows): (Vec<_>, Vec<_>) =
         common_rows(workload).into_iter().partition(|row| row.starts_with("| [`pools."));
-    page.extend(of_pools.into_iter().chain(others));
+    page.extend(pool_rows.into_iter().chain(other_rows));
 }
 
-/// The common settings of a section and of those below it, each named by its path in the workload.
+/// The table rows of the common settings in a section and its nested sections. Each is named by its path in the
+/// workload.
 fn common_rows(section: &Section) -> Vec<String> {
     let path = section.title.split(' ').next().unwrap_or_default();
 
@@ -142,78 +144,83 @@ fn anchor(title: &str) -> String {
     title.to_lowercase().chars().filter(is_kept).collect::<String>().replace(' ', "-")
 }
 
-/// Groups of settings that several sections have.
+/// The groups of settings that occur in several sections. The page documents each group once, and links to it.
 fn shared_sections() -> [Section; 7] {
     [
-        Section { title: "Requirements", ..Section::of::<Wishes>() },
-        Section { title: "Connection to Kubernetes", ..Section::of::<KubeConnection>() },
-        Section { title: "Limits on calls", ..Section::of::<CallLimits>() },
-        Section { title: "Prices", ..Section::of::<PriceConfig>() },
-        Section { title: "Commands and webhooks", ..Section::of::<CallsConfig>() },
-        Section { title: "Login", ..Section::of::<LoginConfig>() },
-        Section { title: "Installation", ..Section::of::<InstallTemplate>() },
+        Section { title: "Requirements", ..Section::new::<RequirementsSetting>() },
+        Section { title: "Connection to Kubernetes", ..Section::new::<KubeConnection>() },
+        Section { title: "Limits on calls", ..Section::new::<CallLimits>() },
+        Section { title: "Prices", ..Section::new::<PriceConfig>() },
+        Section { title: "Commands and webhooks", ..Section::new::<CallsConfig>() },
+        Section { title: "Login", ..Section::new::<LoginConfig>() },
+        Section { title: "Installation", ..Section::new::<InstallTemplate>() },
     ]
 }
 
-/// A section and everything below it.
+/// Writes the table of a section, followed by those of its nested sections.
 pub(crate) fn write_section(page: &mut String, section: &Section) {
     write_section_without(page, section, &[]);
 }
 
-/// The same, with one row that links to each of the `shared` groups in place of its settings.
+/// Like [`write_section`], but replaces the settings of each `shared` group with one row that links to the group.
 pub(crate) fn write_section_without(page: &mut String, section: &Section, shared: &[Section]) {
-    let head = format!("\n## {}\n\n{}\n\n", section.title, section.about.trim());
-    if page.contains(&head) {
-        return; // several kinds have this section
+    // Write a section only once, even if several kinds of workload contain it.
+    let heading = format!("\n## {}\n\n{}\n\n", section.title, section.about.trim());
+    if page.contains(&heading) {
+        return;
     }
-    page.push_str(&head);
+    page.push_str(&heading);
     page.push_str(TABLE_HEAD);
 
-    let groups: Vec<&Section> =
-        shared.iter().filter(|group| group.settings.iter().all(|setting| has(section, setting))).collect();
+    let included_groups: Vec<&Section> = shared
+        .iter()
+        .filter(|group| group.settings.iter().all(|setting| contains_setting(section, setting)))
+        .collect();
     let (required, optional): (Vec<_>, Vec<_>) =
-        section.settings.iter().partition(|setting| matches!(setting.spec.default, Default::Required));
+        section.settings.iter().partition(|setting| matches!(setting.spec.default, DefaultValue::Required));
     for setting in required.into_iter().chain(optional) {
-        if !groups.iter().any(|group| has(group, setting)) {
+        if !included_groups.iter().any(|group| contains_setting(group, setting)) {
             page.push_str(&setting_row(setting));
         }
     }
-    for group in groups {
+    for group in included_groups {
         page.push_str(&link_row(group));
     }
 
-    for below in section.settings.iter().flat_map(|setting| (setting.sections)()) {
-        write_section_without(page, &below, shared);
+    for nested in section.settings.iter().flat_map(|setting| (setting.sections)()) {
+        write_section_without(page, &nested, shared);
     }
 }
 
-/// A setting of the same name with another meaning or default does not count.
-fn has(section: &Section, setting: &Setting) -> bool {
+/// Whether the section has a setting with the same name, type, default and description.
+fn contains_setting(section: &Section, setting: &Setting) -> bool {
     let row = setting_row(setting);
-    section.settings.iter().any(|own| own.spec.name == setting.spec.name && setting_row(own) == row)
+    section.settings.iter().any(|other| other.spec.name == setting.spec.name && setting_row(other) == row)
 }
 
 fn setting_row(setting: &Setting) -> String {
     row(&format!("`{}`", setting.spec.name), setting)
 }
 
-fn row(name: &str, Setting { spec, what, .. }: &Setting) -> String {
+/// The table row of a setting, with `name` in the first column.
+fn row(name: &str, Setting { spec, description, .. }: &Setting) -> String {
     let default = match spec.default {
-        Default::Required => "**required**".to_owned(),
-        Default::Is(text) => format!("`{text}`"),
-        Default::Unset(meaning) => meaning.to_owned(),
-        Default::Flat => unreachable!("a section lists the settings themselves"),
+        DefaultValue::Required => "**required**".to_owned(),
+        DefaultValue::Literal(text) => format!("`{text}`"),
+        DefaultValue::Unset(meaning) => meaning.to_owned(),
+        DefaultValue::Flat => unreachable!("a section lists the settings themselves"),
     };
-    format!("| {name} | {} | {default} | {} |\n", what(), spec.doc.trim())
+    format!("| {name} | {} | {default} | {} |\n", description(), spec.doc.trim())
 }
 
+/// The table row that lists the settings of a shared group, and links to its section.
 fn link_row(group: &Section) -> String {
     let names: Vec<String> =
         group.settings.iter().map(|setting| format!("`{}`", setting.spec.name)).collect();
     format!("| {} | | | See [{}](#{}). |\n", names.join(", "), group.title, anchor(group.title))
 }
 
-/// The rows of `docs/reference/errors.md` for configurations.
+/// Generates the table rows of `docs/reference/errors.md` that describe configuration errors.
 pub fn error_table() -> String {
     Code::ALL.iter().map(|code| format!("| `{code}` | {} |\n", code.meaning())).collect()
 }

@@ -1,36 +1,38 @@
-//! The file that is being read, what surrounds it, and the problems found in it so far.
+//! The context for reading one file: its text, the environment, the command-line overrides, and the diagnostics so far.
 
 use crate::configuration::Overrides;
-use crate::reader::characters::Lookalike;
-use crate::reader::diagnostic::{Code, Diagnostic, Diagnostics, Place, Severity, snippet};
+use crate::reader::diagnostic::{Code, Diagnostic, Diagnostics, Location, Severity, snippet};
+use crate::reader::lookalikes::Lookalike;
 use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
 
-/// Problems that are shown at most; the rest are only counted.
+/// The number of diagnostics that are kept. Further ones are only counted.
 const MAX_SHOWN: usize = 100;
 
-/// Reading goes on after a problem, so that all of them are reported at once.
-pub(crate) struct File<'a> {
+/// A file that is being read. It collects diagnostics instead of stopping at the first, so that users see all at once.
+pub(crate) struct SourceFile<'a> {
     path: &'a Path,
     lines: Vec<&'a str>,
+    /// Looks up an environment variable.
     env: &'a dyn Fn(&str) -> Option<String>,
     pub(crate) overrides: &'a Overrides,
     is_scenario: bool,
-    /// The file is for one of Ray's own providers, so whatever `ray up` accepts is valid.
+    /// Whether this is a cluster file for one of Ray's own node providers. Whatever `ray up` accepts is then valid.
     pub(crate) is_for_ray_up: Cell<bool>,
-    found: RefCell<Vec<Diagnostic>>,
-    left_off: Cell<usize>,
-    refused: Cell<bool>,
+    diagnostics: RefCell<Vec<Diagnostic>>,
+    /// The number of diagnostics beyond [`MAX_SHOWN`].
+    omitted: Cell<usize>,
+    /// Whether any error was reported, including an omitted one.
+    has_errors: Cell<bool>,
 }
 
-impl<'a> File<'a> {
+impl<'a> SourceFile<'a> {
     pub(crate) fn new(
         path: &'a Path,
         text: &'a str,
         env: &'a dyn Fn(&str) -> Option<String>,
         overrides: &'a Overrides,
     ) -> Self {
-        let (found, left_off, refused) = (RefCell::default(), Cell::default(), Cell::default());
         Self {
             path,
             lines: text.lines().collect(),
@@ -38,14 +40,14 @@ impl<'a> File<'a> {
             overrides,
             is_scenario: false,
             is_for_ray_up: Cell::new(false),
-            found,
-            left_off,
-            refused,
+            diagnostics: RefCell::default(),
+            omitted: Cell::default(),
+            has_errors: Cell::default(),
         }
     }
 
-    /// A scenario. Options of the command line may replace some of its values.
-    pub(crate) fn of_scenario(
+    /// Creates the context for a scenario file, some of whose values may be replaced from the command line.
+    pub(crate) fn for_scenario(
         path: &'a Path,
         text: &'a str,
         env: &'a dyn Fn(&str) -> Option<String>,
@@ -58,9 +60,10 @@ impl<'a> File<'a> {
         self.is_scenario
     }
 
-    /// Another file with the same surroundings.
-    pub(crate) fn beside<'b>(&'b self, path: &'b Path, text: &'b str) -> File<'b> {
-        File::new(path, text, self.env, self.overrides)
+    /// Creates the context for a file that this one refers to. It has the same environment and overrides, but collects
+    /// its own diagnostics.
+    pub(crate) fn nested_file<'b>(&'b self, path: &'b Path, text: &'b str) -> SourceFile<'b> {
+        SourceFile::new(path, text, self.env, self.overrides)
     }
 
     /// The file's name without its extension.
@@ -68,102 +71,141 @@ impl<'a> File<'a> {
         self.path.file_stem().map_or_else(|| "ostler".into(), |stem| stem.to_string_lossy().into_owned())
     }
 
-    /// A line of the text. The first has the number 1.
+    /// The line with this number, starting at 1. Empty if there is no such line.
     pub(crate) fn line(&self, number: usize) -> &'a str {
         self.lines.get(number.wrapping_sub(1)).copied().unwrap_or_default()
     }
 
-    /// Whether further problems are only counted.
-    pub(crate) fn is_full(&self) -> bool {
-        self.found.borrow().len() >= MAX_SHOWN
+    /// Whether [`MAX_SHOWN`] diagnostics have been collected, so that further ones are only counted.
+    pub(crate) fn is_at_diagnostic_limit(&self) -> bool {
+        self.diagnostics.borrow().len() >= MAX_SHOWN
     }
 
-    /// An environment variable; an empty one counts as not set.
-    pub(crate) fn variable(&self, name: &str) -> Option<String> {
+    /// The value of an environment variable. An empty value counts as not set.
+    pub(crate) fn env_var(&self, name: &str) -> Option<String> {
         (self.env)(name).filter(|value| !value.is_empty())
     }
 
-    /// A path as it is written in the file: relative to the file's directory, `~/` is the home directory.
-    pub(crate) fn resolve(&self, text: &str) -> PathBuf {
-        match text.strip_prefix("~/").zip(self.variable("HOME")) {
+    /// Resolves a path from the file. A relative path starts at the file's directory, and `~/` at the home directory.
+    pub(crate) fn resolve_path(&self, text: &str) -> PathBuf {
+        match text.strip_prefix("~/").zip(self.env_var("HOME")) {
             Some((rest, home)) => Path::new(&home).join(rest),
             None => self.path.parent().unwrap_or(Path::new("")).join(text),
         }
     }
 
-    pub(crate) fn error(&self, code: Code, place: Place, message: String, hint: impl Into<String>) {
-        self.add(Severity::Error, code, place, message, hint.into());
+    pub(crate) fn error(&self, code: Code, location: Location, message: String, hint: impl Into<String>) {
+        self.report(Severity::Error, code, location, message, hint.into());
     }
 
-    pub(crate) fn warning(&self, code: Code, place: Place, message: String, hint: impl Into<String>) {
-        self.add(Severity::Warning, code, place, message, hint.into());
+    pub(crate) fn warning(&self, code: Code, location: Location, message: String, hint: impl Into<String>) {
+        self.report(Severity::Warning, code, location, message, hint.into());
     }
 
-    /// An error in the `environment` or on the `command line`.
-    pub(crate) fn outside(&self, source: &str, code: Code, message: String, hint: impl Into<String>) {
-        self.refused.set(true);
-        let (file, snippet, hint) = (source.to_owned(), String::new(), hint.into());
-        self.keep(Diagnostic { severity: Severity::Error, code, file, place: None, snippet, message, hint });
-    }
-
-    /// A warning about something that is not in a file.
-    pub(crate) fn general_warning(&self, code: Code, message: String, hint: &str) {
-        let (severity, file, hint) = (Severity::Warning, self.path.display().to_string(), hint.to_owned());
-        self.keep(Diagnostic { severity, code, file, place: None, snippet: String::new(), message, hint });
-    }
-
-    fn add(&self, severity: Severity, code: Code, place: Place, message: String, hint: String) {
-        if place.line == 0 {
-            let source = if self.is_scenario { "command line" } else { "environment" };
-            return self.outside(source, Code::BadVariable, message, hint);
-        }
-        self.refused.set(self.refused.get() || severity == Severity::Error);
-        if self.is_full() {
-            return self.left_off.set(self.left_off.get() + 1);
-        }
-        let file = self.path.display().to_string();
-        let line = self.line(place.line);
-        let is_marked =
-            |one: &Lookalike| one.column >= place.column && one.column - place.column < place.length;
-        let hint = match Lookalike::in_line(line).filter(is_marked) {
-            Some(one) if severity == Severity::Error && code != Code::BrokenYaml => {
-                format!("column {} has {}: {}", one.column, one.name(), one.advice())
-            }
-            _ => hint,
-        };
-        let (place, snippet) = snippet(line, place);
-        self.keep(Diagnostic { severity, code, file, place: Some(place), snippet, message, hint });
-    }
-
-    fn keep(&self, diagnostic: Diagnostic) {
-        let mut found = self.found.borrow_mut();
-        // Aliases lead to the same value by several ways; its problem is reported once.
-        if !found.contains(&diagnostic) {
-            found.push(diagnostic);
-        }
-    }
-
-    /// Takes over the problems of a file that this one names.
-    pub(crate) fn include(&self, other: File<'_>) {
-        self.found.borrow_mut().append(&mut other.found.into_inner());
-        self.left_off.set(self.left_off.get() + other.left_off.get());
-        self.refused.set(self.refused.get() || other.refused.get());
-    }
-
-    /// The warnings if there is no error, everything if there is one.
-    pub(crate) fn verdict(self) -> Result<Vec<Diagnostic>, Diagnostics> {
-        let mut all = self.found.into_inner();
-        // What seems unlikely in a line with an error mostly follows from that error.
-        let line = |one: &Diagnostic| one.place.map(|place| (one.file.clone(), place.line));
-        let with_error: Vec<_> =
-            all.iter().filter(|one| one.severity == Severity::Error).filter_map(line).collect();
-        all.retain(|one| {
-            one.code != Code::Unlikely || line(one).is_none_or(|line| !with_error.contains(&line))
+    /// Reports an error in a `source` other than the file, such as "environment" or "command line".
+    pub(crate) fn external_error(&self, source: &str, code: Code, message: String, hint: impl Into<String>) {
+        self.has_errors.set(true);
+        self.push_unique(Diagnostic {
+            severity: Severity::Error,
+            code,
+            file: source.to_owned(),
+            place: None,
+            snippet: String::new(),
+            message,
+            hint: hint.into(),
         });
-        // A price that is missing may be the one that has the error.
-        all.retain(|one| one.code != Code::EstimatedPrice || !self.refused.get());
-        // From top to bottom; what is outside of files comes last.
-        all.sort_by_key(|one| (one.place.is_none(), one.file.clone(), one.place));
-        if self.refused.get() { Err(Diagnostics { all, left_off: self.left_off.get() }) } else { Ok(all) }
     }
+
+    /// Reports a warning about the file as a whole, without a location.
+    pub(crate) fn general_warning(&self, code: Code, message: String, hint: &str) {
+        self.push_unique(Diagnostic {
+            severity: Severity::Warning,
+            code,
+            file: self.path.display().to_string(),
+            place: None,
+            snippet: String::new(),
+            message,
+            hint: hint.to_owned(),
+        });
+    }
+
+    fn report(&self, severity: Severity, code: Code, location: Location, message: String, mut hint: String) {
+        // Line 0 marks a value that does not come from the file. Any problem with such a value is an error.
+        if location.line == 0 {
+            let source = if self.is_scenario { "command line" } else { "environment" };
+            self.external_error(source, Code::BadVariable, message, hint);
+            return;
+        }
+
+        if severity == Severity::Error {
+            self.has_errors.set(true);
+        }
+        if self.is_at_diagnostic_limit() {
+            self.omitted.set(self.omitted.get() + 1);
+            return;
+        }
+
+        // A Unicode lookalike in the underlined text is the likely cause of an error, so it replaces the usual hint.
+        let line = self.line(location.line);
+        if severity == Severity::Error
+            && code != Code::BrokenYaml
+            && let Some(lookalike) = Lookalike::find_in_line(line)
+            && lookalike.column >= location.column
+            && lookalike.column - location.column < location.length
+        {
+            hint = format!("column {} has {}: {}", lookalike.column, lookalike.name(), lookalike.advice());
+        }
+
+        let file = self.path.display().to_string();
+        let (location, snippet) = snippet(line, location);
+        self.push_unique(Diagnostic { severity, code, file, place: Some(location), snippet, message, hint });
+    }
+
+    /// Adds a diagnostic unless it is a duplicate. With YAML aliases, the same value may be read several times.
+    fn push_unique(&self, diagnostic: Diagnostic) {
+        let mut diagnostics = self.diagnostics.borrow_mut();
+        if !diagnostics.contains(&diagnostic) {
+            diagnostics.push(diagnostic);
+        }
+    }
+
+    /// Adds the diagnostics of a [nested file](Self::nested_file) to those of this file.
+    pub(crate) fn merge_diagnostics(&self, other: SourceFile<'_>) {
+        self.diagnostics.borrow_mut().append(&mut other.diagnostics.into_inner());
+        self.omitted.set(self.omitted.get() + other.omitted.get());
+        self.has_errors.set(self.has_errors.get() || other.has_errors.get());
+    }
+
+    /// Finishes reading, and returns the warnings.
+    ///
+    /// # Errors
+    /// All diagnostics, if at least one is an error.
+    pub(crate) fn into_result(self) -> Result<Vec<Diagnostic>, Diagnostics> {
+        let mut all = self.diagnostics.into_inner();
+        let has_errors = self.has_errors.get();
+
+        // A warning about an unlikely value usually follows from an error on the same line, so drop it.
+        let error_lines: Vec<_> = all
+            .iter()
+            .filter(|diagnostic| diagnostic.severity == Severity::Error)
+            .filter_map(file_and_line)
+            .collect();
+        all.retain(|diagnostic| {
+            diagnostic.code != Code::Unlikely
+                || file_and_line(diagnostic).is_none_or(|line| !error_lines.contains(&line))
+        });
+
+        // A price may only seem to be missing because it is the setting with the error.
+        if has_errors {
+            all.retain(|diagnostic| diagnostic.code != Code::EstimatedPrice);
+        }
+
+        // Sort each file from top to bottom. Diagnostics without a location come last.
+        all.sort_by_key(|diagnostic| (diagnostic.place.is_none(), diagnostic.file.clone(), diagnostic.place));
+        if has_errors { Err(Diagnostics { all, left_off: self.omitted.get() }) } else { Ok(all) }
+    }
+}
+
+fn file_and_line(diagnostic: &Diagnostic) -> Option<(String, usize)> {
+    Some((diagnostic.file.clone(), diagnostic.place?.line))
 }

@@ -1,21 +1,23 @@
-//! What to write in place of Karpenter's spellings.
+//! Hints for users who write the field names or the syntax of a Karpenter NodePool in `ostler.yaml`.
 
 use serde_json::Value as Json;
 
-pub(crate) const CONVERT: &str =
+/// The hint for a whole Karpenter manifest.
+pub(crate) const CONVERT_HINT: &str =
     "convert Karpenter's NodePools with `ostler init --from-karpenter`, and check the file that it prints";
 
-const DISRUPTION: &str =
+const DISRUPTION_HINT: &str =
     "Karpenter's `disruption` is `scale_down`, with `unneeded`, `consolidate` and `budgets`";
-const POLICY: &str =
+const CONSOLIDATION_POLICY_HINT: &str =
     "for Karpenter's `WhenEmpty`, set `scale_down: {consolidate: false, utilization_threshold: 0}`";
-const AFTER: &str = "Karpenter's `consolidateAfter` is `scale_down.unneeded`";
+const CONSOLIDATE_AFTER_HINT: &str = "Karpenter's `consolidateAfter` is `scale_down.unneeded`";
 
-/// A key of a NodePool, a setting that shows which kind of section it has been put into, and the hint.
-const KEYS: &[(&str, &[&str], &str)] = &[
-    ("disruption", &["scale_down"], DISRUPTION),
-    ("consolidationPolicy", &["scale_down", "unneeded"], POLICY),
-    ("consolidateAfter", &["scale_down", "unneeded"], AFTER),
+/// Each entry has a field of a NodePool, the sections in which its hint applies, and the hint. A section is identified
+/// by a setting that it accepts: `taints`, for example, identifies a Kubernetes pool.
+const KEY_HINTS: &[(&str, &[&str], &str)] = &[
+    ("disruption", &["scale_down"], DISRUPTION_HINT),
+    ("consolidationPolicy", &["scale_down", "unneeded"], CONSOLIDATION_POLICY_HINT),
+    ("consolidateAfter", &["scale_down", "unneeded"], CONSOLIDATE_AFTER_HINT),
     (
         "budgets",
         &["scale_down", "unneeded"],
@@ -29,16 +31,18 @@ const KEYS: &[(&str, &[&str], &str)] = &[
     ("terminationGracePeriod", &["taints"], "write `template.termination_grace_period`"),
     ("schedule", &["lasts"], "a budget has `days` and `from` in place of Karpenter's `schedule`"),
     ("duration", &["lasts"], "Karpenter's `duration` is `lasts`"),
-    ("spec", &["taints"], CONVERT),
+    ("spec", &["taints"], CONVERT_HINT),
 ];
 
-/// The hint for an unknown key, in a section with these settings.
-pub(crate) fn for_key<'a>(key: &str, known: impl IntoIterator<Item = &'a str>) -> Option<String> {
-    let (_, neighbours, hint) = KEYS.iter().find(|(name, ..)| *name == key)?;
-    known.into_iter().any(|name| neighbours.contains(&name)).then(|| (*hint).to_owned())
+/// The hint for an unknown `key` in a section that accepts `known_keys`. `None` if the key is not a Karpenter field, or
+/// its hint does not apply to this section.
+pub(crate) fn for_key<'a>(key: &str, known_keys: impl IntoIterator<Item = &'a str>) -> Option<String> {
+    let (_, section_markers, hint) = KEY_HINTS.iter().find(|(name, ..)| *name == key)?;
+    let applies = known_keys.into_iter().any(|name| section_markers.contains(&name));
+    applies.then(|| (*hint).to_owned())
 }
 
-/// The hint for a taint that is written as an object, as in a manifest.
+/// The hint for a taint that is written as an object, as in a manifest. `None` if the value has no `key`.
 pub(crate) fn for_taint(object: &Json) -> Option<String> {
     let key = object["key"].as_str()?;
     let value = match &object["value"] {

@@ -1,125 +1,148 @@
-//! Quantities of resources, as Ray's users and Kubernetes write them.
+//! Reads resource quantities in the notations of Ray and Kubernetes, and warns about likely mistakes in names and
+//! units.
 
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::{Code, suggest};
-use crate::reader::slips::number_hint;
+use crate::reader::hints::number_hint;
 use crate::reader::yaml::Value;
 use ostler_model::Quantity;
 use ostler_model::kube::quantity::{NANO, nanos};
 
-/// Kubernetes names its own resources without a `/`, and those of devices with one.
-pub(crate) fn node_resource(at: &Cursor<'_>) -> Option<Quantity> {
-    const OWN: [&str; 4] = ["cpu", "memory", "pods", "ephemeral-storage"];
-    let counts_nodes = at.key == "nodes" && at.is_under("limits") && at.is_under("pools");
-    if !counts_nodes && !OWN.contains(&at.key) && !at.key.starts_with("hugepages-") && !at.key.contains('/') {
-        let hint = match at.key.to_ascii_lowercase().as_str() {
+/// Reads one entry of a Kubernetes resource list, such as `memory: 8Gi`. Returns `None` if Kubernetes would reject its
+/// name or its quantity, which is reported.
+pub(crate) fn read_node_resource(cursor: &Cursor<'_>) -> Option<Quantity> {
+    const BUILT_IN: [&str; 4] = ["cpu", "memory", "pods", "ephemeral-storage"];
+
+    // Extended resources, such as `nvidia.com/gpu`, have a `/`. The limits of a pool may also count `nodes`.
+    let is_node_limit = cursor.key == "nodes" && cursor.is_under("limits") && cursor.is_under("pools");
+    if !is_node_limit
+        && !BUILT_IN.contains(&cursor.key)
+        && !cursor.key.starts_with("hugepages-")
+        && !cursor.key.contains('/')
+    {
+        let hint = match cursor.key.to_ascii_lowercase().as_str() {
             "gpu" | "gpus" => "did you mean `nvidia.com/gpu`?".to_owned(),
-            lower => suggest(lower, OWN),
+            lowercase => suggest(lowercase, BUILT_IN),
         };
-        at.file.error(Code::UnknownChoice, at.key_at, format!("{at}: Kubernetes has no such resource"), hint);
+        cursor.error_at_key(Code::UnknownChoice, format!("{cursor}: Kubernetes has no such resource"), hint);
         return None;
     }
-    if let Value::Text(text) = &at.node?.value
+
+    // Kubernetes does not accept units that end in `B`, such as `GB` and `GiB`.
+    if let Value::Text(text) = &cursor.node?.value
         && let Some(number) = text.strip_suffix('B')
     {
         let hint = match number.strip_suffix('i') {
             Some(_) => format!("write `{number}`"),
             None => format!("write `{number}`, or `{number}i` for powers of 1024"),
         };
-        at.error(Code::BadForm, format!("{at}: `{text}` is not a valid quantity in Kubernetes"), hint);
+        cursor.error(
+            Code::BadForm,
+            format!("{cursor}: `{text}` is not a valid quantity in Kubernetes"),
+            hint,
+        );
         return None;
     }
-    quantity(at)
+    read_quantity(cursor)
 }
 
-/// `4`, `0.5`, `8GiB`, and as Kubernetes writes them `500m` and `8Gi`.
-pub(crate) fn quantity(at: &Cursor<'_>) -> Option<Quantity> {
-    /// Beyond it Ray's own floats skip whole numbers.
-    const MOST: Quantity = Quantity::units(1_000_000_000_000_000_000);
-    let (text, quantity) = match &at.node?.value {
+/// Reads a quantity such as `4`, `0.5`, `8GiB`, `500m` or `8Gi`. Returns `None` if it is invalid, which is reported.
+pub(crate) fn read_quantity(cursor: &Cursor<'_>) -> Option<Quantity> {
+    /// The largest quantity. Ray stores quantities as floats, which skip whole numbers at this size.
+    const MAX: Quantity = Quantity::units(1_000_000_000_000_000_000);
+
+    let value = &cursor.node?.value;
+    let (text, quantity) = match value {
         Value::Integer(_) => {
-            let n = at.clamped(at.integer("a quantity")?, i128::MIN, 1_000_000_000_000_000_000);
+            let n = cursor.clamp_for_ray(cursor.integer("a quantity")?, i128::MIN, 1_000_000_000_000_000_000);
             (n.to_string(), Some(Quantity::ten_thousandths(n.saturating_mul(10_000))))
         }
-        Value::Decimal(text) => (text.clone(), decimal(text)),
-        // YAML 1.1 reads `16e9` as text.
-        Value::Text(text) => (text.clone(), with_unit(text).or_else(|| exponent(text))),
-        _ => return at.mismatch("a quantity", ""),
+        Value::Decimal(text) => (text.clone(), parse_decimal(text)),
+        // YAML 1.1 reads `16e9` as a string.
+        Value::Text(text) => (text.clone(), parse_with_unit(text).or_else(|| parse_scientific(text))),
+        _ => return cursor.mismatch("a quantity", ""),
     };
-    match quantity {
-        Some(quantity) if (Quantity::ZERO..=MOST).contains(&quantity) => {
-            check_size(at, &text, quantity);
-            Some(quantity)
-        }
-        Some(_) => at.out_of_range(0, "10^18"),
-        None => {
-            let usual = "write a number with at most four decimals, `500m`, or for bytes `512Mi` or `8Gi`";
-            let hint =
-                Some(&text).filter(|_| at.node.is_some_and(|node| matches!(node.value, Value::Text(_))));
-            let hint = hint
-                .and_then(|text| unit_hint(text).or_else(|| number_hint(text)))
-                .unwrap_or(usual.to_owned());
-            at.error(Code::BadForm, format!("{at}: `{text}` is not a valid quantity"), hint);
-            None
-        }
+
+    let Some(quantity) = quantity else {
+        let default_hint = "write a number with at most four decimals, `500m`, or for bytes `512Mi` or `8Gi`";
+        let hint = match value {
+            Value::Text(text) => unit_hint(text).or_else(|| number_hint(text)),
+            _ => None,
+        };
+        let message = format!("{cursor}: `{text}` is not a valid quantity");
+        cursor.error(Code::BadForm, message, hint.unwrap_or(default_hint.to_owned()));
+        return None;
+    };
+    if !(Quantity::ZERO..=MAX).contains(&quantity) {
+        return cursor.out_of_range(0, "10^18");
     }
+
+    warn_if_implausible(cursor, &text, quantity);
+    Some(quantity)
 }
 
-/// `16GB` and `500m` as their number and their unit.
+/// Splits a quantity into its number and its unit: `16GB` becomes `("16", "GB")`.
 fn split_unit(text: &str) -> (&str, &str) {
     let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     (number.trim_end(), &text[number.len()..])
 }
 
-/// For units of bytes in another case, such as Docker's `16g`.
+/// The hint for a byte unit in the wrong case, such as Docker's `16g`. `None` if the text has no such unit.
 fn unit_hint(text: &str) -> Option<String> {
     let (number, unit) = split_unit(text);
+    // `m` is a valid unit, and means thousandths.
     if unit == "m" {
         return None;
     }
-    let prefix = unit
-        .to_ascii_uppercase()
-        .chars()
-        .next()
-        .filter(|prefix| "MGT".contains(*prefix) && unit.len() <= 3)?;
-    number.parse::<Quantity>().ok()?;
+
+    let prefix = unit.chars().next()?.to_ascii_uppercase();
+    if !"MGT".contains(prefix) || unit.len() > 3 || number.parse::<Quantity>().is_err() {
+        return None;
+    }
     Some(format!("write `{number}{prefix}i` for powers of 1024, or `{number}{prefix}` for powers of 1000"))
 }
 
-/// Warns of amounts that no machine has, because a unit is missing or has the wrong case.
-fn check_size(at: &Cursor<'_>, text: &str, amount: Quantity) {
-    let name = at.key.to_ascii_lowercase();
+/// Warns about an amount that no machine has, because its unit is missing or has the wrong case. For example,
+/// `memory: 16` means 16 bytes, and `cpu: 500M` means 500 million cores.
+fn warn_if_implausible(cursor: &Cursor<'_>, text: &str, amount: Quantity) {
+    if amount.is_zero() {
+        return;
+    }
+
+    let name = cursor.key.to_ascii_lowercase();
     let is_bytes = matches!(&*name, "memory" | "object_store_memory" | "ephemeral-storage")
         || name.starts_with("hugepages-");
     let is_count = name == "cpu" || name == "gpu" || name.ends_with("/gpu");
     let (number, unit) = split_unit(text);
     let (reading, hint) = match unit {
-        _ if amount.is_zero() => return,
         "m" if is_bytes && amount < Quantity::units(1 << 20) => {
             (format!("{amount} bytes"), format!("`m` means thousandths; write `{number}Mi` for mebibytes"))
         }
         "" if is_bytes && amount < Quantity::units(1 << 20) => {
-            let hint = match at.file.is_for_ray_up.get() {
-                true => format!("write `{}` for {number} GiB", amount.times(1 << 30)),
-                false => format!("add a unit, as in `{number}Gi` or `{number}Mi`"),
+            // Ray does not accept units, so suggest a number of bytes there.
+            let hint = if cursor.file.is_for_ray_up.get() {
+                format!("write `{}` for {number} GiB", amount.times(1 << 30))
+            } else {
+                format!("add a unit, as in `{number}Gi` or `{number}Mi`")
             };
             (format!("{amount} bytes"), hint)
         }
         _ if is_count && amount >= Quantity::units(1_000_000) && !unit.is_empty() => {
             (amount.to_string(), format!("write `{number}m` for thousandths, or `{number}` for whole ones"))
         }
-        "" if at.key == "cpu" && amount >= Quantity::units(2000) && !at.is_under("limits") => {
+        "" if cursor.key == "cpu" && amount >= Quantity::units(2000) && !cursor.is_under("limits") => {
             (format!("{amount} cores"), format!("write `{number}m` for thousandths of a core"))
         }
         _ => return,
     };
-    at.warning(Code::Unlikely, format!("{at}: `{text}` means {reading}"), hint);
+    cursor.warning(Code::Unlikely, format!("{cursor}: `{text}` means {reading}"), hint);
 }
 
-/// Ray takes every name that it does not know for a custom resource, which ordinary tasks never ask for.
+/// Warns about misspelled Ray resources, such as `cpu` for `CPU`. Ray treats any unknown name as a custom resource,
+/// which ordinary tasks never request.
 pub(crate) fn check_ray_names(resources: &Cursor<'_>) {
-    for at in resources.entries().into_iter().flatten() {
-        let meant = match at.key.to_ascii_lowercase().replace('-', "_").as_str() {
+    for cursor in resources.entries().into_iter().flatten() {
+        let ray_name = match cursor.key.to_ascii_lowercase().replace('-', "_").as_str() {
             "cpu" | "cpus" | "num_cpus" | "vcpu" | "vcpus" | "cores" => "CPU",
             "gpu" | "gpus" | "num_gpus" | "nvidia.com/gpu" | "amd.com/gpu" => "GPU",
             "tpu" | "tpus" | "google.com/tpu" => "TPU",
@@ -128,34 +151,44 @@ pub(crate) fn check_ray_names(resources: &Cursor<'_>) {
             "neuron_cores" | "aws.amazon.com/neuroncore" => "neuron_cores",
             _ => continue,
         };
-        if !resources.key(meant).is_set() {
+        if !resources.key(ray_name).is_set() {
             let message = format!(
-                "{at} is a custom resource to Ray, so work that needs `{meant}` does not launch these machines"
+                "{cursor} is a custom resource to Ray, so work that needs `{ray_name}` does not launch these machines"
             );
-            at.file.warning(Code::Unlikely, at.key_at, message, format!("write `{meant}`"));
+            cursor.warning_at_key(Code::Unlikely, message, format!("write `{ray_name}`"));
         }
     }
 }
 
-/// As in Kubernetes' own objects: `1500m`, `0.5`, `8Gi`, `1e3`.
-pub(crate) fn kubernetes_quantity(text: &str) -> Option<Quantity> {
-    with_unit(text).or_else(|| decimal(text)).filter(|quantity| *quantity >= Quantity::ZERO)
+/// Parses a non-negative quantity from a Kubernetes object, such as `1500m`, `0.5`, `8Gi` or `1e3`.
+pub(crate) fn parse_kubernetes_quantity(text: &str) -> Option<Quantity> {
+    parse_with_unit(text).or_else(|| parse_decimal(text)).filter(|quantity| *quantity >= Quantity::ZERO)
 }
 
-fn decimal(text: &str) -> Option<Quantity> {
-    let plain = text.strip_prefix('+').unwrap_or(text).trim_end_matches('0');
-    let plain = plain.strip_suffix('.').unwrap_or(plain);
-    let exact = if plain.starts_with('.') { format!("0{plain}").parse() } else { plain.parse() };
-    exact.ok().filter(|_| !text.contains(['e', 'E'])).or_else(|| exponent(text))
+/// Parses a number with a decimal point. It is exact, unless the number has an exponent.
+fn parse_decimal(text: &str) -> Option<Quantity> {
+    if text.contains(['e', 'E']) {
+        return parse_scientific(text);
+    }
+
+    // Normalize YAML's forms `+1.50`, `5.` and `.5`.
+    let trimmed = text.strip_prefix('+').unwrap_or(text).trim_end_matches('0');
+    let trimmed = trimmed.strip_suffix('.').unwrap_or(trimmed);
+    if trimmed.starts_with('.') { format!("0{trimmed}").parse().ok() } else { trimmed.parse().ok() }
 }
 
-fn exponent(text: &str) -> Option<Quantity> {
-    text.parse().ok().and_then(Quantity::from_f64).filter(|_| text.contains(['e', 'E']))
+/// Parses a number with an exponent, such as `16e9`. Returns `None` for a number without one.
+fn parse_scientific(text: &str) -> Option<Quantity> {
+    if !text.contains(['e', 'E']) {
+        return None;
+    }
+    Quantity::from_f64(text.parse().ok()?)
 }
 
-/// Kubernetes' suffixes, and the same with a `B`. An amount that cannot be held exactly is refused.
-pub(crate) fn with_unit(text: &str) -> Option<Quantity> {
-    const NANOS_IN_A_PART: i128 = NANO / 10_000;
+/// Parses a number with an optional Kubernetes suffix. Byte units may also end in `B`, as in `8GiB`. Returns `None` for
+/// an amount that needs more than the four decimals of a [`Quantity`].
+pub(crate) fn parse_with_unit(text: &str) -> Option<Quantity> {
+    const NANOS_PER_TEN_THOUSANDTH: i128 = NANO / 10_000;
     let (number, unit) = split_unit(text);
     let unit = match unit {
         "KB" => "k",
@@ -164,5 +197,6 @@ pub(crate) fn with_unit(text: &str) -> Option<Quantity> {
     };
 
     let amount = nanos(&format!("{number}{unit}")).ok()?;
-    (amount % NANOS_IN_A_PART == 0).then(|| Quantity::ten_thousandths(amount / NANOS_IN_A_PART))
+    (amount % NANOS_PER_TEN_THOUSANDTH == 0)
+        .then(|| Quantity::ten_thousandths(amount / NANOS_PER_TEN_THOUSANDTH))
 }

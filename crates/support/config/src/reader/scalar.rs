@@ -1,23 +1,26 @@
-//! What a scalar of YAML 1.1 means.
+//! Determines the type of a YAML scalar by the rules of YAML 1.1, as PyYAML does for Ray's files.
 
 use crate::reader::yaml::Value;
 use granit_parser::Tag;
 use std::borrow::Cow;
 
-/// What a scalar means. `Err`: what is wrong with its tag.
-pub(crate) fn scalar(text: &str, plain: bool, tag: Option<&Tag>) -> Result<Value, String> {
+/// Converts a scalar to a value. `is_plain` means that it has no quotes and is not a block.
+///
+/// # Errors
+/// A message for the user if the scalar has an unknown tag.
+pub(crate) fn parse_scalar(text: &str, is_plain: bool, tag: Option<&Tag>) -> Result<Value, String> {
     let Some(tag) = tag else {
-        return Ok(if plain { resolve(text) } else { Value::Text(text.to_owned()) });
+        return Ok(if is_plain { parse_plain_scalar(text) } else { Value::Text(text.to_owned()) });
     };
     match (tag.core_suffix(), tag.parts()) {
         (Some("str"), _) | (None, ("!", "") | ("", "!")) => Ok(Value::Text(text.to_owned())),
-        (Some("int" | "float" | "bool" | "null"), _) => Ok(resolve(text)),
+        (Some("int" | "float" | "bool" | "null"), _) => Ok(parse_plain_scalar(text)),
         _ => Err(format!("unknown tag `{}`", tag.original())),
     }
 }
 
-/// What a plain scalar means to YAML 1.1, without its base-60 numbers (`1:30`), which stay texts.
-pub(crate) fn resolve(text: &str) -> Value {
+/// Converts an unquoted scalar to a value. Unlike in YAML 1.1, base-60 numbers such as `1:30` remain strings.
+pub(crate) fn parse_plain_scalar(text: &str) -> Value {
     match text {
         "" | "~" | "null" | "Null" | "NULL" => return Value::Null,
         "true" | "True" | "TRUE" | "yes" | "Yes" | "YES" | "on" | "On" | "ON" => return Value::Flag(true),
@@ -26,17 +29,20 @@ pub(crate) fn resolve(text: &str) -> Value {
         }
         _ => {}
     }
+
+    // Numbers may contain underscores, as in `1_000`, but not start with one.
     let digits: Cow<'_, str> = if text.contains('_') { text.replace('_', "").into() } else { text.into() };
     if text.starts_with('_') {
         return Value::Text(text.to_owned());
     }
-    if let Some(integer) = integer(&digits) {
+    if let Some(integer) = parse_integer(&digits) {
         return Value::Integer(integer);
     }
     if is_decimal(&digits) { Value::Decimal(digits.into_owned()) } else { Value::Text(text.to_owned()) }
 }
 
-fn integer(text: &str) -> Option<i128> {
+/// Parses a decimal, hexadecimal (`0x1F`), binary (`0b11`) or octal (`010`) integer with an optional sign.
+fn parse_integer(text: &str) -> Option<i128> {
     let (negative, digits) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),
         None => (false, text.strip_prefix('+').unwrap_or(text)),
@@ -53,26 +59,41 @@ fn integer(text: &str) -> Option<i128> {
     if digits.starts_with(['+', '-']) {
         return None;
     }
-    // More than 128 bits is out of every range; it stays a number, so that the message says so.
+
     let all_digits = !digits.is_empty() && digits.chars().all(|c| c.is_digit(radix));
-    let value = i128::from_str_radix(digits, radix).ok().or(all_digits.then_some(i128::MAX))?;
+    let value = match i128::from_str_radix(digits, radix) {
+        Ok(value) => value,
+        // Saturate on overflow, so that the error message says "out of range" instead of "not a number".
+        Err(_) if all_digits => i128::MAX,
+        Err(_) => return None,
+    };
     Some(if negative { -value } else { value })
 }
 
+/// Whether `text` is a float in YAML 1.1. It needs a decimal point, and an exponent needs a sign: `1.5e+3`, not `1e3`.
 fn is_decimal(text: &str) -> bool {
-    let body = text.strip_prefix(['-', '+']).unwrap_or(text);
-    if matches!(body, ".inf" | ".Inf" | ".INF" | ".nan" | ".NaN" | ".NAN") {
+    let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
+    if matches!(unsigned, ".inf" | ".Inf" | ".INF" | ".nan" | ".NaN" | ".NAN") {
         return true;
     }
-    let (number, exponent) = body.split_once(['e', 'E']).map_or((body, None), |(n, e)| (n, Some(e)));
-    let Some((whole, fraction)) = number.split_once('.') else { return false };
-    let numeric = |s: &str| s.bytes().all(|b| b.is_ascii_digit());
-    let signed =
-        |e: &str| e.strip_prefix(['-', '+']).is_some_and(|digits| !digits.is_empty() && numeric(digits));
-    numeric(whole)
-        && numeric(fraction)
+
+    let (mantissa, exponent) = match unsigned.split_once(['e', 'E']) {
+        Some((mantissa, exponent)) => (mantissa, Some(exponent)),
+        None => (unsigned, None),
+    };
+    let Some((whole, fraction)) = mantissa.split_once('.') else { return false };
+    has_only_digits(whole)
+        && has_only_digits(fraction)
         && !(whole.is_empty() && fraction.is_empty())
-        && exponent.is_none_or(signed)
+        && exponent.is_none_or(is_signed_integer)
+}
+
+fn is_signed_integer(text: &str) -> bool {
+    text.strip_prefix(['-', '+']).is_some_and(|digits| !digits.is_empty() && has_only_digits(digits))
+}
+
+fn has_only_digits(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 #[cfg(test)]
@@ -111,7 +132,7 @@ mod tests {
             ("30s", "Text(\"30s\")"),
         ];
         for (text, expected) in cases {
-            assert_eq!(format!("{:?}", resolve(text)), expected, "{text}");
+            assert_eq!(format!("{:?}", parse_plain_scalar(text)), expected, "{text}");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! How settings are declared and read. One declaration is a field with its type, what the reader accepts, an entry in
-//! the schema for editors, and a row of the reference page:
+//! The macros that declare settings. Each declaration generates a struct field, the code that reads and validates it,
+//! an entry in the JSON schema, and a row of the reference page. Doc comments in a declaration are shown to users.
 //!
 //! ```text
 //! settings! {
@@ -11,94 +11,114 @@
 //! }
 //! ```
 //!
-//! After the type comes the allowed range, if it is narrower than usual, and after `=` one of:
+//! The type may be followed by a range of allowed values. After `=` comes one of:
 //!
 //! - the default, as it would be written in the file,
 //! - `required`,
-//! - `("no limit")`: there is no default, and this is what that means,
-//! - `flat`: the settings of another struct, written in this section as well.
+//! - `("no limit")`: there is no default value, and the reference page shows this text instead,
+//! - `flat`: the settings of another struct are written directly in this section, as with `#[serde(flatten)]`.
 //!
-//! A setting of a workload that most users need ends with `, common`. The reference page begins with those.
+//! A workload setting that most users need ends with `, common`, which lists it at the top of the reference page.
 //!
-//! `#[derive(…)]` and `#[serde(…)]` may follow a doc comment. A pool's template needs them, since its provider gets it as JSON.
+//! `#[derive(…)]` and `#[serde(…)]` may follow a doc comment. Pool templates need them, because providers receive their
+//! templates as JSON.
 
 use crate::reader::cursor::Cursor;
 use crate::reader::value::Value;
 use serde_json::Value as Json;
 
-/// A struct that is a section of the file.
+/// A struct that represents a section (a YAML mapping) of the file. Implemented by the `settings!` macro.
 pub(crate) trait Settings: Sized {
+    /// The heading of the section on the reference page.
     const TITLE: &'static str;
+    /// The doc comment of the struct.
     const ABOUT: &'static str;
+
+    /// The settings of the section, in the order of their declaration.
     fn list() -> Vec<Setting>;
-    /// Reads each setting; what is missing or wrong gets its default.
-    fn read(at: &Cursor<'_>) -> Self;
+
+    /// Reads every setting of the section. A missing or invalid setting gets its default.
+    fn read(cursor: &Cursor<'_>) -> Self;
 }
 
-/// What a declaration says, apart from the type.
+/// The declaration of a setting, without its type.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Spec {
     pub(crate) name: &'static str,
     pub(crate) doc: &'static str,
     pub(crate) range: Range,
-    pub(crate) default: Default,
+    pub(crate) default: DefaultValue,
+    /// Whether the reference page lists the setting under "Common settings".
     pub(crate) is_common: bool,
 }
 
-/// The smallest and the largest value, if the declaration says so.
+/// The inclusive minimum and maximum of a setting. `None` means the usual range of its type.
 pub(crate) type Range = Option<(u64, u64)>;
 
+/// What applies if a setting is not in the file.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Default {
+pub(crate) enum DefaultValue {
+    /// Omitting the setting is an error.
     Required,
-    Is(&'static str),
+    /// The default, written as in the file.
+    Literal(&'static str),
+    /// There is no default value. The text tells users what happens instead, such as "no limit".
     Unset(&'static str),
+    /// The field has no key of its own: its type is a struct whose settings are written in the same section.
     Flat,
 }
 
-/// A declared setting, for the schema and the reference page.
+/// A declared setting with its type erased, for the schema and the reference page.
 #[derive(Debug)]
 pub(crate) struct Setting {
     pub(crate) spec: Spec,
-    pub(crate) what: fn() -> String,
+    /// [`Value::description`] of the setting's type.
+    pub(crate) description: fn() -> String,
+    /// [`Value::schema`] of the setting's type.
     pub(crate) schema: fn(Range) -> Json,
+    /// [`Value::sections`] of the setting's type.
     pub(crate) sections: fn() -> Vec<Section>,
 }
 
 impl Setting {
-    pub(crate) fn of<T: Value>(spec: Spec) -> Self {
-        Self { spec, what: T::what, schema: T::schema, sections: T::sections }
+    pub(crate) fn new<T: Value>(spec: Spec) -> Self {
+        Self { spec, description: T::description, schema: T::schema, sections: T::sections }
     }
 }
 
-/// A section of the file, for the schema and the reference page.
+/// The description of a section, for the schema and the reference page.
 #[derive(Debug)]
 pub(crate) struct Section {
     pub(crate) title: &'static str,
     pub(crate) about: &'static str,
     pub(crate) settings: Vec<Setting>,
-    /// The key that selects this kind of section, and its value.
+    /// For a variant of a `one_of!` enum: the key and value that select it, such as `("type", "aws")`.
     pub(crate) tag: Option<(&'static str, &'static str)>,
 }
 
 impl Section {
-    pub(crate) fn of<T: Settings>() -> Self {
-        let flatten = |setting: Setting| match setting.spec.default {
-            Default::Flat => (setting.sections)().into_iter().flat_map(|section| section.settings).collect(),
-            _ => vec![setting],
-        };
-        let settings = T::list().into_iter().flat_map(flatten).collect();
+    /// Describes `T`. Each `flat` field is replaced by the settings of its struct.
+    pub(crate) fn new<T: Settings>() -> Self {
+        let mut settings = Vec::new();
+        for setting in T::list() {
+            if let DefaultValue::Flat = setting.spec.default {
+                settings.extend((setting.sections)().into_iter().flat_map(|section| section.settings));
+            } else {
+                settings.push(setting);
+            }
+        }
         Self { title: T::TITLE, about: T::ABOUT, settings, tag: None }
     }
 
-    /// One of several kinds, with settings that all of them have.
-    pub(crate) fn of_kind<T: Settings>(tag: (&'static str, &'static str), common: Vec<Setting>) -> Self {
-        let mut section = Self { tag: Some(tag), ..Self::of::<T>() };
+    /// Describes a variant of a `one_of!` enum. `common` are the settings that every variant accepts.
+    pub(crate) fn tagged<T: Settings>(tag: (&'static str, &'static str), common: Vec<Setting>) -> Self {
+        let mut section = Self { tag: Some(tag), ..Self::new::<T>() };
         section.settings.extend(common);
         section
     }
 }
 
+/// Declares structs of settings, and implements [`Settings`] for them. The module comment describes the syntax.
 macro_rules! settings {
     ($(
         $(#[doc = $about:literal])+
@@ -124,7 +144,7 @@ macro_rules! settings {
             impl $struct($title) {$( $(#[doc = $doc])+ $name: $type $([$range])? = $default $(, $mark)?; )*}
         }
     )+};
-    // For a struct of another crate.
+    // `impl Name("title") { … }` only implements the trait, for example for a struct of another crate.
     (
         $(#[doc = $about:literal])+
         impl $struct:ident($title:literal) {$(
@@ -136,17 +156,18 @@ macro_rules! settings {
             const TITLE: &'static str = $title;
             const ABOUT: &'static str = concat!($($about),+);
             fn list() -> Vec<$crate::reader::settings::Setting> {
-                vec![$( $crate::reader::settings::Setting::of::<$type>(
+                vec![$( $crate::reader::settings::Setting::new::<$type>(
                     $crate::reader::settings::spec!([$($doc)+] $name $([$range])? = $default $(, $mark)?)
                 ), )*]
             }
-            fn read(at: &$crate::reader::cursor::Cursor<'_>) -> Self {
-                Self {$( $name: at.get::<$type>($crate::reader::settings::spec!([$($doc)+] $name $([$range])? = $default)), )*}
+            fn read(cursor: &$crate::reader::cursor::Cursor<'_>) -> Self {
+                Self {$( $name: cursor.get::<$type>($crate::reader::settings::spec!([$($doc)+] $name $([$range])? = $default)), )*}
             }
         }
     };
 }
 
+/// Builds the [`Spec`] of one declaration.
 macro_rules! spec {
     ([$($doc:literal)+] $name:ident $([$range:expr])? = $default:tt $(, $mark:ident)?) => {
         $crate::reader::settings::Spec {
@@ -159,6 +180,7 @@ macro_rules! spec {
     };
 }
 
+/// Whether a declaration ends with `, common`.
 macro_rules! is_common {
     () => {
         false
@@ -168,25 +190,29 @@ macro_rules! is_common {
     };
 }
 
+/// Converts the part of a declaration after `=` to a [`DefaultValue`].
 macro_rules! default {
     (required) => {
-        $crate::reader::settings::Default::Required
+        $crate::reader::settings::DefaultValue::Required
     };
     (flat) => {
-        $crate::reader::settings::Default::Flat
+        $crate::reader::settings::DefaultValue::Flat
     };
     (($meaning:literal)) => {
-        $crate::reader::settings::Default::Unset($meaning)
+        $crate::reader::settings::DefaultValue::Unset($meaning)
     };
     ($value:literal) => {
-        $crate::reader::settings::Default::Is(concat!($value))
+        $crate::reader::settings::DefaultValue::Literal(concat!($value))
     };
 }
 
-/// An enum of sections of several kinds: one key in each says which kind it is. The settings after `with` may be in each of
-/// them; everything that needs them reads them from the same place.
+/// Declares an internally tagged enum of sections: the key after `by`, such as `type`, selects the variant.
 ///
-/// With `enum Name: Trait`, each kind must implement the trait, and `settings()` returns the section as that trait.
+/// - `with Struct` names settings that every variant accepts. They are not stored in the enum; read them separately
+///   from the same section.
+/// - `, once "old"` after a variant gives a deprecated name that still works, with a warning.
+/// - `not yet: "a" "b", "hint"` lists names that are rejected as not supported yet.
+/// - With `enum Name: Trait`, each variant must implement the trait, and `settings()` returns it as a trait object.
 macro_rules! one_of {
     (
         $(#[doc = $about:literal])+
@@ -236,13 +262,13 @@ macro_rules! one_of {
 
         impl $enum {
             fn common() -> Vec<$crate::reader::settings::Setting> {
-                let sections: Vec<$crate::reader::settings::Section> = vec![$($crate::reader::settings::Section::of::<$common>())?];
+                let sections: Vec<$crate::reader::settings::Section> = vec![$($crate::reader::settings::Section::new::<$common>())?];
                 sections.into_iter().flat_map(|section| section.settings).collect()
             }
         }
 
         impl $crate::reader::value::Value for $enum {
-            fn what() -> String {
+            fn description() -> String {
                 "a section".to_owned()
             }
             fn schema(_: $crate::reader::settings::Range) -> serde_json::Value {
@@ -250,17 +276,17 @@ macro_rules! one_of {
                 serde_json::json!({ "oneOf": schemas })
             }
             fn sections() -> Vec<$crate::reader::settings::Section> {
-                vec![$( $crate::reader::settings::Section::of_kind::<$type>(($tag, $name), Self::common()), )+]
+                vec![$( $crate::reader::settings::Section::tagged::<$type>(($tag, $name), Self::common()), )+]
             }
-            fn read(at: &$crate::reader::cursor::Cursor<'_>) -> Option<Self> {
+            fn read(cursor: &$crate::reader::cursor::Cursor<'_>) -> Option<Self> {
                 let names = [$($name),+];
-                let old = [$($(($old, $name),)?)+];
-                match at.tag($tag, &names, &old, &[$($($absent),+)?], concat!($($instead)?))? {
-                    $($name => at.section_with::<$type>(Some($tag), &Self::common()).map(Self::$variant),)+
+                let deprecated = [$($(($old, $name),)?)+];
+                match cursor.read_tag($tag, &names, &deprecated, &[$($($absent),+)?], concat!($($instead)?))? {
+                    $($name => cursor.section_with::<$type>(Some($tag), &Self::common()).map(Self::$variant),)+
                     _ => None,
                 }
             }
-            fn unset(_: &$crate::reader::cursor::Cursor<'_>) -> Self {
+            fn fallback(_: &$crate::reader::cursor::Cursor<'_>) -> Self {
                 unreachable!("it is always optional")
             }
         }

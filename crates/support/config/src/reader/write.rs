@@ -1,72 +1,82 @@
-//! Writes YAML as people do: short values on one line, without needless quotes, as in `{CPU: 1, memory: 8Gi}`.
+//! Writes JSON values as readable YAML: short values on one line and without needless quotes, as in
+//! `{CPU: 1, memory: 8Gi}`. Used for generated configurations and scenarios.
 
-use crate::reader::yaml::{Value, resolve};
+use crate::reader::yaml::{Value, parse_plain_scalar};
 use serde_json::Value as Json;
 
-/// A line is at most this long, if it can be broken.
-const WIDTH: usize = 110;
+/// An object or a list is split over several lines if it would be wider than this.
+const MAX_WIDTH: usize = 110;
 
-/// Writes the entries of an object for `ostler init`, each on lines of its own.
+/// Appends the entries of `object` to `text`, each on a new line that is indented by `indent` spaces. Used by
+/// `ostler init`.
 pub fn write_settings(text: &mut String, object: &Json, indent: usize) {
     for (key, value) in object.as_object().into_iter().flatten() {
-        let line = one_line(value, portable_word);
+        let line = format_inline(value, quote_for_any_parser);
         text.push_str(&" ".repeat(indent));
-        text.push_str(&portable_word(key));
-        let is_long = indent + key.len() + line.len() > WIDTH;
+        text.push_str(&quote_for_any_parser(key));
+
+        let is_long = indent + key.len() + line.len() > MAX_WIDTH;
         if value.is_object() && (is_long || key == "pools" || key == "offerings") {
             text.push_str(":\n");
             write_settings(text, value, indent + 2);
-        } else if let Some(items) = value.as_array().filter(|_| is_long) {
+        } else if is_long && let Some(items) = value.as_array() {
             text.push_str(":\n");
-            text.extend(
-                items
-                    .iter()
-                    .map(|item| format!("{}- {}\n", " ".repeat(indent), one_line(item, portable_word))),
-            );
+            for item in items {
+                text.push_str(&format!(
+                    "{}- {}\n",
+                    " ".repeat(indent),
+                    format_inline(item, quote_for_any_parser)
+                ));
+            }
         } else {
             text.push_str(&format!(": {line}\n"));
         }
     }
 }
 
-/// A value of a scenario, on one line.
+/// Formats a value for a scenario file, on one line in YAML's flow style.
 pub fn flow(value: &Json) -> String {
-    one_line(value, word)
+    format_inline(value, quote_if_needed)
 }
 
-fn one_line(value: &Json, word: fn(&str) -> String) -> String {
+/// Formats a value in flow style. `quote` formats each key and string.
+fn format_inline(value: &Json, quote: fn(&str) -> String) -> String {
     match value {
         Json::Object(map) => {
-            let entry = |(key, value): (&String, &Json)| format!("{}: {}", word(key), one_line(value, word));
-            format!("{{{}}}", map.iter().map(entry).collect::<Vec<_>>().join(", "))
+            let entries: Vec<String> = map
+                .iter()
+                .map(|(key, value)| format!("{}: {}", quote(key), format_inline(value, quote)))
+                .collect();
+            format!("{{{}}}", entries.join(", "))
         }
         Json::Array(items) => {
-            format!("[{}]", items.iter().map(|item| one_line(item, word)).collect::<Vec<_>>().join(", "))
+            let items: Vec<String> = items.iter().map(|item| format_inline(item, quote)).collect();
+            format!("[{}]", items.join(", "))
         }
-        Json::String(text) => word(text),
+        Json::String(text) => quote(text),
         other => other.to_string(),
     }
 }
 
-/// In quotes only if it would mean something else without them.
-fn word(text: &str) -> String {
-    let fits = |c: char| c.is_ascii_alphanumeric() || "_-./%=:".contains(c);
-    let plain = text.starts_with(|c: char| c.is_ascii_alphanumeric())
-        && text.chars().all(fits)
+/// Quotes a string if it has special characters, or if Ostler would otherwise read it as another type, as with `yes`.
+fn quote_if_needed(text: &str) -> String {
+    let is_safe = |c: char| c.is_ascii_alphanumeric() || "_-./%=:".contains(c);
+    let is_plain = text.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && text.chars().all(is_safe)
         && !text.ends_with(':');
-    match resolve(text) {
-        Value::Text(_) if plain => text.to_owned(),
+    match parse_plain_scalar(text) {
+        Value::Text(_) if is_plain => text.to_owned(),
         _ => Json::from(text).to_string(),
     }
 }
 
-/// Helm reads configurations too, so a word is quoted unless every parser of YAML takes it for a text.
-fn portable_word(text: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./".contains(c);
-    let is_word = text.starts_with(|c: char| c.is_ascii_alphabetic()) && text.chars().all(is_plain);
-    let is_special = ["true", "false", "null", "yes", "no", "on", "off", "y", "n"]
+/// Quotes a string unless every YAML parser reads it as a string. Helm parses configurations too, with its own rules.
+fn quote_for_any_parser(text: &str) -> String {
+    let is_safe = |c: char| c.is_ascii_alphanumeric() || "-_./".contains(c);
+    let is_plain = text.starts_with(|c: char| c.is_ascii_alphabetic()) && text.chars().all(is_safe);
+    let is_keyword = ["true", "false", "null", "yes", "no", "on", "off", "y", "n"]
         .contains(&text.to_ascii_lowercase().as_str());
-    if is_word && !is_special { text.to_owned() } else { Json::from(text).to_string() }
+    if is_plain && !is_keyword { text.to_owned() } else { Json::from(text).to_string() }
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Which offering a node is that Karpenter has launched.
+//! Matches a node that Karpenter launched to an offering, so that Ostler can adopt the node during a handover.
 
 use super::open_labels;
 use super::wanted::Wanted;
@@ -10,38 +10,56 @@ use ostler_model::kube::{
 use ostler_model::{Labels, Offering, OfferingId};
 
 impl WorkloadConfig {
-    /// The ids that the offering of a NodePool's node may have, the best first. Not all of them exist.
+    /// The ids that the offering of a node in `node_pool` could have, with the best match first. Some of these
+    /// offerings may not exist.
     pub fn possible_offerings(&self, node_pool: &str, node: &KubeNode) -> Vec<OfferingId> {
-        let name = label_value(node_pool);
-        let is_converted = |pool: &Offering| {
-            let origin = [CONVERTED_FROM, NODE_POOL].into_iter().find_map(|key| pool.labels.get(key));
-            origin.map_or(pool.pool.name.as_str(), |origin| origin) == name
-        };
+        let node_pool = label_value(node_pool);
+        let mut ids = Vec::new();
 
-        // A followed pool also takes the nodes from before its last change, so that it can renew them.
-        let suits = |(pool, wanted): &(&Offering, &Wanted)| {
-            is_converted(pool) && (wanted.is_followed || has_labels(node, &pool.labels))
-        };
-        let wanted = self.expansion.wanted().filter(suits);
-        let derived = wanted.flat_map(|(pool, wanted)| derived_ids(pool, wanted, node));
+        // Pools with `requirements`. A followed pool also accepts nodes from before its labels changed, so that it can
+        // replace them.
+        for (pool, requirements) in self.expansion.wanted() {
+            if source_node_pool(pool) == node_pool
+                && (requirements.is_followed || has_labels(node, &pool.labels))
+            {
+                ids.extend(expanded_ids(pool, requirements, node));
+            }
+        }
 
-        let listed = self.offerings.iter().map(|one| &one.offering).filter(|one| !one.is_from_catalogue());
-        let is_alike = |one: &&Offering| {
-            let has_type = one.instance_type.is_empty() || one.instance_type == label(node, INSTANCE_TYPE);
-            has_type && is_converted(one) && has_labels(node, &one.labels)
-        };
-        derived.chain(listed.filter(is_alike).map(|one| one.id.clone())).collect()
+        // Offerings that the configuration lists explicitly.
+        for offering in self.offerings.iter().map(|config| &config.offering) {
+            let matches_type =
+                offering.instance_type.is_empty() || offering.instance_type == label(node, INSTANCE_TYPE);
+            if !offering.is_from_catalogue()
+                && matches_type
+                && source_node_pool(offering) == node_pool
+                && has_labels(node, &offering.labels)
+            {
+                ids.push(offering.id.clone());
+            }
+        }
+        ids
     }
 }
 
-fn derived_ids(pool: &Offering, wanted: &Wanted, node: &KubeNode) -> Vec<OfferingId> {
-    let variant =
-        wanted.variants.iter().find(|(_, labels)| has_labels(node, labels)).map(|(name, _)| name.as_str());
-    let Some(variant) = variant.or(wanted.is_followed.then_some("")) else { return Vec::new() };
-    let capacity = Capacity::ALL.into_iter().find(|one| one.name() == label(node, CAPACITY_TYPE));
-    let open = open_labels::suffix(&wanted.open.of_node(&node.labels));
-    let adapters: &[&str] = if node.allocatable.get(EFA).is_zero() { &[""] } else { &["+efa", ""] };
+/// The NodePool from which an offering's pool was converted: the one that its labels name, or else the pool's own name.
+fn source_node_pool(offering: &Offering) -> &str {
+    let from_labels = [CONVERTED_FROM, NODE_POOL].into_iter().find_map(|key| offering.labels.get(key));
+    from_labels.map_or(offering.pool.name.as_str(), |name| name)
+}
 
+/// The ids that expanding a pool's `requirements` could give to the offering of `node`, with the most specific first.
+fn expanded_ids(pool: &Offering, requirements: &Wanted, node: &KubeNode) -> Vec<OfferingId> {
+    let variant = match requirements.variants.iter().find(|(_, labels)| has_labels(node, labels)) {
+        Some((suffix, _)) => suffix.as_str(),
+        None if requirements.is_followed => "",
+        None => return Vec::new(),
+    };
+    let capacity = Capacity::ALL.into_iter().find(|capacity| capacity.name() == label(node, CAPACITY_TYPE));
+    let open_suffix = open_labels::id_suffix(&requirements.open.values_on_node(&node.labels));
+    let efa_suffixes: &[&str] = if node.allocatable.get(EFA).is_zero() { &[""] } else { &["+efa", ""] };
+
+    // An offering may leave the zone to the provider, so try an empty zone too.
     let mut ids = Vec::new();
     for zone in [label(node, ZONE), ""] {
         let identity = Identity {
@@ -49,18 +67,19 @@ fn derived_ids(pool: &Offering, wanted: &Wanted, node: &KubeNode) -> Vec<Offerin
             capacity: capacity.unwrap_or(Capacity::OnDemand),
             zone: zone.to_owned(),
         };
-        ids.extend(
-            adapters.iter().map(|efa| OfferingId::new(format!("{}/{identity}{variant}{efa}{open}", pool.id))),
-        );
+        for efa_suffix in efa_suffixes {
+            ids.push(OfferingId::new(format!("{}/{identity}{variant}{efa_suffix}{open_suffix}", pool.id)));
+        }
     }
     ids
 }
 
+/// The value of a node's label, or an empty string.
 fn label<'n>(node: &'n KubeNode, key: &str) -> &'n str {
     node.labels.get(key).map_or("", |value| value)
 }
 
-/// The labels that name the NodePool are added when the node is adopted.
+/// Whether the node has all `labels`. Those that name the NodePool are ignored, because adoption adds them.
 fn has_labels(node: &KubeNode, labels: &Labels) -> bool {
     labels.iter().all(|(key, value)| {
         [CONVERTED_FROM, NODE_POOL].contains(&&**key) || node.labels.get(key) == Some(value)

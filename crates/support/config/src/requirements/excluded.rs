@@ -1,34 +1,38 @@
-//! Offerings that a followed NodePool no longer allows, and that still have nodes.
+//! Keeps the offerings that a followed NodePool (see `follow_node_pools`) no longer allows, as long as they have nodes.
 //!
-//! Karpenter decides whether these nodes have drifted, and the NodePool's budgets whether they are renewed. So the offerings
-//! stay, under a limit of zero: a limit stops launches, and never removes a node.
+//! Removing such an offering would remove its nodes. But Karpenter decides whether they have drifted, and the
+//! NodePool's budgets decide when they are replaced. So the offering stays, and gets a fake resource whose limit in the
+//! pool is zero. A limit prevents launches, but never removes a node.
 
 use crate::configuration::OfferingConfig;
 use ostler_catalogue::{Capacity, Identity};
 use ostler_model::Quantity;
 use std::sync::Arc;
 
-/// Users see this name if a pod fits no other offering.
-const RESOURCE: &str = "excluded-by-nodepool";
+/// The fake resource of an excluded offering. Users see its name if a pod fits no other offering.
+const EXCLUDED_RESOURCE: &str = "excluded-by-nodepool";
 
-/// For the machines of a pool that has listed its offerings under names of its own.
+/// The identity for an offering whose id does not name an instance type, because the pool once listed its offerings
+/// under names of the user's choice.
 pub(super) fn unknown_type() -> Identity {
     Identity { instance_type: "unknown".to_owned(), capacity: Capacity::OnDemand, zone: String::new() }
 }
 
+/// Marks an offering as excluded and sold out.
 pub(super) fn marked(mut config: OfferingConfig) -> OfferingConfig {
-    config.offering.capacity.0.insert(RESOURCE.into(), Quantity::ONE);
+    config.offering.capacity.0.insert(EXCLUDED_RESOURCE.into(), Quantity::ONE);
     config.offering.is_sold_out = true;
     config
 }
 
-/// `all` are the offerings of one pool.
-pub(super) fn forbid_launches(all: &mut [OfferingConfig]) {
-    let Some(marked) = all.iter().find(|one| one.offering.capacity.0.contains_key(RESOURCE)) else { return };
+/// If any of a pool's offerings is excluded, adds the limit of zero to the pool that all of them share.
+pub(super) fn forbid_launches(pool_offerings: &mut [OfferingConfig]) {
+    let is_excluded = |config: &&OfferingConfig| config.offering.capacity.0.contains_key(EXCLUDED_RESOURCE);
+    let Some(excluded) = pool_offerings.iter().find(is_excluded) else { return };
 
-    let mut pool = marked.offering.pool.clone();
-    Arc::make_mut(&mut pool).limits.0.insert(RESOURCE.into(), Quantity::ZERO);
-    for config in all {
+    let mut pool = excluded.offering.pool.clone();
+    Arc::make_mut(&mut pool).limits.0.insert(EXCLUDED_RESOURCE.into(), Quantity::ZERO);
+    for config in pool_offerings {
         config.offering.pool = pool.clone();
     }
 }

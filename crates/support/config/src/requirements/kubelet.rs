@@ -1,9 +1,10 @@
-//! The settings of a pool's kubelets that change what each instance type offers.
+//! The `kubelet` section of a pool with `requirements`. Its reservations and eviction thresholds are subtracted from
+//! the capacity of each instance type to predict the allocatable resources of its nodes.
 
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;
 use crate::reader::settings::{Settings, settings};
-use crate::reader::value::{NodeResources, Text, texts};
+use crate::reader::value::{NodeResources, Text, text_values};
 use ostler_catalogue::{DISK, Kubelet, Reserved, Threshold};
 use serde_json::{Value as Json, json};
 
@@ -23,7 +24,7 @@ settings! {
     }
 }
 
-texts! { Threshold }
+text_values! { Threshold }
 
 impl Text for Threshold {
     const NAME: &'static str = "eviction threshold";
@@ -34,24 +35,26 @@ impl Text for Threshold {
     }
 }
 
-pub(super) fn read(at: &Cursor<'_>) -> Kubelet {
-    let settings = <KubeletSettings as Settings>::read(at);
+/// Reads and validates a `kubelet` section.
+pub(super) fn read(cursor: &Cursor<'_>) -> Kubelet {
+    let settings = <KubeletSettings as Settings>::read(cursor);
     Kubelet {
-        kube_reserved: reserved(&settings.kube_reserved, &at.key("kube_reserved")),
-        system_reserved: reserved(&settings.system_reserved, &at.key("system_reserved")),
+        kube_reserved: read_reserved(&settings.kube_reserved, &cursor.key("kube_reserved")),
+        system_reserved: read_reserved(&settings.system_reserved, &cursor.key("system_reserved")),
         memory_available: settings.eviction_memory,
         nodefs_available: settings.eviction_disk,
         pods_per_core: settings.pods_per_core,
     }
 }
 
-fn reserved(NodeResources(amounts): &NodeResources, at: &Cursor<'_>) -> Reserved {
+/// Converts `kube_reserved` or `system_reserved`, and reports the resources that the kubelet cannot reserve.
+fn read_reserved(NodeResources(amounts): &NodeResources, cursor: &Cursor<'_>) -> Reserved {
     let mut reserved = Reserved::default();
     for (name, amount) in &amounts.0 {
         if !reserved.set(name, amount.to_f64()) {
-            let at = at.key(name);
-            let message = format!("{at}: the kubelet cannot reserve this resource");
-            at.error(Code::UnknownChoice, message, format!("use `cpu`, `memory` or `{DISK}`"));
+            let cursor = cursor.key(name);
+            let message = format!("{cursor}: the kubelet cannot reserve this resource");
+            cursor.error(Code::UnknownChoice, message, format!("use `cpu`, `memory` or `{DISK}`"));
         }
     }
     reserved

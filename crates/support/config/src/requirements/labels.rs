@@ -1,4 +1,5 @@
-//! The labels that the nodes of an instance type have.
+//! Predicts the labels that a node gets because of its instance type, such as `karpenter.k8s.aws/instance-family`, so
+//! that pods which select them can be planned before the node exists.
 
 use ostler_catalogue::{AZURE, GOOGLE, Label, MachineType, Requirement, describes_type};
 use ostler_model::Labels;
@@ -7,8 +8,8 @@ use std::collections::BTreeSet;
 
 pub(super) const ZONE_ID: &str = "topology.k8s.aws/zone-id";
 
-/// The labels of AWS that a NodeClaim requires, each without its `DOMAIN/instance-`.
-const REQUIRED: [&str; 11] = [
+/// The AWS labels that a NodeClaim requires, without the prefix `DOMAIN/instance-`.
+const REQUIRED_ON_AWS: [&str; 11] = [
     "category",
     "family",
     "generation",
@@ -21,8 +22,9 @@ const REQUIRED: [&str; 11] = [
     "accelerator-name",
     "accelerator-manufacturer",
 ];
-/// Pods can select these too. A claim does not require them, so a launch succeeds even if Karpenter has another figure.
-const EXPECTED: [&str; 10] = [
+/// Further AWS labels that pods can select. A NodeClaim does not require them, so a launch succeeds even if Karpenter's
+/// value differs from Ostler's.
+const EXPECTED_ON_AWS: [&str; 10] = [
     "hypervisor",
     "cpu-manufacturer",
     "cpu-sustained-clock-speed-mhz",
@@ -34,8 +36,9 @@ const EXPECTED: [&str; 10] = [
     "ebs-bandwidth",
     "network-bandwidth",
 ];
-/// The same on other clouds, each with its domain. They follow from the name and the size of a type.
-const EXPECTED_ELSEWHERE: [(&str, &str); 5] = [
+/// The expected labels on other clouds, each with its domain. They follow from the name and the size of an instance
+/// type.
+const EXPECTED_ON_OTHER_CLOUDS: [(&str, &str); 5] = [
     (AZURE, "sku-name"),
     (AZURE, "sku-family"),
     (AZURE, "sku-version"),
@@ -43,70 +46,78 @@ const EXPECTED_ELSEWHERE: [(&str, &str); 5] = [
     (GOOGLE, "instance-family"),
 ];
 
-/// Which labels of their type the machines of one pool get.
+/// Determines the instance type labels of the nodes in one pool.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct TypeLabels {
+    /// The keys of the labels that a launch requests.
     required: BTreeSet<String>,
+    /// The keys of the labels that a node gets without requesting them.
     expected: BTreeSet<String>,
-    /// These are expected on every type.
+    /// Expected labels whose value is the same for every instance type.
     fixed: Labels,
 }
 
 impl TypeLabels {
-    /// Nobody but the kubelet labels the nodes of plain instances.
-    pub(super) fn of_a_kubelet() -> Self {
+    /// For instances that are launched without Karpenter. Only the kubelet labels their nodes.
+    pub(super) fn for_kubelet() -> Self {
         Self { required: [ARCH.to_owned()].into(), ..Self::default() }
     }
 
-    /// `aws` is the domain of the labels, if the types are EC2's.
-    pub(super) fn of_karpenter(aws: Option<&str>, requirements: &[Requirement]) -> Self {
-        let mut labels = Self::of_a_kubelet();
-        let is_speed = |key: &str| key.ends_with("-bandwidth") || key.ends_with("-mhz");
-        let named = requirements.iter().map(|one| one.key.clone());
-        labels
-            .required
-            .extend(named.filter(|key| describes_type(key) && key != INSTANCE_TYPE && !is_speed(key)));
+    /// For nodes that Karpenter launches. `aws_domain` is the domain of their labels, or `None` if they are not on EC2.
+    pub(super) fn for_karpenter(aws_domain: Option<&str>, requirements: &[Requirement]) -> Self {
+        // Require the type labels that the pool's requirements mention, except for bandwidths and clock speeds.
+        let mut labels = Self::for_kubelet();
+        for Requirement { key, .. } in requirements {
+            let is_speed = key.ends_with("-bandwidth") || key.ends_with("-mhz");
+            if describes_type(key) && key != INSTANCE_TYPE && !is_speed {
+                labels.required.insert(key.clone());
+            }
+        }
 
-        let Some(domain) = aws else { return labels };
-        let key = |name: &str| format!("{domain}/instance-{name}");
-        labels.required.extend(REQUIRED.map(key));
-        labels.expected.extend(EXPECTED.map(key));
+        let Some(domain) = aws_domain else { return labels };
+        let full_key = |name: &str| format!("{domain}/instance-{name}");
+        labels.required.extend(REQUIRED_ON_AWS.map(full_key));
+        labels.expected.extend(EXPECTED_ON_AWS.map(full_key));
 
-        let tenancy = key("tenancy");
+        let tenancy = full_key("tenancy");
         let value =
             if ostler_catalogue::allow(requirements, &tenancy, "default") { "default" } else { "dedicated" };
         labels.fixed.insert(tenancy.into(), value.into());
         labels
     }
 
-    /// Karpenter names the node class in a label that is called after its group and kind.
-    pub(super) fn with_class(mut self, class: &serde_json::Value) -> Self {
-        if let [Some(group), Some(kind), Some(name)] =
-            ["group", "kind", "name"].map(|key| class[key].as_str())
-        {
-            self.fixed.insert(format!("{group}/{}", kind.to_lowercase()).into(), name.into());
-            self.fixed.extend(
-                ["karpenter.sh/registered", "karpenter.sh/initialized"]
-                    .map(|key| (key.into(), "true".into())),
-            );
+    /// Adds the labels that depend on the `node_class` of the pool's template, if it has a complete one.
+    pub(super) fn with_node_class(mut self, class: &serde_json::Value) -> Self {
+        let [Some(group), Some(kind), Some(name)] = ["group", "kind", "name"].map(|key| class[key].as_str())
+        else {
+            return self;
+        };
 
-            let of_cloud = EXPECTED_ELSEWHERE.iter().filter(|(domain, _)| *domain == group);
-            self.expected.extend(of_cloud.map(|(domain, name)| format!("{domain}/{name}")));
+        // Karpenter records the node class in a label such as `karpenter.k8s.aws/ec2nodeclass: default`.
+        self.fixed.insert(format!("{group}/{}", kind.to_lowercase()).into(), name.into());
+        for key in ["karpenter.sh/registered", "karpenter.sh/initialized"] {
+            self.fixed.insert(key.into(), "true".into());
+        }
+
+        for (domain, label) in EXPECTED_ON_OTHER_CLOUDS {
+            if domain == group {
+                self.expected.insert(format!("{domain}/{label}"));
+            }
         }
         self
     }
 
-    /// A launch asks for these.
+    /// The labels that a launch of this instance type requests.
     pub(super) fn required(&self, machine: &MachineType) -> Labels {
-        let mut labels = known(machine, &self.required);
+        let mut labels = known_labels(machine, &self.required);
         labels.extend(machine.labels.clone());
         labels.retain(|_, value| !value.is_empty());
         labels
     }
 
-    /// The node gets these without being asked.
+    /// The labels that a node of this instance type gets without requesting them.
     pub(super) fn expected(&self, machine: &MachineType) -> Labels {
-        let mut labels = known(machine, &self.expected);
+        let mut labels = known_labels(machine, &self.expected);
         labels.extend(self.fixed.clone());
         if !self.expected.is_empty() {
             labels.insert("beta.kubernetes.io/instance-type".into(), machine.name.as_str().into());
@@ -115,7 +126,8 @@ impl TypeLabels {
     }
 }
 
-fn known(machine: &MachineType, keys: &BTreeSet<String>) -> Labels {
+/// The labels with these `keys` whose value the catalogue knows for an instance type.
+fn known_labels(machine: &MachineType, keys: &BTreeSet<String>) -> Labels {
     let label = |key: &String| match machine.label(key) {
         Label::Is(value) => Some((key.as_str().into(), value.into())),
         _ => None,

@@ -1,4 +1,5 @@
-//! Where a provider's types and prices come from.
+//! The provider settings for instance types and prices: a URL for live prices, the user's own price table, and
+//! discounts. They feed the catalogue from which pools with `requirements` get their offerings.
 
 use crate::ostler::ReadFile;
 use crate::providers::custom::Url;
@@ -14,18 +15,18 @@ use std::sync::Arc;
 settings! {
     /// What a provider's machines are and cost.
     struct PriceConfig("") {
-        /// Where to ask for prices while Ostler runs: Karpenter's metrics, such as `http://karpenter.kube-system:8080/metrics`,
-        /// or a table. It applies to pools with `requirements`.
+        /// Where to ask for prices while Ostler runs: Karpenter's metrics, such as
+        /// `http://karpenter.kube-system:8080/metrics`, or a table. It applies to pools with `requirements`.
         prices_url: Option<Url> = ("EC2 for `type: aws`, otherwise no live prices");
         /// How often to ask for prices.
         prices_every: Millis [SECOND..=DAY] = "5min";
-        /// File with prices per hour and further instance types, in lines such as `m7i.large 0.1008`. They take precedence
-        /// over live and built-in prices. `docs/guides/machines.md` describes the format.
+        /// File with prices per hour and further instance types, in lines such as `m7i.large 0.1008`. They take
+        /// precedence over live and built-in prices. `docs/guides/machines.md` describes the format.
         prices_file: Option<PathBuf> = ("none");
         /// The same table in place of a file.
         prices: Option<String> = ("none");
-        /// Rules such as `{percent: 30, requirements: [...]}`. The first whose requirements a machine meets lowers its price.
-        /// A rule applies only to on-demand machines, unless it has a requirement on the capacity type.
+        /// Rules such as `{percent: 30, requirements: [...]}`. The first whose requirements a machine meets lowers its
+        /// price. A rule applies only to on-demand machines, unless it has a requirement on the capacity type.
         discounts: Vec<DiscountRule> = ("none");
     }
 
@@ -39,7 +40,7 @@ settings! {
 }
 
 impl PriceConfig {
-    /// Its discounts and `prices`, without what is in a file.
+    /// A catalogue with the discounts and the inline `prices`. It does not include `prices_file`.
     pub fn catalogue(&self) -> Catalogue {
         let discount =
             |rule: &DiscountRule| Discount { percent: rule.percent, requirements: rule.requirements.clone() };
@@ -51,9 +52,9 @@ impl PriceConfig {
         }
     }
 
-    /// `at` is the provider.
-    pub(crate) fn check(&self, at: &Cursor<'_>) {
-        let inline = at.key("prices");
+    /// Validates these settings. The cursor points at the provider's section.
+    pub(crate) fn check(&self, cursor: &Cursor<'_>) {
+        let inline = cursor.key("prices");
         if self.prices.is_some() && self.prices_file.is_some() {
             inline.error(
                 Code::Conflict,
@@ -62,47 +63,58 @@ impl PriceConfig {
             );
         }
         if let Some(text) = &self.prices {
-            table(text, &inline, &inline.to_string());
+            parse_table(text, &inline, &inline.to_string());
         }
-        let rules = at.key("discounts");
-        for (at, rule) in rules.items().into_iter().flatten().zip(&self.discounts) {
-            super::check_discount(&at, &rule.requirements);
+        let rules = cursor.key("discounts");
+        for (cursor, rule) in rules.items().into_iter().flatten().zip(&self.discounts) {
+            super::checks::check_discount(&cursor, &rule.requirements);
         }
     }
 
-    /// The catalogue with its file. That is read only for pools with `requirements`, because it may be on another host.
-    pub(super) fn load(&self, at: &Cursor<'_>, read_file: ReadFile<'_>) -> Option<Catalogue> {
+    /// The catalogue including `prices_file`. Returns `None` if that file is unreadable or invalid, which is reported.
+    /// Only pools with `requirements` call this, because the file may exist only on another host.
+    pub(super) fn load(&self, cursor: &Cursor<'_>, read_file: ReadFile<'_>) -> Option<Catalogue> {
         let Some(path) = &self.prices_file else { return Some(self.catalogue()) };
-        let at = at.key("prices_file");
+        let cursor = cursor.key("prices_file");
         match read_file(path) {
             Ok(text) => Some(Catalogue {
-                own: table(&text, &at, &path.display().to_string())?.into(),
+                own: parse_table(&text, &cursor, &path.display().to_string())?.into(),
                 ..self.catalogue()
             }),
             Err(reason) => {
-                at.error(Code::Unreadable, format!("cannot read {}: {reason}", path.display()), "");
+                cursor.error(Code::Unreadable, format!("cannot read {}: {reason}", path.display()), "");
                 None
             }
         }
     }
 }
 
-/// `places` are the zones or the region of a pool, as far as they are known.
-pub(super) fn check_places(own: &Prices, places: &[&str], at: &Cursor<'_>) {
-    if own.is_empty() || places.is_empty() || places.iter().any(|place| own.apply_in(place)) {
+/// Warns if the user's price `table` applies to none of the known zones and regions of a pool.
+pub(super) fn warn_if_for_other_region(table: &Prices, zones_and_regions: &[&str], cursor: &Cursor<'_>) {
+    if table.is_empty()
+        || zones_and_regions.is_empty()
+        || zones_and_regions.iter().any(|name| table.apply_in(name))
+    {
         return;
     }
-    let message = format!("{at}: none of the provider's own prices is for {}", places.join(", "));
-    at.warning(Code::BadPrices, message, "use the prices of this region");
+    let message =
+        format!("{cursor}: none of the provider's own prices is for {}", zones_and_regions.join(", "));
+    cursor.warning(Code::BadPrices, message, "use the prices of this region");
 }
 
-fn table(text: &str, at: &Cursor<'_>, name: &str) -> Option<Prices> {
-    let plain = |text: &str| format!("{name}: {}", text.replace(char::is_control, " "));
-    let prices = Prices::read(text)
-        .map_err(|why| {
-            at.error(Code::BadPrices, plain(&why), "`docs/guides/machines.md` describes the format")
-        })
-        .ok()?;
-    prices.warnings.iter().for_each(|warning| at.warning(Code::BadPrices, plain(warning), ""));
-    Some(prices)
+/// Parses a price table, and reports its problems at the cursor. `source` names the table in the messages.
+fn parse_table(text: &str, cursor: &Cursor<'_>, source: &str) -> Option<Prices> {
+    let message = |problem: &str| format!("{source}: {}", problem.replace(char::is_control, " "));
+    match Prices::read(text) {
+        Ok(prices) => {
+            for warning in &prices.warnings {
+                cursor.warning(Code::BadPrices, message(warning), "");
+            }
+            Some(prices)
+        }
+        Err(reason) => {
+            cursor.error(Code::BadPrices, message(&reason), "`docs/guides/machines.md` describes the format");
+            None
+        }
+    }
 }

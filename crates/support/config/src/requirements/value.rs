@@ -1,4 +1,4 @@
-//! A requirement as a NodePool has it.
+//! Reads one item of `requirements`, written as in a Karpenter NodePool: `{key, operator, values}`.
 
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;
@@ -10,13 +10,13 @@ use serde_json::{Value as Json, json};
 
 settings! {
     /// One condition on one label of a machine.
-    struct Written("workloads.NAME.pools.POOL.requirements") {
+    struct RequirementSection("workloads.NAME.pools.POOL.requirements") {
         /// A label of the machine, such as `kubernetes.io/arch`.
         key: String = required;
         /// How it is compared.
         operator: Operator = required;
         /// What it is compared with.
-        values: Vec<Word> = ("none");
+        values: Vec<LabelValue> = ("none");
     }
 }
 
@@ -24,49 +24,52 @@ choices! {
     Operator: Operator::ALL;
 }
 
-/// The value of a label. Numbers and flags need no quotes.
+/// A label value. Unlike in other string settings, integers and booleans need no quotes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Word(String);
+pub(crate) struct LabelValue(String);
 
-impl Value for Word {
-    fn what() -> String {
+impl Value for LabelValue {
+    fn description() -> String {
         "text".to_owned()
     }
     fn schema(_: Range) -> Json {
         json!({ "type": ["string", "integer", "boolean"] })
     }
-    fn read(at: &Cursor<'_>) -> Option<Self> {
-        match at.node?.value {
+    fn read(cursor: &Cursor<'_>) -> Option<Self> {
+        match cursor.node?.value {
             yaml::Value::Flag(flag) => Some(Self(flag.to_string())),
-            _ => at.scalar().map(Self),
+            _ => cursor.scalar().map(Self),
         }
     }
-    fn unset(_: &Cursor<'_>) -> Self {
+    fn fallback(_: &Cursor<'_>) -> Self {
         Self::default()
     }
 }
 
 impl Value for Requirement {
-    fn what() -> String {
-        Written::what()
+    fn description() -> String {
+        RequirementSection::description()
     }
     fn schema(range: Range) -> Json {
-        Written::schema(range)
+        RequirementSection::schema(range)
     }
-    fn read(at: &Cursor<'_>) -> Option<Self> {
-        let Written { key, operator, values } = Written::read(at)?;
-        let is_valid =
-            !key.is_empty() && at.key("operator").is_set() && Operator::read(&at.key("operator")).is_some();
-        let requirement =
-            is_valid.then(|| Self::new(&key, operator, values.into_iter().map(|word| word.0)))?;
-        if let Some(wanted) = requirement.lacks() {
-            let message = format!("{at}: `{}` needs {wanted} in `values`", operator.name());
-            at.error(Code::BadForm, message, "write a list, such as `values: [\"4\"]`");
+    fn read(cursor: &Cursor<'_>) -> Option<Self> {
+        let RequirementSection { key, operator, values } = RequirementSection::read(cursor)?;
+
+        // A missing or invalid key or operator has been reported, and replaced with a fallback that must not be used.
+        if key.is_empty() || cursor.key("operator").read_if_set::<Operator>().is_none() {
+            return None;
+        }
+
+        let requirement = Self::new(&key, operator, values.into_iter().map(|value| value.0));
+        if let Some(expected) = requirement.lacks() {
+            let message = format!("{cursor}: `{}` needs {expected} in `values`", operator.name());
+            cursor.error(Code::BadForm, message, "write a list, such as `values: [\"4\"]`");
             return None;
         }
         Some(requirement)
     }
-    fn unset(_: &Cursor<'_>) -> Self {
+    fn fallback(_: &Cursor<'_>) -> Self {
         Self::new("", Operator::Exists, [""; 0])
     }
 }

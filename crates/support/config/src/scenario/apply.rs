@@ -1,10 +1,10 @@
-//! The event that takes Kubernetes manifests.
+//! The `apply` event of a scenario, which adds Kubernetes manifests to the simulated cluster.
 
 use super::events::When;
 use crate::configuration::Overrides;
 use crate::reader::cursor::Cursor;
 use crate::reader::diagnostic::Code;
-use crate::reader::file::File;
+use crate::reader::file::SourceFile;
 use crate::reader::settings::{Range, settings};
 use crate::reader::value::Value;
 use crate::reader::yaml::{self, Dialect};
@@ -15,36 +15,36 @@ use std::sync::Arc;
 settings! {
     /// Objects are applied to a Kubernetes cluster, as with `kubectl apply`. A workload becomes the app of its name.
     struct Apply("event: apply") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// The objects, or their YAML documents as one text, such as the output of `helm template`.
         manifests: Objects = required;
     }
 }
 
-/// Kubernetes objects. What they mean is for the simulator to say.
+/// The Kubernetes objects of an `apply` event. This crate only parses them; the simulator interprets them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Objects(pub Arc<[Json]>);
 
 impl Objects {
-    /// The names that its workloads may have as apps.
-    pub(super) fn names(&self) -> impl Iterator<Item = String> {
-        self.0.iter().map(|object| &object["metadata"]).map(|meta| {
-            app_name(
-                meta["namespace"].as_str().unwrap_or("default"),
-                meta["name"].as_str().unwrap_or_default(),
-            )
+    /// The [`app_name`] of every object, whether or not it is of a kind that runs pods.
+    pub(super) fn app_names(&self) -> impl Iterator<Item = String> {
+        self.0.iter().map(|object| {
+            let metadata = &object["metadata"];
+            let namespace = metadata["namespace"].as_str().unwrap_or("default");
+            app_name(namespace, metadata["name"].as_str().unwrap_or_default())
         })
     }
 }
 
-/// What events and `expect` call a workload from a manifest.
+/// The name by which events and `expect` refer to a Deployment or a similar object: `NAMESPACE/NAME`, or just `NAME` in
+/// the default namespace.
 pub fn app_name(namespace: &str, name: &str) -> String {
     if namespace == "default" { name.to_owned() } else { format!("{namespace}/{name}") }
 }
 
 impl Value for Objects {
-    fn what() -> String {
+    fn description() -> String {
         "a list of objects, or a text".to_owned()
     }
 
@@ -52,34 +52,41 @@ impl Value for Objects {
         json!({ "type": ["array", "string"] })
     }
 
-    fn read(at: &Cursor<'_>) -> Option<Self> {
-        let text = match at.node?.to_json() {
+    fn read(cursor: &Cursor<'_>) -> Option<Self> {
+        let text = match cursor.node?.to_json() {
             Json::Array(objects) => return Some(Self(objects.into())),
             Json::String(text) => text,
-            _ => return at.mismatch("a list of objects, or a text", ""),
+            _ => return cursor.mismatch("a list of objects, or a text", ""),
         };
 
+        // Split the text into YAML documents, and skip those that have only comments.
         let has_content = |line: &&str| !line.trim().is_empty() && !line.trim().starts_with('#');
         let lines: Vec<&str> = text.lines().collect();
         let documents =
             lines.split(|line| line.starts_with("---")).filter(|lines| lines.iter().any(has_content));
-        let objects = (1..).zip(documents).map(|(number, lines)| document(at, number, &lines.join("\n")));
-        objects.collect::<Option<_>>().map(Self)
+
+        let mut objects = Vec::new();
+        for (number, lines) in (1..).zip(documents) {
+            objects.push(parse_document(cursor, number, &lines.join("\n"))?);
+        }
+        Some(Self(objects.into()))
     }
 
-    fn unset(_: &Cursor<'_>) -> Self {
+    fn fallback(_: &Cursor<'_>) -> Self {
         Self::default()
     }
 }
 
-fn document(at: &Cursor<'_>, number: usize, text: &str) -> Option<Json> {
+/// Parses one document of a `manifests` text. If it is invalid, reports that at the cursor with the document's
+/// `number`.
+fn parse_document(cursor: &Cursor<'_>, number: usize, text: &str) -> Option<Json> {
     let name = format!("document {number}");
     let overrides = Overrides::default();
-    let file = File::of_scenario(Path::new(&name), text, &|_| None, &overrides);
+    let file = SourceFile::for_scenario(Path::new(&name), text, &|_| None, &overrides);
     let root = yaml::parse(text, Dialect::Ostler, &file);
 
-    if let Err(problems) = file.verdict() {
-        at.error(Code::BadForm, format!("{at}: {name} is not valid YAML"), problems.to_string());
+    if let Err(problems) = file.into_result() {
+        cursor.error(Code::BadForm, format!("{cursor}: {name} is not valid YAML"), problems.to_string());
         return None;
     }
     Some(root?.to_json())

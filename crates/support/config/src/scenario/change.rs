@@ -1,77 +1,84 @@
-//! Settings that are changed from outside of the file, to compare what comes of them.
+//! Overrides settings of a scenario from the command line, so that the results of different settings can be compared.
 
 use crate::configuration::Overrides;
-use crate::reader::diagnostic::{Code, Diagnostics, Place, suggest};
-use crate::reader::file::File;
+use crate::reader::diagnostic::{Code, Diagnostics, Location, suggest};
+use crate::reader::file::SourceFile;
 use crate::reader::yaml::{self, Dialect, Entry, Node, Value};
 use serde_json::Value as Json;
 use std::path::Path;
 use std::rc::Rc;
 
-/// The sections of a scenario; any other path begins in a workload.
-const SECTIONS: [&str; 7] = ["seed", "end", "workloads", "providers", "speed", "timeline", "expect"];
+/// The first keys that make a path absolute. Any other path is relative to the workloads.
+const TOP_LEVEL_KEYS: [&str; 7] = ["seed", "end", "workloads", "providers", "speed", "timeline", "expect"];
 
-/// A setting and its new value.
+/// An override of one setting of a scenario.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Change {
-    /// `workloads.train.policy.idle_timeout`; or what follows a workload's name, for all of them.
+    /// An absolute path, such as `workloads.train.policy.idle_timeout`, or a relative one that applies to all
+    /// workloads, such as `policy.idle_timeout`.
     pub path: String,
-    /// The value, `null` for none.
+    /// The new value. `null` unsets the setting.
     pub value: Json,
-    /// Only workloads of this kind, for a path that begins in them.
+    /// Restricts a relative path to the workloads of this `kind`.
     pub kind: Option<&'static str>,
 }
 
 impl Change {
-    /// The value is written as in the file.
+    /// Creates an override whose `value` is written in YAML, as in the file.
     ///
     /// # Errors
-    /// It is not valid YAML.
+    /// `value` is not valid YAML.
     pub fn new(path: &str, value: &str, kind: Option<&'static str>) -> Result<Self, Diagnostics> {
-        let (overrides, no_variables) = (Overrides::default(), |_: &str| None);
-        let file = File::new(Path::new("command line"), value, &no_variables, &overrides);
+        let overrides = Overrides::default();
+        let file = SourceFile::new(Path::new("command line"), value, &|_| None, &overrides);
         let is_unset = matches!(value.trim(), "" | "~" | "null");
         let node = if is_unset { None } else { yaml::parse(value, Dialect::Ostler, &file) };
-        file.verdict()?;
+        file.into_result()?;
         Ok(Self { path: path.to_owned(), value: node.map_or(Json::Null, |node| node.to_json()), kind })
     }
 }
 
-/// The file with a changed setting.
-pub(super) fn apply(root: &Rc<Node>, change: &Change, file: &File<'_>) -> Rc<Node> {
+/// Returns a copy of the scenario's YAML tree with the override applied.
+pub(super) fn apply(root: &Rc<Node>, change: &Change, file: &SourceFile<'_>) -> Rc<Node> {
     let path: Vec<&str> = change.path.split('.').collect();
-    let value = Node::of_json(&change.value, Place::default());
-    if SECTIONS.contains(&path[0]) {
-        return put(Some(root), &path, &value);
+    let value = Node::from_json(&change.value, Location::default());
+    if TOP_LEVEL_KEYS.contains(&path[0]) {
+        return set_path(Some(root), &path, &value);
     }
-    let workloads = root.entry("workloads").map(|entry| entry.value.clone());
-    let Some(Value::Map(workloads)) = workloads.as_deref().map(|node| &node.value) else {
+
+    let Some(Value::Map(workloads)) = root.entry("workloads").map(|entry| &entry.value.value) else {
         return root.clone();
     };
-    let is_meant = |entry: &&Entry| {
-        let kind = entry.value.entry("kind").map(|kind| &kind.value.value);
-        change.kind.is_none_or(|wanted| matches!(kind, Some(Value::Text(kind)) if kind == wanted))
-    };
-    let mut meant: Vec<&Entry> = workloads.entries.iter().filter(is_meant).collect();
+    let mut targets: Vec<&Entry> = workloads
+        .entries
+        .iter()
+        .filter(|workload| change.kind.is_none_or(|kind| has_kind(workload, kind)))
+        .collect();
+
+    // A setting of a pool applies only to the workloads that have this pool. It must not create the pool in others.
     if let ["pools", pool, _, ..] = path[..] {
-        meant.retain(|workload| pools(workload).any(|name| name == pool));
-        if meant.is_empty() {
+        targets.retain(|workload| pool_names(workload).any(|name| name == pool));
+        if targets.is_empty() {
             let message = format!("cannot set `{}`: there is no pool `{pool}`", change.path);
-            file.error(
-                Code::UnknownPool,
-                Place::default(),
-                message,
-                suggest(pool, workloads.entries.iter().flat_map(pools)),
-            );
+            let hint = suggest(pool, workloads.entries.iter().flat_map(pool_names));
+            file.error(Code::UnknownPool, Location::default(), message, hint);
         }
     }
-    meant.into_iter().fold(root.clone(), |root, workload| {
-        let path = [&["workloads", workload.key.as_str()][..], &path].concat();
-        put(Some(&root), &path, &value)
-    })
+
+    let mut changed = root.clone();
+    for workload in targets {
+        let absolute_path = [&["workloads", workload.key.as_str()][..], &path].concat();
+        changed = set_path(Some(&changed), &absolute_path, &value);
+    }
+    changed
 }
 
-fn pools(workload: &Entry) -> impl Iterator<Item = &str> {
+fn has_kind(workload: &Entry, kind: &str) -> bool {
+    let declared = workload.value.entry("kind").map(|entry| &entry.value.value);
+    matches!(declared, Some(Value::Text(declared)) if declared == kind)
+}
+
+fn pool_names(workload: &Entry) -> impl Iterator<Item = &str> {
     let pools = match workload.value.entry("pools").map(|pools| &pools.value.value) {
         Some(Value::Map(pools)) => pools.entries.as_slice(),
         _ => &[],
@@ -79,19 +86,21 @@ fn pools(workload: &Entry) -> impl Iterator<Item = &str> {
     pools.iter().map(|pool| pool.key.as_str())
 }
 
-/// A copy of a section in which one value is another. Keys keep their order, which decides ties between pools.
-fn put(section: Option<&Node>, path: &[&str], value: &Rc<Node>) -> Rc<Node> {
+/// Returns a copy of `section` with `value` at `path`, and creates the missing mappings on the way. Keys keep their
+/// order, because it breaks ties between pools.
+fn set_path(section: Option<&Node>, path: &[&str], value: &Rc<Node>) -> Rc<Node> {
     let Some((key, rest)) = path.split_first() else { return value.clone() };
-    let (at, mut entries) = match section.map(|node| (node.at, &node.value)) {
-        Some((at, Value::Map(map))) => (at, map.entries.clone()),
-        Some((at, _)) => (at, Vec::new()),
-        None => (Place::default(), Vec::new()),
+    let location = section.map_or(Location::default(), |node| node.location);
+    let mut entries = match section.map(|node| &node.value) {
+        Some(Value::Map(map)) => map.entries.clone(),
+        _ => Vec::new(),
     };
-    let place = entries.iter().position(|entry| entry.key == *key);
-    let below = put(place.map(|n| &*entries[n].value), rest, value);
-    match place {
-        Some(n) => entries[n].value = below,
-        None => entries.push(Entry { key: (*key).to_owned(), key_at: Place::default(), value: below }),
+
+    if let Some(entry) = entries.iter_mut().find(|entry| entry.key == *key) {
+        entry.value = set_path(Some(&entry.value), rest, value);
+    } else {
+        let value = set_path(None, rest, value);
+        entries.push(Entry { key: (*key).to_owned(), key_location: Location::default(), value });
     }
-    Rc::new(Node::new(at, Value::Map(entries.into_iter().collect())))
+    Rc::new(Node::new(location, Value::Map(entries.into_iter().collect())))
 }

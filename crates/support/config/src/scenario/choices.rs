@@ -1,4 +1,4 @@
-//! The words that a scenario file can choose from.
+//! The enums that the settings of a scenario file use, and the names of their variants in the file.
 
 use crate::reader::value::choices;
 use ostler_model::Strategy;
@@ -11,32 +11,47 @@ pub enum Scoring {
     MostAllocated,
 }
 
-/// What an operator does.
+/// A manual action in an `operator` event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operation {
+    /// Stops all scaling of the pool's workload.
     Pause,
+    /// Stops only the removal of nodes in the pool's workload.
     PauseDisruption,
+    /// Protects a node from removal.
     Protect,
+    /// Drains the pool's oldest node.
     Drain,
+    /// Lowers the pool's maximum.
     Cap,
+    /// Annotates a Kubernetes node with `ostler.dev/do-not-disrupt`.
     Annotate,
+    /// Turns scale-down off in the configuration.
     DisableScaleDown,
+    /// Adds a disruption budget of zero nodes to the configuration.
     ZeroBudget,
 }
 
-/// What an operator gets wrong.
+/// An operator's error in a `mistake` event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MistakeKind {
+    /// Ostler is restarted with the address or kubeconfig of an empty cluster.
     WrongCluster,
+    /// Ostler runs for other clusters on a copy of its store.
     CopiedStore,
+    /// The provider also lists the busy machines of another cluster with the same configuration.
     SecondSite,
+    /// A new machine is a host that already runs a Ray worker.
     BusyHost,
+    /// The provider refuses to terminate machines.
     CannotShrink,
+    /// The provider lists no machines and launches none.
     WrongAccount,
+    /// `ostler down` runs on the store, but with a kubeconfig for another cluster.
     DownElsewhere,
 }
 
-/// A method of a provider.
+/// The provider call that a `calls` event injects a fault into.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProviderCall {
     Launch,
@@ -44,55 +59,55 @@ pub enum ProviderCall {
     List,
 }
 
-/// What goes wrong with a call to a provider.
+/// A fault that is injected into a call to a provider.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CallFault {
-    /// Done, but the answer is lost.
+    /// The call takes effect, but its response is lost.
     Lost,
-    /// The answer is late.
+    /// The response is delayed.
     Slow,
-    /// Listings show late what was done.
+    /// The effect of the call appears in the provider's listings only after a delay.
     Late,
-    /// The launch stays open, and is carried out later unless Ostler cancels it.
+    /// The launch stays queued at the provider, and is carried out later unless Ostler cancels it.
     Queued,
-    /// The call arrives twice.
+    /// The provider receives the call twice.
     Twice,
-    /// It fails, and nothing is done.
+    /// The call fails without any effect.
     Failed,
-    /// The listing leaves out every other machine.
+    /// The listing omits every second machine.
     Partial,
 }
 
-/// What becomes of the nodes when the head is replaced.
+/// What happens to the workers of a Ray cluster when its head is replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rejoin {
-    /// They register again, and their work goes on.
+    /// The workers register again, and their tasks continue.
     Same,
-    /// They start again as new nodes.
+    /// The workers restart, and join as new nodes.
     New,
-    /// They never come back.
+    /// The workers never join again.
     Never,
 }
 
-/// Trouble with the store.
+/// A fault that is injected into Ostler's store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StoreFault {
-    /// Nothing can be written.
+    /// Writes fail.
     Full,
-    /// Nothing can be read or written.
+    /// Reads and writes fail.
     Locked,
-    /// Writes are done, and reported as failed.
+    /// Writes take effect, but are reported as failed.
     Unsure,
 }
 
-/// What the next Ostler finds in its store.
+/// The records that are in the store when Ostler starts again after a `restart` event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Found {
-    /// Everything that was written.
+    /// All records that were committed.
     All,
-    /// Nothing.
+    /// No records, as if the store was lost.
     Nothing,
-    /// A copy of some time ago.
+    /// The records of an earlier time, as if the store was restored from a backup.
     Old,
 }
 

@@ -1,8 +1,9 @@
-//! The sections of a scenario file: one struct for each kind of event.
+//! The declarations of a scenario file: its top-level sections, and one struct for each kind of event in its timeline.
+//! The doc comments in these declarations are published in `docs/reference/scenarios.md` and in the JSON schema.
 
 use super::apply::Apply;
 use super::choices::{CallFault, Found, MistakeKind, Operation, ProviderCall, Rejoin, Scoring, StoreFault};
-use super::quotes::Quotes;
+use super::price_change::Quotes;
 use super::timeline::Timeline;
 use crate::ostler::Workload;
 use crate::reader::settings::{one_of, settings};
@@ -16,7 +17,7 @@ use std::sync::Arc;
 
 settings! {
     /// A world, and what happens in it.
-    struct World("Scenario files") {
+    struct ScenarioFile("Scenario files") {
         /// Random seed, for example for how long calls take. The same file always gives the same run.
         seed: u32 [0..=4_294_967_295] = 0;
         /// How long the scenario lasts.
@@ -29,7 +30,8 @@ settings! {
         machines: BTreeMap<OfferingId, u32> = ("none");
         /// How fast things are.
         speed: Speed = ("defaults");
-        /// How kube-scheduler chooses between nodes: `LeastAllocated` prefers the emptiest, `MostAllocated` the fullest.
+        /// How kube-scheduler chooses between nodes: `LeastAllocated` prefers the emptiest, `MostAllocated` the
+        /// fullest.
         scoring: Scoring = "LeastAllocated";
         /// What happens, in any order.
         timeline: Timeline = ("nothing");
@@ -53,7 +55,8 @@ settings! {
         knows_nodes: bool = false;
         /// Its machines join a Ray cluster only when Ostler sets them up, as over SSH.
         sets_up: bool = false;
-        /// Its listings can lack machines without an error, like those of a script. So Ostler doubts one that lacks many.
+        /// Its listings can lack machines without an error, like those of a script. So Ostler doubts one that lacks
+        /// many.
         may_omit_machines: bool = false;
         /// Prices and instance types for pools with `requirements`, as in `ostler.yaml`.
         prices: Option<String> = ("EC2's built-in ones");
@@ -63,8 +66,8 @@ settings! {
 
     /// How fast things are.
     struct Speed("speed") {
-        /// Time between two looks at a workload or a provider. In a scenario of more than an hour it is longer unless you
-        /// set it: there are 3,600 looks, at least one every 30 seconds.
+        /// Time between two looks at a workload or a provider. In a scenario of more than an hour it is longer unless
+        /// you set it: there are 3,600 looks, at least one every 30 seconds.
         poll: Millis [100..=DAY] = "1s";
         /// How long a call takes, one way.
         call: Millis [0..=DAY] = "20ms";
@@ -100,8 +103,8 @@ settings! {
         evictions: Option<u32> = ("not checked");
         /// For apps in a Kubernetes cluster: how many pods of each always run, once all of them have.
         available: BTreeMap<String, u32> = ("not checked");
-        /// Reasons that Ostler gives at some time, by their codes, such as `launch_refused`. `docs/reference/reasons.md` lists
-        /// them.
+        /// Reasons that Ostler gives at some time, by their codes, such as `launch_refused`.
+        /// `docs/reference/reasons.md` lists them.
         reasons: BTreeSet<Arc<str>> = ("not checked");
     }
 
@@ -119,7 +122,7 @@ settings! {
 
     /// Tasks or actors of a Ray cluster.
     struct Tasks("event: tasks") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// How many.
         count: u32 = 1;
@@ -133,7 +136,7 @@ settings! {
 
     /// A placement group of a Ray cluster.
     struct PlacementGroup("event: placement_group") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// How its bundles are placed.
         strategy: Strategy = "PACK";
@@ -147,7 +150,7 @@ settings! {
 
     /// Capacity that a Ray cluster should have whether or not it is used (`request_resources`).
     struct RequestResources("event: request_resources") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// Number of bundles.
         count: u32 = 1;
@@ -159,7 +162,7 @@ settings! {
 
     /// The number of replicas of an app in a Kubernetes cluster.
     struct Pods("event: pods") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// The app. A later event with the same name changes it.
         app: String = required;
@@ -171,7 +174,8 @@ settings! {
         min_available: Option<u32> = ("as before");
         /// They belong to a Job, and are not moved.
         job: bool = false;
-        /// They have `restartPolicy: Never` and belong to another kind of controller, such as a workflow. They are not moved either.
+        /// They have `restartPolicy: Never` and belong to another kind of controller, such as a workflow. They are not
+        /// moved either.
         runs_once: bool = false;
         /// Labels that the node must have (`nodeSelector`).
         node_selector: Labels = ("as before");
@@ -179,8 +183,8 @@ settings! {
         tolerations: Vec<Taint> = ("as before");
         /// The pods tolerate every taint, including those of a drain.
         tolerates_all: bool = false;
-        /// From now on the pods have a `nodeName`: the node of the app's oldest running pod. They bypass the scheduler, and
-        /// lose the name when that node is removed.
+        /// From now on the pods have a `nodeName`: the node of the app's oldest running pod. They bypass the scheduler,
+        /// and lose the name when that node is removed.
         node_name: bool = false;
         /// No two of the pods run on nodes with the same value of this label, such as `kubernetes.io/hostname`.
         anti_affinity: Option<String> = ("as before");
@@ -196,11 +200,13 @@ settings! {
         priority: Option<i32> = ("as before");
         /// Time from the placement of a pod until it is available.
         startup: Option<Millis> [0..=DAY] = ("as before");
-        /// Time that a pod takes to stop once it is deleted or evicted. It keeps its room until then, unless it is preempted.
+        /// Time that a pod takes to stop once it is deleted or evicted. It keeps its room until then, unless it is
+        /// preempted.
         grace_period: Option<Millis> [0..=DAY] = ("as before");
         /// The kubelet cannot end the pods, so they stay terminating after their grace period.
         stuck: Option<bool> = ("as before");
-        /// If the app has one replica, its successor starts before it is moved, as with the annotation `ostler.dev/surge`.
+        /// If the app has one replica, its successor starts before it is moved, as with the annotation
+        /// `ostler.dev/surge`.
         surge: Option<bool> = ("as before");
         /// Replace the pods by a rolling update, with `maxSurge` and `maxUnavailable` of 25 %. Without it, the other
         /// settings change the pods in place.
@@ -209,7 +215,7 @@ settings! {
 
     /// A DaemonSet of a Kubernetes cluster: one pod on each node that suits it and has room.
     struct DaemonSet("event: daemon_set") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// What each pod requests.
         requests: NodeResources = required;
@@ -221,7 +227,7 @@ settings! {
 
     /// A query of a Polars cluster.
     struct Query("event: query") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// Number of workers that it needs.
         workers: u32 [1..=100_000] = 1;
@@ -231,7 +237,7 @@ settings! {
 
     /// The provider refuses to launch machines of a pool.
     struct Refuse("event: refuse") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// The pool.
         pool: String = required;
@@ -245,13 +251,14 @@ settings! {
 
     /// The next calls to a provider go wrong.
     struct Calls("event: calls") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// The provider.
         provider: Option<String> = ("all of them");
         /// Which calls.
         call: ProviderCall = "launch";
-        /// What goes wrong. A `queued` launch stays open at the provider, and gets its machine later unless Ostler cancels it.
+        /// What goes wrong. A `queued` launch stays open at the provider, and gets its machine later unless Ostler
+        /// cancels it.
         fault: CallFault = "lost";
         /// For `slow`, `late` and `queued`: by how much.
         by: Millis [0..=DAY] = "5s";
@@ -261,7 +268,7 @@ settings! {
 
     /// A provider cannot be listed.
     struct Outage("event: outage") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// The provider.
         provider: Option<String> = ("all of them");
@@ -271,7 +278,7 @@ settings! {
 
     /// A provider finds its machines outside the groups that the configuration names.
     struct Strays("event: strays") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// The provider whose machines are affected.
         provider: Option<String> = ("all of them");
@@ -282,7 +289,7 @@ settings! {
     /// The provider reports that another autoscaler runs a pool, as for a NodePool that is still Karpenter's. Ostler
     /// launches nothing for it. Only in Kubernetes.
     struct Suspend("event: suspend") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// The pool, with all of its offerings.
         pool: String = required;
@@ -292,7 +299,7 @@ settings! {
 
     /// A machine stops by itself.
     struct Kill("event: kill") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// The pool. Its oldest machine is terminated.
         pool: String = required;
@@ -304,7 +311,7 @@ settings! {
 
     /// The provider announces that it takes a machine away, and does so, as with spot instances.
     struct Reclaim("event: reclaim") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// The pool. Its oldest machine is terminated.
         pool: String = required;
@@ -318,7 +325,7 @@ settings! {
 
     /// The head of a Ray cluster is replaced.
     struct ReplaceHead("event: replace_head") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// How long there is no head.
         down: Millis = "3s";
@@ -330,7 +337,7 @@ settings! {
 
     /// The next machines never become nodes.
     struct NeverJoin("event: never_join") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// How many machines.
         count: u32 = 1;
@@ -338,7 +345,7 @@ settings! {
 
     /// The next drains are refused.
     struct RejectDrains("event: reject_drains") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// How many drains.
         count: u32 = 1;
@@ -346,7 +353,7 @@ settings! {
 
     /// The control plane (GCS, API server) does not answer. The cluster goes on working.
     struct Silence("event: silence") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// For how long.
         lasts: Millis = "1min";
@@ -354,7 +361,7 @@ settings! {
 
     /// Nodes lose touch with the control plane, which shows them as not ready. They go on working.
     struct NotReady("event: not_ready") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// How many of the nodes, as a percentage.
         percent: u32 [1..=100] = 100;
@@ -364,7 +371,7 @@ settings! {
 
     /// Somebody deletes Node objects. The machines go on working, and Kubernetes deletes their pods after a minute.
     struct DeleteNodes("event: delete_nodes") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// How many of the nodes, as a percentage.
         percent: u32 [1..=100] = 100;
@@ -374,7 +381,7 @@ settings! {
 
     /// The control plane shows nodes with a status or amounts that make no sense.
     struct BadRecords("event: bad_records") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// For how long.
         lasts: Millis = "1min";
@@ -382,7 +389,7 @@ settings! {
 
     /// A node takes no more work, and nobody notices.
     struct Hang("event: hang") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// The pool. Its oldest machine hangs.
         pool: String = required;
@@ -390,7 +397,7 @@ settings! {
 
     /// Some nodes of a pool are not as it declares.
     struct OddNodes("event: odd_nodes") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// The pool.
         pool: String = required;
@@ -408,7 +415,7 @@ settings! {
 
     /// The API server of a Kubernetes cluster denies all of Ostler's writes and evictions.
     struct DenyWrites("event: deny_writes") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// For how long.
         lasts: Millis = "1min";
@@ -416,7 +423,7 @@ settings! {
 
     /// The configuration is changed: other bounds of a pool.
     struct Bounds("event: bounds") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// The pool.
         pool: String = required;
@@ -428,7 +435,7 @@ settings! {
 
     /// The configuration is changed: a pool is removed, or gets another name.
     struct RemovePool("event: remove_pool") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// The pool.
         pool: String = required;
@@ -438,7 +445,7 @@ settings! {
 
     /// The configuration is changed: machines of a pool are now made in another way.
     struct Outdate("event: outdate") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// The pool.
         pool: String = required;
@@ -446,7 +453,7 @@ settings! {
 
     /// Ostler's store has trouble.
     struct StoreTrouble("event: store") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// What goes wrong.
         fault: StoreFault = "full";
@@ -456,7 +463,7 @@ settings! {
 
     /// Ostler is killed and started again, or another Ostler takes over.
     struct Restart("event: restart") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// What the next Ostler finds in its store.
         records: Found = "all";
@@ -468,7 +475,7 @@ settings! {
 
     /// Ostler is stopped and goes on later, as after a suspend.
     struct Pause("event: pause") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// For how long.
         lasts: Millis = "1min";
@@ -476,12 +483,12 @@ settings! {
 
     /// An operator acts by hand. All actions are taken back once the last one has lasted its time.
     struct Operate("event: operator") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// `pause` stops scaling of the pool's workload, and `pause_disruption` only its removals. `cap` lowers the pool's
-        /// maximum. `drain` applies to its oldest node. So do `protect` and `annotate` (`ostler.dev/do-not-disrupt`), unless
-        /// a Kubernetes node is being drained. `disable_scale_down` and `zero_budget` change the configuration. The last
-        /// three are only for Kubernetes.
+        /// `pause` stops scaling of the pool's workload, and `pause_disruption` only its removals. `cap` lowers the
+        /// pool's maximum. `drain` applies to its oldest node. So do `protect` and `annotate`
+        /// (`ostler.dev/do-not-disrupt`), unless a Kubernetes node is being drained. `disable_scale_down` and
+        /// `zero_budget` change the configuration. The last three are only for Kubernetes.
         action: Operation = required;
         /// The pool.
         pool: String = required;
@@ -493,13 +500,14 @@ settings! {
 
     /// An operator gets one thing wrong, and corrects it later. Another mistake in that time is left out.
     struct Mistake("event: mistake") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
-        /// `wrong_cluster`: Ostler is restarted with the address or kubeconfig of an empty cluster. `copied_store`: it runs for
-        /// other clusters on a copy of its store. `second_site`: the provider also lists the busy machines of a cluster with
-        /// the same file. `busy_host`: a new machine is a host on which somebody has started a Ray worker. `cannot_shrink`:
-        /// the provider refuses to terminate machines. `wrong_account`: it lists no machines and launches none.
-        /// `down_elsewhere`: a shutdown runs on the store, while the kubeconfig leads Ostler and its provider to a second site.
+        /// `wrong_cluster`: Ostler is restarted with the address or kubeconfig of an empty cluster. `copied_store`: it
+        /// runs for other clusters on a copy of its store. `second_site`: the provider also lists the busy machines of
+        /// a cluster with the same file. `busy_host`: a new machine is a host on which somebody has started a Ray
+        /// worker. `cannot_shrink`: the provider refuses to terminate machines. `wrong_account`: it lists no machines
+        /// and launches none. `down_elsewhere`: a shutdown runs on the store, while the kubeconfig leads Ostler and its
+        /// provider to a second site.
         kind: MistakeKind = required;
         /// For how long.
         lasts: Millis = "2min";
@@ -507,7 +515,7 @@ settings! {
 
     /// The clock of Ostler's host is changed.
     struct Clock("event: clock") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// Set it forward by this.
         forward: Millis [0..=DAY] = "0s";
@@ -517,7 +525,7 @@ settings! {
 }
 
 one_of! {
-    /// Something that happens.
+    /// An item of a scenario's timeline, selected by its `event` key.
     enum Event by "event" {
         Tasks(Tasks) = "tasks";
         PlacementGroup(PlacementGroup) = "placement_group";

@@ -1,4 +1,4 @@
-//! The harness: text in, text out.
+//! Helpers that load a configuration from a text, and compare the result with an expectation.
 
 use expect_test::Expect;
 use ostler_config::{Diagnostics, Loaded, Overrides, load, load_ray};

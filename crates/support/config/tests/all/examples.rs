@@ -1,4 +1,4 @@
-//! The files that people begin with have no mistake in them, and nothing to warn of.
+//! The example configurations load without errors or warnings.
 
 use crate::common::env;
 use ostler_config::{Overrides, load, load_ray};

@@ -1,4 +1,4 @@
-//! The nodes of a Kubernetes cluster.
+//! The settings of Kubernetes workloads in `ostler.yaml`.
 
 use crate::common::{check, general};
 use expect_test::expect;

@@ -1,4 +1,4 @@
-//! Ray's own files become what Ray makes of them.
+//! Ray cluster files are interpreted as Ray interprets them.
 
 use crate::common::{check, ray_in};
 use expect_test::{Expect, expect};

@@ -1,4 +1,4 @@
-//! Cluster files and RayClusters get prices without an edit, and take the settings of pools.
+//! Prices and Ostler's own pool settings in Ray cluster files and RayClusters.
 
 use crate::common::ray_in;
 use expect_test::expect;

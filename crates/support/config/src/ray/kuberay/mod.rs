@@ -1,4 +1,5 @@
-//! A RayCluster of KubeRay as the whole configuration.
+//! Builds a whole configuration from a KubeRay RayCluster object, for when Ostler replaces the autoscaler sidecar of
+//! the head. Each worker group becomes a pool with one offering, and the provider is `kuberay`.
 
 mod group;
 mod manifests;
@@ -12,12 +13,12 @@ use crate::configuration::{
 use crate::ray::prices::Prices;
 use crate::ray::{self, cluster_file, options};
 use crate::reader::cursor::Cursor;
-use crate::reader::diagnostic::{Code, Diagnostic, Diagnostics};
-use crate::reader::file::File;
+use crate::reader::diagnostic::{Code, Diagnostics};
+use crate::reader::file::SourceFile;
 use crate::reader::settings::Settings;
 use crate::reader::value::OrNever;
 use crate::requirements::Expansion;
-use crate::{Loaded, finish, service};
+use crate::{Loaded, finish_loading, service};
 use group::Group;
 use ostler_model::kube::INSTANCE_TYPE;
 use ostler_model::{Millis, Offering, Policy, Pool, Resources, WorkloadId, WorkloadPolicy};
@@ -26,14 +27,14 @@ use serde_json::Value as Json;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// What the RayCluster does not say.
+/// The settings of the `kuberay` provider that a RayCluster does not contain. `None` selects the default.
 #[derive(Debug, Clone)]
 pub struct KubeRayOptions {
-    /// See [`KubeRayConfig`]. By default, it depends on the number of worker groups.
+    /// How long a pod may wait for a node. The default is 5 minutes with several worker groups, and otherwise `never`.
     pub give_up_after: Option<OrNever>,
-    /// See [`KubeRayConfig`].
+    /// Whether to annotate busy pods, so that node autoscalers do not evict them. The default is `true`.
     pub mark_busy: Option<bool>,
-    /// See [`KubeRayConfig`].
+    /// How long a worker must be idle before that annotation is removed. The default is 1 minute.
     pub unmark_after: Option<OrNever>,
     /// How to reach the API server.
     pub connection: KubeConnection,
@@ -41,17 +42,19 @@ pub struct KubeRayOptions {
 
 /// The name that Ray and KubeRay give to the group of the head.
 const HEAD_GROUP: &str = "headgroup";
+/// The name of the only provider.
 const PROVIDER: &str = "kuberay";
-/// Ray's default for RayClusters.
-const IDLE_TIMEOUT: Millis = Millis::secs(60);
-/// For `upscalingMode` other than `Conservative`: no limit in practice.
+/// Ray's default for `idleTimeoutSeconds`.
+const DEFAULT_IDLE_TIMEOUT: Millis = Millis::secs(60);
+/// The upscaling speed in percent unless `upscalingMode` is `Conservative`. In practice it is no limit.
 const UNLIMITED_SPEED: u32 = 100_000;
-/// All pods of a scale-up are requested with one number, so there is no need for Ray's limit of 10. The pods should also be there
-/// together, so that the nodes for them are added together.
-const LAUNCHES_AT_ONCE: u32 = 10_000;
-const GIVE_UP_AFTER: Millis = Millis::secs(300);
-const UNMARK_AFTER: Millis = Millis::secs(60);
+/// Replaces Ray's limit of 10 concurrent launches. A scale-up is only a change of `replicas`, and its pods should
+/// appear together, so that the node autoscaler adds their nodes together.
+const MAX_CONCURRENT_LAUNCHES: u32 = 10_000;
+const DEFAULT_GIVE_UP_AFTER: Millis = Millis::secs(300);
+const DEFAULT_UNMARK_AFTER: Millis = Millis::secs(60);
 
+/// The fields of a RayCluster that Ostler reads.
 #[derive(Deserialize)]
 struct RayCluster {
     metadata: Metadata,
@@ -66,6 +69,7 @@ struct Metadata {
     annotations: Option<BTreeMap<String, String>>,
 }
 
+/// The spec of a RayCluster. Its groups are parsed one by one later, so that an invalid one does not affect the others.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Spec {
@@ -83,144 +87,180 @@ struct AutoscalerOptions {
     upscaling_mode: String,
 }
 
-/// Reads a RayCluster as the whole configuration, with Ray's defaults and environment variables. A worker group that makes no sense is left
-/// out with a warning.
+/// Reads a RayCluster as the whole configuration, with Ray's defaults and environment variables. An invalid worker
+/// group is skipped with a warning.
 ///
 /// # Errors
-/// All problems, if the RayCluster as a whole or an environment variable makes no sense.
+/// All problems, if the RayCluster as a whole or an environment variable is invalid.
 pub fn load_kuberay(
     cluster: &Json,
     options: &KubeRayOptions,
     env: &dyn Fn(&str) -> Option<String>,
     overrides: &Overrides,
 ) -> Result<Loaded, Diagnostics> {
-    let file = File::new(Path::new("RayCluster"), "", env, overrides);
+    let file = SourceFile::new(Path::new("RayCluster"), "", env, overrides);
     warn_of_ignored_settings(cluster, &file);
     let configuration = match RayCluster::deserialize(cluster) {
-        Ok(cluster) => Some(read(&cluster, options, &file)),
+        Ok(cluster) => Some(build_configuration(&cluster, options, &file)),
         Err(error) => {
-            file.outside("RayCluster", Code::BadForm, format!("the RayCluster cannot be read: {error}"), "");
+            file.external_error(
+                "RayCluster",
+                Code::BadForm,
+                format!("the RayCluster cannot be read: {error}"),
+                "",
+            );
             None
         }
     };
-    let mut loaded = finish(configuration, file)?;
-    let warning = |one: &Diagnostic| format!("{}; {} [{}]", one.message, one.hint, one.code);
-    loaded.configuration.warnings = loaded.warnings.iter().map(warning).collect();
+    let mut loaded = finish_loading(configuration, file)?;
+
+    // No user sees the output of this load, so show its warnings in `ostler status`.
+    loaded.configuration.warnings = loaded
+        .warnings
+        .iter()
+        .map(|warning| format!("{}; {} [{}]", warning.message, warning.hint, warning.code))
+        .collect();
     Ok(loaded)
 }
 
-/// Ray's own autoscaler acts on these, so somebody who switches would expect the same.
-fn warn_of_ignored_settings(cluster: &Json, file: &File<'_>) {
-    let ignored = [
-        (
-            &cluster["spec"]["idleTerminationOptions"],
-            "`idleTerminationOptions` has no effect: Ostler neither suspends nor deletes an idle RayCluster",
-            "remove it, or keep Ray's own autoscaler for this cluster",
-        ),
-        (
-            &cluster["metadata"]["annotations"]["ray.io/ippr"],
-            "the annotation `ray.io/ippr` has no effect: Ostler does not resize pods",
-            "add a worker group for tasks that fit only on a resized pod",
-        ),
-    ];
-    for (_, message, hint) in ignored.into_iter().filter(|(value, ..)| !value.is_null()) {
+/// Warns about the features of Ray's own autoscaler that Ostler does not have. A user who switches would expect them to
+/// work.
+fn warn_of_ignored_settings(cluster: &Json, file: &SourceFile<'_>) {
+    if !cluster["spec"]["idleTerminationOptions"].is_null() {
+        let message =
+            "`idleTerminationOptions` has no effect: Ostler neither suspends nor deletes an idle RayCluster";
+        let hint = "remove it, or keep Ray's own autoscaler for this cluster";
+        file.general_warning(Code::NoEffect, message.to_owned(), hint);
+    }
+    if !cluster["metadata"]["annotations"]["ray.io/ippr"].is_null() {
+        let message = "the annotation `ray.io/ippr` has no effect: Ostler does not resize pods";
+        let hint = "add a worker group for tasks that fit only on a resized pod";
         file.general_warning(Code::NoEffect, message.to_owned(), hint);
     }
 }
 
-fn read(cluster: &RayCluster, options: &KubeRayOptions, file: &File<'_>) -> Configuration {
+fn build_configuration(
+    cluster: &RayCluster,
+    options: &KubeRayOptions,
+    file: &SourceFile<'_>,
+) -> Configuration {
     let id = WorkloadId::from(cluster.metadata.name.as_str());
     let groups: Vec<Group> =
-        cluster.spec.worker_group_specs.iter().filter_map(|json| group(json, file)).collect();
+        cluster.spec.worker_group_specs.iter().filter_map(|json| parse_worker_group(json, file)).collect();
     let head: Option<Group> = Group::deserialize(&cluster.spec.head_group_spec).ok();
     let head_resources = head.as_ref().and_then(|head| head.ray_resources().ok()).unwrap_or_default();
-    let mut offerings = vec![pool(&id, HEAD_GROUP, head_resources)];
-    offerings.extend(groups.iter().filter_map(|group| worker_pool(&id, group, file)));
+    let mut offerings = vec![head_offering(&id, head_resources)];
+    offerings.extend(groups.iter().filter_map(|group| worker_offering(&id, group, file)));
 
-    let nothing = Cursor::root(file, None);
-    let mut reached: RayConfig = ray::connection(&Settings::read(&nothing), file);
-    let port = head.as_ref().and_then(|head| head.ray_start_params.get("port"));
-    if let Some(port) =
-        port.filter(|_| file.overrides.address.is_none() && file.variable("RAY_ADDRESS").is_none())
+    // Unless an address is given, connect to the GCS port of the head, which is in the same pod.
+    let defaults = Cursor::root(file, None);
+    let mut connection: RayConfig = ray::resolve_connection(&Settings::read(&defaults), file);
+    if let Some(port) = head.as_ref().and_then(|head| head.ray_start_params.get("port"))
+        && file.overrides.address.is_none()
+        && file.env_var("RAY_ADDRESS").is_none()
     {
-        reached.address = format!("127.0.0.1:{port}");
+        connection.address = format!("127.0.0.1:{port}");
     }
-    let provider = KubeRayConfig {
-        cluster: cluster.metadata.name.clone(),
-        namespace: cluster.metadata.namespace.clone(),
-        // Giving up helps only if another group can take over.
-        give_up_after: options.give_up_after.unwrap_or(OrNever((groups.len() > 1).then_some(GIVE_UP_AFTER))),
-        mark_busy: options.mark_busy.unwrap_or(true),
-        unmark_after: options.unmark_after.unwrap_or(OrNever(Some(UNMARK_AFTER))),
-        connection: options.connection.clone(),
-    };
-    // A launch takes until its pod has a node, and costs nothing meanwhile.
-    let limits = CallLimits { max_concurrent_calls: Some(LAUNCHES_AT_ONCE), ..CallLimits::default() };
-    let mut policy = policy(&cluster.spec.autoscaler_options, &offerings, file);
+
+    let mut policy = build_policy(&cluster.spec.autoscaler_options, &offerings, file);
     if let WorkloadPolicy::Ray(ray) = &mut policy.workload {
-        let sliced = groups.iter().filter(|group| group.hosts() > 1);
-        ray.hosts_per_slice = sliced.map(|group| (group.group_name.as_str().into(), group.hosts())).collect();
+        let multi_host_groups = groups.iter().filter(|group| group.hosts() > 1);
+        ray.hosts_per_slice =
+            multi_host_groups.map(|group| (group.group_name.as_str().into(), group.hosts())).collect();
     }
     let mut offerings: Vec<OfferingConfig> = offerings
         .into_iter()
         .map(|offering| OfferingConfig { offering, template: Json::Null, tags: BTreeMap::new() })
         .collect();
 
+    // Prices from the annotation take precedence over list prices, and those over estimates.
     let mut prices = Prices::default();
-    prices.spot.extend(
-        groups.iter().filter(|group| group.selects_spot()).map(|group| group.group_name.as_str().into()),
-    );
-    if let Some(text) = cluster.metadata.annotations.as_ref().and_then(|all| all.get(options::ANNOTATION)) {
+    for group in groups.iter().filter(|group| group.selects_spot()) {
+        prices.spot.insert(group.group_name.as_str().into());
+    }
+    if let Some(annotations) = &cluster.metadata.annotations
+        && let Some(text) = annotations.get(options::ANNOTATION)
+    {
         options::apply_annotation(text, file, &mut policy, &mut offerings, &mut prices);
     }
-    prices.list_pods(&mut offerings);
-    prices.complete(offerings.iter_mut(), file);
+    prices.set_pod_list_prices(&mut offerings);
+    prices.estimate_and_warn(offerings.iter_mut(), file);
 
+    // A launch call stays open until its pod has a node, and costs nothing meanwhile, so allow many at once.
+    let call_limits =
+        CallLimits { max_concurrent_calls: Some(MAX_CONCURRENT_LAUNCHES), ..CallLimits::default() };
+    let provider = provider_config(&cluster.metadata, options, groups.len());
     Configuration {
         workloads: vec![WorkloadConfig {
             id,
-            kind: WorkloadKind::Ray(reached),
+            kind: WorkloadKind::Ray(connection),
             policy,
             offerings,
             expansion: Expansion::of_ray(prices),
         }],
         providers: BTreeMap::from([(PROVIDER.into(), ProviderConfig::KubeRay(provider))]),
-        call_limits: BTreeMap::from([(PROVIDER.into(), limits)]),
+        call_limits: BTreeMap::from([(PROVIDER.into(), call_limits)]),
         chosen_sites: [].into(),
-        store: service::store(Settings::read(&nothing), file, &cluster.metadata.name),
-        api: service::api(Settings::read(&nothing), &nothing),
-        deadlines: Settings::read(&nothing),
+        store: service::resolve_store(Settings::read(&defaults), file, &cluster.metadata.name),
+        api: service::resolve_api(Settings::read(&defaults), &defaults),
+        deadlines: Settings::read(&defaults),
         warnings: Vec::new(),
         following: None,
     }
 }
 
-fn policy(options: &AutoscalerOptions, offerings: &[Offering], file: &File<'_>) -> Policy {
-    let idle_timeout = options.idle_timeout_seconds.map_or(IDLE_TIMEOUT, Millis::secs);
-    let standard = cluster_file::policy_from_variables(Some(HEAD_GROUP.into()), idle_timeout, file);
-    let is_limited = file.variable("AUTOSCALER_MAX_CONCURRENT_LAUNCHES").is_some();
-    Policy {
-        max_workers: Some(offerings.iter().fold(0, |sum, offering| offering.max.saturating_add(sum))),
-        upscaling_speed_percent: if options.upscaling_mode == "Conservative" { 100 } else { UNLIMITED_SPEED },
-        max_concurrent_launches: if is_limited { standard.max_concurrent_launches } else { LAUNCHES_AT_ONCE },
-        replace_outdated: false,
-        ..standard
+fn provider_config(
+    metadata: &Metadata,
+    options: &KubeRayOptions,
+    worker_group_count: usize,
+) -> KubeRayConfig {
+    // Giving up on a pending pod helps only if another worker group can take over.
+    let default_give_up_after = if worker_group_count > 1 { Some(DEFAULT_GIVE_UP_AFTER) } else { None };
+    KubeRayConfig {
+        cluster: metadata.name.clone(),
+        namespace: metadata.namespace.clone(),
+        give_up_after: options.give_up_after.unwrap_or(OrNever(default_give_up_after)),
+        mark_busy: options.mark_busy.unwrap_or(true),
+        unmark_after: options.unmark_after.unwrap_or(OrNever(Some(DEFAULT_UNMARK_AFTER))),
+        connection: options.connection.clone(),
     }
 }
 
-fn group(json: &Json, file: &File<'_>) -> Option<Group> {
-    let group = Group::deserialize(json);
-    group
-        .inspect_err(|error| left_out(json["groupName"].as_str().unwrap_or("?"), &error.to_string(), file))
-        .ok()
+fn build_policy(options: &AutoscalerOptions, offerings: &[Offering], file: &SourceFile<'_>) -> Policy {
+    let idle_timeout = options.idle_timeout_seconds.map_or(DEFAULT_IDLE_TIMEOUT, Millis::secs);
+    let from_env = cluster_file::policy_from_variables(Some(HEAD_GROUP.into()), idle_timeout, file);
+    let has_launch_limit = file.env_var("AUTOSCALER_MAX_CONCURRENT_LAUNCHES").is_some();
+    Policy {
+        max_workers: Some(offerings.iter().fold(0, |sum, offering| offering.max.saturating_add(sum))),
+        upscaling_speed_percent: if options.upscaling_mode == "Conservative" { 100 } else { UNLIMITED_SPEED },
+        max_concurrent_launches: if has_launch_limit {
+            from_env.max_concurrent_launches
+        } else {
+            MAX_CONCURRENT_LAUNCHES
+        },
+        replace_outdated: false,
+        ..from_env
+    }
 }
 
-fn left_out(group: &str, why: &str, file: &File<'_>) {
-    let message = format!("worker group `{group}` is not scaled: {why}");
+/// Returns `None` for an invalid worker group, with a warning.
+fn parse_worker_group(json: &Json, file: &SourceFile<'_>) -> Option<Group> {
+    match Group::deserialize(json) {
+        Ok(group) => Some(group),
+        Err(error) => {
+            warn_of_skipped_group(json["groupName"].as_str().unwrap_or("?"), &error.to_string(), file);
+            None
+        }
+    }
+}
+
+fn warn_of_skipped_group(group: &str, reason: &str, file: &SourceFile<'_>) {
+    let message = format!("worker group `{group}` is not scaled: {reason}");
     file.general_warning(Code::BadForm, message, "correct it in the RayCluster");
 }
 
-fn worker_pool(id: &WorkloadId, group: &Group, file: &File<'_>) -> Option<Offering> {
+/// The offering for a worker group. Returns `None` if the resources of its pods cannot be determined, with a warning.
+fn worker_offering(id: &WorkloadId, group: &Group, file: &SourceFile<'_>) -> Option<Offering> {
     if group.label_refs.as_ref().is_some_and(|refs| !refs.is_empty()) {
         let message = format!(
             "worker group `{}` does not grow for work that selects its `labelRefs`, because they depend on the node",
@@ -232,13 +272,21 @@ fn worker_pool(id: &WorkloadId, group: &Group, file: &File<'_>) -> Option<Offeri
             "use one worker group for each value, and set it under `labels`",
         );
     }
-    let resources = group.ray_resources().inspect_err(|why| left_out(&group.group_name, why, file)).ok()?;
-    let hosts = group.hosts();
-    let max = group.max_replicas.unwrap_or(i32::MAX.unsigned_abs()).saturating_mul(hosts);
-    let (min, max) = if group.suspend { (0, 0) } else { (group.min_replicas.saturating_mul(hosts), max) };
+    let resources = match group.ray_resources() {
+        Ok(resources) => resources,
+        Err(reason) => {
+            warn_of_skipped_group(&group.group_name, &reason, file);
+            return None;
+        }
+    };
+
+    // KubeRay counts replicas, but Ostler counts pods. A suspended group has none.
+    let pods_per_replica = if group.suspend { 0 } else { group.hosts() };
+    let min = group.min_replicas.saturating_mul(pods_per_replica);
+    let max = group.max_replicas.unwrap_or(i32::MAX.unsigned_abs()).saturating_mul(pods_per_replica);
     Some(Offering {
         labels: group.ray_labels(&resources),
-        instance_type: group.selected(INSTANCE_TYPE).unwrap_or_default().to_owned(),
+        instance_type: group.required_node_label(INSTANCE_TYPE).unwrap_or_default().to_owned(),
         min: min.min(max),
         max,
         resources,
@@ -250,6 +298,6 @@ fn worker_pool(id: &WorkloadId, group: &Group, file: &File<'_>) -> Option<Offeri
     })
 }
 
-fn pool(id: &WorkloadId, name: &str, resources: Resources) -> Offering {
-    Offering { resources, ..Offering::only_one_of(Pool::new(name.into(), id.clone(), PROVIDER.into())) }
+fn head_offering(id: &WorkloadId, resources: Resources) -> Offering {
+    Offering { resources, ..Offering::only_one_of(Pool::new(HEAD_GROUP.into(), id.clone(), PROVIDER.into())) }
 }

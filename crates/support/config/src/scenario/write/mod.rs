@@ -1,7 +1,8 @@
-//! Writes a workload as the section of a scenario that reads back as the same policy and pools.
+//! Writes a workload as YAML for a scenario file, such that reading it back gives the same policy and pools. `ostler
+//! sim --from` uses this to turn a recording into a scenario.
 //!
 //! Each struct of the model is destructured without `..`. A new field therefore does not compile until it is written
-//! here, named as left out, or ignored with a reason.
+//! here, reported as left out, or ignored with a reason.
 
 mod policy;
 mod pool;
@@ -11,7 +12,7 @@ pub use values::{write_resources, write_span};
 
 use super::{flow, load_scenario};
 use ostler_model::{Millis, Offering, Policy, WorkloadPolicy};
-use serde_json::{Value as Json, json};
+use serde_json::{Map, Value as Json, json};
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::Path;
@@ -22,12 +23,14 @@ type LeftOut = BTreeSet<&'static str>;
 /// The result of [`write_workload`].
 #[derive(Debug)]
 pub struct WrittenWorkload {
-    /// The section, indented to stand under `workloads`. Settings at their defaults are omitted.
+    /// The YAML section, indented to go under `workloads`. Workload settings with their default value are omitted.
     pub text: String,
+    /// The settings that a scenario cannot express, each as a phrase that follows "Left out:".
     pub left_out: LeftOut,
 }
 
-/// Writes each offering as a pool of its own. It comes with the time from a running machine to its node.
+/// Writes a workload, with a separate pool for each offering. The duration beside an offering is its boot time, from
+/// when a machine is running until it joins as a node.
 pub fn write_workload(name: &str, policy: &Policy, offerings: &[(Offering, Millis)]) -> WrittenWorkload {
     let kind = match policy.workload {
         WorkloadPolicy::Ray(_) => "ray",
@@ -35,14 +38,15 @@ pub fn write_workload(name: &str, policy: &Policy, offerings: &[(Offering, Milli
         WorkloadPolicy::Polars(_) => "polars",
     };
     let mut defaults = default_policy(kind);
-    // Setting `launch_backoff` turns the probes of shortages off, so it is written even if it has its default value.
+    // Setting `launch_backoff` at all turns `probes_shortages` off. So make sure that it is written, even with its
+    // default.
     if !policy.probes_shortages {
         defaults.launch_backoff = Millis::NEVER;
     }
 
     let mut left_out = LeftOut::new();
     let defaults = policy::settings(&defaults, &mut LeftOut::new());
-    let settings = without(policy::settings(policy, &mut left_out), &defaults).unwrap_or_default();
+    let settings = remove_defaults(policy::settings(policy, &mut left_out), &defaults).unwrap_or_default();
 
     let mut text = format!("  {}:\n    kind: {kind}\n", flow(&json!(name)));
     for (key, value) in settings.as_object().into_iter().flatten() {
@@ -56,21 +60,27 @@ pub fn write_workload(name: &str, policy: &Policy, offerings: &[(Offering, Milli
     WrittenWorkload { text, left_out }
 }
 
+/// The policy that a scenario gives to a workload of this `kind` without any settings.
 fn default_policy(kind: &str) -> Policy {
     let text = format!("workloads: {{w: {{kind: {kind}, pools: {{}}}}}}\nproviders: {{}}");
     let scenario = load_scenario(&text, Path::new("defaults")).expect("a workload may be empty");
     scenario.workloads.into_iter().next().expect("there is one").policy
 }
 
-/// Leaves out what is the same, at any depth.
-fn without(settings: Json, usual: &Json) -> Option<Json> {
-    if settings == *usual {
+/// Recursively removes the entries of `settings` that equal those of `defaults`. Returns `None` if the two are equal.
+fn remove_defaults(settings: Json, defaults: &Json) -> Option<Json> {
+    if settings == *defaults {
         return None;
     }
-    let (Json::Object(settings), Json::Object(usual)) = (&settings, usual) else { return Some(settings) };
-    let differs = |(key, value): (&String, &Json)| {
-        let value = without(value.clone(), usual.get(key).unwrap_or(&Json::Null))?;
-        Some((key.clone(), value))
+    let (Json::Object(entries), Json::Object(defaults)) = (&settings, defaults) else {
+        return Some(settings);
     };
-    Some(Json::Object(settings.iter().filter_map(differs).collect()))
+
+    let mut changed = Map::new();
+    for (key, value) in entries {
+        if let Some(value) = remove_defaults(value.clone(), defaults.get(key).unwrap_or(&Json::Null)) {
+            changed.insert(key.clone(), value);
+        }
+    }
+    Some(Json::Object(changed))
 }

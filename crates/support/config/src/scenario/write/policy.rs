@@ -1,12 +1,13 @@
-//! Writes the settings of a workload, apart from its pools.
+//! Converts a [`Policy`] back to the settings of a workload in a scenario file, except for its pools. What a scenario
+//! cannot express is added to `left_out`.
 
 use super::LeftOut;
-use super::values::{add_window, price, span_or_never, without_empty, write_resources, write_span};
+use super::values::{add_window, format_timeout, price_to_json, without_empty, write_resources, write_span};
 use ostler_model::kube::{CostPolicy, DrainBudget, DrainRules, KubePolicy, RepairPolicy, Share};
 use ostler_model::{AutoHeadroom, PolarsPolicy, Policy, RayPolicy, Timeouts, Totals, WorkloadPolicy};
 use serde_json::{Map, Value as Json, json};
 
-/// All settings, including those at their defaults.
+/// All settings of the workload, including those that have their default value.
 pub(super) fn settings(policy: &Policy, left_out: &mut LeftOut) -> Json {
     let Policy {
         workload,
@@ -30,7 +31,7 @@ pub(super) fn settings(policy: &Policy, left_out: &mut LeftOut) -> Json {
         // The time of an installation is part of each pool's `boot`.
         install: _,
         joining_pools: _,
-        // These follow from the providers and from `ostler down`, and are no settings.
+        // These are not settings. They follow from the providers and from `ostler down`.
         ownership: _,
         shutdown: _,
     } = policy;
@@ -45,11 +46,12 @@ pub(super) fn settings(policy: &Policy, left_out: &mut LeftOut) -> Json {
         warn,
     } = *timeouts;
 
-    // Each kind of workload has its own names for these settings, and lacks some of them.
+    // Each kind of workload has its own names for these settings, and does not have all of them. The launch settings go
+    // under `policy` for Ray, and at the top level otherwise.
     let mut settings;
-    let launches = match workload {
+    let launch_section = match workload {
         WorkloadPolicy::Ray(ray_policy) => {
-            settings = ray(ray_policy, left_out);
+            settings = ray_settings(ray_policy, left_out);
             let section = &mut settings["policy"];
             section["max_workers"] = json!(max_workers);
             if *upscaling_speed_percent != Policy::NO_SPEED_LIMIT {
@@ -71,7 +73,7 @@ pub(super) fn settings(policy: &Policy, left_out: &mut LeftOut) -> Json {
             section
         }
         WorkloadPolicy::Kubernetes(kube_policy) => {
-            settings = kubernetes(kube_policy, left_out);
+            settings = kubernetes_settings(kube_policy, left_out);
             settings["max_nodes"] = json!(max_workers);
             settings["replace_outdated"] = json!(replace_outdated);
             settings["drain"] = json!({ "timeout": write_span(*drain_grace) });
@@ -81,7 +83,7 @@ pub(super) fn settings(policy: &Policy, left_out: &mut LeftOut) -> Json {
             &mut settings
         }
         WorkloadPolicy::Polars(polars_policy) => {
-            settings = polars(polars_policy, left_out);
+            settings = polars_settings(polars_policy, left_out);
             settings["max_workers"] = json!(max_workers);
             settings["launch_timeout"] = json!(write_span(request));
             settings["terminate_timeout"] = json!(write_span(terminate));
@@ -90,11 +92,11 @@ pub(super) fn settings(policy: &Policy, left_out: &mut LeftOut) -> Json {
             &mut settings
         }
     };
-    launches["max_concurrent_launches"] = json!(max_concurrent_launches);
-    launches["launch_backoff"] = json!(write_span(*launch_backoff));
-    launches["launch_backoff_max"] = json!(write_span(*launch_backoff_max));
+    launch_section["max_concurrent_launches"] = json!(max_concurrent_launches);
+    launch_section["launch_backoff"] = json!(write_span(*launch_backoff));
+    launch_section["launch_backoff_max"] = json!(write_span(*launch_backoff_max));
 
-    settings["limits"] = json!(limits.as_ref().map(totals));
+    settings["limits"] = json!(limits.as_ref().map(limits_settings));
     settings["max_spot_share"] = json!(max_spot_share);
     if let Some(AutoHeadroom { used_every }) = *auto_headroom {
         settings["headroom"] = json!({ "used_every": write_span(used_every) });
@@ -102,7 +104,7 @@ pub(super) fn settings(policy: &Policy, left_out: &mut LeftOut) -> Json {
     settings
 }
 
-fn ray(policy: &RayPolicy, left_out: &mut LeftOut) -> Json {
+fn ray_settings(policy: &RayPolicy, left_out: &mut LeftOut) -> Json {
     let RayPolicy {
         scoring,
         idle_timeout,
@@ -127,20 +129,24 @@ fn ray(policy: &RayPolicy, left_out: &mut LeftOut) -> Json {
         left_out.insert("`idle_stop`");
     }
 
+    // Setting `pending_idle_timeout` at all turns `gives_up_unneeded` off.
+    let pending_idle_timeout =
+        if *gives_up_unneeded { None } else { Some(format_timeout(*pending_idle_timeout)) };
+
     json!({
         "shadow": shadow,
         "consolidate": consolidate,
         "policy": {
             "scoring": scoring,
-            "idle_timeout": span_or_never(*idle_timeout),
-            "pending_idle_timeout": (!gives_up_unneeded).then(|| span_or_never(*pending_idle_timeout)),
+            "idle_timeout": format_timeout(*idle_timeout),
+            "pending_idle_timeout": pending_idle_timeout,
             "conserve_gpu": conserve_gpu,
             "not_taken_after": write_span(*not_taken_after),
         },
     })
 }
 
-fn polars(policy: &PolarsPolicy, left_out: &mut LeftOut) -> Json {
+fn polars_settings(policy: &PolarsPolicy, left_out: &mut LeftOut) -> Json {
     let PolarsPolicy { blind_pools, shadow } = policy;
     if !blind_pools.is_empty() {
         left_out.insert("that a provider chooses by itself which machine it terminates");
@@ -148,7 +154,7 @@ fn polars(policy: &PolarsPolicy, left_out: &mut LeftOut) -> Json {
     json!({ "shadow": shadow })
 }
 
-fn kubernetes(policy: &KubePolicy, left_out: &mut LeftOut) -> Json {
+fn kubernetes_settings(policy: &KubePolicy, left_out: &mut LeftOut) -> Json {
     let KubePolicy {
         expander,
         cost,
@@ -183,36 +189,41 @@ fn kubernetes(policy: &KubePolicy, left_out: &mut LeftOut) -> Json {
         // These are written with each pool.
         headroom: _,
         pools: _,
-        // This is no setting.
+        // This is not a setting.
         ablated_rules: _,
     } = policy;
-    // The motive depends on the drain, and is no setting.
+    // The motive is not a setting. It is determined for each drain.
     let DrainRules { evict_local_storage, evict_empty_dir, evict_uncontrolled, let_jobs_finish, motive: _ } =
         drain;
     let RepairPolicy { devices, conditions, after, max_broken_percent } = repair;
 
     let mut named_budgets = Map::new();
     for (number, budget) in (1..).zip(budgets) {
-        named_budgets.insert(format!("budget-{number}"), drain_budget(budget, left_out));
+        named_budgets.insert(format!("budget-{number}"), budget_settings(budget, left_out));
     }
 
-    // The default of `empty` depends on whether `unneeded` is written.
+    // The default of `empty` depends on whether `unneeded` is written. Write `empty` only if it differs from that
+    // default.
     let defaults = KubePolicy::default();
     let empty = empty.unwrap_or(*unneeded);
     let implied_empty = match defaults.empty {
         Some(default) if *unneeded == defaults.unneeded => default,
         _ => *unneeded,
     };
+    let empty = if empty == implied_empty { None } else { Some(write_span(empty)) };
+
+    // Setting `min_saving` at all turns `takes_small_savings` off.
+    let min_saving = if *takes_small_savings { None } else { Some(min_saving_percent) };
 
     json!({
         "shadow": shadow,
         "expander": expander,
-        "cost": cost_policy(cost),
+        "cost": cost_settings(cost),
         "scale_down": {
             "enabled": scale_down,
             "utilization_threshold": utilization_threshold_percent,
             "unneeded": write_span(*unneeded),
-            "empty": (empty != implied_empty).then(|| write_span(empty)),
+            "empty": empty,
             "close": close,
             "unready": write_span(*unready),
             "max_unready": max_unready_percent,
@@ -220,7 +231,7 @@ fn kubernetes(policy: &KubePolicy, left_out: &mut LeftOut) -> Json {
             "delay_after_add": write_span(*delay_after_add),
             "delay_after_failure": write_span(*delay_after_failure),
             "consolidate": consolidate,
-            "min_saving": (!takes_small_savings).then_some(min_saving_percent),
+            "min_saving": min_saving,
             "move_cost": write_span(*move_cost),
             "while_pending": while_pending,
             "pending_hold": write_span(*pending_hold),
@@ -247,19 +258,19 @@ fn kubernetes(policy: &KubePolicy, left_out: &mut LeftOut) -> Json {
     })
 }
 
-fn cost_policy(cost: &CostPolicy) -> Json {
+fn cost_settings(cost: &CostPolicy) -> Json {
     let CostPolicy { search, per_node, per_interruption, per_move, lifetime, max_share } = cost;
     json!({
         "search": write_span(*search),
-        "per_node": price(*per_node),
-        "per_interruption": price(*per_interruption),
-        "per_move": price(*per_move),
+        "per_node": price_to_json(*per_node),
+        "per_interruption": price_to_json(*per_interruption),
+        "per_move": price_to_json(*per_move),
         "lifetime": write_span(*lifetime),
         "max_share": max_share,
     })
 }
 
-fn drain_budget(budget: &DrainBudget, left_out: &mut LeftOut) -> Json {
+fn budget_settings(budget: &DrainBudget, left_out: &mut LeftOut) -> Json {
     let DrainBudget { nodes, per, reasons, windows, within, labels } = budget;
     let nodes = match nodes {
         Share::Count(count) => json!(count),
@@ -283,12 +294,12 @@ fn drain_budget(budget: &DrainBudget, left_out: &mut LeftOut) -> Json {
     without_empty(section)
 }
 
-fn totals(limits: &Totals) -> Json {
+fn limits_settings(limits: &Totals) -> Json {
     let Totals { resources, per_hour, per_month, reserve } = limits;
     without_empty(json!({
         "resources": write_resources(resources),
-        "per_hour": per_hour.map(price),
-        "per_month": per_month.map(price),
+        "per_hour": per_hour.map(price_to_json),
+        "per_month": per_month.map(price_to_json),
         "reserve": write_span(*reserve),
     }))
 }

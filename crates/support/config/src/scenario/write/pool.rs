@@ -1,14 +1,15 @@
-//! Writes one offering as a pool, with the settings that the policy has for it.
+//! Converts an [`Offering`] back to the settings of a pool in a scenario file, including the parts of the policy that
+//! apply to it. What a scenario cannot express is added to `left_out`.
 
 use super::LeftOut;
-use super::values::{add_window, price, span_or_never, without_empty, write_resources, write_span};
+use super::values::{add_window, format_timeout, price_to_json, without_empty, write_resources, write_span};
 use crate::scenario::Habits;
 use ostler_model::demand::is_special;
 use ostler_model::kube::{NodeTemplate, PoolRules, Taint, Terms};
 use ostler_model::{Millis, Offering, Policy, Pool, PoolHeadroom, PoolKind, ScheduledMin};
 use serde_json::{Map, Value as Json, json};
 
-/// `boot` is the time from a running machine to its node.
+/// The pool section for one offering. `boot` is the time from when a machine is running until it joins as a node.
 pub(super) fn settings(policy: &Policy, offering: &Offering, boot: Millis, left_out: &mut LeftOut) -> Json {
     let Offering {
         id,
@@ -22,7 +23,7 @@ pub(super) fn settings(policy: &Policy, offering: &Offering, boot: Millis, left_
         instance_type,
         capacity_type,
         node,
-        // The hash follows from the settings, and the provider says what is sold out.
+        // These are not settings: the hash follows from the settings, and the provider reports what is sold out.
         launch_hash: _,
         is_sold_out: _,
     } = offering;
@@ -36,7 +37,7 @@ pub(super) fn settings(policy: &Policy, offering: &Offering, boot: Millis, left_
         // The caller divides the bounds of a pool among its offerings.
         min: _,
         max: _,
-        // The section stands under its workload.
+        // The section is written under its workload.
         workload: _,
     } = &**pool;
 
@@ -44,16 +45,22 @@ pub(super) fn settings(policy: &Policy, offering: &Offering, boot: Millis, left_
         "provider": provider,
         "resources": write_resources(resources),
         "labels": labels,
-        "min": (*min > 0).then_some(min),
         "max": max,
         "instance_type": instance_type,
-        "priority": (*priority != 0 && policy.polars().is_none()).then_some(priority),
-        "idle_timeout": idle_timeout.map(|timeout| span_or_never(Some(timeout))),
+        "idle_timeout": idle_timeout.map(|timeout| format_timeout(Some(timeout))),
         "start_timeout": policy.start_timeouts.get(id.as_str()).map(|&timeout| write_span(timeout)),
-        "schedule": schedule(policy, offering),
+        "schedule": schedule_settings(policy, offering),
     });
+    if *min > 0 {
+        section["min"] = json!(min);
+    }
+    // Polars pools have no `priority`.
+    if *priority != 0 && policy.polars().is_none() {
+        section["priority"] = json!(priority);
+    }
+    // A limit on costs requires a price for every pool, even if it is zero.
     if !hourly_price.is_zero() || policy.limits.is_some() {
-        section["price"] = price(*hourly_price);
+        section["price"] = price_to_json(*hourly_price);
     }
     if boot != Habits::default().boot {
         section["template"] = json!({ "boot": write_span(boot) });
@@ -65,7 +72,7 @@ pub(super) fn settings(policy: &Policy, offering: &Offering, boot: Millis, left_
     if !limits.0.is_empty() {
         if *kind == PoolKind::Plain {
             section["limits"] = json!({ "resources": write_resources(limits) });
-            // The reader adds `nodes` by itself, and refuses it here.
+            // The pseudo-resource `nodes` is not valid in `capacity`. It is added again when the scenario is read.
             let declared = capacity.iter().filter(|(name, _)| &***name != "nodes");
             section["capacity"] =
                 write_resources(&declared.map(|(name, amount)| (name.clone(), amount)).collect());
@@ -97,11 +104,12 @@ pub(super) fn settings(policy: &Policy, offering: &Offering, boot: Millis, left_
     without_empty(section)
 }
 
-fn schedule(policy: &Policy, offering: &Offering) -> Json {
+/// The `schedule` of the pool: the scheduled minimums of the policy that apply to the offering.
+fn schedule_settings(policy: &Policy, offering: &Offering) -> Json {
     let mut entries = Map::new();
     for ScheduledMin { pool, name, min, window } in &policy.schedule {
         if pool.selects(offering) {
-            // The reader accepts only a scheduled minimum within the pool's bounds.
+            // A scheduled minimum is only valid within the pool's bounds.
             let mut entry = json!({ "min": (*min).max(offering.min).min(offering.max) });
             add_window(&mut entry, window);
             entries.insert(name.clone(), without_empty(entry));
@@ -110,11 +118,12 @@ fn schedule(policy: &Policy, offering: &Offering) -> Json {
     Json::Object(entries)
 }
 
+/// Adds the settings that only Kubernetes nodes have, such as taints.
 fn add_node_template(section: &mut Json, node: &NodeTemplate, left_out: &mut LeftOut) {
     let NodeTemplate { taints, startup_taints, attach_limits, terms, provider_labels } = node;
-    let texts = |taints: &[Taint]| taints.iter().map(ToString::to_string).collect::<Json>();
-    section["taints"] = texts(taints);
-    section["startup_taints"] = texts(startup_taints);
+    let to_strings = |taints: &[Taint]| taints.iter().map(ToString::to_string).collect::<Json>();
+    section["taints"] = to_strings(taints);
+    section["startup_taints"] = to_strings(startup_taints);
     section["attach_limits"] = json!(attach_limits);
 
     if *terms != Terms::default() {
@@ -128,6 +137,7 @@ fn add_node_template(section: &mut Json, node: &NodeTemplate, left_out: &mut Lef
     }
 }
 
+/// Adds the settings that control when the nodes of a Kubernetes pool are removed or replaced.
 fn add_rules(section: &mut Json, rules: &PoolRules, left_out: &mut LeftOut) {
     let PoolRules {
         keep,
@@ -140,8 +150,9 @@ fn add_rules(section: &mut Json, rules: &PoolRules, left_out: &mut LeftOut) {
         is_suspended,
         rollout_taints,
     } = rules;
+    let enabled = if *keep { Some(false) } else { None };
     section["scale_down"] = without_empty(json!({
-        "enabled": keep.then_some(false),
+        "enabled": enabled,
         "utilization_threshold": utilization_threshold_percent,
         "unneeded": unneeded.map(write_span),
         "consolidate": consolidate,
@@ -149,10 +160,12 @@ fn add_rules(section: &mut Json, rules: &PoolRules, left_out: &mut LeftOut) {
     section["rollout_taints"] = json!(rollout_taints);
     section["renewal_room"] = json!(renewal_room);
 
-    // A suspended pool keeps its nodes, and the reader refuses renewals for such a pool.
+    // A suspended pool keeps its nodes, and the settings for replacing nodes are not valid in such a pool.
     if !keep {
         section["max_age"] = json!(max_age.map(write_span));
-        section["drain_first"] = json!(drain_first.then_some(true));
+        if *drain_first {
+            section["drain_first"] = json!(true);
+        }
     }
     if *is_suspended {
         left_out.insert("that another autoscaler ran some pools");

@@ -1,46 +1,55 @@
-//! Amounts, durations and windows as people write them.
+//! Formats resources, durations, prices and time windows for a generated scenario file, in the units that a user would
+//! write.
 
 use ostler_model::calendar::{DAYS, Window};
 use ostler_model::{Millis, Price, Quantity, Resources};
 use serde_json::{Value as Json, json};
 
-/// An amount as people write it.
+/// Converts resources to a JSON object such as `{"cpu": 4, "memory": "8Gi"}`.
 pub fn write_resources(resources: &Resources) -> Json {
-    let entry = |(name, amount): (&std::sync::Arc<str>, Quantity)| (name.to_string(), quantity(name, amount));
-    Json::Object(resources.iter().map(entry).collect())
+    Json::Object(
+        resources.iter().map(|(name, amount)| (name.to_string(), quantity_to_json(name, amount))).collect(),
+    )
 }
 
-/// A duration in the largest unit that leaves nothing over.
-pub fn write_span(span: Millis) -> String {
+/// Formats a duration in the largest unit that divides it evenly: two hours are `2h`, and 90 minutes are `90min`.
+pub fn write_span(duration: Millis) -> String {
     let units = [("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1)];
-    let unit = units.iter().find(|(_, each)| span.0 > 0 && span.0.is_multiple_of(*each));
-    unit.map_or_else(|| "0s".to_owned(), |(unit, each)| format!("{}{unit}", span.0 / each))
+    for (unit, millis) in units {
+        if duration.0 > 0 && duration.0.is_multiple_of(millis) {
+            return format!("{}{unit}", duration.0 / millis);
+        }
+    }
+    "0s".to_owned()
 }
 
-fn quantity(name: &str, amount: Quantity) -> Json {
-    let bytes = amount.as_ten_thousandths() / 10_000;
+/// Converts the amount of the resource `name` to a number. Bytes get the largest binary unit that divides them evenly.
+fn quantity_to_json(name: &str, amount: Quantity) -> Json {
     let is_bytes = name.contains("memory") || name == "ephemeral-storage";
-    let units = [("Gi", 1 << 30), ("Mi", 1 << 20), ("Ki", 1 << 10)];
-    let whole = units.iter().find(|(_, each)| is_bytes && bytes > 0 && bytes % each == 0);
-    match whole {
-        Some((unit, each)) => json!(format!("{}{unit}", bytes / each)),
-        None => serde_json::from_str(&amount.to_string()).unwrap_or_default(),
+    let bytes = amount.as_ten_thousandths() / 10_000;
+    if is_bytes && bytes > 0 {
+        for (unit, size) in [("Gi", 1 << 30), ("Mi", 1 << 20), ("Ki", 1 << 10)] {
+            if bytes % size == 0 {
+                return json!(format!("{}{unit}", bytes / size));
+            }
+        }
     }
+    serde_json::from_str(&amount.to_string()).unwrap_or_default()
 }
 
-/// A timeout, or `never`.
-pub(super) fn span_or_never(span: Option<Millis>) -> String {
-    match span {
+/// Formats a timeout as a duration, or as `never` if there is none.
+pub(super) fn format_timeout(timeout: Option<Millis>) -> String {
+    match timeout {
         None | Some(Millis::NEVER) => "never".to_owned(),
-        Some(span) => write_span(span),
+        Some(timeout) => write_span(timeout),
     }
 }
 
-pub(super) fn price(price: Price) -> Json {
+pub(super) fn price_to_json(price: Price) -> Json {
     serde_json::from_str(&price.to_string()).unwrap_or_default()
 }
 
-/// Adds the settings of a window to a budget, or to an entry of a schedule.
+/// Adds the settings of a time window to the section of a disruption budget or a schedule entry.
 pub(super) fn add_window(section: &mut Json, window: &Window) {
     let Window { days, from, lasts, zone } = window;
     let minutes = from.0 / 60_000;
@@ -50,7 +59,7 @@ pub(super) fn add_window(section: &mut Json, window: &Window) {
     section["time_zone"] = json!(zone);
 }
 
-/// Leaves out nulls, and empty texts, lists and sections.
+/// Removes the entries of an object that are null, or an empty string, list or object. Nested objects are not changed.
 pub(super) fn without_empty(section: Json) -> Json {
     let is_set = |(_, value): &(String, Json)| match value {
         Json::Null => false,

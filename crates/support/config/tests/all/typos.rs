@@ -1,4 +1,4 @@
-//! Files as people type them: slips are named, and no value silently means something else.
+//! Typos and ambiguous notations get a specific diagnostic, and never silently change the meaning of a value.
 
 use crate::common::{check, general};
 use expect_test::expect;

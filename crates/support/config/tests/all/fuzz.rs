@@ -1,4 +1,4 @@
-//! Whatever the text: an answer, never a panic.
+//! Property tests: loading any text gives a configuration or diagnostics, and never panics.
 
 use proptest::prelude::*;
 

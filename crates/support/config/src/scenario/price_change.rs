@@ -1,4 +1,4 @@
-//! The event in which prices change.
+//! The `prices` event of a scenario, in which a simulated provider reports new prices.
 
 use super::events::When;
 use crate::reader::settings::settings;
@@ -6,7 +6,7 @@ use crate::reader::settings::settings;
 settings! {
     /// A provider is asked for its prices. They apply to pools with `requirements`.
     struct Quotes("event: prices") {
-        /// When.
+        /// The time of the event, and how often it repeats.
         when: When = flat;
         /// Whose prices change.
         provider: Option<String> = ("all");

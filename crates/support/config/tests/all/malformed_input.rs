@@ -1,4 +1,4 @@
-//! Texts that cannot be read, that hide secrets, or that are made to do harm.
+//! Input that is not valid YAML, contains secrets, or is crafted to exhaust time or memory.
 
 use crate::common::{check, general, ray_in};
 use expect_test::expect;

@@ -1,4 +1,4 @@
-//! `ostler.yaml`, the general form.
+//! Loading `ostler.yaml`: its workloads, providers and defaults.
 
 use crate::common::{check, general, ray_in};
 use expect_test::expect;
