@@ -45,7 +45,7 @@ async fn main() -> ExitCode {
     fs::write(&file, configuration.to_string()).expect("a file");
     let mut command = Command::new(binary);
     command.args(["run", "--log-format", "json", "-f"]).arg(file).kill_on_drop(true);
-    command.env("OSTLER_LOG", "info,ostler_daemon::run::planning=debug,ostler_daemon::run::shell=debug");
+    command.env("OSTLER_LOG", "info,ostler_daemon::run::planning=debug,ostler_daemon::run::main_loop=debug");
     let ostler = command.stderr(File::create(&log).expect("a log")).spawn().expect("`ostler` starts");
     until(&pods, "they have nodes", |pod| pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some()))
         .await;
