@@ -1,5 +1,7 @@
-//! The pods on each machine. A plan asks about them many times, and in a large cluster they lie scattered over megabytes. So
-//! what most questions need of a pod is worked out once, and kept together by machine.
+//! An index of the pods that are bound to each machine.
+//!
+//! A plan reads these pods many times, and in a large cluster they are scattered over megabytes of memory. So the
+//! facts that are needed most often are computed once, and stored together for each machine.
 
 use super::problem::Problem;
 use super::simulation::{Simulation, What};
@@ -7,93 +9,104 @@ use crate::fleet::MachineIx;
 use ostler_model::SpecIx;
 use ostler_model::kube::{EvictionBlocker, Pod};
 
-/// A pod that is bound to a machine.
+/// A compact summary of a pod that is bound to a machine.
 #[derive(Clone, Copy)]
 pub(super) struct BoundPod {
-    /// Its place in the cluster's pods.
+    /// The pod's index in the cluster's pods.
     pub(super) at: u32,
     pub(super) spec: SpecIx,
     pub(super) role: Role,
-    /// Why it may not be evicted, budgets aside.
+    /// Why the pod may not be evicted. PodDisruptionBudgets are not considered here.
     pub(super) blocker: Option<EvictionBlocker>,
-    /// Its successor starts first. That takes no eviction, so no PodDisruptionBudget applies.
+    /// Whether a drain starts a replacement pod first instead of evicting this one. No PodDisruptionBudget applies then.
     pub(super) surges: bool,
-    /// It is not ready, and its PodDisruptionBudget lets such pods be evicted at any time.
+    /// Whether the pod is not ready, and its PodDisruptionBudget allows unready pods to be evicted at any time.
     pub(super) is_exempt_from_budget: bool,
 }
 
-/// What becomes of a pod if its machine goes.
+/// What happens to a pod if its machine is removed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
-    /// It belongs to its node, as mirror pods and those of DaemonSets do.
+    /// A DaemonSet pod or a mirror pod, which is removed with its node.
     OfNode,
-    /// It needs no other place: it is being deleted, or its machine is leaving and it has a successor.
+    /// The pod needs no other node: it is being deleted, or its machine is draining and it already has a successor.
     Terminating,
-    /// Its priority is so low that it may be lost.
+    /// The pod's priority is so low that no room is needed for it elsewhere.
     Expendable,
-    /// It needs another place.
+    /// The pod needs room on another node.
     Movable,
 }
 
 impl BoundPod {
-    /// Does it end by itself, and is it let finish?
+    /// Whether the pod runs to completion, as a Job's does, and must not be evicted before then.
     pub(super) fn must_complete(self) -> bool {
         self.blocker == Some(EvictionBlocker::MustComplete)
     }
 
-    /// All that is known of it.
-    pub(super) fn whole<'a>(self, problem: &Problem<'a>) -> &'a Pod {
-        &problem.cluster.pods[self.at as usize]
+    /// The pod that this value summarizes.
+    pub(super) fn whole<'a>(self, input: &Problem<'a>) -> &'a Pod {
+        &input.cluster.pods[self.at as usize]
     }
 }
 
 impl Simulation<'_> {
     /// Fills [`Simulation::pods`].
     pub(super) fn find_pods(&mut self) {
-        let problem = self.problem;
-        for (at, pod) in (0..).zip(&problem.cluster.pods) {
-            let Some(What::Machine(machine)) = self.ledger.home(at).map(|node| self.what(node)) else {
+        let input = self.problem;
+        for (index, pod) in (0..).zip(&input.cluster.pods) {
+            let Some(What::Machine(machine)) = self.ledger.home(index).map(|node| self.what(node)) else {
                 continue;
             };
-            let role = match () {
-                () if pod.is_of_node() => Role::OfNode,
-                () if pod.terminating => Role::Terminating,
-                () if pod.has_successor() && self.machine(machine).stage.is_leaving() => Role::Terminating,
-                () if self.is_expendable(pod.spec) => Role::Expendable,
-                () => Role::Movable,
-            };
-            let (blocker, surges) = (problem.blocker_on(machine, pod), pod.eviction.surge.is_some());
-            let is_exempt_from_budget = pod.eviction.is_exempt_from_budget;
-            self.pods[machine].push(BoundPod {
-                at,
+            let bound = BoundPod {
+                at: index,
                 spec: pod.spec,
-                role,
-                blocker,
-                surges,
-                is_exempt_from_budget,
-            });
+                role: self.pod_role(pod, machine),
+                blocker: input.blocker_on(machine, pod),
+                surges: pod.eviction.surge.is_some(),
+                is_exempt_from_budget: pod.eviction.is_exempt_from_budget,
+            };
+            self.pods[machine].push(bound);
         }
+
+        // The decision must not depend on the order in which the API server listed the pods.
         for pods in &mut self.pods {
-            pods.sort_by_key(|pod| (&pod.whole(problem).name, &pod.whole(problem).uid));
+            pods.sort_by_key(|pod| (&pod.whole(input).name, &pod.whole(input).uid));
         }
     }
 
-    /// Pods on a machine that have to go elsewhere if it goes.
+    fn pod_role(&self, pod: &Pod, machine: MachineIx) -> Role {
+        if pod.is_of_node() {
+            Role::OfNode
+        } else if pod.terminating || (pod.has_successor() && self.machine(machine).stage.is_leaving()) {
+            Role::Terminating
+        } else if self.is_expendable(pod.spec) {
+            Role::Expendable
+        } else {
+            Role::Movable
+        }
+    }
+
+    /// The pods that need room on another node if the machine is removed.
     pub(super) fn movable(&self, machine: MachineIx) -> impl Iterator<Item = BoundPod> + '_ {
         self.pods[machine].iter().copied().filter(|pod| pod.role == Role::Movable)
     }
 
-    /// What each of those pods asks for.
+    /// Whether any pod needs room on another node if the machine is removed.
+    pub(super) fn has_movable_pods(&self, machine: MachineIx) -> bool {
+        self.movable(machine).next().is_some()
+    }
+
+    /// The spec of each movable pod on the machine. A spec appears once for each of its pods.
     pub(super) fn specs_on(&self, machine: MachineIx) -> impl Iterator<Item = SpecIx> + '_ {
         self.movable(machine).map(|pod| pod.spec)
     }
 
-    /// The same for those whose eviction counts toward a PodDisruptionBudget.
+    /// The spec of each movable pod on the machine that is not exempt from PodDisruptionBudgets.
     pub(super) fn budgeted_specs_on(&self, machine: MachineIx) -> impl Iterator<Item = SpecIx> + '_ {
         self.movable(machine).filter(|pod| !pod.is_exempt_from_budget).map(|pod| pod.spec)
     }
 
-    /// Pods on a machine that neither belong to it nor are leaving.
+    /// The pods on the machine, except DaemonSet pods, mirror pods and terminating pods.
     pub(super) fn foreign(&self, machine: MachineIx) -> impl Iterator<Item = BoundPod> + '_ {
         self.pods[machine].iter().copied().filter(|pod| matches!(pod.role, Role::Movable | Role::Expendable))
     }

@@ -1,7 +1,8 @@
-//! The one placement of headroom: in the room that pods leave, on the fullest nodes first.
+//! Places headroom, the room that is kept free for future pods, in the simulated cluster. It takes the room that real
+//! pods leave, on the fullest nodes first.
 //!
-//! Scale-up calls [`place`] and launches nodes for what is missing. Scale-down calls it for the cluster that a change would
-//! leave behind. If the two disagreed, one would remove the node that the other launches again.
+//! Scale-up calls [`place`] and launches nodes for what is missing. Scale-down calls it for the cluster that a removal
+//! would leave behind. If they used different rules, scale-down would remove the node that scale-up launches again.
 
 use super::scale_up::existing_nodes;
 use super::scale_up::pending::PendingGroup;
@@ -12,22 +13,23 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::{PoolIx, SpecIx};
 
-/// So many orders of the claims are tried.
+/// How many orders of the claims are tried to find one without a conflict.
 const ORDERS_MAX: usize = 4;
 
-/// What asks for headroom, with its position in its own list. Claims are served in this order.
+/// What asks for headroom, with its index in the list of its kind. Claims are placed in the order of the variants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Source {
     /// A ProvisioningRequest.
     Request(usize),
-    /// The setting of a pool, which has less choice of nodes than the following ones.
+    /// The headroom setting of a pool. It comes early, because only the nodes of that pool can hold it.
     Pool(usize),
+    /// A CapacityBuffer.
     Buffer(usize),
-    /// One shape of `headroom: auto`.
+    /// One pod shape of `headroom: auto`.
     Auto(usize),
 }
 
-/// The room that one source asks for.
+/// The room that one source asks for, expressed as placeholder pods.
 #[derive(Clone)]
 pub(super) struct Claim {
     pub(super) source: Source,
@@ -35,11 +37,12 @@ pub(super) struct Claim {
 }
 
 impl Claim {
-    /// How many of its places have no node yet.
+    /// How many of the placeholder pods have no node yet.
     pub(super) fn left(&self) -> u64 {
         self.groups.iter().map(PendingGroup::left).sum()
     }
 
+    /// Whether the claim comes from a ProvisioningRequest.
     pub(super) const fn is_request(&self) -> bool {
         matches!(self.source, Source::Request(_))
     }
@@ -50,29 +53,33 @@ impl Claim {
 pub(super) struct Kept {
     pub(super) node: NodeIx,
     pub(super) spec: SpecIx,
+    /// The pool in which the room must be. `None` if any pool will do.
     pub(super) only: Option<PoolIx>,
     source: Source,
 }
 
 /// The nodes that may hold headroom.
 pub(super) struct Hosts<'h> {
+    /// The running nodes that are tried first.
     pub(super) up: Vec<NodeIx>,
-    /// These are up too, but take only what the others do not.
+    /// Running nodes that get only the headroom for which the nodes in `up` have no room.
     pub(super) last_resort: Vec<NodeIx>,
-    /// These count for the order of the claims. It is the caller who fills them.
+    /// Starting nodes. [`place`] considers them when it orders the claims, but leaves filling them to its caller.
     pub(super) starting: Vec<NodeIx>,
-    /// Their room does not count for `headroom: auto`.
+    /// Machines that waste more than spare nodes would cost. Their room does not count for `headroom: auto`.
     pub(super) dearer_than_spares: &'h BTreeSet<MachineIx>,
 }
 
+/// The result of [`place`].
 #[derive(Default)]
 pub(super) struct Placement {
     pub(super) kept: Vec<Kept>,
+    /// The parts of the claims that found no room.
     pub(super) missing: Vec<Claim>,
 }
 
-/// Puts the claims on the ledger. `overflow` gets the groups of a claim that the nodes which are up cannot hold, and may
-/// place them on starting or new nodes.
+/// Places the claims in the simulated cluster. `overflow` is called with the groups of a claim that do not fit on the
+/// running nodes, and may place them on starting or new nodes.
 pub(super) fn place<'a>(
     sim: &mut Simulation<'a>,
     claims: Vec<Claim>,
@@ -82,58 +89,74 @@ pub(super) fn place<'a>(
     let mut placement = Placement::default();
     let mut nodes = [&hosts.up[..], &hosts.last_resort, &hosts.starting].concat();
 
-    let mut serve = |sim: &mut Simulation<'a>, mut claim: Claim| {
-        let source = claim.source;
-        let shapes: BTreeMap<_, _> = claim.groups.iter().map(|group| (group.spec, group.only)).collect();
-        let before: Vec<_> = shapes.keys().map(|&spec| counts(sim, spec, &nodes)).collect();
-        let opened = sim.opened.len();
-
-        let up = hosts.fullest_first(sim, &claim);
-        existing_nodes::place(sim, &mut claim.groups, &up);
-        claim.groups.retain(|group| group.left() > 0);
-        if claim.left() > 0 {
-            overflow(sim, &mut claim.groups);
-        }
-
-        nodes.extend(sim.opened[opened..].iter().map(|one| one.node));
-        for ((spec, only), before) in shapes.into_iter().zip(before) {
-            for (n, count) in counts(sim, spec, &nodes).into_iter().enumerate() {
-                let new = count - before.get(n).copied().unwrap_or(0);
-                placement.kept.extend(core::iter::repeat_n(Kept { node: nodes[n], spec, only, source }, new));
-            }
-        }
-        if claim.left() > 0 {
-            placement.missing.push(claim);
-        }
-    };
-
-    // Requests are answered one after the other, so their order is fixed.
+    // ProvisioningRequests are answered one after the other, so their order is fixed.
     let (requests, others): (Vec<_>, Vec<_>) = claims.into_iter().partition(Claim::is_request);
     for claim in requests {
-        serve(sim, claim);
+        place_claim(sim, claim, hosts, &mut overflow, &mut nodes, &mut placement);
     }
     for claim in order_without_conflict(sim, &others, hosts).unwrap_or(others) {
-        serve(sim, claim);
+        place_claim(sim, claim, hosts, &mut overflow, &mut nodes, &mut placement);
     }
     placement
 }
 
-/// Takes this room off the ledger, and returns the claims that ask for it again.
-pub(super) fn lift(sim: &mut Simulation<'_>, kept: &[Kept]) -> Vec<Claim> {
-    let mut counts: BTreeMap<Source, BTreeMap<_, u64>> = BTreeMap::new();
-    for &Kept { node, spec, only, source } in kept {
-        sim.ledger.unplace(spec, node);
-        *counts.entry(source).or_default().entry((sim.rank[spec], spec, only)).or_default() += 1;
+/// Places one claim, and adds the result to `placement`. `nodes` lists every node that may get headroom, and is
+/// extended by those that `overflow` adds.
+fn place_claim<'a>(
+    sim: &mut Simulation<'a>,
+    mut claim: Claim,
+    hosts: &Hosts<'_>,
+    overflow: &mut impl FnMut(&mut Simulation<'a>, &mut Vec<PendingGroup>),
+    nodes: &mut Vec<NodeIx>,
+    placement: &mut Placement,
+) {
+    let pool_by_spec: BTreeMap<_, _> = claim.groups.iter().map(|group| (group.spec, group.only)).collect();
+    let counts_before: Vec<_> = pool_by_spec.keys().map(|&spec| count_pods(sim, spec, nodes)).collect();
+    let first_new = sim.opened.len();
+
+    let running = hosts.fullest_first(sim, &claim);
+    existing_nodes::place(sim, &mut claim.groups, &running);
+    claim.groups.retain(|group| group.left() > 0);
+    if claim.left() > 0 {
+        overflow(sim, &mut claim.groups);
     }
 
-    let group = |((_, spec, only), count)| PendingGroup::of_others(spec, count).only_in(only);
-    counts
-        .into_iter()
-        .map(|(source, shapes)| Claim { source, groups: shapes.into_iter().map(group).collect() })
-        .collect()
+    // Placing does not report where placeholder pods went, so compare the pod counts of the nodes before and after.
+    nodes.extend(sim.opened[first_new..].iter().map(|new_machine| new_machine.node));
+    for ((spec, required_pool), before) in pool_by_spec.into_iter().zip(counts_before) {
+        for (index, count) in count_pods(sim, spec, nodes).into_iter().enumerate() {
+            let added = count - before.get(index).copied().unwrap_or(0);
+            let reservation = Kept { node: nodes[index], spec, only: required_pool, source: claim.source };
+            placement.kept.extend(core::iter::repeat_n(reservation, added));
+        }
+    }
+    if claim.left() > 0 {
+        placement.missing.push(claim);
+    }
 }
 
-/// One claim may take the only node on which another fits. Looks for an order in which each gets as much as it would alone.
+/// Removes the reservations from the simulated cluster, and returns claims with which they can be placed again.
+pub(super) fn lift(sim: &mut Simulation<'_>, reservations: &[Kept]) -> Vec<Claim> {
+    let mut counts_by_source: BTreeMap<Source, BTreeMap<_, u64>> = BTreeMap::new();
+    for reservation in reservations {
+        sim.ledger.unplace(reservation.spec, reservation.node);
+        let key = (sim.rank[reservation.spec], reservation.spec, reservation.only);
+        *counts_by_source.entry(reservation.source).or_default().entry(key).or_default() += 1;
+    }
+
+    let mut claims = Vec::with_capacity(counts_by_source.len());
+    for (source, counts) in counts_by_source {
+        let groups = counts
+            .into_iter()
+            .map(|((_, spec, pool), count)| PendingGroup::of_others(spec, count).only_in(pool))
+            .collect();
+        claims.push(Claim { source, groups });
+    }
+    claims
+}
+
+/// Looks for an order in which each claim gets as much room as it would get alone, since one claim may take the only
+/// node on which another fits. `None` if no such order was found, or there is nothing to reorder.
 fn order_without_conflict(
     sim: &mut Simulation<'_>,
     claims: &[Claim],
@@ -143,16 +166,23 @@ fn order_without_conflict(
         return None;
     }
 
+    // Pair each claim with the number of its pods that find no room even without the other claims.
     let start = sim.mark();
     let mut order = Vec::new();
     for claim in claims {
-        order.push((claim, hosts.place_for_trial(sim, claim)));
+        order.push((claim, hosts.place_and_count_missing(sim, claim)));
         sim.back_to(&start);
     }
 
+    // Move the first claim that loses room to an earlier one to the front, and try again.
     for _ in 0..ORDERS_MAX {
-        let loser =
-            order.iter().position(|&(claim, left_alone)| hosts.place_for_trial(sim, claim) > left_alone);
+        let mut loser = None;
+        for (index, &(claim, missing_alone)) in order.iter().enumerate() {
+            if hosts.place_and_count_missing(sim, claim) > missing_alone {
+                loser = Some(index);
+                break;
+            }
+        }
         sim.back_to(&start);
 
         match loser {
@@ -164,8 +194,8 @@ fn order_without_conflict(
 }
 
 impl Hosts<'_> {
-    /// Returns how many places would need a launch.
-    fn place_for_trial(&self, sim: &mut Simulation<'_>, claim: &Claim) -> u64 {
+    /// Places the claim on running and starting nodes. Returns how many of its pods would need a launch.
+    fn place_and_count_missing(&self, sim: &mut Simulation<'_>, claim: &Claim) -> u64 {
         let mut claim = claim.clone();
         let mut nodes = self.fullest_first(sim, &claim);
         nodes.extend(&self.starting);
@@ -173,24 +203,25 @@ impl Hosts<'_> {
         claim.left()
     }
 
-    /// The nodes that are up and suit the claim. Their order depends on no other node, so a caller may leave those out.
+    /// The running nodes that can hold some of the claim, fullest first, with those of last resort at the end. Nodes
+    /// that cannot hold any of it do not affect the order, so a caller may leave them out.
     fn fullest_first(&self, sim: &Simulation<'_>, claim: &Claim) -> Vec<NodeIx> {
-        let machine = |node: NodeIx| match sim.what(node) {
+        let machine_of = |node: NodeIx| match sim.what(node) {
             What::Machine(machine) => Some(machine),
             What::Opened(_) | What::Nobody => None,
         };
-        let suits = |&node: &NodeIx| {
-            let is_too_dear = matches!(claim.source, Source::Auto(_))
-                && machine(node).is_some_and(|machine| self.dearer_than_spares.contains(&machine));
-            !is_too_dear && claim.groups.iter().any(|group| existing_nodes::may_take(sim, group, node))
+        let can_hold = |&node: &NodeIx| {
+            let is_too_costly = matches!(claim.source, Source::Auto(_))
+                && machine_of(node).is_some_and(|machine| self.dearer_than_spares.contains(&machine));
+            !is_too_costly && claim.groups.iter().any(|group| existing_nodes::may_take(sim, group, node))
         };
 
         let mut order = Vec::new();
         for nodes in [&self.up, &self.last_resort] {
-            let mut nodes: Vec<NodeIx> = nodes.iter().copied().filter(suits).collect();
+            let mut nodes: Vec<NodeIx> = nodes.iter().copied().filter(can_hold).collect();
             let largest = existing_nodes::largest_capacity(sim, nodes.iter().copied());
             nodes.sort_by_cached_key(|&node| {
-                let name = machine(node).map(|machine| &sim.machine(machine).name);
+                let name = machine_of(node).map(|machine| &sim.machine(machine).name);
                 (existing_nodes::free_share(sim, node, largest), name)
             });
             order.append(&mut nodes);
@@ -199,7 +230,7 @@ impl Hosts<'_> {
     }
 }
 
-/// How many of a spec are on each of these nodes.
-fn counts(sim: &Simulation<'_>, spec: SpecIx, nodes: &[NodeIx]) -> Vec<usize> {
-    nodes.iter().map(|&node| sim.ledger.pods_on(node).filter(|&(on, _)| on == spec).count()).collect()
+/// How many pods of the spec are on each of the nodes.
+fn count_pods(sim: &Simulation<'_>, spec: SpecIx, nodes: &[NodeIx]) -> Vec<usize> {
+    nodes.iter().map(|&node| sim.ledger.pods_on(node).filter(|&(other, _)| other == spec).count()).collect()
 }

@@ -1,52 +1,74 @@
-//! Keeps too many nodes from having the same value of a label, such as a zone or a machine type.
+//! Implements the setting `cost.max_share`, which limits the percentage of nodes that have the same value of a label,
+//! such as a zone or an instance type.
 
 use super::simulation::Simulation;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::OfferingIx;
 
-/// The number of nodes in each offering, new ones included.
+/// The offerings with one value of a label, which together have more than their share of the nodes.
+struct ExceededShare {
+    offerings: Vec<OfferingIx>,
+    /// How many nodes they have too many.
+    excess: u64,
+}
+
+/// The number of machines of each offering, including those to be launched.
 pub(super) fn sizes(sim: &Simulation<'_>) -> Vec<u64> {
     sim.problem.each_offering().map(|offering| sim.size_of(offering)).collect()
 }
 
-/// Sets of offerings that exceed their share at these sizes, and by how many nodes. Offerings without the label do not count.
-pub(super) fn exceeded(sim: &Simulation<'_>, sizes: &[u64]) -> Vec<(Vec<OfferingIx>, u64)> {
+/// The shares that are exceeded if each offering has `counts` machines. Offerings without the label do not count.
+fn exceeded_shares(sim: &Simulation<'_>, counts: &[u64]) -> Vec<ExceededShare> {
+    let count_nodes =
+        |offerings: &Vec<OfferingIx>| offerings.iter().map(|&offering| counts[offering]).sum::<u64>();
+
     let mut exceeded = Vec::new();
     for (label, &percent) in &sim.problem.policy.cost.max_share {
         let mut by_value: BTreeMap<&str, Vec<OfferingIx>> = BTreeMap::new();
-        for (n, offering) in OfferingIx::enumerate(&sim.problem.offerings) {
-            offering
-                .template
-                .labels
-                .get(label)
-                .into_iter()
-                .for_each(|value| by_value.entry(value).or_default().push(n));
+        for (offering, option) in OfferingIx::enumerate(&sim.problem.offerings) {
+            if let Some(value) = option.template.labels.get(label) {
+                by_value.entry(value).or_default().push(offering);
+            }
         }
-        let nodes =
-            |offerings: &Vec<OfferingIx>| offerings.iter().map(|&offering| sizes[offering]).sum::<u64>();
-        let most = (by_value.values().map(nodes).sum::<u64>() * u64::from(percent)).div_ceil(100);
-        let over = by_value.values().filter(|offerings| nodes(offerings) > most);
-        exceeded.extend(over.map(|offerings| (offerings.clone(), nodes(offerings) - most)));
+
+        // The share is rounded up: with 5 nodes and 50 %, each value may have 3.
+        let total: u64 = by_value.values().map(count_nodes).sum();
+        let allowed = (total * u64::from(percent)).div_ceil(100);
+        for offerings in by_value.into_values() {
+            let nodes = count_nodes(&offerings);
+            if nodes > allowed {
+                exceeded.push(ExceededShare { offerings, excess: nodes - allowed });
+            }
+        }
     }
     exceeded
 }
 
-pub(super) fn excess(sim: &Simulation<'_>, sizes: &[u64]) -> u64 {
-    exceeded(sim, sizes).iter().map(|(_, excess)| excess).sum()
+/// By how many nodes all shares together are exceeded if each offering has `counts` machines.
+pub(super) fn excess(sim: &Simulation<'_>, counts: &[u64]) -> u64 {
+    exceeded_shares(sim, counts).iter().map(|share| share.excess).sum()
 }
 
-/// Lowers `caps`, the number of machines that each offering may add, to take the excess off those opened since `start`.
-pub(super) fn tighten(sim: &Simulation<'_>, start: usize, caps: &mut BTreeMap<OfferingIx, u64>) {
-    let mut new = alloc::vec![0_u64; sim.problem.offerings.len()];
-    sim.opened[start..].iter().for_each(|one| new[one.offering] += 1);
-    for (offerings, mut excess) in exceeded(sim, &sizes(sim)) {
-        let mut all: u64 = offerings.iter().map(|&offering| new[offering]).sum();
+/// Lowers `caps`, the number of machines that each offering may add, so that another attempt at the scale-up launches
+/// fewer machines where a share is exceeded. The current attempt's machines start at index `first_new` of
+/// [`Simulation::new_machines`].
+pub(super) fn tighten(sim: &Simulation<'_>, first_new: usize, caps: &mut BTreeMap<OfferingIx, u64>) {
+    let mut added = alloc::vec![0_u64; sim.problem.offerings.len()];
+    for new_machine in &sim.opened[first_new..] {
+        added[new_machine.offering] += 1;
+    }
+
+    for ExceededShare { offerings, mut excess } in exceeded_shares(sim, &sizes(sim)) {
+        // The offerings give up the excess in proportion to the machines that each has added.
+        let mut remaining: u64 = offerings.iter().map(|&offering| added[offering]).sum();
         for offering in offerings {
-            let cut = (new[offering] * excess).div_ceil(all.max(1)).min(new[offering]);
-            (all, excess) = (all - new[offering], excess - cut);
+            let cut = (added[offering] * excess).div_ceil(remaining.max(1)).min(added[offering]);
+            remaining -= added[offering];
+            excess -= cut;
+
             let cap = caps.entry(offering).or_insert(u64::MAX);
-            *cap = (*cap).min(new[offering] - cut);
+            *cap = (*cap).min(added[offering] - cut);
         }
     }
 }

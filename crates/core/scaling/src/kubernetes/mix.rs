@@ -1,13 +1,14 @@
-//! Which machines suit the cluster as the scheduler will really fill it.
+//! Chooses the machine types that suit the cluster's mix of pods, instead of only the pods that are pending.
 //!
-//! The scheduler does not sort pods by shape. Small pods that can run on the same offerings end up mixed, so a machine that
-//! fits the pending ones exactly strands its cores or its memory later. And each node loses room to its DaemonSets and to
-//! a gap that no pod fills, while the last node of each zone is partly empty. So a machine is judged by what all of these
-//! pods together would cost on machines like it.
+//! kube-scheduler does not sort pods by shape. Small pods that can run on the same offerings end up mixed, so a machine
+//! that fits the pending ones exactly strands CPU or memory later. Each node also loses room to its DaemonSet pods and
+//! to a gap that no pod fills, and the last node of each zone is partly empty. So an offering is rated by what all of
+//! these pods together would cost on its machines.
 //!
 //! For example, 50 pods of 1 CPU and 6 GiB run, and 50 of 1 CPU and 2 GiB are pending. Machines with 2 GiB per CPU fit
-//! the pending ones exactly, but run out of memory after the next rollout. The mix is machines with 4 GiB per CPU.
+//! the pending ones exactly, but run out of memory after the next rollout. Machines with 4 GiB per CPU suit the mix.
 
+use super::problem::Problem;
 use super::scale_up::has_room;
 use super::scale_up::probe::Probes;
 use super::simulation::Simulation;
@@ -20,42 +21,45 @@ use alloc::vec::Vec;
 use ostler_model::kube::{Expander, HOSTNAME, LabelSelector, PodSpec, ZONE};
 use ostler_model::{OfferingIx, Price, SpecIx};
 
-/// With fewer pods on a node, it matters more how they fit together than what their mean is.
-const FEWEST_PODS: u128 = 8;
+/// The fewest pods per node for a mix. With fewer, how the pods fit together matters more than their average shape.
+const PODS_PER_NODE_MIN: u128 = 8;
 
-/// With fewer nodes, it matters more that the last one is no larger than it must be.
-const FEWEST_NODES: u128 = 2;
+/// The fewest nodes for a mix. With fewer, it matters more that the last node is no larger than necessary.
+const NODES_MIN: u128 = 2;
 
-/// An offering suits the mix if the same pods cost at most so many percent more on its full machines than on the best ones.
+/// An offering suits the mix if the pods cost at most this percentage more on its full machines than on the best ones.
 const TOLERANCE_PERCENT: u128 = 2;
 
-/// Numbers of nodes are fractions, in so many parts.
+/// Numbers of nodes are fixed-point fractions, in which this value stands for one node.
 const WHOLE_NODE: u128 = 1 << 10;
 
-/// The machines to buy for pods that the scheduler mixes.
+/// The offerings to launch for a set of pods that the scheduler mixes on the same nodes.
 #[derive(Clone, Default)]
 pub(super) struct Mix {
-    /// The offerings whose shape suits the mix, up to the best size.
+    /// The offerings whose shape suits the mix, up to the best size for the current load, which is usually a peak.
     pub(super) offerings: Bits,
-    /// Those of them that have about the best size.
+    /// The offerings in `peak_sizes` that have about the best size.
     pub(super) large: Bits,
-    /// `offerings`, and the larger ones for a load that lasts. These lose less to DaemonSets.
+    /// `peak_sizes`, and the larger offerings for the base load, which lose less room to DaemonSet pods.
     pub(super) lasting: Bits,
-    /// `lasting`, and smaller ones for the pods that are left over.
+    /// `base_sizes`, and smaller offerings for the pods that are left over.
     pub(super) all_sizes: Bits,
-    /// What pods cost on the best of `lasting`, in thousandths of what they cost on the best of `offerings`.
+    /// What the pods cost on the best of `base_sizes`, in thousandths of their cost on the best of `peak_sizes`.
     pub(super) lasting_permille: u64,
-    /// For each offering with nodes: what the pods that fill one would cost per hour on the best nodes of its zone. Nodes
-    /// that are as good as those for a peak count as the best, or each peak would be moved to large nodes and back.
+    /// For each offering that has nodes, what the pods that fill one would cost per hour on the best nodes of its zone.
+    /// An offering that is as good as the best for a peak gets its own price. Otherwise the pods of each peak would be
+    /// moved to large nodes and back.
     pub(super) worth_when_full: BTreeMap<OfferingIx, u64>,
 }
 
-/// Which offerings of a mix a replacement may have.
+/// Which of the offerings of a [`Mix`] a replacement may use.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum NodeSizes {
-    /// Such nodes can be removed one by one while the load falls.
-    ForPeaks,
-    Lasting,
+    /// [`Mix::peak_sizes`]: nodes that are small enough to be removed one by one while the load falls.
+    Peak,
+    /// [`Mix::base_sizes`].
+    Base,
+    /// [`Mix::all_sizes`].
     #[default]
     All,
 }
@@ -63,258 +67,321 @@ pub(super) enum NodeSizes {
 impl Mix {
     pub(super) const fn with(&self, sizes: NodeSizes) -> &Bits {
         match sizes {
-            NodeSizes::ForPeaks => &self.offerings,
-            NodeSizes::Lasting => &self.lasting,
+            NodeSizes::Peak => &self.offerings,
+            NodeSizes::Base => &self.lasting,
             NodeSizes::All => &self.all_sizes,
         }
     }
 }
 
-/// The mix of each spec that is part of one. `open` are the offerings that can launch a machine.
-pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes, open: &Bits) -> BTreeMap<SpecIx, Rc<Mix>> {
-    let problem = sim.problem;
-    if !matches!(problem.policy.expander, Expander::Cost | Expander::Priority)
-        || !problem.tuning.buys_for_the_mix
+/// The number of pods of each spec. Jobs count as zero: they may use the machines of a mix, but they finish, and so do
+/// not shape it.
+#[derive(Default)]
+struct PodCounts {
+    all: BTreeMap<SpecIx, u128>,
+    pending: BTreeMap<SpecIx, u128>,
+    /// The pending or young pods that may not be evicted.
+    unevictable: BTreeMap<SpecIx, u128>,
+}
+
+impl PodCounts {
+    fn new(input: &Problem<'_>) -> Self {
+        let mut counts = Self::default();
+        for pod in input.cluster.pods.iter().filter(|pod| pod.is_movable() && pod.ignored.is_none()) {
+            let count = u128::from(!input.must_complete(pod));
+            *counts.all.entry(pod.spec).or_default() += count;
+
+            // An old pod stays on its node. The successors of a young one may soon be scheduled on other nodes.
+            let is_young = pod.waits() || input.is_new(pod);
+            if is_young && input.blocker(pod).is_some() {
+                *counts.unevictable.entry(pod.spec).or_default() += count;
+            }
+            if pod.waits() {
+                *counts.pending.entry(pod.spec).or_default() += count;
+            }
+        }
+        counts
+    }
+}
+
+/// Computes the mix of each spec that belongs to one. Only the `launchable` offerings are considered.
+pub(super) fn of(
+    sim: &mut Simulation<'_>,
+    templates: &mut Probes,
+    launchable: &Bits,
+) -> BTreeMap<SpecIx, Rc<Mix>> {
+    let input = sim.problem;
+    if !matches!(input.policy.expander, Expander::Cost | Expander::Priority) || !input.tuning.buys_for_the_mix
     {
         return BTreeMap::new();
     }
-    // Jobs may use the machines of a mix, but they end and so do not shape it.
-    let (mut counts, mut pending) = (BTreeMap::<SpecIx, u128>::new(), BTreeMap::<SpecIx, u128>::new());
-    let mut pinned = BTreeMap::<SpecIx, u128>::new();
-    for pod in problem.cluster.pods.iter().filter(|pod| pod.is_movable() && pod.ignored.is_none()) {
-        let count = u128::from(!problem.must_complete(pod));
-        *counts.entry(pod.spec).or_default() += count;
-        // An old pod stays on its node. The successors of a new one may soon come to others.
-        let is_new = pod.waits() || problem.is_new(pod);
-        if is_new && problem.blocker(pod).is_some() {
-            *pinned.entry(pod.spec).or_default() += count;
-        }
-        if pod.waits() {
-            *pending.entry(pod.spec).or_default() += count;
-        }
-    }
+
+    // Pods mix if they can run on the same offerings, and request the same kinds of resource.
+    let counts = PodCounts::new(input);
     let mut classes: BTreeMap<(Bits, Bits<usize>), Vec<_>> = BTreeMap::new();
-    for (spec, count) in counts {
+    for (&spec, &count) in &counts.all {
         if sim.is_expendable(spec) || sim.ledger.spec(spec).is_none_or(needs_hosts) {
             continue;
         }
-        let offerings = probes.suits(sim, spec).iter().filter(|&offering| open.has(offering)).collect();
-        let resources =
-            (0..).zip(sim.ledger.request(spec)).filter(|(_, amount)| **amount > 0).map(|(n, _)| n).collect();
+        let offerings =
+            templates.suits(sim, spec).iter().filter(|&offering| launchable.has(offering)).collect();
+        let requested = (0..).zip(sim.ledger.request(spec)).filter(|(_, amount)| **amount > 0);
+        let resources = requested.map(|(resource, _)| resource).collect();
         classes.entry((offerings, resources)).or_default().push((spec, count));
     }
-    let (mut mixes, markets) = (BTreeMap::new(), sim.markets());
+
+    let markets = sim.markets();
+    let mut mixes = BTreeMap::new();
     for ((offerings, _), pods) in classes {
-        let waiting: u128 = pods.iter().filter_map(|(spec, _)| pending.get(spec)).sum();
-        let is_base_load = 2 * waiting > pods.iter().map(|(_, count)| count).sum();
-        let pinned = pods.iter().filter_map(|(spec, _)| pinned.get(spec)).sum();
-        let class = Class {
+        // If most of the pods are pending, they are the base load, and not a peak on top of it.
+        let pending: u128 = pods.iter().filter_map(|(spec, _)| counts.pending.get(spec)).sum();
+        let is_base_load = 2 * pending > pods.iter().map(|(_, count)| count).sum();
+        let class = PodClass {
             sim,
-            probes,
+            templates,
             markets: &markets,
             offerings: &offerings,
             pods: &merge_equal_requests(sim, &pods),
-            pinned,
+            unevictable: pods.iter().filter_map(|(spec, _)| counts.unevictable.get(spec)).sum(),
         };
-        let Some((mix, best)) = class.mix(is_base_load) else { continue };
+        let Some((mix, best)) = class.find_mix(is_base_load) else { continue };
+
+        // A pod that is too large for the best offering is not part of the mix.
         let mix = Rc::new(mix);
-        let fitting = pods.iter().filter(|(spec, _)| has_room(sim.ledger.request(*spec), &probes.free[best]));
-        mixes.extend(fitting.map(|&(spec, _)| (spec, Rc::clone(&mix))));
+        for &(spec, _) in &pods {
+            if has_room(sim.ledger.request(spec), &templates.free[best]) {
+                mixes.insert(spec, Rc::clone(&mix));
+            }
+        }
     }
     mixes
 }
 
-/// Many apps ask for the same amounts, so the first spec stands for all of them.
+/// Adds up the pod counts of specs with equal requests under the first of them, since many apps request the same.
 fn merge_equal_requests(sim: &Simulation<'_>, pods: &[(SpecIx, u128)]) -> Vec<(SpecIx, u128)> {
     let mut by_request = BTreeMap::new();
     for &(spec, count) in pods {
-        by_request.entry(sim.ledger.request(spec)).or_insert((spec, 0)).1 += count;
+        let (_, total) = by_request.entry(sim.ledger.request(spec)).or_insert((spec, 0));
+        *total += count;
     }
     by_request.into_values().collect()
 }
 
-/// Does a port, an anti-affinity or a spread keep its replicas from sharing a host?
+/// Whether a host port, an anti-affinity or a topology spread constraint keeps the spec's replicas on separate hosts.
 pub(super) fn needs_hosts(spec: &PodSpec) -> bool {
-    let is_own = |selector: &LabelSelector| selector.matches(&spec.labels);
-    let apart = spec.anti_affinity.iter().map(|term| (&term.topology, &term.selector));
-    let mut rules = apart.chain(spec.spread.iter().map(|rule| (&rule.topology, &rule.selector)));
+    let selects_itself = |selector: &LabelSelector| selector.matches(&spec.labels);
+    let anti_affinities = spec.anti_affinity.iter().map(|term| (&term.topology, &term.selector));
+    let spreads = spec.spread.iter().map(|constraint| (&constraint.topology, &constraint.selector));
     !spec.ports.is_empty()
-        || rules.any(|(key, selector)| &**key == HOSTNAME && selector.as_ref().is_some_and(is_own))
+        || anti_affinities
+            .chain(spreads)
+            .any(|(key, selector)| &**key == HOSTNAME && selector.as_ref().is_some_and(selects_itself))
 }
 
-/// Pods that can run on the same offerings, and ask for the same resources.
-struct Class<'c, 'a> {
-    sim: &'c Simulation<'a>,
-    probes: &'c Probes,
-    markets: &'c Markets,
-    offerings: &'c Bits,
-    /// Specs, and how many pods each has.
-    pods: &'c [(SpecIx, u128)],
-    /// How many of them may not be evicted.
-    pinned: u128,
-}
-
-/// What some pods ask for together.
+/// The total requests of a set of pods.
 #[derive(Default)]
 pub(super) struct Load {
-    pods: u128,
-    sum: Vec<u128>,
+    pod_count: u128,
+    /// The sum of the requests for each resource.
+    totals: Vec<u128>,
 }
 
 impl Load {
-    /// Of these requests, each so many times.
+    /// Adds up requests, each of which comes with a number of pods.
     pub(super) fn of<'r>(requests: impl Iterator<Item = (&'r [i64], u128)>) -> Self {
         let mut load = Self::default();
         for (request, count) in requests {
-            load.pods += count;
-            load.sum.resize(request.len(), 0);
-            let columns = load.sum.iter_mut().zip(request);
-            columns.for_each(|(sum, amount)| *sum += count * u128::from(amount.unsigned_abs()));
+            load.pod_count += count;
+            load.totals.resize(request.len(), 0);
+            for (total, amount) in load.totals.iter_mut().zip(request) {
+                *total += count * u128::from(amount.unsigned_abs());
+            }
         }
         load
     }
 
-    /// How many machines with this room the scheduler needs for it.
-    pub(super) fn whole_nodes(&self, room: &[i64]) -> u128 {
-        self.nodes(room, true).div_ceil(WHOLE_NODE)
+    /// How many nodes with these free resources the scheduler needs for the load.
+    pub(super) fn whole_nodes(&self, free: &[i64]) -> u128 {
+        self.fractional_nodes(free, true).div_ceil(WHOLE_NODE)
     }
 
-    /// What it would cost on full machines with this room and this price, in an arbitrary unit.
-    pub(super) fn cost_when_full(&self, room: &[i64], price: Price) -> u128 {
-        self.nodes(room, false) * u128::from(price.0)
+    /// What the load would cost on completely filled nodes with these free resources and this price. The result is
+    /// scaled by [`WHOLE_NODE`], and is meant only for comparisons.
+    pub(super) fn cost_when_full(&self, free: &[i64], price: Price) -> u128 {
+        self.fractional_nodes(free, false) * u128::from(price.0)
     }
 
-    /// The number of machines, in [`WHOLE_NODE`]. The gap on each machine is half a pod.
-    fn nodes(&self, room: &[i64], with_gap: bool) -> u128 {
-        let nodes = |(&sum, &has): (&u128, &i64)| {
-            let gap = if with_gap { sum / self.pods.max(1) / 2 } else { 0 };
-            (sum * WHOLE_NODE).div_ceil(u128::from(has.max(0).unsigned_abs()).saturating_sub(gap).max(1))
-        };
-        self.sum.iter().zip(room).map(nodes).max().unwrap_or(0).min(self.pods * WHOLE_NODE)
+    /// How many nodes the scarcest resource needs, in units of [`WHOLE_NODE`], but at most one for each pod. With
+    /// `with_gap`, the room for half an average pod stays unused on each node.
+    fn fractional_nodes(&self, free: &[i64], with_gap: bool) -> u128 {
+        let mut nodes = 0;
+        for (&total, &free) in self.totals.iter().zip(free) {
+            let gap = if with_gap { total / self.pod_count.max(1) / 2 } else { 0 };
+            let usable = u128::from(free.max(0).unsigned_abs()).saturating_sub(gap).max(1);
+            nodes = nodes.max((total * WHOLE_NODE).div_ceil(usable));
+        }
+        nodes.min(self.pod_count * WHOLE_NODE)
     }
 }
 
-impl Class<'_, '_> {
-    /// Also returns the best offering. Prices differ between zones, and pods may need each zone, so each has its own best size.
-    /// So has each priority of pools.
-    fn mix(&self, is_base_load: bool) -> Option<(Mix, OfferingIx)> {
+/// An offering, and the estimated cost of running a [`PodClass`] on it. Estimates are ordered by cost.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Estimate {
+    cost: u128,
+    offering: OfferingIx,
+}
+
+/// Pods that can run on the same offerings, and request the same kinds of resource.
+struct PodClass<'c, 'a> {
+    sim: &'c Simulation<'a>,
+    templates: &'c Probes,
+    markets: &'c Markets,
+    offerings: &'c Bits,
+    /// The specs, each with its number of pods.
+    pods: &'c [(SpecIx, u128)],
+    /// How many of the pending or young pods may not be evicted.
+    unevictable: u128,
+}
+
+impl PodClass<'_, '_> {
+    /// Returns the mix and its best offering. `None` if the pods are too few or too large, or the offering has no price.
+    fn find_mix(&self, is_base_load: bool) -> Option<(Mix, OfferingIx)> {
+        // Prices differ between zones, and pods may need every zone. So the best size is chosen for each zone, and for
+        // each pool priority.
         let mut zones: BTreeMap<_, Vec<OfferingIx>> = BTreeMap::new();
         for offering in self.offerings.iter() {
             let zone = self.sim.problem.offerings[offering].template.labels.get(ZONE);
             zones.entry((zone, self.sim.problem.priority(offering))).or_default().push(offering);
         }
-        let names: BTreeSet<_> = zones.keys().map(|&(zone, _)| zone).collect();
+        let zone_names: BTreeSet<_> = zones.keys().map(|&(zone, _)| zone).collect();
 
-        // The last machine of each zone has room to spare, and so do about two more while the load changes.
-        let last_nodes = (2 + names.len() as u128) * WHOLE_NODE;
+        // The last node of each zone is only partly filled, and so are about two more while the load changes.
+        let partly_filled = (2 + zone_names.len() as u128) * WHOLE_NODE;
         let tuning = self.sim.problem.tuning;
         let unfilled_percent =
             if is_base_load { tuning.base_unfilled_percent } else { tuning.peak_unfilled_percent };
-        let alone: BTreeMap<SpecIx, u128> =
-            self.pods.iter().map(|&(spec, _)| (spec, self.alone(spec))).collect();
-        let bill = |offering: OfferingIx| {
-            let nodes = self.load(offering).nodes(&self.probes.free[offering], true);
-            let too_large = self.pods.iter().filter(|(spec, _)| !self.fits(*spec, offering));
-            (nodes + self.kept_by_pinned_pods(nodes)) * self.price(offering)
-                + too_large.map(|(spec, count)| count * alone[spec] * WHOLE_NODE).sum::<u128>()
-        };
-        let (mut mix, mut cheapest) = (Mix::default(), Vec::new());
-        for offerings in zones.into_values() {
-            let bills: Vec<_> = offerings.iter().map(|&offering| (bill(offering), offering)).collect();
-            let best_at = |unfilled_percent: u128| {
-                let unfilled = last_nodes * unfilled_percent / 100;
-                self.cheapest(
-                    bills.iter().map(|&(bill, offering)| (bill + unfilled * self.price(offering), offering)),
-                )
-            };
+        let price_alone: BTreeMap<SpecIx, u128> =
+            self.pods.iter().map(|&(spec, _)| (spec, self.lowest_price_for(spec))).collect();
 
-            let (lowest, best) = best_at(unfilled_percent)?;
-            let (_, base) = best_at(tuning.base_unfilled_percent)?;
-            self.add_zone(best, base, &offerings, &mut mix);
-            cheapest.push((lowest, best));
+        let mut mix = Mix::default();
+        let mut best_per_zone = Vec::new();
+        for offerings in zones.into_values() {
+            let estimates: Vec<_> =
+                offerings.iter().map(|&offering| self.estimate(offering, &price_alone)).collect();
+            let best = self.cheapest(&estimates, partly_filled * unfilled_percent / 100)?;
+            let base = self.cheapest(&estimates, partly_filled * tuning.base_unfilled_percent / 100)?;
+            self.add_zone(best.offering, base.offering, &offerings, &mut mix);
+            best_per_zone.push(best);
         }
-        let (_, best) = cheapest.into_iter().min()?;
+
+        let best = best_per_zone.into_iter().min()?.offering;
         let load = self.load(best);
-        let nodes = load.nodes(&self.probes.free[best], true);
-        let is_mixed = nodes >= FEWEST_NODES * WHOLE_NODE && load.pods * WHOLE_NODE >= FEWEST_PODS * nodes;
+        let nodes = load.fractional_nodes(&self.templates.free[best], true);
+        let is_mixed =
+            nodes >= NODES_MIN * WHOLE_NODE && load.pod_count * WHOLE_NODE >= PODS_PER_NODE_MIN * nodes;
         (is_mixed && self.price(best) > 0).then_some((mix, best))
     }
 
-    /// A spot market without room for another node gives way to the next one, but never to on-demand nodes.
-    fn cheapest(
-        &self,
-        bills: impl Iterator<Item = (u128, OfferingIx)> + Clone,
-    ) -> Option<(u128, OfferingIx)> {
-        let markets = self.markets;
-        let has_room =
-            |offering| markets.target(offering) == 0 || markets.room(offering, markets.target(offering)) > 0;
-
-        let first = bills.clone().min()?;
-        if has_room(first.1) {
-            return Some(first);
+    /// Estimates the cost of all pods on one offering. A pod that is too large for it gets a machine of its own, at the
+    /// price in `price_alone`.
+    fn estimate(&self, offering: OfferingIx, price_alone: &BTreeMap<SpecIx, u128>) -> Estimate {
+        let nodes = self.load(offering).fractional_nodes(&self.templates.free[offering], true);
+        let mut cost = (nodes + self.nodes_kept_by_unevictable_pods(nodes)) * self.price(offering);
+        for (spec, count) in self.pods {
+            if !self.fits(*spec, offering) {
+                cost += count * price_alone[spec] * WHOLE_NODE;
+            }
         }
-        let next = bills.filter(|&(_, offering)| has_room(offering)).min();
-        next.filter(|&(_, offering)| markets.may_spread(first.1, offering)).or(Some(first))
+        Estimate { cost, offering }
     }
 
-    /// Each pinned pod may keep a node of its own. This assumes that for a quarter of the time, the other pods need only a
-    /// quarter of the nodes.
-    fn kept_by_pinned_pods(&self, nodes: u128) -> u128 {
-        (self.pinned * WHOLE_NODE).min(nodes).saturating_sub(nodes / 4) / 4
+    /// The lowest estimate after adding the price of `unused_nodes` (in units of [`WHOLE_NODE`]) to each.
+    fn cheapest(&self, estimates: &[Estimate], unused_nodes: u128) -> Option<Estimate> {
+        let markets = self.markets;
+        let market_has_room =
+            |offering| markets.target(offering) == 0 || markets.room(offering, markets.target(offering)) > 0;
+        let estimates = estimates.iter().map(|&Estimate { cost, offering }| Estimate {
+            cost: cost + unused_nodes * self.price(offering),
+            offering,
+        });
+
+        let cheapest = estimates.clone().min()?;
+        if market_has_room(cheapest.offering) {
+            return Some(cheapest);
+        }
+
+        // If the cheapest spot market is full, use the next one, but never on-demand nodes.
+        match estimates.filter(|estimate| market_has_room(estimate.offering)).min() {
+            Some(next) if markets.may_spread(cheapest.offering, next.offering) => Some(next),
+            _ => Some(cheapest),
+        }
     }
 
-    /// Adds the offerings of one zone, in which `best` has the best size for the pending pods and `base` for lasting ones.
+    /// How many extra nodes run on average because each unevictable pod may keep a node. The estimate assumes that for
+    /// a quarter of the time, the other pods need only a quarter of the nodes.
+    fn nodes_kept_by_unevictable_pods(&self, nodes: u128) -> u128 {
+        (self.unevictable * WHOLE_NODE).min(nodes).saturating_sub(nodes / 4) / 4
+    }
+
+    /// Adds the offerings of one zone to the mix. `best` has the best size for the current load, and `base` for the
+    /// base load. An offering's price serves as the measure of its size.
     fn add_zone(&self, best: OfferingIx, base: OfferingIx, offerings: &[OfferingIx], mix: &mut Mix) {
         let load = self.load(best);
-        let when_full = |offering: OfferingIx| {
-            load.cost_when_full(&self.probes.free[offering], self.sim.problem.offerings[offering].price)
+        let cost_when_full = |offering: OfferingIx| {
+            load.cost_when_full(&self.templates.free[offering], self.sim.problem.offerings[offering].price)
         };
-        let (on_best, on_base) = (when_full(best), when_full(base));
-        let permille = (on_base * 1000 / on_best.max(1)).min(1000);
+        let cost_on_best = cost_when_full(best);
+        let cost_on_base = cost_when_full(base);
+        let permille = (cost_on_base * 1000 / cost_on_best.max(1)).min(1000);
         mix.lasting_permille = mix.lasting_permille.max(permille as u64);
 
-        let mut by_price: Vec<_> =
-            offerings.iter().map(|&offering| (self.price(offering), when_full(offering), offering)).collect();
+        let mut by_price: Vec<_> = offerings
+            .iter()
+            .map(|&offering| (self.price(offering), cost_when_full(offering), offering))
+            .collect();
         by_price.sort_unstable();
-        let (mut rivals, mut lowest) = (by_price.iter().peekable(), u128::MAX);
+        let mut competitors = by_price.iter().peekable();
+        let mut lowest_competing_cost = u128::MAX;
 
         for &(price, cost, offering) in &by_price {
-            let is_as_good_as = |other: u128| cost * 100 <= other * (100 + TOLERANCE_PERCENT);
-            if is_as_good_as(on_best) && price <= self.price(best) * 3 / 2 {
+            let is_as_good_as = |other_cost: u128| cost * 100 <= other_cost * (100 + TOLERANCE_PERCENT);
+            if is_as_good_as(cost_on_best) && price <= self.price(best) * 3 / 2 {
                 mix.offerings.set(offering);
                 if price >= self.price(best) * 2 / 3 {
                     mix.large.set(offering);
                 }
             }
 
-            // Each size has its own best shape.
-            while let Some(&(_, rival, _)) = rivals.next_if(|&&(other, ..)| other <= price * 3 / 2) {
-                lowest = lowest.min(rival);
+            // Each size has its own best shape, so compare the offering only with those of up to 1.5 times its price.
+            while let Some(&(_, competing_cost, _)) =
+                competitors.next_if(|&&(competing_price, ..)| competing_price <= price * 3 / 2)
+            {
+                lowest_competing_cost = lowest_competing_cost.min(competing_cost);
             }
-            if mix.offerings.has(offering) || is_as_good_as(lowest) && price <= self.price(base) * 3 / 2 {
+            let is_peak_size = mix.offerings.has(offering);
+            if is_peak_size || (is_as_good_as(lowest_competing_cost) && price <= self.price(base) * 3 / 2) {
                 mix.all_sizes.set(offering);
-                if mix.offerings.has(offering) || is_as_good_as(on_best) && price <= self.price(base) * 5 / 4
-                {
+                if is_peak_size || (is_as_good_as(cost_on_best) && price <= self.price(base) * 5 / 4) {
                     mix.lasting.set(offering);
                 }
             }
 
             if self.sim.size_of(offering) > 0 {
-                let is_good_enough = cost * u128::from(100 - SMALL_SAVING_PERCENT) <= on_best * 100;
-                let worth = if is_good_enough { price } else { price * on_base / cost };
-                mix.worth_when_full.insert(offering, u64::try_from(worth).unwrap_or(u64::MAX));
+                let is_good_enough = cost * u128::from(100 - SMALL_SAVING_PERCENT) <= cost_on_best * 100;
+                let target_price = if is_good_enough { price } else { price * cost_on_base / cost };
+                mix.worth_when_full.insert(offering, u64::try_from(target_price).unwrap_or(u64::MAX));
             }
         }
     }
 
-    /// The pods that fit on a machine of the offering.
+    /// The total requests of the pods that are small enough for a machine of the offering.
     fn load(&self, offering: OfferingIx) -> Load {
         let fitting = self.pods.iter().filter(|(spec, _)| self.fits(*spec, offering));
         Load::of(fitting.map(|&(spec, count)| (self.sim.ledger.request(spec), count)))
     }
 
-    /// The price of the cheapest machine that holds one such pod.
-    fn alone(&self, spec: SpecIx) -> u128 {
+    /// The price of the cheapest machine that holds one pod of the spec, or 0 if none does.
+    fn lowest_price_for(&self, spec: SpecIx) -> u128 {
         self.offerings
             .iter()
             .filter(|&offering| self.fits(spec, offering))
@@ -323,8 +390,9 @@ impl Class<'_, '_> {
             .unwrap_or(0)
     }
 
+    /// Whether a new machine of the offering has enough free resources for one pod of the spec.
     fn fits(&self, spec: SpecIx, offering: OfferingIx) -> bool {
-        has_room(self.sim.ledger.request(spec), &self.probes.free[offering])
+        has_room(self.sim.ledger.request(spec), &self.templates.free[offering])
     }
 
     fn price(&self, offering: OfferingIx) -> u128 {

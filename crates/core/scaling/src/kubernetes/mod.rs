@@ -1,8 +1,8 @@
-//! Decides which nodes a Kubernetes cluster should have: as few as possible on which every pod passes the filters of
-//! kube-scheduler.
+//! The scaling policy for Kubernetes. It decides which nodes a cluster should have: as few as possible on which every
+//! pod passes the filters of kube-scheduler.
 //!
 //! [`decide()`] runs `scale_up` for the pending pods, and then `scale_down` for the nodes that nothing needs. Both try
-//! their placements in the model of the [`scheduler`].
+//! out their pod placements in a model of kube-scheduler, which is in [`scheduler`].
 
 mod bound;
 mod decide;

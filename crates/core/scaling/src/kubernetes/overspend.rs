@@ -1,7 +1,8 @@
-//! What a node has cost beyond its target price, which is what the best new nodes would cost in its place.
+//! Tracks what a node has cost beyond its target price, which is what the best new nodes would cost in its place. Once
+//! the total exceeds the cost of moving the node's pods, scale-down replaces the node even for a small saving.
 //!
 //! For example, a node costs 1.00 an hour, and its pods would cost 0.90 on the best new nodes. Moving them costs as
-//! much as running them for 10 minutes, which is 0.15. So the node has paid for its replacement after 90 minutes.
+//! much as running them for 10 minutes, which is 0.15. So the overspend reaches the cost of the move after 90 minutes.
 
 use super::simulation::Simulation;
 use super::tuning::SMALL_SAVING_PERCENT;
@@ -11,75 +12,87 @@ use serde::{Deserialize, Serialize};
 
 const HOUR: Millis = Millis::secs(3600);
 
-/// The total stops at so many times the cost of the moves, so that a node which earns its price again soon recovers.
+/// The total is capped at this multiple of the move cost, so that it soon returns to zero once a node is well used.
 const MOVE_COSTS_MAX: i64 = 2;
 
-/// The account of one node. It changes only when the pods or the prices do. Amounts are in millionths, as in a price.
+/// The accumulated overspend of one node. Amounts are in millionths, as in a price.
+///
+/// The total is stored with its rate of change, so the value needs an update only when the pods or the prices change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Overspend {
     /// When the total was last zero.
     pub since: Timestamp,
+    /// When this value was computed.
     pub at: Timestamp,
-    /// The total at that time.
+    /// The total at the time `at`.
     pub total: i64,
-    /// This is negative while the node earns its price.
+    /// How fast the total grows. Negative while the node's price is close to its target price, or below it.
     pub per_hour: i64,
-    /// What moving its pods costs.
+    /// What moving the node's pods would cost.
     pub move_cost: i64,
 }
 
 impl Overspend {
-    /// Brings the account of a machine with this target price up to date. `None` if it has not overspent, or if
-    /// Ostler would not replace it for that.
-    pub(super) fn of(sim: &Simulation<'_>, machine: MachineIx, target: u64) -> Option<Self> {
-        let (problem, record) = (sim.problem, sim.machine(machine));
+    /// Computes the machine's current overspend from its previous one and its hourly target price. `None` if it has not
+    /// overspent, or if Ostler would not replace it for that.
+    pub(super) fn update(sim: &Simulation<'_>, machine: MachineIx, target_price: u64) -> Option<Self> {
+        let input = sim.problem;
+        let info = sim.machine(machine);
 
-        // A replacement uses the total up, so one that fails is not repeated at once.
-        let is_changing = record.stage != Stage::Up || record.is_being_replaced() || record.replaces_others();
-        if is_changing || target == 0 || record.price.is_zero() || !problem.consolidates(machine) {
+        // Launching a replacement clears the total, so a replacement that fails is not repeated at once.
+        let is_changing = info.stage != Stage::Up || info.is_being_replaced() || info.replaces_others();
+        if is_changing || target_price == 0 || info.price.is_zero() || !input.consolidates(machine) {
             return None;
         }
 
-        // A small lead of one spot market does not last.
-        if record.is_spot {
+        // A small price difference between spot markets does not last.
+        if info.is_spot {
             return None;
         }
 
-        let (price, target) = (i64::try_from(record.price.0).ok()?, i64::try_from(target).ok()?);
+        // Within the tolerance, the total runs down.
+        let price = i64::try_from(info.price.0).ok()?;
+        let target_price = i64::try_from(target_price).ok()?;
         let one_percent = price / 100;
         let tolerance = one_percent * i64::from(SMALL_SAVING_PERCENT);
-        let per_hour = if price - target > tolerance { price - target } else { -tolerance };
-        let known = record.overspend.filter(|known| known.per_hour > 0 || known.total_at(problem.now) > 0);
+        let per_hour = if price - target_price > tolerance { price - target_price } else { -tolerance };
 
-        let current = Self {
-            since: known.map_or(problem.now, |known| known.since),
-            at: problem.now,
-            total: known.map_or(0, |known| known.total_at(problem.now)),
+        let previous =
+            info.overspend.filter(|previous| previous.per_hour > 0 || previous.total_at(input.now) > 0);
+        let mut current = Self {
+            since: previous.map_or(input.now, |previous| previous.since),
+            at: input.now,
+            total: previous.map_or(0, |previous| previous.total_at(input.now)),
             per_hour,
-            move_cost: amount(target.min(price), problem.policy.move_cost),
+            move_cost: amount_over(target_price.min(price), input.policy.move_cost),
         };
 
         // Each change is a write to the store, so small ones are ignored.
-        let is_close = |known: &Self| {
-            known.per_hour.abs_diff(per_hour) <= one_percent.unsigned_abs()
-                && known.move_cost.abs_diff(current.move_cost) <= current.move_cost.unsigned_abs() / 20
-        };
-        known.filter(is_close).or(Some(current)).filter(|one| per_hour > 0 || one.total_at(problem.now) > 0)
+        if let Some(previous) = previous
+            && previous.per_hour.abs_diff(per_hour) <= one_percent.unsigned_abs()
+            && previous.move_cost.abs_diff(current.move_cost) <= current.move_cost.unsigned_abs() / 20
+        {
+            current = previous;
+        }
+
+        (per_hour > 0 || current.total_at(input.now) > 0).then_some(current)
     }
 
+    /// The total at the given time, between zero and twice the move cost.
     pub fn total_at(self, now: Timestamp) -> i64 {
-        let total = self.total.saturating_add(amount(self.per_hour, now.since(self.at)));
+        let total = self.total.saturating_add(amount_over(self.per_hour, now.since(self.at)));
         total.min(self.move_cost.saturating_mul(MOVE_COSTS_MAX)).max(0)
     }
 
-    /// Whether the node still overspends, and its total has reached this percentage of the cost of the moves.
+    /// Whether the node still overspends, and its total has reached this percentage of the move cost.
     pub(super) fn has_reached(self, percent: u32, now: Timestamp) -> bool {
         self.per_hour > 0
             && i128::from(self.total_at(now)) * 100 >= i128::from(self.move_cost) * i128::from(percent)
     }
 }
 
-fn amount(per_hour: i64, time: Millis) -> i64 {
-    let amount = i128::from(per_hour) * i128::from(time.0) / i128::from(HOUR.0);
+/// What an hourly rate adds up to over a duration.
+fn amount_over(per_hour: i64, duration: Millis) -> i64 {
+    let amount = i128::from(per_hour) * i128::from(duration.0) / i128::from(HOUR.0);
     amount.clamp(i64::MIN.into(), i64::MAX.into()) as i64
 }

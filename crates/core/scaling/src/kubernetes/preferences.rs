@@ -1,5 +1,7 @@
-//! `buy_for_preferences`: each pod is planned as if it required what it prefers. It gives up one preference after the other
-//! while it has no place.
+//! Implements the setting `buy_for_preferences`, with which Ostler launches nodes for the soft constraints of pods.
+//!
+//! The decision is made for a copy of the cluster in which pods require what they really only prefer. As in Karpenter,
+//! a pending pod that fits nowhere has its preferences relaxed, one at a time, until it fits or none are left.
 
 use super::problem::{Decision, Keep, Problem};
 use super::scale_up;
@@ -10,130 +12,143 @@ use alloc::vec::Vec;
 use ostler_model::SpecIx;
 use ostler_model::kube::{Cluster, HOSTNAME, NodeSelector, Pod, PodSpec, Preference};
 
-/// Each further term of preferred anti-affinity could cost another plan.
-const TERMS_MAX: usize = 3;
+/// How many preferred anti-affinity terms of a pod are considered. Each term can cost another simulated scale-up.
+const ANTI_AFFINITY_TERMS_MAX: usize = 3;
 
-/// A copy of the cluster, with further specs that require what the real ones prefer.
-struct Strict<'p> {
-    problem: &'p Problem<'p>,
+/// A copy of the cluster with additional, stricter pod specs, which require what the original specs prefer.
+struct StrictCluster<'p> {
+    original: &'p Problem<'p>,
     cluster: Cluster,
-    /// For each further spec, the one with a preference less.
-    weaker: BTreeMap<SpecIx, SpecIx>,
-    /// For each real spec, the one that requires the most.
+    /// For each additional spec, the spec that requires one preference less.
+    relaxed: BTreeMap<SpecIx, SpecIx>,
+    /// For each original spec, the variant that requires the most preferences.
     strictest: Vec<SpecIx>,
 }
 
-/// `None` if no pod prefers anything.
+/// Runs `decide` with preferences turned into requirements. Returns `None` if no pod has a preference that counts.
 pub(super) fn decide<T>(
-    problem: &Problem<'_>,
+    input: &Problem<'_>,
     decide: impl Fn(&Problem<'_>) -> (Decision, T),
 ) -> Option<(Decision, T)> {
-    let mut strict = Strict::of(problem)?;
-    strict.assign();
-    while strict.weaken_unplaced() {}
+    let mut strict = StrictCluster::new(input)?;
+    strict.assign_specs();
+    while strict.relax_unplaced_pods() {}
 
-    let mut found = decide(&strict.problem());
-    // No preference keeps a node that must go.
-    if found.0.displaced || found.0.kept.iter().any(|(_, keep)| matches!(keep, Keep::Due { .. })) {
-        strict.forget_for_running_pods();
-        found = decide(&strict.problem());
+    let (mut decision, mut stats) = decide(&strict.scaling_input());
+
+    // A preference must not keep a node that has to be removed.
+    if decision.displaced || decision.kept.iter().any(|(_, reason)| matches!(reason, Keep::Due { .. })) {
+        strict.drop_preferences_on_nodes_to_remove();
+        (decision, stats) = decide(&strict.scaling_input());
     }
 
-    let Decision { unplaced, pool_headroom_short, proof, .. } = &mut found.0;
-    let specs = unplaced.iter_mut().chain(pool_headroom_short).map(|one| &mut one.spec);
-    for spec in specs.chain(proof.iter_mut().map(|(spec, _)| spec)) {
-        *spec = strict.real(*spec);
+    // The caller knows only the original specs.
+    for pods in decision.unplaced.iter_mut().chain(&mut decision.pool_headroom_short) {
+        pods.spec = strict.original_spec(pods.spec);
     }
-    Some(found)
+    for (spec, _) in &mut decision.proof {
+        *spec = strict.original_spec(*spec);
+    }
+    Some((decision, stats))
 }
 
-impl<'p> Strict<'p> {
-    fn of(problem: &'p Problem<'p>) -> Option<Self> {
-        let further: Vec<Vec<PodSpec>> =
-            problem.cluster.specs.iter().map(|spec| ever_stricter(problem, spec)).collect();
-        if further.iter().all(Vec::is_empty) {
+impl<'p> StrictCluster<'p> {
+    /// Copies the cluster and adds the stricter specs, which no pod uses yet. Returns `None` if there are none.
+    fn new(original: &'p Problem<'p>) -> Option<Self> {
+        let variants: Vec<Vec<PodSpec>> =
+            original.cluster.specs.iter().map(|spec| stricter_variants(original, spec)).collect();
+        if variants.iter().all(Vec::is_empty) {
             return None;
         }
 
         let mut strict = Self {
-            problem,
-            cluster: problem.cluster.clone(),
-            weaker: BTreeMap::new(),
+            original,
+            cluster: original.cluster.clone(),
+            relaxed: BTreeMap::new(),
             strictest: Vec::new(),
         };
-        for (mut last, specs) in SpecIx::enumerate(further) {
+        for (mut previous, specs) in SpecIx::enumerate(variants) {
             for spec in specs {
                 let next = SpecIx::from(strict.cluster.specs.len());
                 strict.cluster.specs.push(spec);
-                strict.weaker.insert(next, last);
-                last = next;
+                strict.relaxed.insert(next, previous);
+                previous = next;
             }
-            strict.strictest.push(last);
+            strict.strictest.push(previous);
         }
         Some(strict)
     }
 
-    fn assign(&mut self) {
-        let real = self.problem.cluster;
-        let further = self.cluster.specs[real.specs.len()..].to_vec();
-        let mut ledger = Ledger::with(real, self.problem.policy, &further);
+    /// Gives each pod with preferences the variant of its spec with which planning starts.
+    fn assign_specs(&mut self) {
+        let original = self.original.cluster;
+        let variants = self.cluster.specs[original.specs.len()..].to_vec();
+        let mut simulated = Ledger::with(original, self.original.policy, &variants);
 
-        let prefers = |pod: &Pod| self.strictest.get(pod.spec.index()).is_some_and(|&spec| spec != pod.spec);
-        let pods = real
-            .pods
-            .iter()
-            .enumerate()
-            .filter(|(_, pod)| prefers(pod) && pod.is_movable() && pod.ignored.is_none());
-        let mut pods: Vec<usize> = pods.map(|(n, _)| n).collect();
-        pods.sort_by_key(|&n| &real.pods[n].name);
+        let has_preferences =
+            |pod: &Pod| self.strictest.get(pod.spec.index()).is_some_and(|&spec| spec != pod.spec);
+        let mut pods = Vec::new();
+        for (index, pod) in original.pods.iter().enumerate() {
+            if has_preferences(pod) && pod.is_movable() && pod.ignored.is_none() {
+                pods.push(index);
+            }
+        }
+        pods.sort_by_key(|&pod| &original.pods[pod].name);
 
-        let running: Vec<_> = pods.iter().filter_map(|&n| Some((n, ledger.home(n as u32)?))).collect();
-        self.assign_running(&mut ledger, &running);
-        pods.retain(|&n| real.pods[n].waits());
-        self.assign_pending(&mut ledger, &pods);
+        let running: Vec<_> =
+            pods.iter().filter_map(|&pod| Some((pod, simulated.home(pod as u32)?))).collect();
+        self.assign_running(&mut simulated, &running);
+        pods.retain(|&pod| original.pods[pod].waits());
+        self.assign_pending(&mut simulated, &pods);
     }
 
-    /// A running pod keeps the preferences that are met. Of several pods that spoil each other's, the first keeps them.
-    fn assign_running(&mut self, ledger: &mut Ledger<'_>, running: &[(usize, NodeIx)]) {
-        let real = &self.problem.cluster.pods;
-        for &(n, node) in running {
-            ledger.unplace(real[n].spec, node);
-            self.keep_what_is_met(ledger, n, node);
+    /// Makes each running pod require the preferences that its node meets. `running` lists pod indices with their nodes.
+    fn assign_running(&mut self, simulated: &mut Ledger<'_>, running: &[(usize, NodeIx)]) {
+        // First check each pod with all other pods in place.
+        let pods = &self.original.cluster.pods;
+        for &(pod, node) in running {
+            simulated.unplace(pods[pod].spec, node);
+            self.require_met_preferences(simulated, pod, node);
         }
 
-        for &(n, node) in running {
-            ledger.unplace(real[n].spec, node);
+        // Then add the pods back one by one. If several violate each other's preferences, the first one keeps its own.
+        for &(pod, node) in running {
+            simulated.unplace(pods[pod].spec, node);
         }
-        for &(n, node) in running {
-            self.keep_what_is_met(ledger, n, node);
+        for &(pod, node) in running {
+            self.require_met_preferences(simulated, pod, node);
         }
     }
 
-    /// Also puts the pod back on its node.
-    fn keep_what_is_met(&mut self, ledger: &mut Ledger<'_>, pod: usize, node: NodeIx) {
-        let own = self.problem.cluster.pods[pod].spec;
-        let mut specs =
-            core::iter::successors(Some(self.strictest[own]), |spec| self.weaker.get(spec).copied());
-        let met = specs.find(|&spec| ledger.fits(spec, node)).unwrap_or(own);
+    /// Gives the pod the strictest variant that fits on its node, unless it already has a stricter one. The caller has
+    /// taken the pod off the simulated node, and this function puts it back.
+    fn require_met_preferences(&mut self, simulated: &mut Ledger<'_>, pod: usize, node: NodeIx) {
+        let original = self.original.cluster.pods[pod].spec;
+        let mut variants =
+            core::iter::successors(Some(self.strictest[original]), |spec| self.relaxed.get(spec).copied());
+        let met = variants.find(|&spec| simulated.fits(spec, node)).unwrap_or(original);
 
-        let kept = &mut self.cluster.pods[pod].spec;
-        *kept = met.max(*kept);
-        ledger.place(own, node);
+        // Stricter variants have higher indices.
+        let assigned = &mut self.cluster.pods[pod].spec;
+        *assigned = met.max(*assigned);
+        simulated.place(original, node);
     }
 
-    /// A pending pod asks for all that it prefers, unless the scheduler is about to give it a node as it is.
-    fn assign_pending(&mut self, ledger: &mut Ledger<'_>, pending: &[usize]) {
-        let nodes = ledger.nodes().zip(&self.problem.cluster.nodes);
+    /// Makes each pending pod require all its preferences, unless it fits on a ready node without them. The scheduler
+    /// is about to bind such a pod, so it is treated as nominated to that node.
+    fn assign_pending(&mut self, simulated: &mut Ledger<'_>, pending: &[usize]) {
+        let nodes = simulated.nodes().zip(&self.original.cluster.nodes);
         let mut ready: Vec<_> = nodes.filter(|(_, node)| node.ready && !node.draining).collect();
         ready.sort_by_key(|(_, node)| &node.id);
 
         let mut fits_nowhere = BTreeSet::new();
-        for &n in pending {
-            let pod = &mut self.cluster.pods[n];
+        for &index in pending {
+            let pod = &mut self.cluster.pods[index];
             if !fits_nowhere.contains(&pod.spec)
-                && let Some(&(at, node)) = ready.iter().find(|(at, _)| ledger.fits(pod.spec, *at))
+                && let Some(&(node_ix, node)) =
+                    ready.iter().find(|(node_ix, _)| simulated.fits(pod.spec, *node_ix))
             {
-                ledger.place(pod.spec, at);
+                simulated.place(pod.spec, node_ix);
                 pod.nominated.get_or_insert_with(|| node.id.clone());
             } else {
                 fits_nowhere.insert(pod.spec);
@@ -142,104 +157,117 @@ impl<'p> Strict<'p> {
         }
     }
 
-    /// Returns whether any pod has given up a preference.
-    fn weaken_unplaced(&mut self) -> bool {
-        if !self.cluster.pods.iter().any(|pod| pod.waits() && self.weaker.contains_key(&pod.spec)) {
+    /// Simulates a scale-up, and drops one preference of each pod that stays pending. Returns whether any was dropped.
+    fn relax_unplaced_pods(&mut self) -> bool {
+        if !self.cluster.pods.iter().any(|pod| pod.waits() && self.relaxed.contains_key(&pod.spec)) {
             return false;
         }
 
         let placed: BTreeSet<usize> = {
-            let problem = self.problem();
-            let shapes = scale_up::shapes(&problem);
-            scale_up::grow_whole(&problem, &shapes).0.placed.iter().map(|&(pod, _)| pod).collect()
+            let input = self.scaling_input();
+            let headroom_specs = scale_up::shapes(&input);
+            let (sim, _) = scale_up::grow_whole(&input, &headroom_specs);
+            sim.placed.iter().map(|&(pod, _)| pod).collect()
         };
 
-        let mut any = false;
-        for (_, pod) in
-            self.cluster.pods.iter_mut().enumerate().filter(|(n, pod)| pod.waits() && !placed.contains(n))
-        {
-            if let Some(&weaker) = self.weaker.get(&pod.spec) {
-                pod.spec = weaker;
-                any = true;
+        let mut has_relaxed = false;
+        for (index, pod) in self.cluster.pods.iter_mut().enumerate() {
+            if pod.waits()
+                && !placed.contains(&index)
+                && let Some(&relaxed) = self.relaxed.get(&pod.spec)
+            {
+                pod.spec = relaxed;
+                has_relaxed = true;
             }
         }
-        any
+        has_relaxed
     }
 
-    fn forget_for_running_pods(&mut self) {
-        let going = self
-            .problem
+    /// Restores the original specs of the pods on nodes that are draining or must be replaced.
+    fn drop_preferences_on_nodes_to_remove(&mut self) {
+        let nodes_to_remove: BTreeSet<&str> = self
+            .original
             .machines
             .iter()
-            .filter(|machine| machine.needs_renewal() || machine.stage.is_leaving());
-        let going: BTreeSet<&str> = going.map(|machine| &*machine.name).collect();
-        for (pod, real) in self.cluster.pods.iter_mut().zip(&self.problem.cluster.pods) {
-            // If none is outdated or leaving, a maximum is exceeded, and any node may have to go.
-            if pod.node.as_ref().is_some_and(|node| going.is_empty() || going.contains(node.as_str())) {
-                pod.spec = real.spec;
+            .filter(|machine| machine.needs_renewal() || machine.stage.is_leaving())
+            .map(|machine| &*machine.name)
+            .collect();
+
+        // If there is no such node, a maximum is exceeded, and any node may have to be removed.
+        let may_be_removed = |node: &str| nodes_to_remove.is_empty() || nodes_to_remove.contains(node);
+        for (pod, original) in self.cluster.pods.iter_mut().zip(&self.original.cluster.pods) {
+            if pod.node.as_ref().is_some_and(|node| may_be_removed(node.as_str())) {
+                pod.spec = original.spec;
             }
         }
     }
 
-    fn problem(&self) -> Problem<'_> {
-        Problem { cluster: &self.cluster, ..self.problem.clone() }
+    /// The original input, with the strict cluster in place of the real one.
+    fn scaling_input(&self) -> Problem<'_> {
+        Problem { cluster: &self.cluster, ..self.original.clone() }
     }
 
-    /// The specs of headroom are numbered after those of the cluster.
-    fn real(&self, spec: SpecIx) -> SpecIx {
-        match self.weaker.get(&spec) {
-            Some(&weaker) => self.real(weaker),
+    /// Translates a spec index of the strict cluster to one of the original input.
+    fn original_spec(&self, spec: SpecIx) -> SpecIx {
+        match self.relaxed.get(&spec) {
+            Some(&relaxed) => self.original_spec(relaxed),
+            // Headroom specs are numbered after those of the cluster, so the additional specs have shifted them.
             None if spec.index() >= self.cluster.specs.len() => {
-                SpecIx::from(spec.index() - self.weaker.len())
+                SpecIx::from(spec.index() - self.relaxed.len())
             }
             None => spec,
         }
     }
 }
 
-/// Each requires one preference more than the one before, so the first is the last to be given up.
-fn ever_stricter(problem: &Problem<'_>, real: &PodSpec) -> Vec<PodSpec> {
-    let mut specs: Vec<PodSpec> = Vec::new();
-    let mut require = |add: &dyn Fn(&mut PodSpec)| {
-        let mut spec = specs.last().unwrap_or(real).clone();
-        add(&mut spec);
-        specs.push(spec);
-    };
+/// Variants of a spec, each of which requires one more preference than the one before. The preference that is added
+/// first is relaxed last.
+fn stricter_variants(input: &Problem<'_>, original: &PodSpec) -> Vec<PodSpec> {
+    let mut variants: Vec<PodSpec> = Vec::new();
 
-    let has_label =
-        |key: &str| problem.offerings.iter().any(|offering| offering.template.labels.contains_key(key));
-    for rule in
-        real.soft_spread.iter().filter(|rule| &*rule.topology == HOSTNAME || has_label(&rule.topology))
-    {
-        require(&|spec| spec.spread.push(rule.clone()));
+    // A topology spread constraint can be met only if new nodes have its topology key.
+    let is_offered_label =
+        |key: &str| input.offerings.iter().any(|offering| offering.template.labels.contains_key(key));
+    for constraint in &original.soft_spread {
+        if &*constraint.topology == HOSTNAME || is_offered_label(&constraint.topology) {
+            add_variant(&mut variants, original).spread.push(constraint.clone());
+        }
     }
-    if let Some(nodes) = preferred_nodes(problem, real) {
-        require(&|spec| spec.node_affinity = Some(nodes.clone()));
+    if let Some(selector) = node_affinity_with_preference(input, original) {
+        add_variant(&mut variants, original).node_affinity = Some(selector);
     }
-    for term in real.soft_anti_affinity.iter().take(TERMS_MAX) {
-        require(&|spec| spec.avoids.push(term.clone()));
+    for term in original.soft_anti_affinity.iter().take(ANTI_AFFINITY_TERMS_MAX) {
+        add_variant(&mut variants, original).avoids.push(term.clone());
     }
-    if let Some(term) = &real.soft_affinity {
-        require(&|spec| spec.affinity.push(term.clone()));
+    if let Some(term) = &original.soft_affinity {
+        add_variant(&mut variants, original).affinity.push(term.clone());
     }
-    specs
+    variants
 }
 
-/// What it requires of its node, together with the heaviest preference that an offering can meet.
-fn preferred_nodes(problem: &Problem<'_>, spec: &PodSpec) -> Option<NodeSelector> {
+/// Appends a copy of the last variant, or of `original` if there is none, and returns the copy to be made stricter.
+fn add_variant<'v>(variants: &'v mut Vec<PodSpec>, original: &PodSpec) -> &'v mut PodSpec {
+    let index = variants.len();
+    variants.push(variants.last().unwrap_or(original).clone());
+    &mut variants[index]
+}
+
+/// The spec's required node affinity, combined with the preferred term of the highest weight that an available offering
+/// meets. `None` if no offering meets any preferred term.
+fn node_affinity_with_preference(input: &Problem<'_>, spec: &PodSpec) -> Option<NodeSelector> {
     let is_offered = |term: &&Preference| {
-        problem
+        input
             .offerings
             .iter()
             .any(|offering| !offering.unavailable && term_holds(&term.nodes, &offering.template))
     };
-    let heaviest = &spec.preferences.iter().filter(is_offered).max_by_key(|term| term.weight)?.nodes;
+    let preferred = &spec.preferences.iter().filter(is_offered).max_by_key(|term| term.weight)?.nodes;
 
     let Some(mut required) = spec.node_affinity.clone() else {
-        return Some(NodeSelector(alloc::vec![heaviest.clone()]));
+        return Some(NodeSelector(alloc::vec![preferred.clone()]));
     };
     for term in required.0.iter_mut().filter(|term| !term.requirements.is_empty()) {
-        term.requirements.extend(heaviest.requirements.iter().cloned());
+        term.requirements.extend(preferred.requirements.iter().cloned());
     }
     Some(required)
 }

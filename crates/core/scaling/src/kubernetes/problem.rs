@@ -1,4 +1,7 @@
-//! The question that placement answers for Kubernetes nodes, and its answer.
+//! The input and the output of the Kubernetes scaling policy.
+//!
+//! The planner builds a [`ScalingInput`], passes it to [`decide`](super::decide()), and carries out the [`Decision`].
+//! The policy keeps no state, so the planner copies parts of each decision, such as timers, into the next input.
 
 use super::overspend::Overspend;
 use super::tuning::Tuning;
@@ -22,61 +25,62 @@ use serde::{Deserialize, Serialize};
 
 pub use super::reasons::{Elsewhere, Keep};
 
-/// Which nodes should exist for these pods, given those that do?
+/// Everything that the policy needs to decide which nodes should exist.
 #[derive(Debug, Clone)]
 pub struct Problem<'a> {
-    /// The time.
     pub now: Timestamp,
-    /// Pods and nodes.
+    /// The observed pods and nodes.
     pub cluster: &'a Cluster,
-    /// The settings.
+    /// The user's settings for this cluster.
     pub policy: &'a KubePolicy,
     pub tuning: Tuning,
-    /// Offerings in the order of the configuration, which decides ties.
+    /// The kinds of machine that can be launched, in the order of the configuration, which breaks ties.
     pub offerings: Vec<OfferingOption>,
-    /// What exists or is on its way, oldest first, including nodes that Ostler does not manage.
+    /// The machines that exist or are starting, oldest first, including nodes that Ostler does not manage.
     pub machines: Vec<Machine>,
-    /// Machines at most over all offerings; `None` is no limit.
+    /// The maximum number of machines over all offerings. `None` means no limit.
     pub max_machines: Option<u64>,
-    /// What the `limits` allow beside `machines`.
+    /// What is left of each of the configured `limits` after counting `machines`.
     pub allowances: Vec<Allowance>,
-    /// The spot markets, without any machines.
+    /// The spot markets, with no machine counted in them yet.
     pub markets: Markets,
-    /// Removals wait until then, because a node was added or could not be drained recently.
+    /// The end of the scale-down cooldown, which follows a scale-up or a failed drain.
     pub quiet_until: Option<Timestamp>,
-    /// So many nodes are out of touch that the fault is hardly theirs, so none of them goes.
+    /// Whether so many nodes are NotReady that the cause is probably elsewhere. No NotReady node is removed then.
     pub too_many_unready: bool,
-    /// Where earlier plans expected the pods of leaving machines to go: the name of a node, by the unique id of a pod.
+    /// Where earlier plans expected the pods of draining machines to move: a node name for each pod UID.
     pub moves: BTreeMap<Arc<str>, Arc<str>>,
-    /// Pending pods have needed a new machine within the `lifetime` of the cost policy.
+    /// Whether pending pods have needed a new machine within the last `cost.lifetime`.
     pub is_growing: bool,
-    /// Ostler sets `pod-deletion-cost`, so a shrinking Deployment empties the nodes that should be removed.
+    /// Whether Ostler sets `pod-deletion-cost`, so that a shrinking Deployment empties the nodes to be removed.
     pub sets_deletion_costs: bool,
-    /// Places that `headroom: auto` keeps free, and how many of each.
+    /// The pod shapes for which `headroom: auto` keeps room free, each with a number of pods.
     pub auto_headroom: Vec<(PodSpec, u64)>,
-    /// Recent drains that budgets still count.
+    /// Recent drains that still count toward drain budgets with a time window.
     pub disruptions: Vec<Disruption>,
-    /// How many nodes may be examined for removals: [`WORK`].
+    /// How many checks of a node scale-down may make in this plan. The default is [`WORK_LIMIT`].
     pub work: u64,
-    /// Where to begin if the cluster is too large to examine at once: the last [`Decision::turn`].
+    /// Where scale-down resumes in a cluster that is too large for one plan: the last [`Decision::scan_cursor`].
     pub turn: Turn,
 }
 
-/// Examined nodes in one plan. This takes about a second.
+/// How many checks of a node scale-down may make in one plan. Reaching the limit takes about a second.
 pub const WORK: u64 = 60_000_000;
 
-/// The first machine, by name, that a plan had no time to examine. The next plan begins with it, so each has its turn.
-/// `None` if all were examined.
+/// The names of the first machines that scale-down had no time to examine. The next plan resumes there, so that every
+/// machine is examined eventually.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Turn {
-    /// Of those that could be emptied.
+    /// Where the search for machines to remove resumes. `None` if it examined all of them.
+    #[serde(rename = "empty")]
     pub empty: Option<Arc<str>>,
-    /// Of those that a cheaper machine could replace.
+    /// Where the search for cheaper replacements resumes. `None` if it examined all machines.
+    #[serde(rename = "replace")]
     pub replace: Option<Arc<str>>,
 }
 
 impl<'a> Problem<'a> {
-    /// A question without limits, and without any memory of earlier plans.
+    /// Creates an input with no cluster-wide limits, and no state from earlier plans.
     pub fn new(
         now: Timestamp,
         cluster: &'a Cluster,
@@ -106,12 +110,15 @@ impl<'a> Problem<'a> {
         }
     }
 
-    /// Why the pod may not be evicted, budgets aside.
+    /// Why the pod may not be evicted to save money. PodDisruptionBudgets are not checked.
     pub(super) fn blocker(&self, pod: &Pod) -> Option<EvictionBlocker> {
         self.cluster.eviction_blocker(pod, self.policy, Motive::Saving, self.now)
     }
 
-    /// The same on this machine. If that must go, its Ray workers are asked to leave. One that has not left in time is waited for.
+    /// Why the pod may not be evicted from this machine. PodDisruptionBudgets are not checked.
+    ///
+    /// On a machine that must be replaced, a busy Ray worker is no blocker, because it is asked to leave. A worker that
+    /// was asked and has not left in time blocks the drain again.
     pub(super) fn blocker_on(&self, machine: MachineIx, pod: &Pod) -> Option<EvictionBlocker> {
         let motive = match self.machines[machine].renewal {
             None => Motive::Saving,
@@ -122,7 +129,7 @@ impl<'a> Problem<'a> {
         self.cluster.eviction_blocker(pod, self.policy, motive, self.now)
     }
 
-    /// Does the pod end by itself, and is it let finish?
+    /// Whether the pod runs to completion, as a Job's does, and must not be evicted before then.
     pub fn must_complete(&self, pod: &Pod) -> bool {
         self.blocker(pod) == Some(EvictionBlocker::MustComplete)
     }
@@ -131,140 +138,145 @@ impl<'a> Problem<'a> {
         OfferingIx::all(self.offerings.len())
     }
 
-    /// The priority of the offering's pool, if the expander follows priorities.
+    /// The priority of the offering's pool with the `priority` expander, and 0 with any other expander.
     pub(super) fn priority(&self, offering: OfferingIx) -> i32 {
         if self.policy.expander == Expander::Priority { self.offerings[offering].pool.priority } else { 0 }
     }
 
+    /// The [priority](Self::priority) of the machine's offering. `None` if Ostler does not manage the machine.
     pub(super) fn priority_of(&self, machine: MachineIx) -> Option<i32> {
         self.machines[machine].offering.map(|offering| self.priority(offering))
     }
 
-    /// What so many machines of each of these offerings cost.
+    /// The hourly price of a list of offerings, each with a number of machines.
     pub(super) fn price_of(&self, machines: &[(OfferingIx, u64)]) -> Price {
         machines.iter().map(|&(offering, count)| self.offerings[offering].price.times(count)).sum()
     }
 
+    /// Whether the pod was created within the last `cost.lifetime`.
     pub(super) fn is_new(&self, pod: &Pod) -> bool {
         self.now.since(pod.created_at) < self.policy.cost.lifetime
     }
 
-    /// Every machine.
     pub(super) fn each_machine(&self) -> impl Iterator<Item = MachineIx> + use<> {
         (0..self.machines.len()).map(MachineIx)
     }
 
-    /// The settings of the machine's pool, if it has its own.
+    /// The settings that the machine's pool overrides. `None` if it overrides none.
     pub fn rules(&self, machine: MachineIx) -> Option<&'a PoolRules> {
         self.policy.rules(&self.offerings.get(self.machines[machine].offering?.0)?.id)
     }
 
-    /// Below which percentage the machine is underutilized.
+    /// The utilization, in percent, below which the machine counts as underutilized.
     pub(super) fn threshold(&self, machine: MachineIx) -> u32 {
-        let own = self.rules(machine).and_then(|rules| rules.utilization_threshold_percent);
-        own.unwrap_or(self.policy.utilization_threshold_percent)
+        let pool_threshold = self.rules(machine).and_then(|rules| rules.utilization_threshold_percent);
+        pool_threshold.unwrap_or(self.policy.utilization_threshold_percent)
     }
 
-    /// May the machine go to save money although it is not underutilized?
+    /// Whether the machine may be removed or replaced to save money even if it is not underutilized.
     pub(super) fn consolidates(&self, machine: MachineIx) -> bool {
         self.rules(machine).and_then(|rules| rules.consolidate).unwrap_or(self.policy.consolidate)
     }
 
-    /// For how long the machine must have been unneeded.
+    /// How long the machine must be unneeded before it is removed. Empty machines have a setting of their own.
     pub fn unneeded_for(&self, machine: MachineIx, is_empty: bool) -> Millis {
         let offering = self.machines[machine].offering.and_then(|offering| self.offerings.get(offering.0));
         offering.map_or(self.policy.unneeded, |offering| self.policy.unneeded_for(&offering.id, is_empty))
     }
 
-    /// The node of a machine, if it has one.
+    /// The machine's Kubernetes node. `None` if it has not registered one.
     pub(super) fn node(&self, machine: MachineIx) -> Option<&'a KubeNode> {
         self.cluster.nodes.get(self.machines[machine].node?)
     }
 }
 
-/// An offering, with what the planner knows of its nodes and its failures.
+/// An offering (one kind of machine of a pool), with what the planner knows about its nodes and its failures.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OfferingOption {
     pub id: OfferingId,
-    /// No node is removed that the pool needs for its minimum. The caller launches what the minimum lacks.
+    /// The offering's pool. The policy removes no node that the pool needs for its minimum, but it is the planner that
+    /// launches machines for a pool below its minimum.
     pub pool: Arc<Pool>,
-    /// A new node once it accepts pods, with the real allocatable if one was ever observed. Each node gets its own host
-    /// name label.
+    /// What a new node looks like once it accepts pods, with the real allocatable if one was ever observed. Each
+    /// simulated node gets a hostname label of its own.
     pub template: KubeNode,
-    /// What one costs.
+    /// The hourly price of one machine.
     pub price: Price,
-    /// Nodes that exist at least.
+    /// The minimum number of nodes.
     pub min: u32,
-    /// Nodes that exist at most, those on their way included.
+    /// The maximum number of nodes, including those that are starting.
     pub max: u32,
-    /// Launch nothing of it now: the provider refused it or cannot be reached.
+    /// Whether launches are ruled out for now, because the provider refused one or cannot be reached.
     pub unavailable: bool,
-    /// Its launches or its machines have failed recently.
+    /// Whether launches or machines of this offering have failed recently.
     pub recently_failed: bool,
-    /// Few machines are left under a maximum, and its machines are too small to spend one of those on.
+    /// Whether a maximum allows only a few more machines, and this offering is too small to be one of them.
     pub is_too_small: bool,
-    /// It is no longer configured. Its machines go, and none are launched.
+    /// Whether the offering is no longer configured. Its machines are then removed, and none are launched.
     pub gone: bool,
 }
 
 impl OfferingOption {
-    /// Whether its nodes are launched only for pods that no other offering can take.
+    /// Whether the offering is launched only for pods that no other offering can run.
     pub const fn is_last_resort(&self) -> bool {
         self.recently_failed || self.is_too_small
     }
 
-    /// Do the labels and taints of its nodes allow such a pod?
+    /// Whether the labels and taints of the offering's nodes allow a pod with this spec. Resources are not checked.
     pub fn suits(&self, spec: &PodSpec) -> bool {
         node_affinity::allows(spec, &self.template)
             && taints::first_untolerated(&self.template.taints, spec).is_none()
     }
 }
 
-/// A node, or a machine that will be one.
+/// A Kubernetes node, or a starting machine that will become one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Machine {
-    /// The node's name, or the record's id if there is no node yet.
+    /// The node's name, or the id of the instance record if there is no node yet.
     pub name: Arc<str>,
-    /// Its offering, by place in [`Problem::offerings`]; `None` if it is not ours.
+    /// An index into [`ScalingInput::offerings`]. `None` if Ostler does not manage the machine.
     pub offering: Option<OfferingIx>,
-    /// How far it is.
+    /// Where the machine is in its lifecycle.
     pub stage: Stage,
-    /// Its node, by place in [`Cluster::nodes`]; a machine that is coming may have one that is not ready.
+    /// An index into [`Cluster::nodes`]. A starting machine has no node, or one that may not be ready.
     pub node: Option<usize>,
-    /// What it costs.
+    /// The hourly price.
     pub price: Price,
     pub is_spot: bool,
-    /// Why it must be replaced whatever that costs: `PoolGone`, `Broken`, `Expired` or `Outdated`.
+    /// Why the machine must be replaced regardless of cost: `PoolGone`, `Broken`, `Expired` or `Outdated`.
     pub renewal: Option<EndCause>,
-    /// Why it must not be removed in any case.
+    /// Why the planner forbids removing the machine, whatever the policy finds.
     pub keep: Option<Keep>,
-    /// It has been unneeded for as long as from then until now, after taking off the time in which it was needed.
+    /// The start of the unneeded timer. The planner moves it forward to deduct time in which the machine was needed.
     pub unneeded_since: Option<Timestamp>,
-    /// From the last [`Decision::overspend`].
+    /// The machine's entry in the last [`Decision::overspend`].
     pub overspend: Option<Overspend>,
-    /// Since when its node has been observed not to be ready.
+    /// Since when the node has been observed as NotReady.
     pub unready_since: Option<Timestamp>,
-    /// By Ostler's own clock; `None` if it was adopted.
+    /// The launch time by Ostler's own clock. `None` if the machine was adopted.
     pub launched_at: Option<Timestamp>,
-    /// Pods of each of its apps were moved at this time or later, and the load has been the same since.
+    /// Set if every app on the machine has had pods moved at this time or later, and the load has not changed since.
     pub apps_moved_at: Option<Timestamp>,
-    /// It was needed for pods that had just been moved to save money, so these are not moved again for now.
+    /// Whether the machine was needed for pods that consolidation had just moved. They are not moved again for a while.
     pub has_bounced_pods: bool,
-    /// The replacement in progress that has launched this machine. It counts as needed until the old ones are gone.
+    /// The replacement in progress that launched this machine. The machine is needed until the old ones are removed.
     pub new_in: Option<ChangeIx>,
-    /// The replacement in progress that removes this machine. Only the pods of such machines may move to new ones.
+    /// The replacement in progress that will remove this machine. Only the pods of machines that are being replaced may
+    /// move to the new machines of a replacement.
     pub old_in: Option<ChangeIx>,
-    /// Its drain has begun for this reason, and can still be cancelled.
+    /// The cause of the machine's drain, if one has begun and can still be cancelled.
     pub leaving_for: Option<EndCause>,
-    /// The pods that the last plan placed on it, from [`Decision::seats`].
+    /// The pending pods that the last plan assigned to this machine, from [`Decision::planned_placements`].
     pub seats: Seats,
 }
 
 impl Machine {
+    /// Whether the machine must be replaced regardless of cost.
     pub const fn needs_renewal(&self) -> bool {
         self.renewal.is_some()
     }
 
+    /// Whether the machine was launched by a replacement that is still in progress.
     pub const fn replaces_others(&self) -> bool {
         self.new_in.is_some()
     }
@@ -273,7 +285,7 @@ impl Machine {
         self.old_in.is_some()
     }
 
-    /// A machine of which nothing else is known.
+    /// Creates an on-demand machine with no state from earlier plans.
     pub const fn new(
         name: Arc<str>,
         offering: Option<OfferingIx>,
@@ -304,164 +316,172 @@ impl Machine {
     }
 }
 
-/// Pods that have their place on a new machine: a hash of what they ask for, and how many.
+/// The pending pods that are assigned to one new machine: hashes of pod specs, each with a number of pods.
 pub type Seats = Vec<(u64, u32)>;
 
-/// The answer.
+/// What the policy decided: machines to launch, remove and replace, the reasons, and state for the next plan.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Decision {
-    /// New machines; counts above zero, at most one entry for each offering and cause.
+    /// The machines to launch. There is at most one entry for each offering and cause, and no count is zero.
     pub launches: Vec<Launch>,
-    /// The cost of the replacements, or of the launches beyond minimums. `None` if there are none, or no prices.
+    /// The price of the replacements, or of the launches beyond minimums, with a lower bound. `None` if there are no
+    /// such launches, or no prices.
     pub quote: Option<Quote>,
-    /// For checking the bound of launches: specs, and a value in millionths of a [`Price`] for each pod of the same size
-    /// that suits the same offerings.
+    /// The values from which the quote's lower bound follows, so that it can be verified. Each is in millionths, as in
+    /// a [`Price`], and applies to every pod with the same requests and the same suitable offerings as the given spec.
     pub proof: Vec<(SpecIx, u64)>,
-    /// By offering: no node holds more of that value. This is its price, unless a maximum makes the offering scarce.
+    /// For each offering, the most that the [`Self::dual_prices`] of the pods on one node can add up to. That is the
+    /// offering's price, unless a maximum makes the offering scarce.
     pub ceilings: Vec<u64>,
-    /// Machines to drain and end, in the order in which to begin.
+    /// The machines to drain and terminate, in the order in which to begin.
     pub removals: Vec<Removal>,
-    /// Draining machines that stay after all, because their pods no longer fit elsewhere or they are needed again.
+    /// Draining machines that are kept after all, because their pods no longer fit elsewhere or they are needed again.
     pub stays: Vec<MachineIx>,
-    /// Cheaper machines to launch now. Those that they replace go in a later plan.
+    /// Replacements whose new machines are to be launched now. A later plan removes the old machines.
     pub replacements: Vec<Change>,
-    /// Machines that nothing needs, whether or not they may go yet. The planner remembers since when.
+    /// Machines that nothing needs, whether or not they may be removed yet. The planner keeps a timer for each.
     pub unneeded: Vec<MachineIx>,
-    /// Those of them that are used more than the threshold.
+    /// The unneeded machines that are not below their utilization threshold.
     pub used: Vec<MachineIx>,
-    /// What those that a change could remove waste, and when their wait ends.
+    /// For each machine that could be removed or replaced, the possible saving and the end of its wait.
     pub waste: Vec<(MachineIx, Waste)>,
-    /// What machines have cost beyond the worth of their pods. The planner remembers it.
+    /// What machines have cost beyond the cheapest way to run their pods. The planner stores it for the next plan.
     pub overspend: Vec<(MachineIx, Overspend)>,
-    /// Why each machine stays that does not go.
+    /// The reason for each machine that is not removed.
     pub kept: Vec<(MachineIx, Keep)>,
-    /// Machines that should go whatever that costs, and that a pod keeps.
+    /// Machines that must be removed regardless of cost, but whose drain a pod blocks.
     pub overdue: Vec<Overdue>,
-    /// Machines on which room is kept free.
+    /// Machines on which room is kept free as headroom.
     pub with_headroom: BTreeSet<MachineIx>,
-    /// Machines that should get no more pods, and why.
+    /// Machines to taint so that the scheduler prefers other nodes, each with the reason.
     pub closed: Vec<(MachineIx, Closed)>,
     /// The machines that Ostler may remove, in the order in which they should become empty.
     pub emptying: Vec<MachineIx>,
-    /// What new machines are for. The next plan starts from it, because it might not find as tight a packing again.
+    /// The pending pods that are assigned to each new or starting machine. The next plan starts from this assignment,
+    /// because it might not find as tight a packing again.
     pub seats: Vec<(Place, Seats)>,
-    /// Where pending pods would go, by place in [`Cluster::pods`].
+    /// The planned node of each pending pod that has one. Pods are indices into [`Cluster::pods`].
     pub placed: Vec<(usize, Place)>,
-    /// Where the pods of the machines that go fit: each by place in [`Cluster::pods`], and the machine. The scheduler
-    /// may choose others; these show that there is room for all.
+    /// For each pod of a drained machine, its index in [`Cluster::pods`] and another machine on which it fits. The
+    /// scheduler may choose differently. The list only shows that there is room for all of them.
     pub moved: Vec<(usize, MachineIx)>,
-    /// Pending pods that fit nowhere, equal ones together.
+    /// Pending pods that fit nowhere, grouped by spec.
     pub unplaced: Vec<Unplaced>,
-    /// Pods without a place that are on machines on their way out, or would make room for others.
+    /// Whether some pods that fit nowhere still have a node: they are on a draining machine, or would be preempted.
     pub displaced: bool,
-    /// The answer to each of [`Cluster::requests`].
+    /// The response to each ProvisioningRequest in [`Cluster::requests`].
     pub requests: Vec<Provisioning>,
-    /// Where the next plan begins.
+    /// Where scale-down resumes in the next plan.
     pub turn: Turn,
-    /// Headroom that no pool can give, by place in [`Cluster::headroom`] and then in the policy's; how many
-    /// places.
+    /// Headroom that no pool can provide: an index, and the number of pods without room. The index counts through
+    /// [`Cluster::headroom`], and then through the headroom of the policy.
     pub headroom_short: Vec<(usize, u32)>,
-    /// The policy's part of that, with the reason for each offering of its pool.
+    /// The missing headroom that the policy configures for pools, with a reason for each offering of the pool.
     pub pool_headroom_short: Vec<Unplaced>,
 }
 
-/// A machine that should have gone, and the pod that keeps it.
+/// A machine that must be removed, and the pod that blocks its drain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Overdue {
     pub machine: MachineIx,
+    /// Why the machine must be removed.
     pub cause: EndCause,
+    /// The name of the blocking pod.
     pub pod: Arc<str>,
+    /// Why the pod may not be evicted.
     pub by: EvictionBlocker,
 }
 
-/// Machines that go, and those that come in their place.
+/// A set of machines to remove, and the machines to launch in their place. A plain removal launches none.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
     pub remove: Vec<MachineIx>,
-    /// Places in [`Problem::offerings`], and how many machines of each.
+    /// The offerings to launch, each with a number of machines.
     pub add: Vec<(OfferingIx, u64)>,
 }
 
-/// What an unneeded machine costs for nothing.
+/// The avoidable cost of an unneeded machine, and how long the machine waits before it is removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Waste {
-    /// It has been unneeded for as long as from then until now.
+    /// The start of the machine's unneeded timer.
     pub since: Timestamp,
-    /// When it will have waited for long enough.
+    /// When the wait ends.
     pub until: Timestamp,
-    /// What its removal or its replacement would save.
+    /// What removing or replacing the machine would save per hour.
     pub per_hour: Price,
 }
 
-/// Where a pending pod would go.
+/// The node on which a pending pod is planned to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Place {
-    /// On a machine that exists or is on its way.
+    /// A machine that exists or is starting.
     Machine(MachineIx),
-    /// On a new one: its offering, and which of the new ones of that offering.
+    /// A machine that this decision launches: its offering, and its index among the new machines of that offering.
     New(OfferingIx, usize),
 }
 
-/// Pending pods that fit nowhere.
+/// Pending pods of one spec that fit on no existing or new node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unplaced {
-    /// What they ask for, by place in [`Cluster::specs`].
+    /// An index into [`Cluster::specs`].
     pub spec: SpecIx,
     pub count: u64,
-    /// Why no new node of each offering would do, in the order of the configuration.
+    /// For each offering, in the order of the configuration, why a new node would not help.
     pub why: Vec<(OfferingId, Unfit)>,
+    /// What the user could change so that the pods get a node.
     pub remedy: Option<Remedy>,
 }
 
-/// The offering that comes closest to a pending pod. It launches a node for the pod once all of the obstacles are gone.
+/// The offering that comes closest to running a pending pod. A node is launched once all obstacles are resolved.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Remedy {
     pub offering: OfferingId,
     pub obstacles: Vec<Unfit>,
 }
 
-/// Why a node should get no more pods.
+/// Why a node is closed. A closed node has one to three `PreferNoSchedule` taints, and kube-scheduler prefers the node
+/// with the fewest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Closed {
-    /// The other nodes, or cheaper ones, can take its pods.
+    /// Other nodes, or cheaper new ones, can run the node's pods.
     Unneeded,
-    /// It must go, whatever it costs.
+    /// The node must be removed regardless of cost.
     Due {
-        /// Why it is to go.
         cause: EndCause,
-        /// Only a PodDisruptionBudget keeps it, which the pod's operator may lift once it knows.
+        /// Whether the node also gets the cordon taint. That is done if only a PodDisruptionBudget blocks the drain,
+        /// because a Kubernetes operator may relax its budget when it sees the taint.
         #[serde(default, skip_serializing_if = "core::ops::Not::not")]
         signals_operators: bool,
     },
-    /// Its pods cannot be moved, and would run on cheaper nodes.
+    /// The node's pods cannot be evicted, but could run on much cheaper nodes.
     Overpriced {
-        /// What those would cost, in percent of its price.
+        /// What the pods would cost on those nodes, in percent of this node's price.
         worth: u32,
-        /// It takes pods only after the spare nodes of `headroom: auto`.
+        /// Whether the node should get pods only after the spare nodes of `headroom: auto`.
         #[serde(default, skip_serializing_if = "core::ops::Not::not")]
         last: bool,
     },
-    /// It is among the emptiest of its zone, and takes only what fits on no other. So small pods fill the gaps on those, and the
-    /// free room stays in one piece.
+    /// The node is among the emptiest of its zone, and should get only pods that fit nowhere else. Small pods then fill
+    /// the gaps on the other nodes, and the free room does not fragment.
     Emptiest,
-    /// It is among the first of its zone that should become empty, and other closed nodes should be filled before it.
+    /// The node is among the first of its zone that should become empty, so other closed nodes are filled before it.
     Emptying {
-        /// How many taints it has.
+        /// The number of taints.
         rank: usize,
     },
-    /// It starts together with cheaper nodes, which the scheduler should fill first. Otherwise it gives the room that
-    /// was bought for large pods to small ones.
+    /// The node starts together with cheaper nodes, which the scheduler should fill first. Otherwise small pods would
+    /// take the room that was launched for large ones.
     Reserved {
-        /// After how many groups of cheaper ones it comes.
+        /// The number of taints, which is the number of cheaper price tiers.
         rank: usize,
     },
-    /// A pod that is being moved would fit on it, but the pods that must run beside that one would not.
+    /// A pod that is being moved would fit on the node, but the pods with a required affinity to that pod would not.
     NoRoomForFollowers,
-    /// It is empty and kept for `headroom: auto`, or holds any headroom while pods move. The scheduler would otherwise
-    /// give it the next small pod.
+    /// The node is empty and kept for `headroom: auto`, or holds any headroom during a drain. The scheduler would
+    /// otherwise give it the next small pod.
     Spare {
-        /// 1 for the nodes that should be used first.
+        /// The number of taints: 1 for the spare nodes that should be used first.
         rank: usize,
     },
 }

@@ -1,82 +1,115 @@
-//! The machines that a decision launches for pods, and how close their price is to the lowest possible.
+//! Computes the quote of a decision: the price of the machines that it launches for pods, and a lower bound on the
+//! price of any other set of machines that could hold the same pods.
 
 use super::problem::{Decision, Problem};
 use super::scale_up::{new_nodes, probe::Probes};
 use super::simulation::Simulation;
 use crate::binpack::{self, Ask, Batch, Choice, Group, Kind};
 use crate::supply::Supply;
+use alloc::collections::btree_map::Entry;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, Millis, OfferingIx, SpecIx};
 
+/// The new machines of a simulation and their pods, as a bin-packing problem with its solution. Constraints between
+/// pods are left out, which can only lower the bound.
 pub(super) struct Purchase {
-    /// Each with one of its specs. Constraints between pods are left out, which can only lower the bound.
+    /// The pods, grouped by their requests and suitable offerings. Each group comes with one of its specs.
     groups: Vec<(SpecIx, Group)>,
-    kinds: Vec<Kind>,
-    /// Without these machines.
-    supply: Supply,
+    /// The bin type of each offering.
+    bin_types: Vec<Kind>,
+    /// The launch limits before the new machines are counted.
+    limits: Supply,
+    /// The new machines, each with the pods that it holds.
     machines: Vec<Batch>,
 }
 
 impl Purchase {
-    pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes) -> Option<Self> {
-        let opened: Vec<_> = sim.opened.iter().copied().filter(|one| one.cause != LaunchCause::Min).collect();
-        if opened.is_empty() || sim.problem.offerings.iter().all(|offering| offering.price.is_zero()) {
+    /// Captures the new machines, except those that are launched for a minimum. `None` if there are none, or if no
+    /// offering has a price.
+    pub(super) fn of(sim: &mut Simulation<'_>, templates: &mut Probes) -> Option<Self> {
+        let new_machines: Vec<_> =
+            sim.opened.iter().copied().filter(|machine| machine.cause != LaunchCause::Min).collect();
+        if new_machines.is_empty() || sim.problem.offerings.iter().all(|offering| offering.price.is_zero()) {
             return None;
         }
-        let (mut kinds, mut supply) = (new_nodes::kinds(sim, probes), sim.supply.clone());
-        opened.iter().for_each(|one| supply.give_back(one.offering, 1));
-        for (offering, kind) in OfferingIx::enumerate(&mut kinds) {
-            kind.room = if sim.problem.offerings[offering].unavailable {
-                0
-            } else {
-                supply.left_in_offering(offering)
-            };
+
+        // Any other solution could use the room under the limits that the new machines take.
+        let mut bin_types = new_nodes::kinds(sim, templates);
+        let mut limits = sim.supply.clone();
+        for machine in &new_machines {
+            limits.give_back(machine.offering, 1);
         }
-        let mut this = Self { groups: Vec::new(), kinds, supply, machines: Vec::new() };
-        // Pods fit although daemons overcommit a resource, if they ask for none of it.
-        this.kinds.iter_mut().flat_map(|kind| &mut kind.has).for_each(|has| *has = (*has).max(0));
-        let daemons: BTreeSet<SpecIx> =
-            sim.problem.cluster.daemons.iter().map(|daemon| daemon.spec).collect();
-        let mut known = BTreeMap::new();
-        for one in opened {
-            let specs = sim.ledger.pods_on(one.node).map(|(spec, _)| spec);
-            let mut specs: Vec<SpecIx> = specs.filter(|spec| !daemons.contains(spec)).collect();
-            specs.sort_by_key(|&spec| sim.rank[spec]);
-            let mut holds: BTreeMap<usize, u64> = BTreeMap::new();
-            for equal in specs.chunk_by(|a, b| a == b) {
-                let (ask, mut kinds) =
-                    (sim.ledger.request(equal[0]).to_vec(), probes.suits(sim, equal[0]).clone());
-                kinds.set(one.offering);
-                let group = known.entry((ask, kinds)).or_insert_with_key(|(ask, kinds)| {
-                    this.groups.push((equal[0], Group { ask: ask.clone(), count: 0, kinds: kinds.clone() }));
-                    this.groups.len() - 1
-                });
-                *holds.entry(*group).or_default() += equal.len() as u64;
+        for (offering, bin_type) in OfferingIx::enumerate(&mut bin_types) {
+            let is_unavailable = sim.problem.offerings[offering].unavailable;
+            bin_type.room = if is_unavailable { 0 } else { limits.left_in_offering(offering) };
+
+            // DaemonSet pods may overcommit a resource. A pod that requests none of that resource still fits.
+            for free in &mut bin_type.has {
+                *free = (*free).max(0);
             }
-            this.machines.push(Batch { kind: one.offering, count: 1, holds: holds.into_iter().collect() });
         }
-        Some(this)
+
+        let daemon_specs: BTreeSet<SpecIx> =
+            sim.problem.cluster.daemons.iter().map(|daemon| daemon.spec).collect();
+        let mut groups = Vec::new();
+        let mut group_by_key = BTreeMap::new();
+        let mut machines = Vec::new();
+        for machine in new_machines {
+            let specs = sim.ledger.pods_on(machine.node).map(|(spec, _)| spec);
+            let mut specs: Vec<SpecIx> = specs.filter(|spec| !daemon_specs.contains(spec)).collect();
+            specs.sort_by_key(|&spec| sim.rank[spec]);
+
+            let mut pods_by_group: BTreeMap<usize, u64> = BTreeMap::new();
+            for replicas in specs.chunk_by(|a, b| a == b) {
+                let spec = replicas[0];
+                let request = sim.ledger.request(spec).to_vec();
+                let mut offerings = templates.suits(sim, spec).clone();
+                offerings.set(machine.offering);
+                let group = match group_by_key.entry((request, offerings)) {
+                    Entry::Occupied(entry) => *entry.get(),
+                    Entry::Vacant(entry) => {
+                        let (request, offerings) = entry.key();
+                        groups
+                            .push((spec, Group { ask: request.clone(), count: 0, kinds: offerings.clone() }));
+                        *entry.insert(groups.len() - 1)
+                    }
+                };
+                *pods_by_group.entry(group).or_default() += replicas.len() as u64;
+            }
+            machines.push(Batch {
+                kind: machine.offering,
+                count: 1,
+                holds: pods_by_group.into_iter().collect(),
+            });
+        }
+        Some(Self { groups, bin_types, limits, machines })
     }
 
-    pub(super) fn quote(self, problem: &Problem<'_>, decision: &mut Decision) {
+    /// Computes the quote, and writes it to the decision together with the values that prove its lower bound.
+    pub(super) fn quote(self, input: &Problem<'_>, decision: &mut Decision) {
         let (specs, mut groups): (Vec<SpecIx>, Vec<Group>) = self.groups.into_iter().unzip();
-        let batches = self.machines;
-        batches.iter().flat_map(|batch| &batch.holds).for_each(|&(g, count)| groups[g].count += count);
-        let ask = Ask {
+        for &(group, count) in self.machines.iter().flat_map(|machine| &machine.holds) {
+            groups[group].count += count;
+        }
+
+        let packing_input = Ask {
             groups: &groups,
-            kinds: &self.kinds,
-            supply: &self.supply,
+            kinds: &self.bin_types,
+            supply: &self.limits,
             choice: Choice::Cost,
-            search: Some(search(problem)),
+            search: Some(search(input)),
         };
-        let (quote, values) = binpack::quote(&ask, batches);
+        let (quote, values) = binpack::quote(&packing_input, self.machines);
+
+        // `values` has a dual price for each group, followed by a ceiling for each offering.
+        decision.quote = Some(quote);
         decision.ceilings = values.iter().copied().skip(specs.len()).collect();
-        (decision.quote, decision.proof) = (Some(quote), specs.into_iter().zip(values).collect());
+        decision.proof = specs.into_iter().zip(values).collect();
     }
 }
 
-/// The search for a cheaper plan and that for a bound each get half of the time.
-pub(super) const fn search(problem: &Problem<'_>) -> Millis {
-    Millis(problem.policy.cost.search.0 / 2)
+/// The time for one search. The search for cheaper machines and that for the lower bound each get half of `cost.search`.
+pub(super) const fn search(input: &Problem<'_>) -> Millis {
+    Millis(input.policy.cost.search.0 / 2)
 }

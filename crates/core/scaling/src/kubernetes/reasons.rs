@@ -1,138 +1,131 @@
-//! The reasons for which a Kubernetes node is not removed. They are part of the API's JSON.
+//! The reasons why a Kubernetes node is not removed, which `ostler status` and `ostler explain` show. The names of the
+//! variants and their fields are part of the API's JSON.
 
 use alloc::sync::Arc;
 use ostler_model::EndCause;
 use ostler_model::kube::EvictionBlocker;
 use serde::{Deserialize, Serialize};
 
-/// Why a machine stays.
+/// Why a machine is not removed. The fields `pod` and `node` hold the names of a pod and a node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Keep {
-    /// Not ours.
+    /// Ostler does not manage the node.
     NotOurs,
-    /// On its way.
+    /// The machine is still starting.
     Coming,
-    /// On its way: its node is there, and not ready.
-    NodeNotReady {
-        /// The node's name.
-        node: Arc<str>,
-    },
-    /// On its way: its node is ready, and has a taint that the nodes of its pool do not keep.
+    /// The machine is still starting: its node has registered, but is not ready.
+    NodeNotReady { node: Arc<str> },
+    /// The machine is still starting: its node is ready, but has a taint that is not one of its pool's permanent ones.
     NodeTainted {
-        /// The node's name.
         node: Arc<str>,
-        /// The taint, as kubectl writes it.
+        /// The taint, in the format of kubectl.
         taint: Arc<str>,
     },
-    /// Already on its way out.
+    /// The machine is already draining or terminating.
     Leaving,
-    /// Pending pods fit here.
+    /// Pending pods are planned to run on the node.
     NeededByPending,
-    /// It provides the configured headroom.
+    /// The node provides configured headroom.
     Headroom,
-    /// Its pool would fall below its minimum.
+    /// The node's pool or offering would fall below its minimum.
     Min,
-    /// It is used more than the threshold, and its pool is not consolidated.
+    /// The node is not below the utilization threshold, and consolidation is off for its pool.
     Used {
-        /// How much, in percent.
+        /// The node's utilization.
         percent: u32,
     },
-    /// Moving its pods would cost more than it saves.
+    /// Moving the node's pods would cost more than the removal saves.
     MovesCostMore,
-    /// The last move of its pods did not help.
+    /// The last move of the node's pods did not help, so further moves are backing off.
     Bounced,
-    /// It takes the pods of nodes that are to be removed.
+    /// The node is to receive the pods of other nodes that will be removed.
     TakesPods,
-    /// A pod on it fits nowhere else.
+    /// A pod on the node fits on no other node.
     NoPlace {
         pod: Arc<str>,
+        /// `None` if the reason was not determined.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         why: Option<Elsewhere>,
     },
-    /// Without it, all replicas with a soft topology spread would be in one domain.
+    /// Without the node, all replicas with a soft topology spread constraint would be in one domain.
     Spread {
-        /// One of them.
+        /// One of the replicas.
         pod: Arc<str>,
     },
-    /// It is due to be removed, but a pod on it fits nowhere else.
-    Due {
-        /// Why it is to go.
-        cause: EndCause,
-        pod: Arc<str>,
-    },
-    /// It is due to be replaced, after other nodes that its pods could use have started or left.
-    AwaitsTurn {
-        /// Why it is to go.
-        cause: EndCause,
-    },
-    /// A pod on it may not be moved.
+    /// The node must be removed for `cause`, but a pod on it fits on no other node.
+    Due { cause: EndCause, pod: Arc<str> },
+    /// The node will be removed or replaced for `cause`, once other nodes that its pods could use have finished starting
+    /// or draining.
+    AwaitsTurn { cause: EndCause },
+    /// A pod on the node may not be evicted.
     Blocked { pod: Arc<str>, by: EvictionBlocker },
-    /// Unneeded, but not for long enough.
+    /// The node is unneeded, but has not been so for long enough.
     NotLongEnough,
-    /// A node was added or could not be drained recently.
+    /// Scale-down is in its cooldown after a scale-up or a failed drain.
     Quiet,
-    /// A pod is pending that could run here, or any pod with `while_pending: strict`.
+    /// A pending pod could run on the node. With `while_pending: strict`, any pending pod counts.
     PendingPod { pod: Arc<str> },
-    /// The drain budget is used up.
+    /// A drain budget is used up.
     DrainBudget,
-    /// It is protected, or its node is `held`.
+    /// The instance is protected, or its node has an annotation that keeps it, the taint of another autoscaler, or a
+    /// pod that Ostler cannot parse.
     Held,
-    /// It could not be drained recently.
+    /// A drain of the node failed recently.
     DrainFailed,
-    /// It is not ready, like too many others.
+    /// The node is NotReady, but so are too many others for the node to be the likely cause.
     TooManyUnready,
-    /// Its provider or pool cannot be seen.
+    /// Ostler has no current observation of the machine's provider, pool or node.
     Unseen,
-    /// Its provider would refuse to terminate it.
+    /// The provider would refuse to terminate the machine.
     CannotRemove,
-    /// Removing nodes is switched off.
+    /// Scale-down is switched off.
     Off,
     /// An operator has paused disruption.
     Paused,
-    /// Somebody else is replacing the nodes of its pool.
+    /// Another controller is replacing the nodes of the pool.
     Rollout {
-        /// A node that shows it.
+        /// A node that the other controller has tainted.
         node: Arc<str>,
-        /// The key of its taint.
+        /// The key of that taint.
         taint: Arc<str>,
     },
-    /// It replaces others that have not gone yet.
+    /// The machine was launched to replace others that have not been removed yet.
     Replacing,
-    /// It goes once the machine is up that takes what is on it.
+    /// The node will be removed once the machine that is to run its pods is up.
     ReplacementComing,
-    /// There was no time to examine it. A later plan will.
+    /// This plan reached its work limit before it examined the node. A later plan will examine it.
     NotLookedAt,
-    /// Ostler cannot judge something on it.
+    /// A pod on the node uses a scheduling feature, named in `what`, that Ostler cannot simulate.
     CannotJudge { what: Arc<str> },
 }
 
-/// Why a pod cannot move to another node.
+/// Why a pod cannot move to another node. Only the nodes that remain after scale-down are considered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Elsewhere {
-    /// No other node stays.
+    /// There is no other node.
     Alone,
-    /// No other node that stays has the labels and taints that it needs.
+    /// No other node has labels and taints that allow the pod.
     Unsuitable,
-    /// None of the suitable ones has enough free.
+    /// No suitable node has enough free resources.
     Full,
-    /// Some have, but not once the pods before it have moved there.
+    /// Some nodes have room, but the pods that move before this one use it up.
     TakenByOthers,
-    /// Those with room would break its topology spread constraints.
+    /// The nodes with room would violate the pod's topology spread constraints.
     Spread,
-    /// Those with room would break a pod affinity or anti-affinity.
+    /// The nodes with room would violate a pod affinity or anti-affinity.
     Affinity,
-    /// Those with room cannot have its volumes.
+    /// The nodes with room cannot attach the pod's volumes.
     Volume,
-    /// Those with room have one of its host ports in use.
+    /// On the nodes with room, one of the pod's host ports is in use.
     Port,
-    /// It fits only on nodes that are likely to be removed soon.
+    /// The pod fits only on nodes that are likely to be removed soon.
     ShortLived,
 }
 
 impl Keep {
-    /// Whether a replacement that has begun goes on although this keeps its old machine for now.
+    /// Whether a replacement in progress continues even though this reason keeps one of its old machines for now.
     pub const fn only_delays_a_replacement(&self) -> bool {
         matches!(self, Self::Leaving | Self::NeededByPending | Self::DrainFailed)
     }

@@ -1,5 +1,7 @@
-//! One problem, laid out: which machine is which node of the ledger, who may take pods, and how many more
-//! machines there may be.
+//! The working state that scale-up and scale-down share while they make one decision.
+//!
+//! A [`Simulation`] ties the machines of the input to the nodes of a simulated cluster, and tracks the machines to be
+//! launched and what is left of the launch limits. A step can try something out, and revert to a [`Checkpoint`].
 
 use super::bound::BoundPod;
 use super::problem::{Machine, Place, Problem};
@@ -12,62 +14,64 @@ use alloc::vec::Vec;
 use ostler_model::kube::PodSpec;
 use ostler_model::{LaunchCause, OfferingIx, PoolIx, Pools, SpecIx};
 
-/// One problem, laid out.
+/// A simulated cluster, together with the machines that its nodes stand for.
 pub(super) struct Simulation<'a> {
     pub(super) problem: &'a Problem<'a>,
     pub(super) pools: Pools,
+    /// The nodes and pods, with all placements that this plan has made so far.
     pub(super) ledger: Ledger<'a>,
-    /// The node of each machine, by place; none for those whose node is not known, and those that are gone.
+    /// For each machine, its simulated node. `None` if its node is unknown, or the machine is terminating.
     pub(super) nodes: Vec<Option<NodeIx>>,
-    /// What each node of the ledger is.
+    /// For each simulated node, the machine that it stands for.
     pub(super) what: Vec<What>,
-    /// Machines whose nodes have not been ready for so long that they are as good as gone.
+    /// For each machine, whether its node has been NotReady for so long that it no longer counts as capacity.
     pub(super) lost: Vec<bool>,
-    /// So many nodes are not ready that none is given up for it.
+    /// Whether so many nodes are NotReady that none of them counts as lost.
     pub(super) too_many_unready: bool,
-    /// A drain that is worth finishing is not cancelled to make room.
+    /// Whether scale-up lets a drain that is worth finishing continue, instead of cancelling it to make room for pods.
     pub(super) finishes_drains: bool,
-    /// Machines that take pods: up and ready, or coming.
+    /// For each machine, whether pods may be placed on it: it is up and ready, or starting.
     pub(super) takes: Vec<bool>,
-    /// Machines in an order that does not depend on that of the lists.
+    /// All machines, sorted by name, so that results do not depend on the order of the input.
     pub(super) order: Vec<MachineIx>,
-    /// What is bound to each machine, in the order of the pods' names.
+    /// For each machine, the pods that are bound to it, sorted by name.
     pub(super) pods: Vec<Vec<BoundPod>>,
-    /// How much is on a coming machine without anything that was placed there in this plan.
+    /// For each starting machine, how many pods its simulated node had before this plan placed any.
     pub(super) base: Vec<usize>,
-    /// Machines that are to be launched, oldest first.
+    /// The machines to be launched, in the order in which they were added.
     pub(super) opened: Vec<Opened>,
-    /// How many of each offering are among them.
-    new_of: Vec<usize>,
-    /// Machines of each offering that are up or coming, those that are lost left out.
-    there_of: Vec<usize>,
+    /// For each offering, how many machines are to be launched.
+    new_per_offering: Vec<usize>,
+    /// For each offering, how many machines are up or starting. Lost machines do not count.
+    existing_per_offering: Vec<usize>,
+    /// How many more machines the maximums and limits allow.
     pub(super) supply: Supply,
-    /// Where waiting pods go.
+    /// The pending pods that have been placed so far, by their index in the cluster's pods.
     pub(super) placed: Vec<(usize, Place)>,
-    /// Specs in an order that does not depend on that of the lists: the rank of each.
+    /// For each pod spec, a sort key that does not depend on the order of the input.
     pub(super) rank: Vec<u32>,
 }
 
-/// What a node of the ledger is.
+/// The machine that a simulated node stands for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum What {
-    /// A machine of the problem.
+    /// A machine of the input.
     Machine(MachineIx),
-    /// A machine to be launched, by place in [`Simulation::opened`].
+    /// A machine to be launched, by its index in [`Simulation::new_machines`].
     Opened(usize),
-    /// Neither: a node that no machine stands for.
+    /// A node that belongs to no machine of the input.
     Nobody,
 }
 
-/// A checkpoint of a [`Simulation`].
+/// A state of a [`Simulation`] to which it can be reverted.
 #[derive(Clone)]
 pub(super) struct Checkpoint {
-    ledger: Mark,
-    /// How many had been opened.
+    cluster: Mark,
+    /// The length of [`Simulation::new_machines`] at the checkpoint.
     pub(super) opened: usize,
-    new_of: Vec<usize>,
+    new_per_offering: Vec<usize>,
     pub(super) supply: Supply,
-    /// How many waiting pods had a place.
+    /// The length of [`Simulation::placed`] at the checkpoint.
     pub(super) placed: usize,
 }
 
@@ -75,131 +79,138 @@ pub(super) struct Checkpoint {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Opened {
     pub(super) offering: OfferingIx,
-    /// Which of the new ones of its offering.
+    /// The machine's index among the new machines of its offering.
     pub(super) nth: usize,
     pub(super) node: NodeIx,
     pub(super) cause: LaunchCause,
 }
 
 impl<'a> Simulation<'a> {
-    /// `extra`: specs beside those of the cluster.
-    pub(super) fn of(problem: &'a Problem<'a>, extra: &'a [PodSpec]) -> Self {
-        let cluster = problem.cluster;
-        let ledger = Ledger::with(cluster, problem.policy, extra);
-        let mut what = alloc::vec![What::Nobody; ledger.len()];
-        let mut nodes = alloc::vec![None; problem.machines.len()];
-        for (n, machine) in problem.machines.iter().enumerate() {
-            let Some(at) = machine.node.filter(|&at| at < cluster.nodes.len()) else { continue };
-            what[at] = What::Machine(MachineIx(n));
-            nodes[n] = Some(NodeIx(at as u32));
+    /// Builds the simulation. `extra_specs` are pod specs that the cluster does not have, such as those of headroom.
+    pub(super) fn of(input: &'a Problem<'a>, extra_specs: &'a [PodSpec]) -> Self {
+        let cluster = Ledger::with(input.cluster, input.policy, extra_specs);
+
+        // The first simulated nodes are the real ones, in the same order.
+        let mut origins = alloc::vec![What::Nobody; cluster.len()];
+        let mut nodes = alloc::vec![None; input.machines.len()];
+        for (index, machine) in input.machines.iter().enumerate() {
+            let Some(node) = machine.node.filter(|&node| node < input.cluster.nodes.len()) else { continue };
+            origins[node] = What::Machine(MachineIx(index));
+            nodes[index] = Some(NodeIx(node as u32));
         }
-        let mut order: Vec<MachineIx> = problem.each_machine().collect();
-        order.sort_by(|&a, &b| problem.machines[a].name.cmp(&problem.machines[b].name).then(a.cmp(&b)));
-        let too_many_unready = problem.too_many_unready;
-        let is_lost = |machine| !too_many_unready && is_lost(problem, machine);
-        let pools = Pools::of(problem.offerings.iter().map(|offering| &offering.pool));
+
+        let mut by_name: Vec<MachineIx> = input.each_machine().collect();
+        by_name.sort_by_key(|&machine| (&input.machines[machine].name, machine));
+
+        let too_many_unready = input.too_many_unready;
+        let is_lost = |machine| !too_many_unready && is_unready_for_too_long(input, machine);
+        let pools = Pools::of(input.offerings.iter().map(|offering| &offering.pool));
         let mut sim = Self {
-            problem,
-            ledger,
+            problem: input,
+            ledger: cluster,
             nodes,
-            what,
-            lost: problem.each_machine().map(is_lost).collect(),
+            what: origins,
+            lost: input.each_machine().map(is_lost).collect(),
             finishes_drains: false,
             too_many_unready,
-            takes: alloc::vec![false; problem.machines.len()],
-            order,
-            pods: alloc::vec![Vec::new(); problem.machines.len()],
-            base: alloc::vec![0; problem.machines.len()],
+            takes: alloc::vec![false; input.machines.len()],
+            order: by_name,
+            pods: alloc::vec![Vec::new(); input.machines.len()],
+            base: alloc::vec![0; input.machines.len()],
             opened: Vec::new(),
-            new_of: alloc::vec![0; problem.offerings.len()],
-            there_of: alloc::vec![0; problem.offerings.len()],
-            supply: supply(problem, &pools),
+            new_per_offering: alloc::vec![0; input.offerings.len()],
+            existing_per_offering: alloc::vec![0; input.offerings.len()],
+            supply: supply(input, &pools),
             pools,
             placed: Vec::new(),
-            rank: ranks(cluster.specs.iter().chain(extra)),
+            rank: rank_specs(input.cluster.specs.iter().chain(extra_specs)),
         };
         sim.find_pods();
-        sim.settle_machines();
+        sim.apply_machine_stages();
         sim
     }
 
-    /// Takes out what is gone, stands the template in for what is coming, and finds who takes pods.
-    fn settle_machines(&mut self) {
-        let problem = self.problem;
-        for n in self.order.clone() {
-            let machine = &problem.machines[n];
-            let stays = (machine.stage.is_coming() || machine.stage == Stage::Up) && !self.lost[n];
-            if let Some(there) =
-                machine.offering.filter(|_| stays).and_then(|offering| self.there_of.get_mut(offering.0))
+    /// Removes the nodes of terminating machines, gives starting machines a template node, and records which machines
+    /// accept pods.
+    fn apply_machine_stages(&mut self) {
+        let input = self.problem;
+        for machine in self.order.clone() {
+            let info = &input.machines[machine];
+            let is_capacity = (info.stage.is_coming() || info.stage == Stage::Up) && !self.lost[machine];
+            if is_capacity
+                && let Some(offering) = info.offering
+                && let Some(count) = self.existing_per_offering.get_mut(offering.0)
             {
-                *there += 1;
+                *count += 1;
             }
-            match machine.stage {
+
+            match info.stage {
                 Stage::Up => {
-                    // The mark of a cancelled drain is about to be removed.
-                    self.takes[n] = problem.node(n).is_some_and(|node| node.ready);
+                    // A node that is still marked by a cancelled drain accepts pods too, as the mark is about to be
+                    // removed.
+                    self.takes[machine] = input.node(machine).is_some_and(|node| node.ready);
                 }
                 Stage::DrainRequested | Stage::Draining => {}
                 Stage::Ending => {
-                    if let Some(node) = self.nodes[n].take() {
+                    if let Some(node) = self.nodes[machine].take() {
                         self.ledger.remove_node(node);
                     }
                 }
                 Stage::Queued | Stage::Requested | Stage::Allocated | Stage::Installing | Stage::Settling => {
-                    self.stand_in(n)
+                    self.use_template_node(machine)
                 }
             }
         }
     }
 
-    /// A machine on its way is what its offering's template says, with what is on it already.
-    fn stand_in(&mut self, n: MachineIx) {
-        let machine = &self.problem.machines[n];
-        if let Some(node) = self.nodes[n].take() {
+    /// Simulates a starting machine by the template node of its offering, with the pods that are already bound to it.
+    fn use_template_node(&mut self, machine: MachineIx) {
+        let info = &self.problem.machines[machine];
+        if let Some(node) = self.nodes[machine].take() {
             self.ledger.remove_node(node);
         }
-        let Some(option) = machine.offering.and_then(|offering| self.problem.offerings.get(offering.0))
-        else {
+        let Some(option) = info.offering.and_then(|offering| self.problem.offerings.get(offering.0)) else {
             return;
         };
+
         let node = self.ledger.add_node(&option.template);
-        for pod in self.foreign(n).collect::<Vec<_>>() {
+        for pod in self.foreign(machine).collect::<Vec<_>>() {
             self.ledger.place(pod.spec, node);
         }
-        self.base[n] = self.ledger.pods_on(node).count();
-        self.what.push(What::Machine(n));
-        self.nodes[n] = Some(node);
-        self.takes[n] = true;
+        self.base[machine] = self.ledger.pods_on(node).count();
+        self.what.push(What::Machine(machine));
+        self.nodes[machine] = Some(node);
+        self.takes[machine] = true;
     }
 
-    pub(super) fn machine(&self, n: MachineIx) -> &'a Machine {
-        &self.problem.machines[n]
+    pub(super) fn machine(&self, machine: MachineIx) -> &'a Machine {
+        &self.problem.machines[machine]
     }
 
-    /// What this node of the ledger is.
+    /// The machine that a simulated node stands for.
     pub(super) fn what(&self, node: NodeIx) -> What {
         self.what.get(node.0 as usize).copied().unwrap_or(What::Nobody)
     }
 
-    /// The offering of this node of the ledger.
+    /// The offering of a simulated node. `None` if Ostler does not manage the node.
     pub(super) fn offering_of(&self, node: NodeIx) -> Option<OfferingIx> {
         match self.what(node) {
             What::Machine(machine) => self.machine(machine).offering,
-            What::Opened(n) => Some(self.opened[n].offering),
+            What::Opened(index) => Some(self.opened[index].offering),
             What::Nobody => None,
         }
     }
 
-    /// Whether a machine of this offering may take room that is `only` for one pool.
-    pub(super) fn is_of(&self, offering: Option<OfferingIx>, only: Option<PoolIx>) -> bool {
-        only.is_none() || offering.map(|offering| self.pools.pool_of(offering)) == only
+    /// Whether the offering belongs to `required_pool`. Always true if no pool is required.
+    pub(super) fn is_of(&self, offering: Option<OfferingIx>, required_pool: Option<PoolIx>) -> bool {
+        required_pool.is_none() || offering.map(|offering| self.pools.pool_of(offering)) == required_pool
     }
 
-    /// One more machine of the offering, counted against the bounds.
+    /// Adds a machine to be launched, and counts it against the launch limits. Returns its simulated node.
     pub(super) fn open(&mut self, offering: OfferingIx, cause: LaunchCause) -> NodeIx {
         let node = self.ledger.add_node(&self.problem.offerings[offering].template);
-        let nth = self.new_of[offering];
-        self.new_of[offering] += 1;
+        let nth = self.new_per_offering[offering];
+        self.new_per_offering[offering] += 1;
         self.what.truncate(node.0 as usize);
         self.what.push(What::Opened(self.opened.len()));
         self.opened.push(Opened { offering, nth, node, cause });
@@ -207,129 +218,135 @@ impl<'a> Simulation<'a> {
         node
     }
 
-    /// How many machines of each offering have been opened, from this one on.
+    /// Counts the new machines by offering, from index `first` of [`Self::new_machines`] on.
     pub(super) fn opened_since(&self, first: usize) -> BTreeMap<OfferingIx, u64> {
         let mut counts = BTreeMap::new();
-        self.opened[first..].iter().for_each(|one| *counts.entry(one.offering).or_default() += 1);
+        for new_machine in &self.opened[first..] {
+            *counts.entry(new_machine.offering).or_default() += 1;
+        }
         counts
     }
 
-    /// A point to roll back to.
+    /// Saves the current state for [`Self::revert`].
     pub(super) fn mark(&self) -> Checkpoint {
         Checkpoint {
-            ledger: self.ledger.mark(),
+            cluster: self.ledger.mark(),
             opened: self.opened.len(),
-            new_of: self.new_of.clone(),
+            new_per_offering: self.new_per_offering.clone(),
             supply: self.supply.clone(),
             placed: self.placed.len(),
         }
     }
 
-    /// Takes back what was placed and opened since.
+    /// Undoes the placements, the new machines and the changes to the launch limits since the checkpoint.
     pub(super) fn back_to(&mut self, checkpoint: &Checkpoint) {
-        self.ledger.back_to(checkpoint.ledger);
+        self.ledger.back_to(checkpoint.cluster);
         self.opened.truncate(checkpoint.opened);
         self.what.truncate(self.ledger.len());
-        self.new_of.clone_from(&checkpoint.new_of);
+        self.new_per_offering.clone_from(&checkpoint.new_per_offering);
         self.supply.clone_from(&checkpoint.supply);
         self.placed.truncate(checkpoint.placed);
     }
 
-    /// Machines of an offering that are there to stay, or come; new ones too.
+    /// How many machines of the offering are up, starting or to be launched. Lost machines do not count.
     pub(super) fn size_of(&self, offering: OfferingIx) -> u64 {
-        (self.there_of[offering] + self.new_of[offering]) as u64
+        (self.existing_per_offering[offering] + self.new_per_offering[offering]) as u64
     }
 
-    /// The spot markets, with the machines that stay and the new ones.
+    /// The spot markets, with the machines that [remain](Self::remains) and the new machines counted in them.
     pub(super) fn markets(&self) -> Markets {
         let mut markets = self.problem.markets.clone();
         if markets.is_empty() {
             return markets;
         }
 
-        let staying = self.problem.each_machine().filter(|&machine| self.stays(machine));
-        let old = staying.filter_map(|machine| self.machine(machine).offering);
-        for offering in old.chain(self.opened.iter().map(|one| one.offering)) {
+        let remaining = self.problem.each_machine().filter(|&machine| self.stays(machine));
+        let existing = remaining.filter_map(|machine| self.machine(machine).offering);
+        for offering in existing.chain(self.opened.iter().map(|new_machine| new_machine.offering)) {
             markets.add(offering, 1);
         }
         markets
     }
 
+    /// Whether the machine accepts pods, and no replacement in progress will remove it.
     pub(super) fn stays(&self, machine: MachineIx) -> bool {
         self.takes[machine] && !self.machine(machine).is_being_replaced()
     }
 
-    /// Is a further machine of the offering allowed, and likely to come?
+    /// Whether the limits allow another machine of the offering, and it is neither unavailable nor a last resort.
     pub(super) fn can_launch(&self, offering: OfferingIx) -> bool {
         let option = &self.problem.offerings[offering];
         !option.unavailable && !option.is_last_resort() && self.supply.left(offering) > 0
     }
 
-    /// Would the offering and its pool have their minimums at these sizes?
-    pub(super) fn has_minimum(&self, offering: OfferingIx, size_of: impl Fn(OfferingIx) -> u64) -> bool {
+    /// Whether the offering and its pool would both meet their minimums if each offering had `count` machines.
+    pub(super) fn has_minimum(&self, offering: OfferingIx, count: impl Fn(OfferingIx) -> u64) -> bool {
         let option = &self.problem.offerings[offering];
-        let siblings = self.pools.offerings(self.pools.pool_of(offering)).iter().copied();
-        size_of(offering) >= option.min.into()
-            && (option.pool.min == 0 || siblings.map(size_of).sum::<u64>() >= option.pool.min.into())
+        let in_pool = self.pools.offerings(self.pools.pool_of(offering)).iter().copied();
+        count(offering) >= option.min.into()
+            && (option.pool.min == 0 || in_pool.map(count).sum::<u64>() >= option.pool.min.into())
     }
 
-    /// The place that this node is.
+    /// How a decision refers to a simulated node. `None` if the node belongs to no machine.
     pub(super) fn place(&self, node: NodeIx) -> Option<Place> {
         match self.what(node) {
             What::Machine(machine) => Some(Place::Machine(machine)),
-            What::Opened(n) => Some(Place::New(self.opened[n].offering, self.opened[n].nth)),
+            What::Opened(index) => Some(Place::New(self.opened[index].offering, self.opened[index].nth)),
             What::Nobody => None,
         }
     }
 
-    /// May pods of this spec be lost, and wait without bringing a node?
+    /// Whether pods of this spec have so low a priority that they neither keep a node nor cause a scale-up.
     pub(super) fn is_expendable(&self, spec: SpecIx) -> bool {
         self.ledger.spec(spec).is_some_and(|spec| self.problem.policy.is_expendable(spec))
     }
 
-    /// Do only columns and what never changes decide about this spec, and that alike for every node of a
-    /// class?
+    /// Whether a pod of this spec fits on any node that has enough free resources and suitable labels and taints. That
+    /// is not so for a pod that depends on other pods, or selects a node by its name.
     pub(super) fn is_plain(&self, spec: SpecIx) -> bool {
         self.ledger.is_plain(spec) && !self.ledger.goes_by_name(spec)
     }
 }
 
-/// Is the machine's node up, and has it not been ready for too long?
-fn is_lost(problem: &Problem<'_>, machine: MachineIx) -> bool {
-    let (node, machine) = (problem.node(machine), &problem.machines[machine]);
-    let since = machine.unready_since.unwrap_or(problem.now);
-    let for_long = problem.now.since(since) >= problem.policy.unready;
-    machine.stage == Stage::Up && for_long && node.is_some_and(|node| !node.ready)
+/// Whether the machine has finished starting, and its node has been NotReady for at least the `unready` time.
+fn is_unready_for_too_long(input: &Problem<'_>, machine: MachineIx) -> bool {
+    let node = input.node(machine);
+    let info = &input.machines[machine];
+    let since = info.unready_since.unwrap_or(input.now);
+    let has_timed_out = input.now.since(since) >= input.policy.unready;
+    info.stage == Stage::Up && has_timed_out && node.is_some_and(|node| !node.ready)
 }
 
-/// Equal specs have equal ranks.
-fn ranks<'s>(specs: impl Iterator<Item = &'s PodSpec>) -> Vec<u32> {
+/// The rank of each spec in sorted order. Equal specs have equal ranks.
+fn rank_specs<'s>(specs: impl Iterator<Item = &'s PodSpec>) -> Vec<u32> {
     let specs: Vec<&PodSpec> = specs.collect();
-    let mut order: Vec<SpecIx> = SpecIx::all(specs.len()).collect();
-    order.sort_by(|&a, &b| specs[a].cmp(specs[b]));
-    let mut rank = alloc::vec![0; specs.len()];
-    let mut next = 0;
-    for (n, &spec) in order.iter().enumerate() {
-        if n > 0 && specs[order[n - 1]] != specs[spec] {
-            next += 1;
+    let mut sorted: Vec<SpecIx> = SpecIx::all(specs.len()).collect();
+    sorted.sort_by_key(|&spec| specs[spec]);
+
+    let mut ranks = alloc::vec![0; specs.len()];
+    let mut rank = 0;
+    for (index, &spec) in sorted.iter().enumerate() {
+        if index > 0 && specs[sorted[index - 1]] != specs[spec] {
+            rank += 1;
         }
-        rank[spec] = next;
+        ranks[spec] = rank;
     }
-    rank
+    ranks
 }
 
-/// The limits, with every machine of ours counted. Those that are not ours count toward none.
-pub(super) fn supply(problem: &Problem<'_>, pools: &Pools) -> Supply {
-    let mut supply = empty_supply(problem, pools);
-    let offerings = problem.machines.iter().filter_map(|machine| machine.offering);
-    offerings
-        .filter(|&offering| offering.0 < problem.offerings.len())
-        .for_each(|offering| supply.take(offering, 1));
-    supply.within(&problem.allowances)
+/// The launch limits, with every managed machine counted. Unmanaged nodes count toward no limit.
+pub(super) fn supply(input: &Problem<'_>, pools: &Pools) -> Supply {
+    let mut limits = empty_supply(input, pools);
+    for offering in input.machines.iter().filter_map(|machine| machine.offering) {
+        if offering.0 < input.offerings.len() {
+            limits.take(offering, 1);
+        }
+    }
+    limits.within(&input.allowances)
 }
 
-/// The same before anything is counted.
-pub(super) fn empty_supply(problem: &Problem<'_>, pools: &Pools) -> Supply {
-    let maximums = problem.offerings.iter().map(|offering| offering.max.into());
-    Supply::new(maximums, problem.max_machines).in_pools(pools)
+/// The maximums of the offerings, the pools and the cluster, with no machine counted yet.
+pub(super) fn empty_supply(input: &Problem<'_>, pools: &Pools) -> Supply {
+    let maximums = input.offerings.iter().map(|offering| offering.max.into());
+    Supply::new(maximums, input.max_machines).in_pools(pools)
 }

@@ -1,51 +1,54 @@
-//! The choices of the planner that rest on measurements. None of them is a setting.
+//! The heuristics of the Kubernetes policy whose values were chosen by measurement. Users cannot configure them.
 //!
-//! `cargo xtask ablate` turns off one of the [`RULES`] at a time, and shows what it is worth.
+//! `cargo xtask ablate` turns off one of the [`RULES`] at a time, and shows the effect on cost and evictions.
 
 use alloc::sync::Arc;
 use ostler_model::{Backoff, Millis};
 
+/// Switches and parameters for the heuristics. Production always uses the default values.
 #[derive(Debug, Clone, Copy)]
 pub struct Tuning {
-    /// Machines are chosen for all pods that the scheduler will mix on them, not only for the pending ones.
+    /// Choose machine types for all pods that the scheduler will put on them, not only for the pending ones.
     pub buys_for_the_mix: bool,
-    /// While the cluster grows, even a few pods get a node of the usual size.
+    /// While the cluster grows, launch a node of the usual size even for a few pods.
     pub expects_growth: bool,
-    /// A few pods in a quiet cluster get the cheapest machines that hold them.
+    /// In a cluster that is not growing, launch the cheapest machines that hold a few pending pods.
     pub buys_exactly_for_few_pods: bool,
-    /// How much of the last nodes is expected to stay unused for a load that lasts. Less gives larger nodes.
+    /// How much of the partly filled nodes is expected to stay unused at base load. Lower values give larger nodes.
     pub base_unfilled_percent: u128,
-    /// The same for the nodes of a peak. Small ones are more likely to become empty without evictions.
+    /// How much of the partly filled nodes is expected to stay unused in a load peak. A higher value gives smaller
+    /// nodes, which are more likely to become empty without evictions.
     pub peak_unfilled_percent: u128,
-    /// A launch may cost so much more than the cheapest, if the scheduler would then need fewer further machines.
+    /// How much more than the cheapest a launch may cost, if the scheduler would then need fewer further machines.
     pub premium_percent: u128,
-    /// The same if it leaves room for a follower. Beyond that, replacing the leader's node later is cheaper.
+    /// How much more a launch may cost if it leaves room for a pod with a required affinity to a pod on it. Beyond
+    /// that, it is cheaper to replace the node of the affinity target later.
     pub follower_premium_percent: u128,
-    /// A launch that reaches a maximum leaves room for what the scheduler packs less tightly.
+    /// When a launch reaches a maximum, leave extra room, because the scheduler packs less tightly than the plan.
     pub leaves_room_at_a_maximum: bool,
-    /// While the places under a maximum run out, small machines are a last resort.
+    /// When a maximum allows only a few more machines, launch small ones only as a last resort.
     pub saves_the_last_places: bool,
-    /// Of nodes that start together, the cheaper ones are filled first.
+    /// Taint nodes that start together, so that the scheduler fills the cheaper ones first.
     pub ranks_new_nodes: bool,
-    /// The emptiest nodes of each zone are closed.
+    /// Close (taint with `PreferNoSchedule`) the emptiest nodes of each zone.
     pub closes_the_emptiest: bool,
-    /// A node that only unmovable pods of little worth keep is closed.
+    /// Close a node whose pods cannot be evicted, but could run on much cheaper nodes.
     pub closes_overpriced_nodes: bool,
-    /// While a leader moves, the nodes without room for its followers are closed.
+    /// While the target of a required affinity moves, close the nodes that have no room for its dependents.
     pub steers_leaders: bool,
-    /// A leader's node may be replaced by a larger one than its pods need.
+    /// Allow the node of an affinity target to be replaced by a larger one than its pods need.
     pub tries_each_offering_for_a_leader: bool,
-    /// A node that is unneeded already counts as half as full.
+    /// In the order of removal, count a node whose unneeded timer is already running as half as full.
     pub prefers_waiting_nodes: bool,
-    /// While the load stays the same, one wait covers all nodes of the same apps.
+    /// While the load stays the same, let one unneeded wait cover all nodes that run the same apps.
     pub waits_once_at_a_steady_load: bool,
-    /// While pods keep arriving, a node with free room waits for up to so many times `unneeded`.
+    /// While new pods keep arriving, a node with free room waits for up to this multiple of the `unneeded` time.
     pub longest_wait: u64,
-    /// So many machines may be added to a replacement that the scheduler would not fill as planned.
+    /// How many machines may be added to a replacement that the scheduler would not fill as planned.
     pub most_added_machines: usize,
-    /// A replacement must also work if the scheduler deviates from its model.
+    /// Require a replacement to work even if the scheduler deviates from Ostler's model of it.
     pub allows_for_deviations: bool,
-    /// Moved pods that needed a machine again stay there for a while.
+    /// If moved pods needed a new machine again, do not move them for a while.
     pub backs_off_after_a_bounce: bool,
 }
 
@@ -72,18 +75,18 @@ const DEFAULT: Tuning = Tuning {
     backs_off_after_a_bounce: true,
 };
 
-/// For how long pods stay where they are after a move that did not help.
+/// How long pods are not moved again after a move that did not help.
 pub const BOUNCE_BACKOFF: Backoff = Backoff { first: Millis::secs(4 * 3600), most: Millis::secs(24 * 3600) };
-/// The load counts as the same until the number of pods has changed by more than this.
+/// The load counts as unchanged until the number of pods has changed by more than this percentage.
 pub const SAME_LOAD_PERCENT: u32 = 10;
 
-/// A node may cost so much more than its pods are worth, and no replacement is made for less. Prices swing that much.
+/// The smallest saving for which a node is replaced, and the overspend that is tolerated. Prices fluctuate this much.
 pub const SMALL_SAVING_PERCENT: u32 = 4;
 
-/// A name, and how to turn the rule off.
+/// The name of a heuristic, and a function that turns it off.
 pub type Rule = (&'static str, fn(&mut Tuning));
 
-/// Each of these has a scenario that fails without it.
+/// The heuristics that can be turned off. Each has a test scenario that fails without it.
 pub const RULES: &[Rule] = &[
     ("mix", |tuning| tuning.buys_for_the_mix = false),
     ("growth", |tuning| tuning.expects_growth = false),
@@ -107,10 +110,11 @@ pub const RULES: &[Rule] = &[
 ];
 
 impl Tuning {
+    /// The default tuning, with the named [`RULES`] turned off. Unknown names are ignored.
     pub fn without(names: &[Arc<str>]) -> Self {
         let mut tuning = DEFAULT;
         for (name, turn_off) in RULES {
-            if names.iter().any(|one| **one == **name) {
+            if names.iter().any(|disabled| **disabled == **name) {
                 turn_off(&mut tuning);
             }
         }

@@ -1,91 +1,113 @@
-//! What pods are worth: their share of the cheapest new machines that Ostler would buy for them. A node wastes what it
-//! costs beyond the worth of its pods.
+//! What each running pod would cost on the cheapest new machines that Ostler could launch for it. Scale-down compares
+//! that with the price of a node to see how much the node wastes.
 //!
-//! For example, the cheapest machine has 4 CPUs for 0.20 an hour, and memory is plentiful. A pod of 1 CPU is then worth
-//! 0.05. A node that costs 0.80 and runs six such pods wastes 0.50 an hour.
+//! For example, the cheapest machine has 4 CPUs for 0.20 an hour, and memory is plentiful. A pod of 1 CPU then costs
+//! 0.05. A node with a price of 0.80 that runs six of these pods wastes 0.50 an hour.
 
 use super::scale_up::{new_nodes, probe::Probes};
 use super::simulation::Simulation;
 use crate::binpack::{self, Ask, Choice, Group};
 use crate::fleet::MachineIx;
 use alloc::collections::BTreeMap;
+use alloc::collections::btree_map::Entry;
 use alloc::vec::Vec;
 use ostler_model::SpecIx;
 
-/// A node whose pods cannot be moved is overpriced if they are worth less than this percentage of its price.
+/// A node whose pods cannot be evicted is overpriced if they would cost less than this percentage of its price.
 const OVERPRICED_BELOW_PERCENT: u64 = 60;
 
-/// The hourly worth of one pod of each spec that runs on a machine of ours, by the priority of the machine's pool.
-/// Constraints between pods are left out.
-pub(super) struct Worth(BTreeMap<i32, BTreeMap<SpecIx, u64>>);
+/// The hourly cost, in millionths, of one pod of each spec that runs on a managed machine. Constraints between pods are
+/// ignored.
+pub(super) struct Worth {
+    /// The costs are separate for each pool priority, because that limits which offerings may replace a machine.
+    by_priority: BTreeMap<i32, BTreeMap<SpecIx, u64>>,
+}
 
 impl Worth {
-    pub(super) fn of(sim: &mut Simulation<'_>, probes: &mut Probes) -> Self {
-        let mut specs: BTreeMap<i32, Vec<SpecIx>> = BTreeMap::new();
+    pub(super) fn of(sim: &mut Simulation<'_>, templates: &mut Probes) -> Self {
+        let mut specs_by_priority: BTreeMap<i32, Vec<SpecIx>> = BTreeMap::new();
         for machine in sim.problem.each_machine() {
             if let Some(priority) = sim.problem.priority_of(machine) {
-                specs.entry(priority).or_default().extend(sim.specs_on(machine));
+                specs_by_priority.entry(priority).or_default().extend(sim.specs_on(machine));
             }
         }
-        Self(
-            specs
-                .into_iter()
-                .map(|(priority, specs)| (priority, Self::at(sim, probes, priority, specs)))
-                .collect(),
-        )
+
+        let mut by_priority = BTreeMap::new();
+        for (priority, specs) in specs_by_priority {
+            by_priority.insert(priority, Self::costs_at_priority(sim, templates, priority, specs));
+        }
+        Self { by_priority }
     }
 
-    /// A node is never replaced from a pool of a lower priority, so those prices do not count.
-    fn at(
+    /// Computes the costs of the pods that run in pools of one priority. `specs` has one entry for each pod.
+    fn costs_at_priority(
         sim: &mut Simulation<'_>,
-        probes: &mut Probes,
+        templates: &mut Probes,
         priority: i32,
         mut specs: Vec<SpecIx>,
     ) -> BTreeMap<SpecIx, u64> {
+        // A node is never replaced from a pool of a lower priority, so the prices of those pools do not count.
         let allowed = sim
             .problem
             .each_offering()
             .filter(|&offering| sim.problem.priority(offering) >= priority)
             .collect();
+
+        // To the bin packer, pods with the same requests and the same offerings are one group.
         specs.sort_unstable_by_key(|&spec| sim.rank[spec]);
-        let (mut groups, mut known, mut group_of) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
-        for equal in specs.chunk_by(|a, b| a == b) {
-            let spec = equal[0];
-            let mut kinds = probes.preferred(sim, spec);
-            kinds.intersect(&allowed);
-            let key = (kinds, sim.ledger.request(spec).to_vec());
-            let group = *known.entry(key).or_insert_with_key(|(kinds, ask)| {
-                groups.push(Group { ask: ask.clone(), count: 0, kinds: kinds.clone() });
-                groups.len() - 1
-            });
-            groups[group].count += equal.len() as u64;
-            group_of.insert(spec, group);
+        let mut groups = Vec::new();
+        let mut group_by_key = BTreeMap::new();
+        let mut group_by_spec = BTreeMap::new();
+        for replicas in specs.chunk_by(|a, b| a == b) {
+            let spec = replicas[0];
+            let mut offerings = templates.preferred(sim, spec);
+            offerings.intersect(&allowed);
+            let group = match group_by_key.entry((offerings, sim.ledger.request(spec).to_vec())) {
+                Entry::Occupied(entry) => *entry.get(),
+                Entry::Vacant(entry) => {
+                    let (offerings, request) = entry.key();
+                    groups.push(Group { ask: request.clone(), count: 0, kinds: offerings.clone() });
+                    *entry.insert(groups.len() - 1)
+                }
+            };
+            groups[group].count += replicas.len() as u64;
+            group_by_spec.insert(spec, group);
         }
         if groups.is_empty() {
             return BTreeMap::new();
         }
-        let (kinds, supply) = (&new_nodes::kinds(sim, probes), &sim.supply);
-        let worth =
-            binpack::worth(&Ask { groups: &groups, kinds, supply, choice: Choice::Cost, search: None });
-        group_of.into_iter().map(|(spec, group)| (spec, worth[group])).collect()
+
+        let costs = binpack::worth(&Ask {
+            groups: &groups,
+            kinds: &new_nodes::kinds(sim, templates),
+            supply: &sim.supply,
+            choice: Choice::Cost,
+            search: None,
+        });
+        group_by_spec.into_iter().map(|(spec, group)| (spec, costs[group])).collect()
     }
 
-    /// `None` if no new machine with a price takes such a pod.
+    /// The cost of one pod in a pool of this priority. `None` if no new machine with a price can run the pod.
     pub(super) fn of_pod(&self, spec: SpecIx, priority: Option<i32>) -> Option<u64> {
-        self.0.get(&priority?)?.get(&spec).copied().filter(|&worth| worth > 0)
+        self.by_priority.get(&priority?)?.get(&spec).copied().filter(|&cost| cost > 0)
     }
 
-    /// The pods of a machine together, if they are worth so little that a machine which they keep is overpriced.
+    /// The total cost of the machine's movable pods, if the machine may be consolidated and that total is below
+    /// [`OVERPRICED_BELOW_PERCENT`] of its price.
     pub(super) fn of_overpriced(&self, sim: &Simulation<'_>, machine: MachineIx) -> Option<u64> {
+        let total = self.of_machine(sim, machine)?;
         let limit = sim.machine(machine).price.0.saturating_mul(OVERPRICED_BELOW_PERCENT);
-        let worth = self.of_machine(sim, machine).filter(|_| sim.problem.consolidates(machine));
-        worth.filter(|worth| worth.saturating_mul(100) < limit)
+        let is_overpriced = sim.problem.consolidates(machine) && total.saturating_mul(100) < limit;
+        is_overpriced.then_some(total)
     }
 
-    /// The pods of a machine together, if each has a worth.
+    /// The total cost of the machine's movable pods. `None` if the cost of any of them is unknown.
     pub(super) fn of_machine(&self, sim: &Simulation<'_>, machine: MachineIx) -> Option<u64> {
         let priority = sim.problem.priority_of(machine);
-        sim.specs_on(machine)
-            .try_fold(0_u64, |sum, spec| Some(sum.saturating_add(self.of_pod(spec, priority)?)))
+        let mut total = 0_u64;
+        for spec in sim.specs_on(machine) {
+            total = total.saturating_add(self.of_pod(spec, priority)?);
+        }
+        Some(total)
     }
 }

@@ -1,12 +1,12 @@
-//! The policies for Ray and for pods, without a planner around them.
+//! Tests of the scaling policies for Ray and Kubernetes, called directly without the planner.
 
-mod pods_decide;
-mod pods_filters;
-mod pods_ledger;
-mod pods_world;
-mod ray_brute;
-mod ray_choices;
-mod ray_compare;
+mod cluster_fixture;
+mod kubernetes;
+mod ray_brute_force;
+mod ray_comparison;
 mod ray_exact_oracle;
-mod ray_fits;
-mod ray_laws;
+mod ray_feasible_inputs;
+mod ray_generated;
+mod ray_properties;
+mod scheduler_filters;
+mod simulated_cluster;

@@ -1,8 +1,17 @@
-//! Closes the nodes that should go, so that new pods go elsewhere. Otherwise the scheduler fills them first, because they
-//! are the emptiest, and one Job after the other keeps them for ever.
+//! Decides which nodes are closed, which means tainted with `PreferNoSchedule` so that new pods prefer other nodes.
+//!
+//! Without that, kube-scheduler would first fill the nodes that should be removed, because they are the emptiest, and
+//! one Job after the other would keep them forever. The scheduler prefers the node with the fewest of these taints, so
+//! one to three taints give a ranking. [`closed_machines`] combines these rules, of which a later one overrides:
+//!
+//! 1. Steer pods among the remaining nodes: toward room for their dependents, away from headroom during drains, and
+//!    away from the emptiest nodes of each zone.
+//! 2. Rank the nodes that start together by price.
+//! 3. Close the nodes that should be removed.
+//! 4. Close the empty spare nodes of `headroom: auto`.
 
-use super::change::Mover;
-use super::review::Review;
+use super::candidates::Candidates;
+use super::drain_simulator::DrainSimulator;
 use super::verdict::Verdict;
 use crate::fleet::{MachineIx, Stage};
 use crate::kubernetes::mix;
@@ -13,281 +22,357 @@ use crate::kubernetes::simulation::{Simulation, What};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::SpecIx;
-use ostler_model::kube::{CLOSED_TAINTS, EvictionBlocker, ZONE};
+use ostler_model::kube::{CLOSED_TAINTS, EvictionBlocker, PodSpec, ZONE};
 
-/// New nodes get different ranks if one costs less than this percentage of the other.
-const RANK_STEP_PERCENT: u64 = 80;
-/// With fewer nodes, closing the emptiest ones would gather new replicas on the rest.
-const FEWEST_NODES: usize = 4;
-/// Each closed node takes two writes, so headroom on more nodes than this is not guarded.
-const GUARDED_MAX: usize = 500;
+/// Starting nodes can be in different price tiers if one costs less than this percentage of the other.
+const PRICE_TIER_PERCENT: u64 = 80;
+/// With fewer nodes than this, closing the emptiest ones would gather new replicas on the rest.
+const NODES_MIN: usize = 4;
+/// Closing and reopening a node takes two API writes, so headroom on more nodes than this is not protected by taints.
+const HEADROOM_NODES_MAX: usize = 500;
 
-pub(super) fn machines(
+/// Returns the machines to close, sorted by machine, each with the reason.
+pub(super) fn closed_machines(
     sim: &mut Simulation<'_>,
-    probes: &mut Probes,
-    review: &Review<'_>,
-    mover: &Mover,
+    templates: &mut Probes,
+    candidates: &Candidates<'_>,
+    drains: &DrainSimulator,
     decision: &Decision,
 ) -> Vec<(MachineIx, Closed)> {
-    if !sim.problem.policy.close {
+    let input = sim.problem;
+    if !input.policy.close {
         return Vec::new();
     }
-    let has_pods = |machine: MachineIx| sim.movable(machine).next().is_some();
+
     let is_draining = |machine: MachineIx| {
-        sim.machine(machine).stage.is_leaving() || review.machines[machine].verdict == Verdict::Drain
+        sim.machine(machine).stage.is_leaving() || candidates.machines[machine].verdict == Verdict::Drain
     };
-    let pods_move = sim.problem.each_machine().any(|machine| is_draining(machine) && has_pods(machine));
-    let steered: Vec<MachineIx> = sim
-        .problem
+    let pods_are_moving =
+        input.each_machine().any(|machine| is_draining(machine) && sim.has_movable_pods(machine));
+    let draining_with_targets: Vec<MachineIx> = input
         .each_machine()
-        .filter(|&machine| is_draining(machine) && review.steering.has_leaders(machine))
+        .filter(|&machine| is_draining(machine) && candidates.steering.has_affinity_targets(machine))
         .collect();
-    let mut closed = if !steered.is_empty() {
-        without_room_for_followers(sim, review, &steered)
-    } else if pods_move {
-        while_pods_move(sim, probes, review, mover, &BTreeSet::new())
+    let mut closed = if !draining_with_targets.is_empty() {
+        closed_for_dependents(sim, candidates, &draining_with_targets)
+    } else if pods_are_moving {
+        closed_during_drains(sim, templates, candidates, drains, &BTreeSet::new())
     } else {
-        emptiest(sim, probes, review, &BTreeSet::new())
+        emptiest_per_zone(sim, templates, candidates, &BTreeSet::new())
     };
 
-    let may_close = |&machine: &MachineIx| {
+    closed.extend(rank_starting_machines(sim, decision));
+
+    for machine in input.each_machine() {
         let stays_open =
-            mover.receivers.contains(&machine) && review.machines[machine].stays_open_as_target();
-        sim.machine(machine).stage == Stage::Up && !stays_open
-    };
-    let up = sim.problem.each_machine().filter(may_close);
-    closed.extend(reserved(sim, decision));
-    closed.extend(up.filter_map(|machine| Some((machine, why(sim, review, machine, pods_move)?))));
-    for (machine, why) in spares(sim, review) {
-        // The moves were predicted with the rank that a guarded node has.
+            drains.receivers.contains(&machine) && candidates.machines[machine].stays_open_as_destination();
+        if sim.machine(machine).stage == Stage::Up
+            && !stays_open
+            && let Some(reason) = reason_to_close_for_removal(sim, candidates, machine, pods_are_moving)
+        {
+            closed.insert(machine, reason);
+        }
+    }
+
+    for (machine, reason) in rank_spare_machines(sim, candidates) {
+        // A node that is already closed for its headroom keeps the rank with which the drains were simulated.
         if !matches!(closed.get(&machine), Some(Closed::Spare { .. })) {
-            closed.insert(machine, why);
+            closed.insert(machine, reason);
         }
     }
     closed.into_iter().collect()
 }
 
-/// The machines that hold the headroom once the pods are packed tightly. Left open, they would draw the moving pods.
-pub(super) fn guarded(
+/// The machines that hold headroom after a tight packing, and that would attract evicted pods if they stayed open.
+/// `selected` holds the machines that are selected for removal, but have no verdict yet.
+pub(super) fn closed_for_headroom(
     sim: &Simulation<'_>,
-    review: &Review<'_>,
-    tight: &Mover,
-    leaving: &BTreeSet<MachineIx>,
+    candidates: &Candidates<'_>,
+    tight_drains: &DrainSimulator,
+    selected: &BTreeSet<MachineIx>,
 ) -> BTreeMap<MachineIx, Closed> {
-    let mut guarded = BTreeMap::new();
+    let mut closed = BTreeMap::new();
     if !sim.problem.policy.close {
-        return guarded;
+        return closed;
     }
 
-    for node in tight.reserve.nodes() {
+    let headroom = &tight_drains.headroom;
+    for node in headroom.nodes() {
         let What::Machine(machine) = sim.what(node) else { continue };
-        let record = sim.machine(machine);
+        let info = sim.machine(machine);
 
-        // A starting node may become ready in the middle of a drain. One that pending pods wait for is ranked for those.
-        let is_starting_spare = record.stage.is_coming()
-            && record.keep.is_none()
-            && sim.ledger.pods_on(node).count() == sim.base[machine] + tight.reserve.on(node).len();
-        if !(is_starting_spare || may_close_to_steer(review, leaving, machine)) || record.replaces_others() {
+        // A starting node may become ready in the middle of a drain, so it is closed if it holds nothing but headroom.
+        // One that pending pods wait for is ranked for those instead.
+        let is_starting_spare = info.stage.is_coming()
+            && info.keep.is_none()
+            && sim.ledger.pods_on(node).count() == sim.base[machine] + headroom.reservations_on(node).len();
+        if !(is_starting_spare || may_close_to_steer(candidates, selected, machine)) || info.replaces_others()
+        {
             continue;
         }
 
-        // Only all taints against none surely outweigh the scheduler's liking for an empty node without replicas. So a node
-        // that should take pods stays open, unless it is so empty that it would draw too many.
-        if !tight.receivers.contains(&machine) {
-            guarded.insert(machine, Closed::Spare { rank: CLOSED_TAINTS.len() });
-        } else if tight.reserve.fills_most_of(sim, node) && !has_soft_spread(sim, node) {
-            guarded.insert(machine, Closed::Spare { rank: 1 });
+        // Only the difference between all taints and none reliably outweighs the scheduler's preference for an empty
+        // node without replicas. So a node that should receive pods stays open, unless it is so empty that it would
+        // attract too many.
+        if !tight_drains.receivers.contains(&machine) {
+            closed.insert(machine, Closed::Spare { rank: CLOSED_TAINTS.len() });
+        } else if headroom.fills_most_of(sim, node) && !has_soft_spread(sim, node) {
+            closed.insert(machine, Closed::Spare { rank: 1 });
         }
     }
 
-    if guarded.len() > GUARDED_MAX { BTreeMap::new() } else { guarded }
+    if closed.len() > HEADROOM_NODES_MAX { BTreeMap::new() } else { closed }
 }
 
-/// Which of the nodes that stay are closed during a drain.
-pub(super) fn while_pods_move(
+/// The remaining nodes that are closed while drains move pods: those with headroom, and the emptiest of each zone.
+/// `selected` holds the machines that are selected for removal, but have no verdict yet.
+pub(super) fn closed_during_drains(
     sim: &mut Simulation<'_>,
-    probes: &mut Probes,
-    review: &Review<'_>,
-    mover: &Mover,
-    leaving: &BTreeSet<MachineIx>,
+    templates: &mut Probes,
+    candidates: &Candidates<'_>,
+    drains: &DrainSimulator,
+    selected: &BTreeSet<MachineIx>,
 ) -> BTreeMap<MachineIx, Closed> {
-    // An empty node could win against one with a single taint.
-    let has_spare = mover.guarded.keys().any(|&machine| sim.movable(machine).next().is_none());
-    let mut closed = if has_spare { BTreeMap::new() } else { emptiest(sim, probes, review, leaving) };
-    if !mover.guarded.is_empty() {
-        // No node that stays may come after those with headroom.
-        closed.values_mut().for_each(|why| *why = Closed::Emptiest);
+    // An empty spare node could outscore a node with a single taint, so the emptiest nodes stay open if there is one.
+    let has_empty_spare = drains.closed_for_headroom.keys().any(|&machine| !sim.has_movable_pods(machine));
+    let mut closed = if has_empty_spare {
+        BTreeMap::new()
+    } else {
+        emptiest_per_zone(sim, templates, candidates, selected)
+    };
+
+    // No other remaining node may rank below those with headroom, so the emptiest nodes get only one taint.
+    if !drains.closed_for_headroom.is_empty() {
+        for reason in closed.values_mut() {
+            *reason = Closed::Emptiest;
+        }
     }
 
-    for (&machine, why) in &mover.guarded {
-        // A pod that fits on no open node must prefer its target to the nodes that are removed next.
-        let most = CLOSED_TAINTS.len() - usize::from(review.machines[machine].expects_pods);
-        closed.insert(machine, Closed::Spare { rank: why.taints().len().min(most) });
+    for (&machine, reason) in &drains.closed_for_headroom {
+        // A pod that fits on no open node must prefer its planned destination to the nodes that are removed next, which
+        // have all taints.
+        let max_rank = CLOSED_TAINTS.len() - usize::from(candidates.machines[machine].expects_pods);
+        closed.insert(machine, Closed::Spare { rank: reason.taints().len().min(max_rank) });
     }
     closed
 }
 
-/// If such a node were closed, the replicas could gather on the open ones.
+/// Whether a pod on the node has a soft topology spread constraint. If the node were closed, the replicas could gather
+/// on the open nodes.
 fn has_soft_spread(sim: &Simulation<'_>, node: NodeIx) -> bool {
     sim.ledger.pods_on(node).any(|(spec, _)| sim.ledger.soft_spreads(spec).next().is_some())
 }
 
-/// The machines in `leaving` are selected for removal, but have no verdict yet.
-fn may_close_to_steer(review: &Review<'_>, leaving: &BTreeSet<MachineIx>, machine: MachineIx) -> bool {
-    match &review.machines[machine].verdict {
-        Verdict::Fixed(keep) => matches!(keep, Keep::Blocked { .. }),
-        verdict => *verdict != Verdict::Drain && !leaving.contains(&machine),
+/// Whether the machine may be closed just to steer pods to other nodes. That excludes machines that are drained or
+/// `selected` for removal, and those that a rule keeps for another reason than an unevictable pod.
+fn may_close_to_steer(
+    candidates: &Candidates<'_>,
+    selected: &BTreeSet<MachineIx>,
+    machine: MachineIx,
+) -> bool {
+    match &candidates.machines[machine].verdict {
+        Verdict::KeptByRule(reason) => matches!(reason, Keep::Blocked { .. }),
+        verdict => *verdict != Verdict::Drain && !selected.contains(&machine),
     }
 }
 
-fn without_room_for_followers(
+/// The machines that have room for an affinity target of the `draining` machines, but not for its dependents.
+fn closed_for_dependents(
     sim: &Simulation<'_>,
-    review: &Review<'_>,
-    drained: &[MachineIx],
+    candidates: &Candidates<'_>,
+    draining: &[MachineIx],
 ) -> BTreeMap<MachineIx, Closed> {
-    let lacks_room = |&machine: &MachineIx| {
-        let Some(node) = sim.nodes[machine].filter(|_| sim.takes[machine]) else { return false };
-        drained.iter().any(|&from| review.steering.closes(sim, from, node))
-    };
-    sim.problem
-        .each_machine()
-        .filter(lacks_room)
-        .map(|machine| (machine, Closed::NoRoomForFollowers))
-        .collect()
-}
-
-/// Spare nodes take only the pods that fit on no other node, and the cheapest of them takes those first.
-fn spares(sim: &Simulation<'_>, review: &Review<'_>) -> Vec<(MachineIx, Closed)> {
-    let is_spare = |&machine: &MachineIx| {
-        !sim.problem.auto_headroom.is_empty()
-            && review.machines[machine].verdict.reason() == Some(&Keep::Headroom)
-            && sim.movable(machine).next().is_none()
-    };
-    let spares: Vec<MachineIx> = sim.problem.each_machine().filter(is_spare).collect();
-    let prices: BTreeSet<_> = spares.iter().map(|&machine| sim.machine(machine).price).collect();
-    // The last rank is for overpriced nodes.
-    let rank = |machine| prices.range(..=sim.machine(machine).price).count().min(CLOSED_TAINTS.len() - 1);
-    spares.into_iter().map(|machine| (machine, Closed::Spare { rank: rank(machine) })).collect()
-}
-
-fn why(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, pods_move: bool) -> Option<Closed> {
-    let (problem, record, state) = (sim.problem, sim.machine(machine), &review.machines[machine]);
-    let is_pinned = matches!(state.verdict.reason()?, Keep::Blocked { .. });
-    let is_replaced = record.is_being_replaced()
-        && !matches!(&state.verdict, Verdict::Fixed(keep) if !keep.only_delays_a_replacement());
-    if matches!(state.verdict, Verdict::Fixed(_)) && !is_pinned && !is_replaced {
-        return None;
-    }
-    if let Some(cause) = state.due {
-        let signals_operators =
-            waits_for_a_budget(sim, review, machine) && review.drains.allow(sim, machine, cause);
-        return Some(Closed::Due { cause, signals_operators });
-    }
-    if is_replaced {
-        return Some(Closed::Unneeded);
-    }
-    if is_pinned
-        && problem.tuning.closes_overpriced_nodes
-        && review.worth.of_overpriced(sim, machine).is_some()
-    {
-        let worth = u32::try_from(state.efficiency / 1_000).unwrap_or(u32::MAX);
-        return Some(Closed::Overpriced { worth, last: state.costs_more_than_spares });
-    }
-
-    // Changes are tried with all unneeded nodes closed.
-    let is_unneeded = matches!(state.verdict, Verdict::Unneeded(_));
-    let has_waited = state.waste.is_some_and(|waste| waste.until <= problem.now);
-    (has_waited || is_unneeded && pods_move).then_some(Closed::Unneeded)
-}
-
-fn waits_for_a_budget(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx) -> bool {
-    matches!(
-        review.machines[machine].verdict.reason(),
-        Some(Keep::Blocked { by: EvictionBlocker::Budget, .. })
-    ) && sim.movable(machine).all(|pod| pod.blocker.is_none())
-}
-
-/// The nodes of each zone that should become empty first, among those with a mix of small pods that Ostler may consolidate.
-fn emptiest(
-    sim: &mut Simulation<'_>,
-    probes: &mut Probes,
-    review: &Review<'_>,
-    leaving: &BTreeSet<MachineIx>,
-) -> BTreeMap<MachineIx, Closed> {
-    let problem = sim.problem;
-    if !problem.policy.close || !problem.tuning.closes_the_emptiest {
-        return BTreeMap::new();
-    }
-    let mut clusters: BTreeMap<_, BTreeMap<_, Vec<_>>> = BTreeMap::new();
-    for machine in problem.each_machine().filter(|&machine| problem.consolidates(machine)) {
-        let Some(node) = problem.node(machine).filter(|_| may_close_to_steer(review, leaving, machine))
-        else {
-            continue;
-        };
-        let specs: Vec<SpecIx> = sim.specs_on(machine).collect();
-        if let Some(offerings) =
-            specs.into_iter().filter_map(|spec| Some(probes.mix(sim, spec)?.offerings.clone())).max()
-        {
-            let zone = clusters.entry(offerings).or_default().entry(node.labels.get(ZONE)).or_default();
-            zone.push((review.emptying_rank(sim, machine), &node.id, machine));
-        }
-    }
-    let large =
-        clusters.into_values().filter(|zones| zones.values().map(Vec::len).sum::<usize>() >= FEWEST_NODES);
-    // Spare nodes must be taken after all of these.
-    let ranks = if problem.auto_headroom.is_empty() { CLOSED_TAINTS.len() } else { 1 };
-
     let mut closed = BTreeMap::new();
-    for mut zone in large.flat_map(BTreeMap::into_values) {
-        // The fullest node of each zone stays open.
-        zone.sort_unstable();
-        zone.pop();
-        for ((.., machine), rank) in zone.into_iter().zip((1..=ranks).rev()) {
-            closed.insert(machine, if rank == 1 { Closed::Emptiest } else { Closed::Emptying { rank } });
+    for machine in sim.problem.each_machine() {
+        if sim.takes[machine]
+            && let Some(node) = sim.nodes[machine]
+            && draining.iter().any(|&from| candidates.steering.should_close(sim, from, node))
+        {
+            closed.insert(machine, Closed::NoRoomForFollowers);
         }
     }
     closed
 }
 
-/// Ranks the new machines that pending pods wait for, with the ranks at the largest steps between their prices. A machine
-/// that the pods of cheaper ones cannot enter needs no rank.
-fn reserved(sim: &Simulation<'_>, decision: &Decision) -> BTreeMap<MachineIx, Closed> {
-    // Small machines that were bought to keep such pods apart must not fill up with others first.
-    let specs =
-        decision.placed.iter().filter_map(|&(pod, _)| sim.ledger.spec(sim.problem.cluster.pods[pod].spec));
-    if !sim.problem.tuning.ranks_new_nodes
-        || specs.into_iter().any(|spec| mix::needs_hosts(spec) || !spec.affinity.is_empty())
+/// Closes the empty machines that are kept for `headroom: auto`. They then get only the pods that fit on no other node,
+/// and the cheapest of them gets those first.
+fn rank_spare_machines(sim: &Simulation<'_>, candidates: &Candidates<'_>) -> Vec<(MachineIx, Closed)> {
+    let is_spare = |&machine: &MachineIx| {
+        !sim.problem.auto_headroom.is_empty()
+            && candidates.machines[machine].verdict.reason() == Some(&Keep::Headroom)
+            && !sim.has_movable_pods(machine)
+    };
+    let spares: Vec<MachineIx> = sim.problem.each_machine().filter(is_spare).collect();
+    let prices: BTreeSet<_> = spares.iter().map(|&machine| sim.machine(machine).price).collect();
+
+    // The highest rank is left for overpriced nodes.
+    let rank = |machine| prices.range(..=sim.machine(machine).price).count().min(CLOSED_TAINTS.len() - 1);
+    spares.into_iter().map(|machine| (machine, Closed::Spare { rank: rank(machine) })).collect()
+}
+
+/// Why a running machine is closed so that it can be removed later. `None` if it has no such reason.
+fn reason_to_close_for_removal(
+    sim: &Simulation<'_>,
+    candidates: &Candidates<'_>,
+    machine: MachineIx,
+    pods_are_moving: bool,
+) -> Option<Closed> {
+    let input = sim.problem;
+    let candidate = &candidates.machines[machine];
+
+    // A machine that a rule keeps stays open, unless only a pod blocks its drain, or its replacement continues.
+    let is_blocked = matches!(candidate.verdict.reason()?, Keep::Blocked { .. });
+    let is_being_replaced = sim.machine(machine).is_being_replaced()
+        && !matches!(&candidate.verdict, Verdict::KeptByRule(reason) if !reason.only_delays_a_replacement());
+    if matches!(candidate.verdict, Verdict::KeptByRule(_)) && !is_blocked && !is_being_replaced {
+        return None;
+    }
+
+    if let Some(cause) = candidate.forced_removal {
+        let signals_operators = is_blocked_only_by_pdb(sim, candidates, machine)
+            && candidates.budgets.allows(sim, machine, cause);
+        return Some(Closed::Due { cause, signals_operators });
+    }
+    if is_being_replaced {
+        return Some(Closed::Unneeded);
+    }
+    if is_blocked
+        && input.tuning.closes_overpriced_nodes
+        && candidates.pod_costs.of_overpriced(sim, machine).is_some()
     {
+        let percent = u32::try_from(candidate.efficiency / 1_000).unwrap_or(u32::MAX);
+        return Some(Closed::Overpriced { worth: percent, last: candidate.costs_more_than_spares });
+    }
+
+    // Drains are simulated with all unneeded nodes closed, so during a drain these are closed before their wait ends.
+    let is_unneeded = matches!(candidate.verdict, Verdict::Unneeded(_));
+    let has_waited = candidate.waste.is_some_and(|waste| waste.until <= input.now);
+    (has_waited || (is_unneeded && pods_are_moving)).then_some(Closed::Unneeded)
+}
+
+/// Whether a PodDisruptionBudget blocks the machine's drain, and none of its pods has another eviction blocker.
+fn is_blocked_only_by_pdb(sim: &Simulation<'_>, candidates: &Candidates<'_>, machine: MachineIx) -> bool {
+    let reason = candidates.machines[machine].verdict.reason();
+    matches!(reason, Some(Keep::Blocked { by: EvictionBlocker::Budget, .. }))
+        && sim.movable(machine).all(|pod| pod.blocker.is_none())
+}
+
+/// The nodes of each zone that should become empty first. Only nodes that run a [mix] of small pods, and that Ostler
+/// may consolidate, are considered.
+fn emptiest_per_zone(
+    sim: &mut Simulation<'_>,
+    templates: &mut Probes,
+    candidates: &Candidates<'_>,
+    selected: &BTreeSet<MachineIx>,
+) -> BTreeMap<MachineIx, Closed> {
+    let input = sim.problem;
+    if !input.policy.close || !input.tuning.closes_the_emptiest {
         return BTreeMap::new();
     }
 
-    let new = decision.seats.iter().filter_map(|&(place, _)| match place {
-        Place::Machine(machine) => Some((machine, sim.machine(machine).price.0)),
-        Place::New(..) => None,
-    });
-    // For each nature of pods, one of its specs and the lowest price of a machine that waits for it.
-    let mut natures: BTreeMap<u32, (u64, SpecIx)> = BTreeMap::new();
-    let has_seats: BTreeMap<MachineIx, u64> = new.clone().collect();
-    for &(pod, place) in &decision.placed {
-        let Place::Machine(machine) = place else { continue };
-        let (spec, Some(&price)) = (sim.problem.cluster.pods[pod].spec, has_seats.get(&machine)) else {
+    // Only nodes with the same mix compete for pods, so group them by the offerings of their mix, and then by zone.
+    let mut zones_by_mix: BTreeMap<_, BTreeMap<_, Vec<_>>> = BTreeMap::new();
+    for machine in input.each_machine() {
+        if !input.consolidates(machine) || !may_close_to_steer(candidates, selected, machine) {
             continue;
-        };
-        let known = natures.entry(sim.ledger.nature(spec)).or_insert((price, spec));
-        known.0 = known.0.min(price);
+        }
+        let Some(node) = input.node(machine) else { continue };
+
+        let specs: Vec<SpecIx> = sim.specs_on(machine).collect();
+        let mixes = specs.into_iter().filter_map(|spec| Some(templates.mix(sim, spec)?.offerings.clone()));
+        let Some(offerings) = mixes.max() else { continue };
+        let zone = zones_by_mix.entry(offerings).or_default().entry(node.labels.get(ZONE)).or_default();
+        zone.push((candidates.emptying_rank(sim, machine), &node.id, machine));
     }
-    let prices = Vec::from_iter(new.clone().map(|(_, price)| price).collect::<BTreeSet<u64>>());
-    let step = |pair: &[u64]| (pair[0].saturating_mul(100) / pair[1], pair[1]);
-    let mut steps: Vec<_> =
-        prices.windows(2).map(step).filter(|&(percent, _)| percent < RANK_STEP_PERCENT).collect();
-    steps.sort_unstable();
-    steps.truncate(CLOSED_TAINTS.len());
-    let rank_of = |price: u64| steps.iter().filter(|&&(_, from)| from <= price).count();
-    let rank = |(machine, price): (MachineIx, u64)| {
-        let (node, rank) = (sim.nodes[machine]?, rank_of(price));
-        let is_entered =
-            |&(price, spec): &(u64, SpecIx)| rank_of(price) < rank && sim.ledger.static_fit(spec, node);
-        natures.values().any(is_entered).then_some((machine, Closed::Reserved { rank }))
-    };
-    new.filter_map(rank).collect()
+
+    // Spare nodes must rank below all of these nodes, which leaves only one rank if there are any.
+    let max_rank = if input.auto_headroom.is_empty() { CLOSED_TAINTS.len() } else { 1 };
+
+    let mut closed = BTreeMap::new();
+    for zones in zones_by_mix.into_values() {
+        if zones.values().map(Vec::len).sum::<usize>() < NODES_MIN {
+            continue;
+        }
+        for mut nodes in zones.into_values() {
+            // The fullest node of the zone stays open. Of the others, the emptiest gets the most taints.
+            nodes.sort_unstable();
+            nodes.pop();
+            for ((.., machine), rank) in nodes.into_iter().zip((1..=max_rank).rev()) {
+                closed.insert(machine, if rank == 1 { Closed::Emptiest } else { Closed::Emptying { rank } });
+            }
+        }
+    }
+    closed
+}
+
+/// Ranks by price the starting machines that pending pods wait for, so that the scheduler fills the cheap ones first.
+/// Otherwise small pods would take the room that was launched for large ones.
+fn rank_starting_machines(sim: &Simulation<'_>, decision: &Decision) -> BTreeMap<MachineIx, Closed> {
+    let pods = &sim.problem.cluster.pods;
+
+    // Small machines that were launched for pods with these constraints must not fill up with other pods first.
+    let depends_on_other_pods = |spec: &PodSpec| mix::needs_hosts(spec) || !spec.affinity.is_empty();
+    let mut pending_specs = decision.placed.iter().filter_map(|&(pod, _)| sim.ledger.spec(pods[pod].spec));
+    if !sim.problem.tuning.ranks_new_nodes || pending_specs.any(depends_on_other_pods) {
+        return BTreeMap::new();
+    }
+
+    let mut price_by_machine: BTreeMap<MachineIx, u64> = BTreeMap::new();
+    for &(planned_node, _) in &decision.seats {
+        if let Place::Machine(machine) = planned_node {
+            price_by_machine.insert(machine, sim.machine(machine).price.0);
+        }
+    }
+
+    // For each class of pods with equal node constraints, note one spec, and the lowest price of a planned machine.
+    let mut cheapest_by_class: BTreeMap<u32, (u64, SpecIx)> = BTreeMap::new();
+    for &(pod, planned_node) in &decision.placed {
+        let Place::Machine(machine) = planned_node else { continue };
+        let Some(&price) = price_by_machine.get(&machine) else { continue };
+        let spec = pods[pod].spec;
+        let (lowest_price, _) = cheapest_by_class.entry(sim.ledger.nature(spec)).or_insert((price, spec));
+        *lowest_price = price.min(*lowest_price);
+    }
+
+    let tiers = PriceTiers::new(price_by_machine.values().copied().collect());
+    let mut closed = BTreeMap::new();
+    for (machine, price) in price_by_machine {
+        let Some(node) = sim.nodes[machine] else { continue };
+        let rank = tiers.rank(price);
+
+        // A machine needs no taint if no pod that is planned for a cheaper tier could run on it.
+        let attracts_other_pods = cheapest_by_class.values().any(|&(lowest_price, spec)| {
+            tiers.rank(lowest_price) < rank && sim.ledger.static_fit(spec, node)
+        });
+        if attracts_other_pods {
+            closed.insert(machine, Closed::Reserved { rank });
+        }
+    }
+    closed
+}
+
+/// Splits a set of prices into tiers at the largest relative gaps, with at most one gap for each taint.
+struct PriceTiers {
+    /// For each gap, the price below it in percent of the price above it, and the price above it.
+    gaps: Vec<(u64, u64)>,
+}
+
+impl PriceTiers {
+    fn new(prices: BTreeSet<u64>) -> Self {
+        let mut gaps = Vec::new();
+        for (&lower, &higher) in prices.iter().zip(prices.iter().skip(1)) {
+            let percent = lower.saturating_mul(100) / higher;
+            if percent < PRICE_TIER_PERCENT {
+                gaps.push((percent, higher));
+            }
+        }
+        gaps.sort_unstable();
+        gaps.truncate(CLOSED_TAINTS.len());
+        Self { gaps }
+    }
+
+    /// The tier of a price. The cheapest tier is 0.
+    fn rank(&self, price: u64) -> usize {
+        self.gaps.iter().filter(|&&(_, price_above)| price_above <= price).count()
+    }
 }

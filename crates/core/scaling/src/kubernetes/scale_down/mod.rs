@@ -1,74 +1,88 @@
-//! Removes machines whose pods all fit elsewhere, and replaces others by cheaper ones.
+//! Scale-down: removes the machines whose pods all fit on other nodes, and replaces others with cheaper ones.
 //!
-//! Both are a [`Change`](super::problem::Change), which is possible if kube-scheduler would find a place for every pod.
+//! A removal or a replacement is a [`Change`](super::problem::Change), which is feasible if kube-scheduler would find
+//! a node for every evicted pod. [`run`] searches for changes in four passes:
 //!
-//! [`shrink`] runs the passes in order. A pass reads the [`Review`], tries changes on the ledger, and returns
-//! [proposals](proposal). The removals that it proposes stay on the ledger, so the next pass starts from them.
-//! [`Review::judge`] turns proposals into a [`verdict`] for each machine, and [`closing`] follows from those.
-//! `docs/internals/scale-down.md` describes the whole.
+//! 1. [`replace::dependents`] makes room for pending pods that have a required affinity to a pod on a full node.
+//! 2. [`remove`] finds the machines whose pods fit on the other nodes.
+//! 3. [`cancel_launches`] finds the starting machines that nothing needs any more.
+//! 4. [`replace`] finds new machines for those that are outdated or too expensive, and cannot simply be removed.
+//!
+//! Each pass reads the [`Candidates`], simulates changes, and returns [proposals](proposal). Proposed removals stay in
+//! the simulation, so the next pass cannot use the same room. [`Candidates::apply_proposals`] checks the waits and the
+//! budgets, and gives each machine a [`verdict`]. From the verdicts, [`closing`] derives the nodes to taint.
+//! `docs/internals/scale-down.md` describes the algorithm in full.
 
+mod affinity_steering;
+mod cancel_launches;
+mod candidates;
 mod change;
 mod closing;
+mod destinations;
+mod drain_simulator;
+mod eviction_order;
+mod headroom_tracker;
 pub(super) mod keep;
-mod parts;
+mod pool_groups;
 mod proposal;
 mod remove;
 mod replace;
-mod reserve;
-mod review;
-mod spread;
-mod steering;
 mod target_price;
-mod targets;
+mod topology_spread;
 mod verdict;
 mod waiting;
-mod withdraw;
 
 use super::problem::{Decision, Keep};
 use super::scale_up::Grown;
 use super::scale_up::probe::Probes;
 use super::simulation::Simulation;
-use change::Mover;
-use keep::{Sizes, used};
-use replace::Unsettled;
-use reserve::Reserve;
-use review::Review;
+use candidates::Candidates;
+use drain_simulator::DrainSimulator;
+use headroom_tracker::HeadroomTracker;
+use keep::{Sizes, utilization};
+use replace::BusyOfferings;
 
-/// Decides which machines are removed or replaced, and why each of the others stays.
-pub(super) fn shrink(sim: &mut Simulation<'_>, grown: &Grown, decision: &mut Decision) {
-    let problem = sim.problem;
-    if !problem.policy.scale_down {
-        decision.kept = problem.each_machine().map(|machine| (machine, Keep::Off)).collect();
+/// Adds to the decision which machines are removed or replaced, and why each of the others is kept.
+pub(super) fn shrink(sim: &mut Simulation<'_>, scale_up: &Grown, decision: &mut Decision) {
+    let input = sim.problem;
+    if !input.policy.scale_down {
+        decision.kept = input.each_machine().map(|machine| (machine, Keep::Off)).collect();
         return;
     }
 
-    let mut probes = Probes::of(sim);
-    let mut review = Review::of(sim, &mut probes, grown, decision);
-    let mut reserve = Reserve::of(grown);
-    let mut sizes = Sizes::of(sim).make_way(sim, &grown.unplaced);
+    let mut templates = Probes::of(sim);
+    let mut candidates = Candidates::new(sim, &mut templates, scale_up, decision);
+    let mut headroom = HeadroomTracker::new(scale_up);
+    let mut counts = Sizes::of(sim);
+    counts.relax_fixed_size_pools(sim, &scale_up.unplaced);
 
     // Pending pods come before all removals, which would otherwise count on the same room.
-    let proposal = replace::followers::propose(sim, &mut probes, &mut reserve, &sizes, &review, grown);
-    review.judge(sim, proposal);
+    let proposal =
+        replace::dependents::propose(sim, &mut templates, &mut headroom, &counts, &candidates, scale_up);
+    candidates.apply_proposals(sim, proposal);
 
-    let mut mover = Mover::of(sim, grown, &review, reserve);
-    let proposals = remove::propose(sim, &mut probes, &mut mover, &mut sizes, &review);
-    review.judge(sim, proposals);
+    let mut drains = DrainSimulator::new(sim, scale_up, &candidates, headroom);
+    let proposals = remove::propose(sim, &mut templates, &mut drains, &mut counts, &candidates);
+    candidates.apply_proposals(sim, proposals);
 
-    let proposals = withdraw::propose(sim, &mut sizes, &review);
-    review.judge(sim, proposals);
+    let proposals = cancel_launches::propose(sim, &mut counts, &candidates);
+    candidates.apply_proposals(sim, proposals);
 
-    // The parts share the budgets, so each part is judged before the next is searched.
-    let mut unsettled = Unsettled::of(sim, &review);
-    for stuck in replace::candidates_by_part(sim, &review) {
+    // Pool groups share the drain budgets, so the proposals for one are applied before the next is searched.
+    let mut busy = BusyOfferings::new(sim, &candidates);
+    for stuck in replace::stuck_machines_by_group(sim, &candidates) {
         let proposals =
-            replace::propose(sim, &mut probes, &mut mover, &mut unsettled, &review, grown, &stuck);
-        review.judge(sim, proposals);
+            replace::propose(sim, &mut templates, &mut drains, &mut busy, &candidates, scale_up, &stuck);
+        candidates.apply_proposals(sim, proposals);
     }
 
-    decision.closed = closing::machines(sim, &mut probes, &review, &mover, decision);
-    decision.emptying = review.emptying_order(sim, &decision.closed);
-    review.write_to(problem, decision);
-    decision.used =
-        decision.unneeded.iter().copied().filter(|&machine| !used::is_little(sim, machine)).collect();
+    decision.closed = closing::closed_machines(sim, &mut templates, &candidates, &drains, decision);
+    decision.emptying = candidates.emptying_order(sim, &decision.closed);
+    candidates.write_to(input, decision);
+    decision.used = decision
+        .unneeded
+        .iter()
+        .copied()
+        .filter(|&machine| !utilization::is_below_threshold(sim, machine))
+        .collect();
 }

@@ -1,6 +1,7 @@
-//! What a pass returns. [`Review::judge`](super::Review::judge) decides what becomes of it.
+//! What the scale-down passes return. A pass only proposes changes, and
+//! [`Candidates::apply_proposals`](super::Candidates::apply_proposals) decides which of them begin now.
 
-use super::change::Stuck;
+use super::drain_simulator::DrainError;
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
 use crate::kubernetes::problem::{Change, Keep, Waste};
@@ -9,41 +10,46 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use ostler_model::EndCause;
 
-/// Pods by their position in the cluster, each with the machine that it moves to.
-pub(super) type Moves = Vec<(u32, MachineIx)>;
+/// A pod of a drained machine, and the machine on which it is expected to run next.
+#[derive(Clone, Copy)]
+pub(super) struct PlannedMove {
+    /// An index into the cluster's pods.
+    pub(super) pod: u32,
+    pub(super) destination: MachineIx,
+}
 
 /// A change that a pass has found, or the reason why it has found none for a machine.
 pub(super) enum Proposal {
-    /// Drain a machine whose pods fit on other nodes, once it has waited for long enough.
-    Remove { removal: Removal, moves: Moves },
+    /// Drain a machine whose pods fit on other nodes, once it has been unneeded for long enough.
+    Remove { removal: Removal, moves: Vec<PlannedMove> },
     /// Drain a machine as soon as the budgets allow it, because that makes room for a pending pod or for a replacement.
-    MakeRoom { removal: Removal, moves: Moves },
-    /// Give up a machine that is still starting.
-    Withdraw { machine: MachineIx, waste: Waste },
-    /// Launch the new machines of a change. A later plan removes the old ones. `purchase` is needed for the quote.
-    Replace { change: Change, purchase: Option<Box<Purchase>> },
-    /// A change could remove the machine, but cannot begin yet.
+    MakeRoom { removal: Removal, moves: Vec<PlannedMove> },
+    /// Remove a machine that is still starting.
+    CancelLaunch { machine: MachineIx, waste: Waste },
+    /// Launch the new machines of a replacement. A later plan removes the old ones.
+    Replace { change: Change, quote_input: Option<Box<Purchase>> },
+    /// The machine can be removed or replaced, but not yet.
     Wait { machine: MachineIx, reason: Keep, waste: Option<Waste> },
     /// The pass cannot remove the machine.
-    Stay { machine: MachineIx, obstacle: Obstacle },
+    Keep { machine: MachineIx, obstacle: Obstacle },
     /// The machine is one of those that have to be removed to meet a maximum.
     AboveMaximum { machine: MachineIx, cause: EndCause },
-    /// There were too many machines to try a replacement for each. The next plan continues with this one.
+    /// There were too many machines to search for a replacement for each. The next plan resumes with this machine.
     ResumeSearchAt(MachineIx),
 }
 
 /// Why a pass cannot remove a machine.
 pub(super) enum Obstacle {
-    /// Not everything on the machine has a place on the other nodes.
-    CannotEmpty(Stuck),
-    /// The machine takes the pods of another.
-    TakesPods,
-    /// It is above its utilization threshold, and may not be consolidated.
+    /// The simulated drain of the machine failed.
+    CannotDrain(DrainError),
+    /// The machine is to receive the pods of another machine.
+    ReceivesPods,
+    /// The machine is not below its utilization threshold, and may not be consolidated.
     AboveThreshold,
-    /// Its offering or its pool would fall below the minimum.
+    /// The machine's offering or pool would fall below its minimum.
     Minimum,
-    /// Moving its pods would cost more than it saves, or has failed before.
+    /// Moving the machine's pods would cost more than it saves, or has not helped before.
     NotWorthMoving(Keep),
-    /// The machine is due, but no replacement may be launched for it yet.
-    RenewalDelayed(Keep),
+    /// The machine must be removed, but no replacement may be launched for it yet.
+    ReplacementDelayed(Keep),
 }

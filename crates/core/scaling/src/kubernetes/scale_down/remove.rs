@@ -1,91 +1,106 @@
-//! Changes that only remove a machine.
+//! The scale-down pass that finds the machines whose pods fit on the other existing nodes.
 //!
-//! Packing pods tightly selects the machines that the cluster could do without: first those that are outdated, then
-//! those above a maximum, then all others in the order of removal. Then the same pods are placed as kube-scheduler
-//! would place them with all of these nodes closed. A machine stays if that leaves a pod over, or takes headroom that
-//! costs too much to restore.
+//! 1. **Select.** With pods packed tightly, pick the machines that the cluster could do without: first those that are
+//!    outdated, then those above a maximum, then all others in the order of removal.
+//! 2. **Confirm.** Undo that packing, and place the same pods as kube-scheduler would, with none of the selected
+//!    machines accepting pods. A machine is kept if that leaves a pod without a node, or takes headroom that costs too
+//!    much to restore.
 
-use super::change::{Mover, Stuck, Trial};
+use super::candidates::Candidates;
 use super::closing;
+use super::destinations::Accepts;
+use super::drain_simulator::{DrainError, DrainFailure, DrainSimulator, Trial};
+use super::headroom_tracker::is_worthwhile_after_restoring;
 use super::proposal::{Obstacle, Proposal};
-use super::reserve::can_afford;
-use super::review::Review;
-use super::targets::Takes;
 use super::verdict::Verdict;
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
 use crate::kubernetes::bound::Role;
 use crate::kubernetes::problem::{Change, Keep};
-use crate::kubernetes::scale_down::keep::{Sizes, used};
+use crate::kubernetes::scale_down::keep::{Sizes, utilization};
 use crate::kubernetes::scale_up::probe::Probes;
 use crate::kubernetes::simulation::{Simulation, empty_supply};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_model::{EndCause, OfferingIx};
 
-/// Returns a removal or an obstacle for the machines that no rule keeps. `mover` commits the removals.
+/// Proposes a removal or names an obstacle for the undecided machines. The removals stay committed in `drains`.
 pub(super) fn propose<'a>(
     sim: &mut Simulation<'a>,
-    probes: &mut Probes,
-    mover: &mut Mover,
-    sizes: &mut Sizes,
-    review: &Review<'a>,
+    templates: &mut Probes,
+    drains: &mut DrainSimulator,
+    counts: &mut Sizes,
+    candidates: &Candidates<'a>,
 ) -> Vec<Proposal> {
     let start = sim.mark();
-    let mut search = Search {
-        mover: mover.tight(),
-        is_undecided: review.machines.iter().map(|state| state.verdict == Verdict::Undecided).collect(),
+    let mut selection = Selection {
+        tight_drains: drains.with_tight_packing(),
+        is_undecided: candidates
+            .machines
+            .iter()
+            .map(|candidate| candidate.verdict == Verdict::Undecided)
+            .collect(),
         selected: Vec::new(),
         proposals: Vec::new(),
         sim,
-        sizes,
-        review,
+        counts,
+        candidates,
     };
-    search.select_outdated();
-    search.select_above_a_maximum();
-    search.select_unneeded();
+    selection.select_outdated();
+    selection.select_above_maximum();
+    selection.select_unneeded();
 
-    let Search { selected, mut proposals, mover: tight, .. } = search;
-    let leaving: BTreeSet<MachineIx> = selected.iter().map(|removal| removal.machine).collect();
-    mover.guarded = closing::guarded(sim, review, &tight, &leaving);
+    // The tight packing also shows which nodes should hold the headroom, so note them before it is undone.
+    let Selection { selected, mut proposals, tight_drains, .. } = selection;
+    let selected_machines: BTreeSet<MachineIx> = selected.iter().map(|removal| removal.machine).collect();
+    drains.closed_for_headroom =
+        closing::closed_for_headroom(sim, candidates, &tight_drains, &selected_machines);
     sim.back_to(&start);
 
-    // Some of the nodes that stay will be closed too, and the scheduler will avoid them.
-    if !selected.is_empty() || !mover.guarded.is_empty() {
-        let closed = closing::while_pods_move(sim, probes, review, mover, &leaving).into_iter();
-        mover.targets.closed =
-            closed.filter_map(|(machine, why)| Some((sim.nodes[machine]?, why.taints().len()))).collect();
+    // Some of the remaining nodes will be tainted during the drains, and the scheduler will avoid them.
+    if !selected.is_empty() || !drains.closed_for_headroom.is_empty() {
+        let closed = closing::closed_during_drains(sim, templates, candidates, drains, &selected_machines);
+        drains.destinations.taint_counts = closed
+            .into_iter()
+            .filter_map(|(machine, reason)| Some((sim.nodes[machine]?, reason.taints().len())))
+            .collect();
     }
 
-    proposals.extend(confirm(sim, probes, mover, selected));
+    proposals.extend(confirm_removals(sim, templates, drains, selected));
     proposals
 }
 
-/// Moves the pods of the selected machines as kube-scheduler would, while none of these machines takes pods.
-fn confirm(
+/// Drains the selected machines with the scheduler's scoring, and returns a proposal for each.
+fn confirm_removals(
     sim: &mut Simulation<'_>,
-    probes: &mut Probes,
-    mover: &mut Mover,
+    templates: &mut Probes,
+    drains: &mut DrainSimulator,
     selected: Vec<Removal>,
 ) -> Vec<Proposal> {
-    let close =
-        |one: &Removal| sim.nodes[one.machine].map(|node| (node, mover.targets.set(node, Takes::None)));
-    let closed: Vec<_> = selected.iter().map(close).collect();
+    // No pod may move to a machine that is drained later, so rule them all out first.
+    let mut accepted_before = Vec::with_capacity(selected.len());
+    for removal in &selected {
+        accepted_before.push(match sim.nodes[removal.machine] {
+            Some(node) => Some((node, drains.destinations.set_accepts(node, Accepts::Nothing))),
+            None => None,
+        });
+    }
 
     let mut proposals = Vec::new();
-    for (removal, before) in selected.into_iter().zip(closed) {
-        let proposal = match try_removal(sim, probes, mover, removal) {
+    for (removal, before) in selected.into_iter().zip(accepted_before) {
+        let proposal = match try_removal(sim, templates, drains, removal) {
             Ok(trial) => {
-                let moves = mover.commit(sim, trial);
+                let moves = drains.commit(sim, trial);
                 sim.takes[removal.machine] = false;
                 Proposal::Remove { removal, moves }
             }
-            Err(_) if is_given_up(sim, removal) => Proposal::Remove { removal, moves: Vec::new() },
-            Err((machine, stuck)) => {
-                if let Some((node, takes)) = before {
-                    mover.targets.reopen(sim, node, takes);
+            Err(_) if removes_lost_node(sim, removal) => Proposal::Remove { removal, moves: Vec::new() },
+            Err(DrainFailure { machine, error }) => {
+                // The machine is kept, so the pods of the remaining machines may move to it.
+                if let Some((node, accepts)) = before {
+                    drains.destinations.reopen(sim, node, accepts);
                 }
-                Proposal::Stay { machine, obstacle: Obstacle::CannotEmpty(stuck) }
+                Proposal::Keep { machine, obstacle: Obstacle::CannotDrain(error) }
             }
         };
         proposals.push(proposal);
@@ -93,53 +108,63 @@ fn confirm(
     proposals
 }
 
+/// Simulates one removal. If its purpose is to save money, it must also pay for the headroom that it displaces.
 fn try_removal(
     sim: &mut Simulation<'_>,
-    probes: &mut Probes,
-    mover: &mut Mover,
+    templates: &mut Probes,
+    drains: &mut DrainSimulator,
     Removal { machine, cause }: Removal,
-) -> Result<Trial, (MachineIx, Stuck)> {
+) -> Result<Trial, DrainFailure> {
     let change = Change::removal(machine);
-    let trial = mover.try_change(sim, &change)?;
+    let trial = drains.try_change(sim, &change)?;
 
-    // A replacement was judged as a whole before its launch.
-    let must_pay = matches!(cause, EndCause::Idle | EndCause::Underused | EndCause::Consolidated)
+    // The saving of a replacement was checked as a whole before its launch.
+    let must_save_money = matches!(cause, EndCause::Idle | EndCause::Underused | EndCause::Consolidated)
         && !sim.machine(machine).is_being_replaced();
-    if must_pay && !can_afford(sim, probes, &mut mover.targets, &change, &trial.displaced) {
-        mover.undo(sim, trial);
-        return Err((machine, Stuck::Headroom));
+    let displaced = &trial.displaced_headroom;
+    if must_save_money
+        && !is_worthwhile_after_restoring(sim, templates, &mut drains.destinations, &change, displaced)
+    {
+        drains.undo(sim, trial);
+        return Err(DrainFailure { machine, error: DrainError::NoRoomForHeadroom });
     }
     Ok(trial)
 }
 
 /// Selects the machines that could be removed if pods were packed tightly.
-struct Search<'s, 'a> {
+struct Selection<'s, 'a> {
     sim: &'s mut Simulation<'a>,
-    review: &'s Review<'a>,
-    sizes: &'s mut Sizes,
-    mover: Mover,
+    candidates: &'s Candidates<'a>,
+    /// The machine counts without the selected machines.
+    counts: &'s mut Sizes,
+    tight_drains: DrainSimulator,
     /// For each machine, whether it has yet to be selected or rejected.
     is_undecided: Vec<bool>,
     selected: Vec<Removal>,
+    /// The proposals for rejected machines, and for those above a maximum.
     proposals: Vec<Proposal>,
 }
 
-impl Search<'_, '_> {
-    /// Selects the machine if everything on it has a place, and rejects it otherwise. Returns whether it is selected.
+impl Selection<'_, '_> {
+    /// Selects the machine if its pods and headroom fit elsewhere, and rejects it otherwise. Returns whether it was
+    /// selected.
     fn try_select(&mut self, machine: MachineIx, offering: OfferingIx, cause: EndCause) -> bool {
-        match self.mover.try_change(self.sim, &Change::removal(machine)) {
-            Ok(trial) => drop(self.mover.commit(self.sim, trial)),
-            // Its replacement was chosen for the scheduler's placement, so only that counts.
+        match self.tight_drains.try_change(self.sim, &Change::removal(machine)) {
+            Ok(trial) => {
+                self.tight_drains.commit(self.sim, trial);
+            }
+            // The machine's replacement was chosen for the scheduler's placement, so only the confirmation counts.
             Err(_) if self.sim.machine(machine).is_being_replaced() => {}
-            Err(_) if is_given_up(self.sim, Removal { machine, cause }) => {}
-            Err((_, stuck)) => {
-                self.reject(machine, Obstacle::CannotEmpty(stuck));
+            Err(_) if removes_lost_node(self.sim, Removal { machine, cause }) => {}
+            Err(failure) => {
+                self.reject(machine, Obstacle::CannotDrain(failure.error));
                 return false;
             }
         }
 
+        // A lost machine was never counted.
         if !self.sim.lost[machine] {
-            self.sizes.take(offering);
+            self.counts.remove_running(offering);
         }
         self.is_undecided[machine] = false;
         self.selected.push(Removal { machine, cause });
@@ -148,130 +173,145 @@ impl Search<'_, '_> {
 
     fn reject(&mut self, machine: MachineIx, obstacle: Obstacle) {
         self.is_undecided[machine] = false;
-        self.proposals.push(Proposal::Stay { machine, obstacle });
+        self.proposals.push(Proposal::Keep { machine, obstacle });
     }
 
     /// The undecided machines, in the order of removal.
-    fn candidates(&self) -> Vec<MachineIx> {
-        let machines = self.sim.problem.each_machine();
-        let mut candidates: Vec<MachineIx> = machines.filter(|&machine| self.is_undecided[machine]).collect();
-        candidates.sort_by_cached_key(|&machine| self.review.removal_order(self.sim, machine));
-        candidates
+    fn undecided_machines(&self) -> Vec<MachineIx> {
+        let mut machines: Vec<MachineIx> =
+            self.sim.problem.each_machine().filter(|&machine| self.is_undecided[machine]).collect();
+        machines.sort_by_cached_key(|&machine| self.candidates.removal_order(self.sim, machine));
+        machines
     }
 
-    /// The empty ones first, so that no pod moves to one of them. A minimum is no reason to stay: the offering is filled up again.
+    /// Selects the machines that are outdated, expired, broken or no longer configured. Minimums do not keep them,
+    /// because new machines are launched to restore those.
     fn select_outdated(&mut self) {
-        let mut order = self.sim.order.clone();
-        order.sort_by_key(|&machine| self.sim.movable(machine).next().is_some());
-        for machine in order {
+        // Empty machines come first, so that no pod moves to one of them.
+        let mut machines = self.sim.order.clone();
+        machines.sort_by_key(|&machine| self.sim.has_movable_pods(machine));
+
+        for machine in machines {
             let Some(offering) = self.sim.machine(machine).offering else { continue };
-            let Some(cause) = self.review.machines[machine].due else { continue };
-            if self.is_undecided[machine] && !self.mover.receivers.contains(&machine) {
+            let Some(cause) = self.candidates.machines[machine].forced_removal else { continue };
+            if self.is_undecided[machine] && !self.tight_drains.receivers.contains(&machine) {
                 self.try_select(machine, offering, cause);
             }
         }
     }
 
-    /// An offering that is at its minimum keeps it, unless all offerings together may not have as many as all minimums.
-    fn select_above_a_maximum(&mut self) {
-        let problem = self.sim.problem;
-        let mut supply = empty_supply(problem, &self.sim.pools);
-        OfferingIx::enumerate(&self.sizes.all)
-            .for_each(|(offering, &machines)| supply.take(offering, machines));
-        if problem.each_offering().all(|offering| supply.exceeded(offering).is_none()) {
+    /// Selects machines until no maximum is exceeded.
+    fn select_above_maximum(&mut self) {
+        let input = self.sim.problem;
+        let mut limits = empty_supply(input, &self.sim.pools);
+        for (offering, &count) in OfferingIx::enumerate(&self.counts.running_or_starting) {
+            limits.take(offering, count);
+        }
+        if input.each_offering().all(|offering| limits.exceeded(offering).is_none()) {
             return;
         }
 
-        let minimums: u64 =
-            problem.offerings.iter().map(|offering| u64::from(offering.min.min(offering.max))).sum();
-        let minimums_fit = problem.max_machines.is_none_or(|max| minimums <= max);
-        for machine in self.candidates() {
+        // Minimums are respected, unless they add up to more than the cluster-wide maximum.
+        let total_minimum: u64 =
+            input.offerings.iter().map(|offering| u64::from(offering.min.min(offering.max))).sum();
+        let minimums_fit = input.max_machines.is_none_or(|max| total_minimum <= max);
+        for machine in self.undecided_machines() {
             let Some(offering) = self.sim.machine(machine).offering else { continue };
-            let Some(cause) = supply.exceeded(offering) else { continue };
-            if self.mover.receivers.contains(&machine) || minimums_fit && self.sizes.keep(offering).is_some()
+            let Some(cause) = limits.exceeded(offering) else { continue };
+            if self.tight_drains.receivers.contains(&machine)
+                || (minimums_fit && self.counts.is_at_minimum(offering))
             {
                 continue;
             }
+
             self.proposals.push(Proposal::AboveMaximum { machine, cause });
             if self.try_select(machine, offering, cause) {
-                supply.give_back(offering, 1);
+                limits.give_back(offering, 1);
             }
         }
 
-        // Any machines that are still above a maximum have a pod that cannot be evicted.
-        for machine in problem.each_machine() {
-            let state = &self.review.machines[machine];
-            let is_pinned = matches!(state.verdict, Verdict::Fixed(Keep::Blocked { .. }));
-            let Some(offering) = problem.machines[machine].offering.filter(|_| is_pinned) else { continue };
-            let Some(cause) = supply.exceeded(offering) else { continue };
+        // If a maximum is still exceeded, report the machines that an unevictable pod keeps.
+        for machine in input.each_machine() {
+            if !matches!(self.candidates.machines[machine].verdict, Verdict::KeptByRule(Keep::Blocked { .. }))
+            {
+                continue;
+            }
+            let Some(offering) = input.machines[machine].offering else { continue };
+            let Some(cause) = limits.exceeded(offering) else { continue };
             self.proposals.push(Proposal::AboveMaximum { machine, cause });
-            supply.give_back(offering, 1);
+            limits.give_back(offering, 1);
         }
     }
 
+    /// Selects or rejects each machine that is still undecided.
     fn select_unneeded(&mut self) {
-        let mut candidates = self.candidates();
-        // If the last plan could not examine them all, they take turns after those whose time is already running.
-        if let Some(from) = &self.sim.problem.turn.empty {
-            let is_known = |machine: MachineIx| {
-                self.sim.machine(machine).is_being_replaced()
-                    || self.sim.machine(machine).unneeded_since.is_some()
-            };
-            let in_turn = |machine: MachineIx| {
-                (self.sim.machine(machine).name < *from, self.sim.machine(machine).name.clone())
-            };
-            candidates.sort_by_cached_key(|&machine| (!is_known(machine)).then(|| in_turn(machine)));
+        let mut machines = self.undecided_machines();
+
+        // If the last plan reached its work limit, machines that are already waiting or being replaced stay in front.
+        // The others follow by name, starting at the cursor and wrapping around.
+        if let Some(cursor) = &self.sim.problem.turn.empty {
+            machines.sort_by_cached_key(|&machine| {
+                let info = self.sim.machine(machine);
+                let is_in_progress = info.is_being_replaced() || info.unneeded_since.is_some();
+                if is_in_progress { None } else { Some((info.name < *cursor, info.name.clone())) }
+            });
         }
 
-        for machine in candidates {
+        for machine in machines {
             let Some(offering) = self.sim.machine(machine).offering else { continue };
-            let cause = cause(self.sim, machine);
-            match self.obstacle(machine, offering, cause) {
-                Some(obstacle) => self.reject(machine, obstacle),
-                None => _ = self.try_select(machine, offering, cause),
+            let cause = removal_cause(self.sim, machine);
+            if let Some(obstacle) = self.find_obstacle(machine, offering, cause) {
+                self.reject(machine, obstacle);
+            } else {
+                self.try_select(machine, offering, cause);
             }
         }
     }
 
-    /// Why the machine stays although its pods may fit elsewhere.
-    fn obstacle(&self, machine: MachineIx, offering: OfferingIx, cause: EndCause) -> Option<Obstacle> {
+    /// Why the machine is kept even if its pods fit elsewhere.
+    fn find_obstacle(&self, machine: MachineIx, offering: OfferingIx, cause: EndCause) -> Option<Obstacle> {
         let sim = &*self.sim;
-        let record = sim.machine(machine);
+        let info = sim.machine(machine);
 
         if cause == EndCause::Consolidated && !sim.problem.consolidates(machine) {
             return Some(Obstacle::AboveThreshold);
         }
-        if self.mover.receivers.contains(&machine) {
-            return Some(Obstacle::TakesPods);
+        if self.tight_drains.receivers.contains(&machine) {
+            return Some(Obstacle::ReceivesPods);
         }
-        if self.sizes.keep(offering).is_some() && !sim.lost[machine] {
+        if self.counts.is_at_minimum(offering) && !sim.lost[machine] {
             return Some(Obstacle::Minimum);
         }
 
-        // These machines are removed whether or not that pays.
-        if cause == EndCause::Unready || record.is_being_replaced() {
+        // A machine that is not ready, or already has a replacement, is removed whether or not that saves money.
+        if cause == EndCause::Unready || info.is_being_replaced() {
             return None;
         }
 
         let cost_of_moves = sim.problem.policy.cost.of_moves(sim.movable(machine).count());
-        if !record.price.is_zero() && cost_of_moves >= record.price {
+        if !info.price.is_zero() && cost_of_moves >= info.price {
             return Some(Obstacle::NotWorthMoving(Keep::MovesCostMore));
         }
-        record.has_bounced_pods.then_some(Obstacle::NotWorthMoving(Keep::Bounced))
+        info.has_bounced_pods.then_some(Obstacle::NotWorthMoving(Keep::Bounced))
     }
 }
 
-/// The pods of a lost node need no place. They are created again, and get a new node, only once it is gone.
-fn is_given_up(sim: &Simulation<'_>, removal: Removal) -> bool {
+/// Whether the removal is of a node that has been NotReady for too long. Its pods need no room elsewhere: they are
+/// recreated, and can cause a scale-up, only after the node is deleted.
+fn removes_lost_node(sim: &Simulation<'_>, removal: Removal) -> bool {
     removal.cause == EndCause::Unready && sim.lost[removal.machine]
 }
 
-fn cause(sim: &Simulation<'_>, machine: MachineIx) -> EndCause {
-    match () {
-        () if !sim.problem.node(machine).is_some_and(|node| node.ready) => EndCause::Unready,
-        // A pod that is terminating is still at work, and the drain must wait for it.
-        () if sim.pods[machine].iter().all(|pod| pod.role == Role::OfNode) => EndCause::Idle,
-        () if used::is_little(sim, machine) => EndCause::Underused,
-        () => EndCause::Consolidated,
+/// The cause that is recorded if the machine is removed without being forced to.
+fn removal_cause(sim: &Simulation<'_>, machine: MachineIx) -> EndCause {
+    if !sim.problem.node(machine).is_some_and(|node| node.ready) {
+        EndCause::Unready
+    } else if sim.pods[machine].iter().all(|pod| pod.role == Role::OfNode) {
+        // A node with a terminating pod is not idle, because the pod still runs and the drain must wait for it.
+        EndCause::Idle
+    } else if utilization::is_below_threshold(sim, machine) {
+        EndCause::Underused
+    } else {
+        EndCause::Consolidated
     }
 }

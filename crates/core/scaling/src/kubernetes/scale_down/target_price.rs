@@ -1,6 +1,10 @@
-//! What a node would cost if Ostler launched nodes for all of the pods now. It [overspends](crate::kubernetes::overspend) the rest.
+//! Computes each node's target price, which is what the best new nodes would cost in its place. What the node costs
+//! beyond that accumulates as its [overspend](crate::kubernetes::overspend).
+//!
+//! At a steady load, the target price is the cost of the pods that the node runs, so free room counts as overspend.
+//! Under a changing load, free room is soon used or the node is removed, so only the node's instance type is compared.
 
-use super::parts::Parts;
+use super::pool_groups::PoolGroups;
 use crate::fleet::MachineIx;
 use crate::kubernetes::overspend::Overspend;
 use crate::kubernetes::scale_up::has_room;
@@ -11,81 +15,98 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::{OfferingIx, SpecIx};
 
-/// Types of one size differ by a few percent in what they leave to pods.
+/// An offering counts as equally large if it has this percentage of another's free CPU and memory. Instance types of one
+/// size differ by a few percent in what they leave to pods.
 const SAME_SIZE_PERCENT: i64 = 95;
 
-/// The account of each machine.
-pub(super) fn accounts(
+/// Returns the current overspend of each machine.
+pub(super) fn update_overspend(
     sim: &mut Simulation<'_>,
-    probes: &mut Probes,
-    worth: &Worth,
-    parts: &Parts,
+    templates: &mut Probes,
+    pod_costs: &Worth,
+    groups: &PoolGroups,
 ) -> Vec<Option<Overspend>> {
-    let machines = sim.problem.each_machine();
-    let mut target = Target { sim, probes, cheaper: BTreeMap::new() };
-    let account = |machine: MachineIx| {
-        // While pods come and go, free room is soon used or the node is removed, so only its type counts.
-        let price = if parts.is_steady(target.sim, machine) {
-            target.for_pods(worth, machine)
+    let input = sim.problem;
+    let mut prices = TargetPrices { sim, templates, cheaper_offerings: BTreeMap::new() };
+
+    let mut overspend = Vec::with_capacity(input.machines.len());
+    for machine in input.each_machine() {
+        let target_price = if groups.has_steady_load(prices.sim, machine) {
+            prices.for_current_pods(pod_costs, machine)
         } else {
-            target.for_type(machine)
+            prices.for_instance_type(machine)
         };
-        Overspend::of(target.sim, machine, price?)
-    };
-    machines.map(account).collect()
+        overspend.push(target_price.and_then(|price| Overspend::update(prices.sim, machine, price)));
+    }
+    overspend
 }
 
-struct Target<'t, 'a> {
+/// Computes hourly target prices, in millionths.
+struct TargetPrices<'t, 'a> {
     sim: &'t mut Simulation<'a>,
-    probes: &'t mut Probes,
-    /// For each offering, the cheaper ones with as much CPU and memory, by price.
-    cheaper: BTreeMap<OfferingIx, Vec<OfferingIx>>,
+    templates: &'t mut Probes,
+    /// A cache of [`cheaper_offerings_of_same_size`].
+    cheaper_offerings: BTreeMap<OfferingIx, Vec<OfferingIx>>,
 }
 
-impl Target<'_, '_> {
-    /// The worth of the machine's pods, on nodes for a load that lasts.
-    fn for_pods(&mut self, worth: &Worth, machine: MachineIx) -> Option<u64> {
+impl TargetPrices<'_, '_> {
+    /// What the machine's pods would cost on nodes that are sized for the base load. `None` if a pod's cost is unknown.
+    fn for_current_pods(&mut self, pod_costs: &Worth, machine: MachineIx) -> Option<u64> {
         let specs: Vec<SpecIx> = self.sim.specs_on(machine).collect();
-        let permille =
-            specs.iter().filter_map(|&spec| Some(self.probes.mix(self.sim, spec)?.lasting_permille)).max();
-        Some(worth.of_machine(self.sim, machine)?.saturating_mul(permille.unwrap_or(1000)) / 1000)
+        let base_cost_permille = specs
+            .iter()
+            .filter_map(|&spec| Some(self.templates.mix(self.sim, spec)?.lasting_permille))
+            .max()
+            .unwrap_or(1000);
+        Some(pod_costs.of_machine(self.sim, machine)?.saturating_mul(base_cost_permille) / 1000)
     }
 
-    /// The worth of the pods that would fill the machine. Without a mix, their shape is unknown, so they may need all of it.
-    fn for_type(&mut self, machine: MachineIx) -> Option<u64> {
-        let own = self.sim.machine(machine).offering?;
+    /// What the pods that would fill the machine cost on the best instance type. `None` if it is unmanaged or empty.
+    fn for_instance_type(&mut self, machine: MachineIx) -> Option<u64> {
+        let offering = self.sim.machine(machine).offering?;
         let specs: Vec<SpecIx> = self.sim.specs_on(machine).collect();
         if specs.is_empty() {
             return None;
         }
 
-        let in_a_mix = specs
+        let prices_from_mixes = specs
             .iter()
-            .filter_map(|&spec| self.probes.mix(self.sim, spec)?.worth_when_full.get(&own).copied());
-        if let Some(worth) = in_a_mix.max() {
-            return Some(worth);
+            .filter_map(|&spec| self.templates.mix(self.sim, spec)?.worth_when_full.get(&offering).copied());
+        if let Some(price) = prices_from_mixes.max() {
+            return Some(price);
         }
 
-        let Self { sim, probes, cheaper } = self;
-        let cheaper = cheaper.entry(own).or_insert_with(|| cheaper_at_the_same_size(sim, probes, own));
-        let takes_the_pods = |&other: &OfferingIx| {
+        // Without a pod mix, the shape of future pods is unknown. They may need all of the machine's CPU and memory.
+        let Self { sim, templates, cheaper_offerings } = self;
+        let cheaper = cheaper_offerings
+            .entry(offering)
+            .or_insert_with(|| cheaper_offerings_of_same_size(sim, templates, offering));
+        let can_run_each_pod = |&other: &OfferingIx| {
             specs.iter().all(|&spec| {
-                probes.suits(sim, spec).has(other) && has_room(sim.ledger.request(spec), &probes.free[other])
+                templates.suits(sim, spec).has(other)
+                    && has_room(sim.ledger.request(spec), &templates.free[other])
             })
         };
-        let best = cheaper.iter().copied().find(takes_the_pods).unwrap_or(own);
+        let best = cheaper.iter().copied().find(can_run_each_pod).unwrap_or(offering);
         Some(sim.problem.offerings[best].price.0)
     }
 }
 
-fn cheaper_at_the_same_size(sim: &Simulation<'_>, probes: &Probes, own: OfferingIx) -> Vec<OfferingIx> {
+/// The launchable offerings that are cheaper than `current`, with about as much CPU and memory and no lower priority.
+/// The cheapest comes first.
+fn cheaper_offerings_of_same_size(
+    sim: &Simulation<'_>,
+    templates: &Probes,
+    current: OfferingIx,
+) -> Vec<OfferingIx> {
     let price = |offering: OfferingIx| sim.problem.offerings[offering].price;
-    let cpu_and_memory = [0, 1].map(|column| probes.free[own][column] / 100 * SAME_SIZE_PERCENT);
+    // CPU and memory are the first two resources.
+    let cpu_and_memory = [0, 1].map(|resource| templates.free[current][resource] / 100 * SAME_SIZE_PERCENT);
     let is_better = |&other: &OfferingIx| {
-        price(other) < price(own)
+        price(other) < price(current)
             && sim.can_launch(other)
-            && sim.problem.priority(other) >= sim.problem.priority(own)
-            && has_room(&cpu_and_memory, &probes.free[other][..2])
+            && sim.problem.priority(other) >= sim.problem.priority(current)
+            && has_room(&cpu_and_memory, &templates.free[other][..2])
     };
 
     let mut cheaper: Vec<OfferingIx> = sim.problem.each_offering().filter(is_better).collect();

@@ -1,48 +1,58 @@
-//! Turns proposals into one verdict for each machine. No other module changes a verdict.
+//! Turns the proposals of the scale-down passes into one verdict for each machine. No other module changes a verdict.
+//!
+//! A proposed removal becomes a drain only if the machine's wait is over and all budgets allow it. Every other proposal
+//! for a machine leads to a verdict with the reason that users see.
 
-use super::change::Stuck;
-use super::proposal::{Moves, Obstacle, Proposal};
-use super::review::Review;
+use super::candidates::Candidates;
+use super::drain_simulator::DrainError;
+use super::proposal::{Obstacle, PlannedMove, Proposal};
 use super::waiting;
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
 use crate::kubernetes::problem::Keep;
-use crate::kubernetes::scale_down::keep::used;
+use crate::kubernetes::scale_down::keep::utilization;
 use crate::kubernetes::simulation::Simulation;
 use ostler_model::EndCause;
 
-/// What becomes of a machine.
+/// What scale-down has decided about a machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// No rule keeps it, and no change has been tried yet.
+    /// No rule keeps the machine, and no pass has decided on it yet.
     Undecided,
-    /// A rule keeps it, whatever becomes of the others.
-    Fixed(Keep),
-    /// It stays for the sake of the others, or because its removal would not pay.
+    /// A rule keeps the machine, whatever happens to the others.
+    KeptByRule(Keep),
+    /// The machine is needed for a minimum, or moving its pods would not pay off.
     Needed(Keep),
-    /// Its pods have no place on the others. New machines may have one.
+    /// The machine cannot simply be removed, usually because its pods fit on no other node. It may still be replaced.
     Stuck(Keep),
-    /// A change could remove it, and waits for this.
+    /// The machine can be removed or replaced, but has to wait for the given reason.
     Unneeded(Keep),
-    /// It is drained or withdrawn now.
+    /// The machine is drained now, or its launch is cancelled.
     Drain,
 }
 
 impl Verdict {
-    /// Why the machine stays, if it does.
+    /// Why the machine is kept. `None` if it is drained, or still undecided.
     pub(super) const fn reason(&self) -> Option<&Keep> {
         match self {
-            Self::Fixed(keep) | Self::Needed(keep) | Self::Stuck(keep) | Self::Unneeded(keep) => Some(keep),
+            Self::KeptByRule(reason)
+            | Self::Needed(reason)
+            | Self::Stuck(reason)
+            | Self::Unneeded(reason) => Some(reason),
             Self::Undecided | Self::Drain => None,
         }
     }
 }
 
-impl<'a> Review<'a> {
-    /// Assigns the verdicts that follow from these proposals.
+impl<'a> Candidates<'a> {
+    /// Assigns the verdicts that follow from the proposals.
     ///
-    /// Their order matters: earlier drains use up the budgets, and a later verdict on a machine overrides others.
-    pub(super) fn judge(&mut self, sim: &Simulation<'a>, proposals: impl IntoIterator<Item = Proposal>) {
+    /// The order matters: earlier drains use up the budgets, and a later verdict on a machine overrides an earlier one.
+    pub(super) fn apply_proposals(
+        &mut self,
+        sim: &Simulation<'a>,
+        proposals: impl IntoIterator<Item = Proposal>,
+    ) {
         for proposal in proposals {
             match proposal {
                 Proposal::Remove { removal, moves } => {
@@ -53,98 +63,107 @@ impl<'a> Review<'a> {
                     self.machines[machine].waste = Some(waste);
                     self.machines[machine].verdict = match delay {
                         Some(reason) => Verdict::Unneeded(reason),
-                        None => self.begin_drain(sim, removal, &moves),
+                        None => self.try_begin_drain(sim, removal, &moves),
                     };
                 }
                 Proposal::MakeRoom { removal, moves } => {
-                    self.machines[removal.machine].verdict = self.begin_drain(sim, removal, &moves);
+                    self.machines[removal.machine].verdict = self.try_begin_drain(sim, removal, &moves);
 
-                    // The pending pods will run beside the moved ones.
-                    for (_, target) in moves {
-                        if self.machines[target].verdict == Verdict::Undecided {
-                            self.machines[target].verdict = Verdict::Fixed(Keep::NeededByPending);
+                    // The pending pods will run next to the moved ones, so the destinations must be kept.
+                    for PlannedMove { destination, .. } in moves {
+                        if self.machines[destination].verdict == Verdict::Undecided {
+                            self.machines[destination].verdict = Verdict::KeptByRule(Keep::NeededByPending);
                         }
                     }
                 }
-                Proposal::Withdraw { machine, waste } => {
+                Proposal::CancelLaunch { machine, waste } => {
                     self.machines[machine].waste = Some(waste);
                     self.machines[machine].verdict = Verdict::Drain;
                     self.removals.push(Removal { machine, cause: EndCause::PendingIdle });
                 }
-                Proposal::Replace { change, purchase } => {
+                Proposal::Replace { change, quote_input } => {
                     for &machine in &change.remove {
                         self.machines[machine].verdict = Verdict::Unneeded(Keep::ReplacementComing);
                     }
                     self.replacements.push(change);
-                    self.last_purchase = purchase.or(self.last_purchase.take());
+                    if quote_input.is_some() {
+                        self.last_quote_input = quote_input;
+                    }
                 }
                 Proposal::Wait { machine, reason, waste } => {
                     self.machines[machine].waste = waste;
                     self.machines[machine].verdict = Verdict::Unneeded(reason);
                 }
-                Proposal::Stay { machine, obstacle } => {
-                    if matches!(obstacle, Obstacle::CannotEmpty(Stuck::Work)) {
+                Proposal::Keep { machine, obstacle } => {
+                    if matches!(obstacle, Obstacle::CannotDrain(DrainError::WorkLimit)) {
                         self.resume_removals_at(sim, machine);
                     }
-                    self.machines[machine].verdict = self.verdict_for(sim, machine, obstacle);
+                    self.machines[machine].verdict = self.verdict_for_obstacle(sim, machine, obstacle);
                 }
                 Proposal::AboveMaximum { machine, cause } => match self.machines[machine].verdict {
-                    Verdict::Fixed(_) => self.machines[machine].pinned_above = Some(cause),
-                    _ => self.machines[machine].due = Some(cause),
+                    Verdict::KeptByRule(_) => self.machines[machine].blocked_above_maximum = Some(cause),
+                    _ => self.machines[machine].forced_removal = Some(cause),
                 },
                 Proposal::ResumeSearchAt(machine) => {
-                    self.turn.replace.get_or_insert_with(|| sim.machine(machine).name.clone());
+                    self.scan_cursor.replace.get_or_insert_with(|| sim.machine(machine).name.clone());
                 }
             }
         }
     }
 
-    /// Adds the drain to the decision if all budgets allow it.
-    fn begin_drain(&mut self, sim: &Simulation<'a>, removal: Removal, moves: &Moves) -> Verdict {
-        if let Err(reason) = self.drains.take(sim, removal.machine, removal.cause) {
+    /// Accepts the drain if all budgets allow it. Returns the machine's verdict in either case.
+    fn try_begin_drain(&mut self, sim: &Simulation<'a>, removal: Removal, moves: &[PlannedMove]) -> Verdict {
+        if let Err(reason) = self.budgets.reserve_with_pdbs(sim, removal.machine, removal.cause) {
             return Verdict::Unneeded(reason);
         }
 
         self.removals.push(removal);
-        for &(pod, target) in moves {
-            self.moved.push((pod as usize, target));
-            self.machines[target].expects_pods = true;
+        for &PlannedMove { pod, destination } in moves {
+            self.moved.push((pod as usize, destination));
+            self.machines[destination].expects_pods = true;
         }
         Verdict::Drain
     }
 
-    fn verdict_for(&self, sim: &Simulation<'_>, machine: MachineIx, obstacle: Obstacle) -> Verdict {
+    fn verdict_for_obstacle(&self, sim: &Simulation<'_>, machine: MachineIx, obstacle: Obstacle) -> Verdict {
         // A pod that may not be evicted is the more useful reason, because it would keep the machine in any case.
-        let blocker_or = |reason: Keep| self.machines[machine].blocker.clone().unwrap_or(reason);
+        let blocker_or = |reason: Keep| self.machines[machine].temporary_blocker.clone().unwrap_or(reason);
 
         match obstacle {
-            Obstacle::CannotEmpty(stuck) => Verdict::Stuck(blocker_or(self.explain(sim, machine, stuck))),
-            Obstacle::TakesPods => Verdict::Stuck(blocker_or(Keep::TakesPods)),
-            Obstacle::AboveThreshold => Verdict::Stuck(blocker_or(used::reason(sim, machine))),
-            Obstacle::RenewalDelayed(reason) => Verdict::Stuck(reason),
-            Obstacle::Minimum if sim.machine(machine).stage.is_coming() => Verdict::Fixed(Keep::Min),
+            Obstacle::CannotDrain(error) => {
+                Verdict::Stuck(blocker_or(self.reason_for_error(sim, machine, error)))
+            }
+            Obstacle::ReceivesPods => Verdict::Stuck(blocker_or(Keep::TakesPods)),
+            Obstacle::AboveThreshold => {
+                Verdict::Stuck(blocker_or(utilization::above_threshold_reason(sim, machine)))
+            }
+            Obstacle::ReplacementDelayed(reason) => Verdict::Stuck(reason),
+            Obstacle::Minimum if sim.machine(machine).stage.is_coming() => Verdict::KeptByRule(Keep::Min),
             Obstacle::Minimum => Verdict::Needed(Keep::Min),
             Obstacle::NotWorthMoving(reason) => Verdict::Needed(blocker_or(reason)),
         }
     }
 
-    fn explain(&self, sim: &Simulation<'_>, machine: MachineIx, stuck: Stuck) -> Keep {
-        let name = |pod: u32| sim.problem.cluster.pods[pod as usize].name.clone();
-        match (stuck, self.machines[machine].due) {
-            (Stuck::Pod(pod, _), Some(cause)) => Keep::Due { cause, pod: name(pod) },
-            (Stuck::Pod(pod, why), None) => Keep::NoPlace { pod: name(pod), why },
-            (Stuck::Spread(pod), _) => Keep::Spread { pod: name(pod) },
-            (Stuck::Headroom, _) => Keep::Headroom,
-            (Stuck::Work, _) => Keep::NotLookedAt,
+    /// Translates the failure of a simulated drain into the reason that users see.
+    fn reason_for_error(&self, sim: &Simulation<'_>, machine: MachineIx, error: DrainError) -> Keep {
+        let pod_name = |pod: u32| sim.problem.cluster.pods[pod as usize].name.clone();
+        match error {
+            DrainError::Unschedulable { pod, reason } => match self.machines[machine].forced_removal {
+                Some(cause) => Keep::Due { cause, pod: pod_name(pod) },
+                None => Keep::NoPlace { pod: pod_name(pod), why: reason },
+            },
+            DrainError::CollapsesSpread { pod } => Keep::Spread { pod: pod_name(pod) },
+            DrainError::NoRoomForHeadroom => Keep::Headroom,
+            DrainError::WorkLimit => Keep::NotLookedAt,
         }
     }
 
-    /// The next plan begins with the first machine that there was no time for. If this plan began with that machine,
-    /// it is too much work for any plan, and is skipped.
+    /// Makes the next plan begin with the first machine at which the work limit was reached. If this plan already began
+    /// with that machine, it is too much work for any plan, and is skipped.
     fn resume_removals_at(&mut self, sim: &Simulation<'_>, machine: MachineIx) {
         let name = &sim.machine(machine).name;
-        if self.turn.empty.is_none() && sim.problem.turn.empty.as_ref() != Some(name) {
-            self.turn.empty = Some(name.clone());
+        if self.scan_cursor.empty.is_none() && sim.problem.turn.empty.as_ref() != Some(name) {
+            self.scan_cursor.empty = Some(name.clone());
         }
     }
 }

@@ -1,101 +1,131 @@
-//! How long an unneeded machine waits, and what else delays its drain.
+//! Decides when the drain of a removable machine may begin.
+//!
+//! A machine must first have been unneeded for some time, since the load may return. [`waste`] computes the end of that
+//! wait. [`reason_to_delay_drain`] also checks for blocking pods, pending pods, and other changes in progress.
 
-use super::proposal::Moves;
-use super::review::Review;
+use super::candidates::Candidates;
+use super::proposal::PlannedMove;
 use crate::decision::Removal;
 use crate::fleet::MachineIx;
 use crate::kubernetes::problem::{Keep, Waste};
 use crate::kubernetes::simulation::Simulation;
 use ostler_model::{EndCause, Millis, Price, Timestamp};
 
-/// Returns since when, and until when, a machine waits if a change would save `per_hour` on it.
-pub(super) fn waste(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, per_hour: Price) -> Waste {
-    let problem = sim.problem;
-    let record = sim.machine(machine);
-    let since = record.unneeded_since.unwrap_or(problem.now);
+/// Computes the start and the end of a machine's wait, if removing or replacing it would save `per_hour`.
+pub(super) fn waste(
+    sim: &Simulation<'_>,
+    candidates: &Candidates<'_>,
+    machine: MachineIx,
+    per_hour: Price,
+) -> Waste {
+    let input = sim.problem;
+    let info = sim.machine(machine);
+    let since = info.unneeded_since.unwrap_or(input.now);
 
-    if problem.node(machine).is_some_and(|node| !node.ready) {
-        let until = record.unready_since.unwrap_or(problem.now) + problem.policy.unready;
+    // A NotReady node has a timer of its own.
+    if input.node(machine).is_some_and(|node| !node.ready) {
+        let until = info.unready_since.unwrap_or(input.now) + input.policy.unready;
         return Waste { since, until, per_hour };
     }
 
     let is_empty = sim.foreign(machine).next().is_none();
-    let shortest = problem.unneeded_for(machine, is_empty);
-    let mut until = since + shortest.max(time_to_settle(sim, review, machine, per_hour));
+    let unneeded_time = input.unneeded_for(machine, is_empty);
+    let mut until = since + unneeded_time.max(extended_wait(sim, candidates, machine, per_hour));
 
-    // The wait is for pods that may come back. While the load stays the same, one wait covers all further changes.
-    if let Some(moved_at) = record.apps_moved_at
+    // The wait is for pods that may come back. If pods of the same apps were just moved after such a wait, and the load
+    // has not changed since, that wait covers this machine too.
+    if let Some(moved_at) = info.apps_moved_at
         && !is_empty
-        && problem.tuning.waits_once_at_a_steady_load
-        && problem.now < moved_at + shortest
+        && input.tuning.waits_once_at_a_steady_load
+        && input.now < moved_at + unneeded_time
     {
         until = until.min(moved_at);
     }
     Waste { since, until, per_hour }
 }
 
-/// When a machine with pods will have been unneeded for `unneeded`.
-pub(super) fn earliest_end(sim: &Simulation<'_>, machine: MachineIx) -> Timestamp {
+/// When a machine with pods will have been unneeded for the configured `unneeded` time, without any extension.
+pub(super) fn end_of_unneeded_time(sim: &Simulation<'_>, machine: MachineIx) -> Timestamp {
     sim.machine(machine).unneeded_since.unwrap_or(sim.problem.now) + sim.problem.unneeded_for(machine, false)
 }
 
-/// While pods come and go, a machine often becomes empty or needed by itself. The more pods a change would move for its
-/// saving, the longer it waits for that.
-fn time_to_settle(sim: &Simulation<'_>, review: &Review<'_>, machine: MachineIx, saving: Price) -> Millis {
-    let problem = sim.problem;
-    let unneeded = problem.unneeded_for(machine, false);
-    // Without deletion costs, a node does not become empty by itself, so a longer wait would only cost money.
-    if !problem.sets_deletion_costs
-        || !review.parts.has_new_pods(sim, machine)
-        || !problem.consolidates(machine)
+/// How long a machine waits while pods are being created and deleted, or zero if the usual wait applies.
+///
+/// Under a changing load, a machine often becomes empty or needed without any eviction. So the more pods a change would
+/// move for its saving, the longer it waits. If the pods cost 40 % of the saving and the tuning's factor is 5, the wait
+/// is twice the `unneeded` time.
+fn extended_wait(
+    sim: &Simulation<'_>,
+    candidates: &Candidates<'_>,
+    machine: MachineIx,
+    saving: Price,
+) -> Millis {
+    let input = sim.problem;
+    let unneeded_time = input.unneeded_for(machine, false);
+
+    // Without pod deletion costs, a node does not become empty by itself, so a longer wait would only cost money.
+    if !input.sets_deletion_costs
+        || !candidates.groups.has_new_pods(sim, machine)
+        || !input.consolidates(machine)
     {
         return Millis(0);
     }
 
-    let moved = review.worth.of_machine(sim, machine).unwrap_or(0).min(saving.0);
-    let percent = moved.saturating_mul(100) / saving.0.max(1);
-    Millis(unneeded.0.saturating_mul(problem.tuning.longest_wait * percent) / 100)
+    let cost_of_pods = candidates.pod_costs.of_machine(sim, machine).unwrap_or(0).min(saving.0);
+    let percent = cost_of_pods.saturating_mul(100) / saving.0.max(1);
+    Millis(unneeded_time.0.saturating_mul(input.tuning.longest_wait * percent) / 100)
 }
 
-/// Returns why a machine whose pods all have a place cannot be drained yet. The budgets are checked afterwards.
+/// Why a machine whose pods all fit elsewhere cannot be drained yet. The caller checks the budgets afterwards.
 pub(super) fn reason_to_delay_drain(
     sim: &Simulation<'_>,
-    review: &Review<'_>,
+    candidates: &Candidates<'_>,
     Removal { machine, cause }: Removal,
-    moves: &Moves,
+    moves: &[PlannedMove],
     waste: Waste,
 ) -> Option<Keep> {
-    let record = sim.machine(machine);
-    let state = &review.machines[machine];
-    let part = review.parts.around(sim, machine);
+    let info = sim.machine(machine);
+    let candidate = &candidates.machines[machine];
+    let group = candidates.groups.group_of(sim, machine);
 
-    let is_early = record.is_being_replaced() && part.is_replacing;
-    if is_early || moves.iter().any(|&(_, target)| sim.machine(target).stage.is_coming()) {
+    // No pod is evicted before its new node is up.
+    let awaits_replacement = info.is_being_replaced() && group.has_starting_replacement;
+    if awaits_replacement || moves.iter().any(|pod_move| sim.machine(pod_move.destination).stage.is_coming())
+    {
         return Some(Keep::ReplacementComing);
     }
-    if state.blocker.is_some() {
-        return state.blocker.clone();
-    }
-    if state.due.is_some() {
-        // Of the nodes that are renewed together, one may have a place for its pods only once another is leaving.
-        return (record.is_being_replaced() && part.is_settling).then_some(Keep::AwaitsTurn { cause });
+    if candidate.temporary_blocker.is_some() {
+        return candidate.temporary_blocker.clone();
     }
 
-    // A replaced machine had waited before its replacement was launched, and that is the node which was just added.
-    let global_delay =
-        review.global_delay.as_ref().filter(|&keep| !(record.is_being_replaced() && *keep == Keep::Quiet));
-    if let Some(keep) = global_delay.or(state.wanted.as_ref()) {
-        return Some(keep.clone());
+    // A forced removal has no unneeded wait. But of the nodes that are replaced together, one may have room for its
+    // pods only once another is draining.
+    if candidate.forced_removal.is_some() {
+        if info.is_being_replaced() && group.has_drain_in_transition {
+            return Some(Keep::AwaitsTurn { cause });
+        }
+        return None;
     }
 
-    // A node that is not ready goes without a drain, so it gets its full time even if it has a replacement.
+    // The cooldown after a scale-up does not delay a replaced machine: the new node is its own replacement, and the
+    // machine has waited before that was launched.
+    if let Some(reason) = &candidates.global_delay
+        && !(info.is_being_replaced() && *reason == Keep::Quiet)
+    {
+        return Some(reason.clone());
+    }
+    if candidate.pending_pod_hold.is_some() {
+        return candidate.pending_pod_hold.clone();
+    }
+
+    // A NotReady node is removed without a drain, so it gets its full time to recover even if it has a replacement.
     let has_waited =
-        waste.until <= sim.problem.now || record.is_being_replaced() && cause != EndCause::Unready;
+        waste.until <= sim.problem.now || (info.is_being_replaced() && cause != EndCause::Unready);
     if !has_waited {
         return Some(Keep::NotLongEnough);
     }
 
-    // This change starts from the moves of the replaced machines, which have not begun yet.
-    let comes_later = part.is_replacing && !moves.is_empty();
-    (comes_later || part.is_about_to_change(cause)).then_some(Keep::AwaitsTurn { cause })
+    // This removal was simulated on top of the moves from replaced machines, which have not begun yet.
+    let depends_on_replacement = group.has_starting_replacement && !moves.is_empty();
+    (depends_on_replacement || group.is_about_to_change(cause)).then_some(Keep::AwaitsTurn { cause })
 }

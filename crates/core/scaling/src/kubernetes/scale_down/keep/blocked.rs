@@ -1,7 +1,11 @@
-//! A pod that may not be moved keeps its node.
+//! The keep rule for machines with a pod that may not be evicted.
+//!
+//! A lasting blocker, such as an old pod with a do-not-evict annotation, keeps its machine outright. A temporary one,
+//! such as a Job's pod or a young pod, only delays the drain, and the machine may count as unneeded in the meantime.
 
 use super::Facts;
 use crate::fleet::MachineIx;
+use crate::kubernetes::bound::BoundPod;
 use crate::kubernetes::problem::Keep;
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::BTreeMap;
@@ -9,71 +13,91 @@ use alloc::vec::Vec;
 use ostler_model::SpecIx;
 use ostler_model::kube::{EvictionBlocker, Pod, PodSpec};
 
-/// The PodDisruptionBudgets that cover each spec, by their place in the cluster.
+/// For each pod spec, the PodDisruptionBudgets (PDBs) that cover it, as indices into the cluster's `budgets`.
 #[derive(Clone)]
-pub(in crate::kubernetes) struct Budgets(Vec<Vec<usize>>);
+pub(in crate::kubernetes) struct PdbIndex(Vec<Vec<usize>>);
 
-impl Budgets {
-    pub(super) fn of(sim: &Simulation<'_>) -> Self {
+impl PdbIndex {
+    pub(super) fn new(sim: &Simulation<'_>) -> Self {
         let cluster = sim.problem.cluster;
-        let mut spaces: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
-        for (n, budget) in cluster.budgets.iter().enumerate() {
-            spaces.entry(&budget.namespace).or_default().push(n);
+        let mut by_namespace: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+        for (index, pdb) in cluster.budgets.iter().enumerate() {
+            by_namespace.entry(&pdb.namespace).or_default().push(index);
         }
+
         let covering = |spec: &PodSpec| {
-            let near = spaces.get(&*spec.namespace).into_iter().flatten().copied();
-            near.filter(|&n| cluster.budgets[n].covers(spec)).collect()
+            let in_namespace = by_namespace.get(&*spec.namespace).into_iter().flatten().copied();
+            in_namespace.filter(|&pdb| cluster.budgets[pdb].covers(spec)).collect()
         };
         Self(cluster.specs.iter().map(covering).collect())
     }
 
+    /// The PDBs that cover the pods of a spec.
     pub(in crate::kubernetes) fn covering(&self, spec: SpecIx) -> &[usize] {
         self.0.get(spec.index()).map_or(&[], Vec::as_slice)
     }
 }
 
-/// A pod that is likely to stay as it is.
-pub(super) fn keep(facts: &Facts<'_, '_>, machine: MachineIx) -> Option<Keep> {
-    blockers(facts, machine)
-        .find(|(pod, keep)| !is_passing(facts.sim, machine, pod, keep))
-        .map(|(_, keep)| keep)
+/// Names the first pod on the machine that is a lasting blocker.
+pub(super) fn keep_reason(context: &Facts<'_, '_>, machine: MachineIx) -> Option<Keep> {
+    let sim = context.sim;
+    for pod in sim.foreign(machine) {
+        if let Some(reason) = blocking_reason(context, machine, pod)
+            && !is_temporary(sim, machine, pod.whole(sim.problem), &reason)
+        {
+            return Some(reason);
+        }
+    }
+    None
 }
 
-/// A pod that is likely to end or to be free soon. Until then its node stays, though it may be unneeded for everything else.
-pub(super) fn passing_blocker(facts: &Facts<'_, '_>, machine: MachineIx) -> Option<Keep> {
-    blockers(facts, machine).next().map(|(_, keep)| keep)
+/// Names the first pod on the machine that blocks its drain, whether or not that will last.
+pub(super) fn first_blocker(context: &Facts<'_, '_>, machine: MachineIx) -> Option<Keep> {
+    context.sim.foreign(machine).find_map(|pod| blocking_reason(context, machine, pod))
 }
 
-fn is_passing(sim: &Simulation<'_>, machine: MachineIx, pod: &Pod, keep: &Keep) -> bool {
-    match keep {
+/// Whether a pod that blocks the drain for this reason is likely to finish or become evictable soon.
+fn is_temporary(sim: &Simulation<'_>, machine: MachineIx, pod: &Pod, reason: &Keep) -> bool {
+    match reason {
         Keep::Blocked { by: EvictionBlocker::MustComplete, .. } => true,
-        // The other machines of its replacement use the budget up, one after the other.
+        // The other old machines of the same replacement use up the PDB, one after the other.
         Keep::Blocked { by: EvictionBlocker::Budget, .. } if sim.machine(machine).is_being_replaced() => true,
         Keep::Blocked { .. } => sim.problem.is_new(pod),
         _ => false,
     }
 }
 
-/// Are all pods on the machine new that may not be evicted, budgets aside?
-pub(in crate::kubernetes) fn blockers_are_new(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+/// Whether every movable pod on the machine that may not be evicted is younger than `cost.lifetime`. PDBs are ignored.
+pub(in crate::kubernetes) fn all_blockers_are_young(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     sim.movable(machine).all(|pod| pod.blocker.is_none() || sim.problem.is_new(pod.whole(sim.problem)))
 }
 
-fn blockers<'f>(facts: &'f Facts<'_, '_>, machine: MachineIx) -> impl Iterator<Item = (&'f Pod, Keep)> {
-    let (problem, cluster) = (facts.sim.problem, facts.sim.problem.cluster);
-    facts.sim.foreign(machine).filter_map(move |bound| {
-        let pod = bound.whole(problem);
-        if let Some(what) = cluster.spec(bound.spec).and_then(|spec| spec.unjudged.clone()) {
-            return Some((pod, Keep::CannotJudge { what }));
-        }
-        let by = bound.blocker.or_else(|| match *facts.budgets.covering(bound.spec) {
-            // The pods of a lost node are not evicted, and they are the ones that have used their budget up.
-            _ if bound.surges || facts.sim.lost[machine] => None,
-            [] => None,
-            [_] if pod.eviction.is_exempt_from_budget => None,
-            [budget] => (cluster.budgets[budget].allowed == 0).then_some(EvictionBlocker::Budget),
-            _ => Some(EvictionBlocker::Budgets),
-        })?;
-        Some((pod, Keep::Blocked { pod: pod.name.clone(), by }))
-    })
+/// Why the pod blocks a drain of its machine. `None` if it can be moved.
+fn blocking_reason(context: &Facts<'_, '_>, machine: MachineIx, pod: BoundPod) -> Option<Keep> {
+    let input = context.sim.problem;
+
+    // If Ostler cannot simulate the pod's constraints, it cannot tell whether the pod fits elsewhere.
+    if let Some(what) = input.cluster.spec(pod.spec).and_then(|spec| spec.unjudged.clone()) {
+        return Some(Keep::CannotJudge { what });
+    }
+
+    let blocker = pod.blocker.or_else(|| pdb_blocker(context, machine, pod))?;
+    Some(Keep::Blocked { pod: pod.whole(input).name.clone(), by: blocker })
+}
+
+/// Why PDBs forbid evicting the pod now.
+fn pdb_blocker(context: &Facts<'_, '_>, machine: MachineIx, pod: BoundPod) -> Option<EvictionBlocker> {
+    // A pod that is moved by a surge is not evicted. Neither are the pods of a node that has been NotReady for too long,
+    // and they are the very pods that have used up their PDB.
+    if pod.surges || context.sim.lost[machine] {
+        return None;
+    }
+
+    match *context.pdbs.covering(pod.spec) {
+        [] => None,
+        [_] if pod.is_exempt_from_budget => None,
+        [pdb] => (context.sim.problem.cluster.budgets[pdb].allowed == 0).then_some(EvictionBlocker::Budget),
+        // The Eviction API refuses to evict a pod that more than one PDB covers.
+        _ => Some(EvictionBlocker::Budgets),
+    }
 }

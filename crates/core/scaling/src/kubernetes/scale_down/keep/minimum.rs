@@ -1,4 +1,7 @@
-//! Offerings and pools keep their minimums. Machines on their way do not count, because they may never come, nor do lost ones.
+//! Keeps scale-down from taking an offering or a pool below its minimum size.
+//!
+//! A running machine may be removed only if enough other running machines remain. Starting machines do not count for
+//! that, because they may never become ready. Machines that have been NotReady for too long do not count at all.
 
 use crate::decision::Unfit;
 use crate::fleet::Stage;
@@ -8,95 +11,110 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::{OfferingIx, PoolIx};
 
-/// How many machines of each offering are up and stay, and how many must.
+/// The machines that remain after the removals so far, and the minimums. The vectors are indexed by offering.
 pub(in crate::kubernetes) struct Sizes {
-    pub(in crate::kubernetes) up: Vec<u64>,
-    /// Up and coming.
-    pub(in crate::kubernetes) all: Vec<u64>,
-    min: Vec<u64>,
-    /// The pool of each offering, if the pool has a minimum.
+    running: Vec<u64>,
+    pub(in crate::kubernetes) running_or_starting: Vec<u64>,
+    minimums: Vec<u64>,
+    /// The offering's pool, or `None` if that has no minimum.
     pools: Vec<Option<PoolIx>>,
-    /// How many machines of each such pool are up beyond its minimum.
-    spare: BTreeMap<PoolIx, i64>,
+    /// For each pool with a minimum, how many running machines it has beyond that. Negative if it has too few.
+    surplus_by_pool: BTreeMap<PoolIx, i64>,
 }
 
 impl Sizes {
     pub(in crate::kubernetes) fn of(sim: &Simulation<'_>) -> Self {
         let offerings = &sim.problem.offerings;
-        let (mut up, mut all) = (alloc::vec![0; offerings.len()], alloc::vec![0; offerings.len()]);
-        for n in sim.problem.each_machine().filter(|&n| !sim.lost[n]) {
-            let machine = sim.machine(n);
-            let Some(offering) = machine.offering.filter(|&offering| offering.0 < offerings.len()) else {
+        let mut running = alloc::vec![0; offerings.len()];
+        let mut running_or_starting = alloc::vec![0; offerings.len()];
+        for machine in sim.problem.each_machine().filter(|&machine| !sim.lost[machine]) {
+            let info = sim.machine(machine);
+            let Some(offering) = info.offering.filter(|&offering| offering.0 < offerings.len()) else {
                 continue;
             };
-            // While too many nodes are not ready, none counts as lost, but none can stand in for a ready one either.
-            let is_silent = sim.problem.node(n).is_some_and(|node| !node.ready);
-            up[offering] += u64::from(machine.stage == Stage::Up && !(sim.too_many_unready && is_silent));
-            all[offering] += u64::from(machine.stage == Stage::Up || machine.stage.is_coming());
+
+            // While too many nodes are NotReady, none counts as lost, but none may justify removing a ready one either.
+            let is_unready = sim.problem.node(machine).is_some_and(|node| !node.ready);
+            running[offering] += u64::from(info.stage == Stage::Up && !(sim.too_many_unready && is_unready));
+            running_or_starting[offering] += u64::from(info.stage == Stage::Up || info.stage.is_coming());
         }
 
-        let pools: Vec<_> = sim
-            .problem
-            .each_offering()
-            .map(|n| (offerings[n].pool.min > 0).then(|| sim.pools.pool_of(n)))
+        let mut pools = alloc::vec![None; offerings.len()];
+        let mut surplus_by_pool = BTreeMap::new();
+        for (offering, option) in OfferingIx::enumerate(offerings) {
+            if option.pool.min > 0 {
+                let pool = sim.pools.pool_of(offering);
+                pools[offering] = Some(pool);
+                *surplus_by_pool.entry(pool).or_insert(-i64::from(option.pool.min)) +=
+                    running[offering] as i64;
+            }
+        }
+
+        let minimums = offerings.iter().map(|option| option.min.into()).collect();
+        Self { running, running_or_starting, minimums, pools, surplus_by_pool }
+    }
+
+    /// Allows a pool whose minimum equals its maximum to lose one machine, if a pending pod needs one of its offerings.
+    /// Otherwise the pool could never launch that offering.
+    pub(in crate::kubernetes) fn relax_fixed_size_pools(
+        &mut self,
+        sim: &Simulation<'_>,
+        pending: &[Unplaced],
+    ) {
+        if self.surplus_by_pool.is_empty() {
+            return;
+        }
+
+        let blocked_by_maximum: BTreeSet<_> = pending
+            .iter()
+            .flat_map(|pods| &pods.why)
+            .filter(|(_, reason)| matches!(reason, Unfit::PoolAtMax { .. } | Unfit::GroupAtMax { .. }))
+            .map(|(offering, _)| offering)
             .collect();
-        let mut spare = BTreeMap::new();
-        for (offering, pool) in OfferingIx::enumerate(&pools) {
-            if let Some(pool) = *pool {
-                *spare.entry(pool).or_insert(-i64::from(offerings[offering].pool.min)) += up[offering] as i64;
+
+        let mut pools_to_relax = BTreeSet::new();
+        for (offering, option) in OfferingIx::enumerate(&sim.problem.offerings) {
+            if !blocked_by_maximum.contains(&option.id) {
+                continue;
+            }
+
+            // Removing a machine helps only if nothing else prevents the launch.
+            let is_launchable =
+                !option.unavailable && option.max > 0 && sim.supply.reached(offering).is_none();
+            if is_launchable
+                && option.pool.has_fixed_size()
+                && let Some(pool) = self.pools[offering]
+            {
+                pools_to_relax.insert(pool);
             }
         }
-        Self { up, all, min: offerings.iter().map(|offering| offering.min.into()).collect(), pools, spare }
+        for pool in pools_to_relax {
+            *self.surplus_by_pool.entry(pool).or_default() += 1;
+        }
     }
 
-    /// A pool whose minimum is its maximum gives up one machine for a pod that needs another of its offerings.
-    pub(in crate::kubernetes) fn make_way(mut self, sim: &Simulation<'_>, waiting: &[Unplaced]) -> Self {
-        if self.spare.is_empty() {
-            return self;
-        }
-
-        let obstacles = waiting.iter().flat_map(|pods| &pods.why);
-        let at_max =
-            obstacles.filter(|(_, why)| matches!(why, Unfit::PoolAtMax { .. } | Unfit::GroupAtMax { .. }));
-        let wanted: BTreeSet<_> = at_max.map(|(offering, _)| offering).collect();
-
-        let mut crowded = BTreeSet::new();
-        for (offering, option) in
-            OfferingIx::enumerate(&sim.problem.offerings).filter(|(_, one)| wanted.contains(&one.id))
-        {
-            let is_open = !option.unavailable && option.max > 0 && sim.supply.reached(offering).is_none();
-            if is_open && option.pool.has_fixed_size() {
-                crowded.extend(self.pools[offering]);
-            }
-        }
-        for pool in crowded {
-            *self.spare.entry(pool).or_default() += 1;
-        }
-        self
+    /// Whether removing a running machine would take the offering or its pool below its minimum.
+    pub(in crate::kubernetes) fn is_at_minimum(&self, offering: OfferingIx) -> bool {
+        let pool_is_at_minimum = self.pools[offering].is_some_and(|pool| self.surplus_by_pool[&pool] <= 0);
+        self.running[offering] <= self.minimums[offering] || pool_is_at_minimum
     }
 
-    /// Why no machine of the offering that is up may go.
-    pub(in crate::kubernetes) fn keep(&self, offering: OfferingIx) -> Option<Keep> {
-        let has_none_to_spare = self.pools[offering].is_some_and(|pool| self.spare[&pool] <= 0);
-        (self.up[offering] <= self.min[offering] || has_none_to_spare).then_some(Keep::Min)
-    }
-
-    /// The same for one that is on its way.
+    /// Returns [`KeepReason::Min`] if the offering has no machine beyond its own minimum, counting starting ones too.
     pub(in crate::kubernetes) fn keep_coming(&self, offering: OfferingIx) -> Option<Keep> {
-        (self.all[offering] <= self.min[offering]).then_some(Keep::Min)
+        (self.running_or_starting[offering] <= self.minimums[offering]).then_some(Keep::Min)
     }
 
-    /// One that was up goes.
-    pub(in crate::kubernetes) fn take(&mut self, offering: OfferingIx) {
+    /// Records the removal of a running machine.
+    pub(in crate::kubernetes) fn remove_running(&mut self, offering: OfferingIx) {
         if let Some(pool) = self.pools[offering] {
-            *self.spare.entry(pool).or_default() -= 1;
+            *self.surplus_by_pool.entry(pool).or_default() -= 1;
         }
-        self.up[offering] = self.up[offering].saturating_sub(1);
-        self.all[offering] = self.all[offering].saturating_sub(1);
+        self.running[offering] = self.running[offering].saturating_sub(1);
+        self.running_or_starting[offering] = self.running_or_starting[offering].saturating_sub(1);
     }
 
-    /// One that was on its way goes.
-    pub(in crate::kubernetes) fn take_coming(&mut self, offering: OfferingIx) {
-        self.all[offering] = self.all[offering].saturating_sub(1);
+    /// Records the removal of a starting machine.
+    pub(in crate::kubernetes) fn remove_starting(&mut self, offering: OfferingIx) {
+        self.running_or_starting[offering] = self.running_or_starting[offering].saturating_sub(1);
     }
 }

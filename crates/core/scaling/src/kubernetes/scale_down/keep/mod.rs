@@ -1,52 +1,64 @@
-//! The rules that keep machines, one file each. A rule returns why a machine must stay, or `None`.
+//! The rules that protect machines from scale-down, whatever happens to the other machines.
+//!
+//! Each rule in [`RULES`] is a function in a file of its own, which returns why a machine must be kept, or `None`. The
+//! other modules here hold the limits that scale-down checks later: minimums, drain budgets, the utilization threshold
+//! and the cooldown. `docs/internals/recipes/add-a-keep-rule.md` shows how to add a rule.
 
-mod asked;
 mod blocked;
-pub(in crate::kubernetes) mod drains;
-mod gate;
+pub(in crate::kubernetes) mod drain_budgets;
+mod global_delay;
 mod minimum;
-mod ours;
 mod pending;
+mod protected;
 mod stage;
+mod unmanaged;
 mod unready;
-pub(in crate::kubernetes) mod used;
+pub(in crate::kubernetes) mod utilization;
 
-pub(in crate::kubernetes) use blocked::{Budgets, blockers_are_new};
-pub(in crate::kubernetes) use gate::gate;
+pub(in crate::kubernetes) use blocked::{PdbIndex, all_blockers_are_young};
+pub(in crate::kubernetes) use global_delay::global_delay;
 pub(in crate::kubernetes) use minimum::Sizes;
-pub(in crate::kubernetes) use pending::{awaited, is_fresh, useful};
+pub(in crate::kubernetes) use pending::{is_within_pending_hold, machines_awaiting_pods, pending_pod_holds};
 
 use crate::fleet::MachineIx;
 use crate::kubernetes::problem::Keep;
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::BTreeSet;
 
-/// What the rules look at beside the simulation.
-pub(in crate::kubernetes) struct Facts<'w, 'a> {
-    pub(in crate::kubernetes) sim: &'w Simulation<'a>,
-    /// Machines on which waiting pods have their place.
-    pub(in crate::kubernetes) awaited: BTreeSet<MachineIx>,
-    pub(in crate::kubernetes) budgets: blocked::Budgets,
+/// The input of the keep rules.
+pub(in crate::kubernetes) struct Facts<'s, 'a> {
+    pub(in crate::kubernetes) sim: &'s Simulation<'a>,
+    /// The machines on which pending pods are expected to be scheduled soon.
+    pub(in crate::kubernetes) awaiting_pods: BTreeSet<MachineIx>,
+    pub(in crate::kubernetes) pdbs: PdbIndex,
 }
 
-/// A rule.
+/// Returns why a machine must be kept, or `None` if the rule does not apply.
 type Rule = fn(&Facts<'_, '_>, MachineIx) -> Option<Keep>;
 
-/// In the order in which they are asked; the first that holds is the reason that is given.
-const RULES: [Rule; 6] = [ours::keep, stage::keep, unready::keep, asked::keep, pending::keep, blocked::keep];
+/// The rules in the order in which they are checked. The first that applies gives the reason that users see.
+const RULES: [Rule; 6] = [
+    unmanaged::keep_reason,
+    stage::keep_reason,
+    unready::keep_reason,
+    protected::keep_reason,
+    pending::keep_reason,
+    blocked::keep_reason,
+];
 
-impl<'w, 'a> Facts<'w, 'a> {
-    pub(in crate::kubernetes) fn of(sim: &'w Simulation<'a>, awaited: BTreeSet<MachineIx>) -> Self {
-        Self { sim, awaited, budgets: blocked::Budgets::of(sim) }
+impl<'s, 'a> Facts<'s, 'a> {
+    pub(in crate::kubernetes) fn of(sim: &'s Simulation<'a>, awaiting_pods: BTreeSet<MachineIx>) -> Self {
+        Self { sim, awaiting_pods, pdbs: PdbIndex::new(sim) }
     }
 
-    /// Why the machine is no candidate, whatever the others do.
+    /// The reason of the first rule that keeps the machine. `None` if scale-down may consider it.
     pub(in crate::kubernetes) fn keep(&self, machine: MachineIx) -> Option<Keep> {
         RULES.iter().find_map(|rule| rule(self, machine))
     }
 
-    /// What the machine waits for although nothing needs it.
+    /// Names the first pod that blocks the machine's drain. If no rule keeps the machine, that pod is likely to finish
+    /// or become evictable soon, so the machine can already count as unneeded.
     pub(in crate::kubernetes) fn passing_blocker(&self, machine: MachineIx) -> Option<Keep> {
-        blocked::passing_blocker(self, machine)
+        blocked::first_blocker(self, machine)
     }
 }

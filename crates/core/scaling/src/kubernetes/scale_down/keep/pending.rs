@@ -1,5 +1,7 @@
-//! Machines that a waiting pod could use stay for a while. If the scheduler has not placed it by then, it has its reasons,
-//! and the pod holds nothing any longer.
+//! The keep rule for machines that a pending pod could use.
+//!
+//! A pod holds a machine only for the time in the setting `pending_hold`. If kube-scheduler has not bound the pod by
+//! then, it has a reason that Ostler does not know, and the machine may be removed.
 
 use super::Facts;
 use crate::fleet::MachineIx;
@@ -10,54 +12,73 @@ use alloc::vec::Vec;
 use ostler_model::SpecIx;
 use ostler_model::kube::Pod;
 
-/// Kinds of pods that are looked at; with more of them waiting there is little to remove.
-const KINDS: usize = 100;
+/// How many specs of pending pods are checked against each machine. With more of them pending, there is little to remove.
+const SPECS_MAX: usize = 100;
 
-/// Machines on which waiting pods have their place.
-pub(in crate::kubernetes) fn awaited(sim: &Simulation<'_>, placed: &[(usize, Place)]) -> BTreeSet<MachineIx> {
-    let pods = &sim.problem.cluster.pods;
-    let awaited = placed.iter().filter_map(|&(pod, place)| match place {
-        Place::Machine(machine) if is_fresh(sim, &pods[pod], machine) => Some(machine),
-        _ => None,
-    });
-    awaited.collect()
+/// The machines on which scale-up has placed a pending pod that is still within its hold time. `placed` lists pod indices
+/// with their planned nodes.
+pub(in crate::kubernetes) fn machines_awaiting_pods(
+    sim: &Simulation<'_>,
+    placed: &[(usize, Place)],
+) -> BTreeSet<MachineIx> {
+    let mut machines = BTreeSet::new();
+    for &(pod, planned_node) in placed {
+        if let Place::Machine(machine) = planned_node
+            && is_within_pending_hold(sim, &sim.problem.cluster.pods[pod], machine)
+        {
+            machines.insert(machine);
+        }
+    }
+    machines
 }
 
-pub(super) fn keep(facts: &Facts<'_, '_>, machine: MachineIx) -> Option<Keep> {
-    facts.awaited.contains(&machine).then_some(Keep::NeededByPending)
+pub(super) fn keep_reason(context: &Facts<'_, '_>, machine: MachineIx) -> Option<Keep> {
+    context.awaiting_pods.contains(&machine).then_some(Keep::NeededByPending)
 }
 
-/// Machines that have room for a pod that waits, though its place is on another one.
-pub(in crate::kubernetes) fn useful(
+/// The machines that have room for one of the `placed` pending pods, even if it is planned for another machine, since the
+/// scheduler may choose differently. Each comes with a reason that names the pod.
+pub(in crate::kubernetes) fn pending_pod_holds(
     sim: &Simulation<'_>,
     placed: &[(usize, Place)],
 ) -> BTreeMap<MachineIx, Keep> {
-    let pods = &sim.problem.cluster.pods;
-    // The youngest of each kind holds the longest.
-    let mut kinds: BTreeMap<SpecIx, &Pod> = BTreeMap::new();
-    for (pod, _) in placed {
-        let pod = &pods[*pod];
-        let known = kinds.entry(pod.spec).or_insert(pod);
-        if (pod.created_at, &known.name) > (known.created_at, &pod.name) {
-            *known = pod;
+    // Of the pods of one spec, the youngest holds a machine the longest. Among equally young ones, take the first name.
+    let mut youngest_by_spec: BTreeMap<SpecIx, &Pod> = BTreeMap::new();
+    for &(pod, _) in placed {
+        let pod = &sim.problem.cluster.pods[pod];
+        let youngest = youngest_by_spec.entry(pod.spec).or_insert(pod);
+        if pod.created_at > youngest.created_at
+            || (pod.created_at == youngest.created_at && pod.name < youngest.name)
+        {
+            *youngest = pod;
         }
     }
-    let mut kinds: Vec<(SpecIx, &Pod)> = kinds.into_iter().collect();
-    kinds.sort_by_key(|(spec, _)| sim.rank[*spec]);
-    kinds.truncate(KINDS);
-    let holds = |machine: MachineIx| {
-        let node = sim.nodes[machine].filter(|_| sim.takes[machine])?;
-        let (_, pod) =
-            kinds.iter().find(|(spec, pod)| is_fresh(sim, pod, machine) && sim.ledger.fits(*spec, node))?;
-        Some((machine, Keep::PendingPod { pod: pod.name.clone() }))
-    };
-    sim.problem.each_machine().filter_map(holds).collect()
+    let mut pods: Vec<&Pod> = youngest_by_spec.into_values().collect();
+    pods.sort_by_key(|pod| sim.rank[pod.spec]);
+    pods.truncate(SPECS_MAX);
+
+    let mut holds = BTreeMap::new();
+    for machine in sim.problem.each_machine().filter(|&machine| sim.takes[machine]) {
+        let Some(node) = sim.nodes[machine] else { continue };
+        let pod = pods
+            .iter()
+            .find(|pod| is_within_pending_hold(sim, pod, machine) && sim.ledger.fits(pod.spec, node));
+        if let Some(pod) = pod {
+            holds.insert(machine, Keep::PendingPod { pod: pod.name.clone() });
+        }
+    }
+    holds
 }
 
-/// Has the scheduler had less time than it may take to place the pod on this machine?
-pub(in crate::kubernetes) fn is_fresh(sim: &Simulation<'_>, pod: &Pod, machine: MachineIx) -> bool {
-    let problem = sim.problem;
-    let possible_since =
-        problem.node(machine).map_or(problem.now, |node| node.ready_since.max(pod.created_at));
-    problem.now.since(possible_since) < problem.policy.pending_hold
+/// Whether the scheduler has had less than `pending_hold` to bind the pod to this machine. The time counts from when the
+/// pod existed and the node was ready.
+pub(in crate::kubernetes) fn is_within_pending_hold(
+    sim: &Simulation<'_>,
+    pod: &Pod,
+    machine: MachineIx,
+) -> bool {
+    let input = sim.problem;
+    let schedulable_since =
+        input.node(machine).map_or(input.now, |node| node.ready_since.max(pod.created_at));
+    input.now.since(schedulable_since) < input.policy.pending_hold
 }

@@ -1,13 +1,20 @@
-//! Finds the new machines that can replace a set of old ones.
+//! Finds the new machines that can replace a given set of old ones.
+//!
+//! 1. [`Finder::cheapest`] packs the old machines' pods tightly onto the remaining nodes, and runs the bin packing of
+//!    scale-up for what is left over.
+//! 2. [`Finder::first_failure`] simulates the drains as kube-scheduler would handle them, which packs less tightly.
+//! 3. If that leaves a pod without a node, [`Finder::with_extra_machine`] adds a machine, and the caller checks again.
 
 use crate::fleet::MachineIx;
-use crate::kubernetes::mix::{NodeSizes, needs_hosts};
+use crate::kubernetes::mix::{Load, NodeSizes, needs_hosts};
 use crate::kubernetes::problem::Change;
 use crate::kubernetes::purchase::Purchase;
-use crate::kubernetes::scale_down::change::{Mover, Room, Stuck};
-use crate::kubernetes::scale_down::reserve::can_afford;
-use crate::kubernetes::scale_down::review::Review;
-use crate::kubernetes::scale_down::spread;
+use crate::kubernetes::scale_down::candidates::Candidates;
+use crate::kubernetes::scale_down::drain_simulator::{
+    Demand, DrainError, DrainFailure, DrainSimulator, PendingPods,
+};
+use crate::kubernetes::scale_down::headroom_tracker::is_worthwhile_after_restoring;
+use crate::kubernetes::scale_down::topology_spread;
 use crate::kubernetes::scale_up::new_nodes;
 use crate::kubernetes::scale_up::pending::PendingGroup;
 use crate::kubernetes::scale_up::probe::Probes;
@@ -17,139 +24,166 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, Millis, OfferingIx, Price, SpecIx};
 
-/// A replacement, and how it was found.
+/// A possible replacement, and the options with which it was found.
 #[derive(Clone)]
 pub(super) struct Replacement {
     pub(super) change: Change,
     pub(super) options: SearchOptions,
-    /// Only a search can quote how cheap the new machines are.
-    pub(super) is_searched: bool,
+    /// Whether the new machines are exactly those that the bin packing chose. Only then can there be a quote for them.
+    pub(super) is_from_search: bool,
 }
 
-/// How the new machines are chosen.
+/// How the new machines of a replacement are chosen.
 #[derive(Clone, Copy, Default)]
 pub(super) struct SearchOptions {
-    /// The lowest priority of their pools.
-    pub(super) priority: Option<i32>,
-    /// All of one offering. A mix may hold the pods only if each lands on the right node, which no scheduler promises.
-    pub(super) uniform: bool,
+    /// The lowest priority that the new machines' pools may have. `None` allows any.
+    pub(super) min_priority: Option<i32>,
+    /// Use only one offering. Machines of several types may hold the pods only if each pod lands on the right one, which
+    /// the scheduler does not guarantee.
+    pub(super) single_offering: bool,
     pub(super) sizes: NodeSizes,
-    /// The old nodes are no domains of a topology spread any more.
-    pub(super) vanish: bool,
-    /// The old machines go first, and leave their room under the limits to the new ones.
+    /// Assume that the old nodes are deleted, and so are no longer domains of topology spread constraints.
+    pub(super) remove_old_nodes: bool,
+    /// The old machines are removed first, and leave their room under the limits to the new ones.
     pub(super) drain_first: bool,
-    /// So many pending pods of this spec must get a place too.
-    pub(super) pending: Option<(SpecIx, usize)>,
-    pub(super) search: Option<Millis>,
+    /// Pending pods for which the new machines must also have room.
+    pub(super) pending: Option<PendingPods>,
+    /// How long the bin packing may try to improve its first solution. `None` asks for a quick estimate.
+    pub(super) search_time: Option<Millis>,
 }
 
 impl SearchOptions {
-    /// Whether a replacement may have machines of this offering.
-    pub(super) fn admit(&self, sim: &Simulation<'_>, offering: OfferingIx) -> bool {
-        sim.can_launch(offering) && Some(sim.problem.priority(offering)) >= self.priority
+    /// Options that allow no pool with a lower priority than any of the `old` machines has. With the `priority` expander,
+    /// a preferred pool is never given up for another, however cheap that is.
+    pub(super) fn keeping_priority(sim: &Simulation<'_>, old: &[MachineIx]) -> Self {
+        let min_priority = old.iter().filter_map(|&machine| sim.problem.priority_of(machine)).max();
+        Self { min_priority, ..Self::default() }
+    }
+
+    /// Whether a replacement may launch a machine of this offering.
+    pub(super) fn allows(&self, sim: &Simulation<'_>, offering: OfferingIx) -> bool {
+        sim.can_launch(offering) && Some(sim.problem.priority(offering)) >= self.min_priority
     }
 }
 
-/// Searches for replacements, and checks them. It leaves the ledger as it was.
+/// Searches for replacements, and checks them. Its `pub(super)` methods leave the simulation unchanged.
 pub(super) struct Finder<'m> {
-    pub(super) mover: &'m mut Mover,
-    pub(super) probes: &'m mut Probes,
+    pub(super) drains: &'m mut DrainSimulator,
+    pub(super) templates: &'m mut Probes,
 }
 
 impl Finder<'_> {
-    /// The cheapest machines for what has no room on the nodes that stay. `is_promising` sees that first, and can spare the
-    /// search.
+    /// Finds the cheapest machines for the pods and the headroom of `old` that do not fit on the remaining nodes. Returns
+    /// `None` if nothing is left over, if no machines can hold it, or if `is_promising` rejects it before the search.
     pub(super) fn cheapest(
         &mut self,
         sim: &mut Simulation<'_>,
         old: &[MachineIx],
         options: SearchOptions,
-        is_promising: impl Fn(&[Room]) -> bool,
+        is_promising: impl Fn(&[Demand]) -> bool,
     ) -> Option<Replacement> {
         self.search(sim, old, options, is_promising, |_, _| {})
     }
 
-    /// Repeats the search that found the replacement, and returns what a quote needs to know about the new machines.
-    pub(super) fn purchase(
+    /// Repeats the search that found the replacement, and captures what a quote needs to know about the new machines.
+    pub(super) fn quote_input(
         &mut self,
         sim: &mut Simulation<'_>,
         replacement: &Replacement,
     ) -> Option<Purchase> {
-        if !replacement.is_searched {
+        if !replacement.is_from_search {
             return None;
         }
 
-        let mut purchase = None;
+        let mut quote_input = None;
         self.search(
             sim,
             &replacement.change.remove,
             replacement.options,
             |_| true,
-            |sim, probes| purchase = Purchase::of(sim, probes),
+            |sim, templates| quote_input = Purchase::of(sim, templates),
         );
-        purchase
+        quote_input
     }
 
-    /// `inspect` sees the ledger with the new machines, before all is undone.
+    /// Implements [`Self::cheapest`]. `inspect` is called while the new machines are still in the simulation.
     fn search(
         &mut self,
         sim: &mut Simulation<'_>,
         old: &[MachineIx],
         options: SearchOptions,
-        is_promising: impl Fn(&[Room]) -> bool,
+        is_promising: impl Fn(&[Demand]) -> bool,
         inspect: impl FnOnce(&mut Simulation<'_>, &mut Probes),
     ) -> Option<Replacement> {
-        let keeps_zones =
-            old.iter().any(|&one| spread::holds_a_zone(sim, one) || !spread::may_vanish(sim, one));
-        let (trial, rest) =
-            self.mover.pods_without_room(sim, old, options.vanish || !keeps_zones, options.pending)?;
-        let opened = sim.opened.len();
-        let taking: Vec<MachineIx> = old.iter().copied().filter(|&machine| sim.takes[machine]).collect();
+        // The old nodes still count as topology domains if a zone must be kept, or if their pods cannot stay pending
+        // until the nodes are deleted.
+        let must_keep_domains = old.iter().any(|&machine| {
+            topology_spread::has_zonal_spread(sim, machine)
+                || !topology_spread::pods_may_wait_for_node_deletion(sim, machine)
+        });
+        let remove_nodes = options.remove_old_nodes || !must_keep_domains;
+        let (trial, leftover) = self.drains.leftover_demand(sim, old, remove_nodes, options.pending)?;
+
+        // The bin packing must not count the old machines as remaining. With `drain_first`, it gets their room under the
+        // limits.
+        let first_new = sim.opened.len();
+        let accepted_pods: Vec<MachineIx> =
+            old.iter().copied().filter(|&machine| sim.takes[machine]).collect();
         for &machine in old {
             sim.takes[machine] = false;
             sim.supply.give_back(sim.machine(machine).offering, options.drain_first.into());
         }
 
-        let is_served = !rest.is_empty() && is_promising(&rest) && self.open(sim, &rest, options);
-        let add = sim.opened_since(opened);
-        inspect(sim, self.probes);
+        let is_placed =
+            !leftover.is_empty() && is_promising(&leftover) && self.add_machines(sim, &leftover, options);
+        let new_machines = sim.opened_since(first_new);
+        inspect(sim, self.templates);
 
-        self.mover.undo(sim, trial);
-        taking.into_iter().for_each(|machine| sim.takes[machine] = true);
-        let change = Change { remove: old.to_vec(), add: add.into_iter().collect() };
-        (is_served && !change.add.is_empty()).then_some(Replacement { change, options, is_searched: true })
+        self.drains.undo(sim, trial);
+        for machine in accepted_pods {
+            sim.takes[machine] = true;
+        }
+
+        let change = Change { remove: old.to_vec(), add: new_machines.into_iter().collect() };
+        (is_placed && !change.add.is_empty()).then_some(Replacement { change, options, is_from_search: true })
     }
 
-    /// An old machine whose pods would not all get a place once the new ones are up, by any of these scores.
-    /// A replacement that is to save money must also pay for the headroom that its pods take.
-    pub(super) fn first_stuck(
+    /// Simulates the drains of the old machines once with each scoring function, and returns the first failure. A
+    /// replacement that is meant to save money also fails if it cannot pay for the headroom that its pods take.
+    pub(super) fn first_failure(
         &mut self,
         sim: &mut Simulation<'_>,
-        review: &Review<'_>,
+        candidates: &Candidates<'_>,
         replacement: &Replacement,
         scores: impl IntoIterator<Item = Score>,
-    ) -> Option<(MachineIx, Stuck)> {
+    ) -> Option<DrainFailure> {
         let mut change = replacement.change.clone();
-        change.remove.sort_by_cached_key(|&machine| review.removal_order(sim, machine));
+        change.remove.sort_by_cached_key(|&machine| candidates.removal_order(sim, machine));
 
         let first = *change.remove.first()?;
-        let must_pay = replacement.options.pending.is_none() && review.machines[first].due.is_none();
+        let must_save_money =
+            replacement.options.pending.is_none() && candidates.machines[first].forced_removal.is_none();
         for score in scores {
-            let displaced = match self.mover.rehearse(sim, &change, score) {
+            let displaced = match self.drains.dry_run(sim, &change, score) {
                 Ok(displaced) => displaced,
-                Err(stuck) => return Some(stuck),
+                Err(failure) => return Some(failure),
             };
-            if must_pay && !can_afford(sim, self.probes, &mut self.mover.targets, &change, &displaced) {
-                return Some((first, Stuck::Headroom));
+            let destinations = &mut self.drains.destinations;
+            if must_save_money
+                && !is_worthwhile_after_restoring(sim, self.templates, destinations, &change, &displaced)
+            {
+                return Some(DrainFailure { machine: first, error: DrainError::NoRoomForHeadroom });
             }
         }
         None
     }
 
-    /// The replacement with one more machine for a pod that would be stuck on an old one. It takes the place of the
-    /// old one in every spread and affinity, and is as large as the others, or as a node for a peak. If that
-    /// costs more than half of the `budget`, it is smaller.
-    pub(super) fn enlarged(
+    /// Adds one machine to the replacement, for a pod of `spec` that could not leave the machine `old`. Returns `None`
+    /// if no offering is suitable.
+    ///
+    /// The new machine is in the same topology domains as `old`. Its price is as close as possible to the lowest of
+    /// three: that of the largest machine in the replacement, that of a node for a load peak, and half of `budget`.
+    pub(super) fn with_extra_machine(
         &mut self,
         sim: &mut Simulation<'_>,
         replacement: &Replacement,
@@ -157,92 +191,125 @@ impl Finder<'_> {
         spec: SpecIx,
         budget: Price,
     ) -> Option<Replacement> {
-        let (offerings, site) = (&sim.problem.offerings, self.probes.topology[sim.machine(old).offering?]);
-        let of_mix = self.probes.mix(sim, spec).map(|mix| mix.with(replacement.options.sizes).clone());
-        let holds = self.probes.holds(sim, spec);
-        let for_a_peak = self
-            .probes
-            .mix(sim, spec)
-            .and_then(|mix| mix.large.iter().map(|offering| offerings[offering].price.0).min());
-        let add = || replacement.change.add.iter().copied();
-        let will_do = |&offering: &OfferingIx| {
-            of_mix.as_ref().is_none_or(|mix| mix.has(offering))
-                && self.probes.topology[offering] == site
-                && replacement.options.admit(sim, offering)
+        let offerings = &sim.problem.offerings;
+        let price = |offering: OfferingIx| offerings[offering].price.0;
+        let planned = &replacement.change.add;
+
+        let old_topology = self.templates.topology[sim.machine(old).offering?];
+        let mix_offerings =
+            self.templates.mix(sim, spec).map(|mix| mix.with(replacement.options.sizes).clone());
+        let can_hold_pod = self.templates.holds(sim, spec);
+        let peak_node_price = self.templates.mix(sim, spec).and_then(|mix| mix.large.iter().map(price).min());
+        let is_suitable = |&offering: &OfferingIx| {
+            mix_offerings.as_ref().is_none_or(|mix| mix.has(offering))
+                && self.templates.topology[offering] == old_topology
+                && replacement.options.allows(sim, offering)
                 && !offerings[offering].price.is_zero()
-                && sim.supply.allows(add().chain([(offering, 1)]))
+                && sim.supply.allows(planned.iter().copied().chain([(offering, 1)]))
         };
-        let largest = add().map(|(offering, _)| offerings[offering].price.0).max().unwrap_or(0);
-        let wanted = largest.min(for_a_peak.unwrap_or(u64::MAX)).min(budget.0 / 2);
+
+        let highest_planned_price = planned.iter().map(|&(offering, _)| price(offering)).max().unwrap_or(0);
+        let ideal_price = highest_planned_price.min(peak_node_price.unwrap_or(u64::MAX)).min(budget.0 / 2);
+
+        // For a replacement on spot, staying on spot and within a market's share matters more than the size.
         let markets = replacement.change.markets_after(sim);
-        let is_on_spot = add().any(|(offering, _)| markets.has_limit(offering));
-        let offering = holds.iter().filter(will_do).min_by_key(|&offering| {
-            let overfills_a_market = markets.room(offering, markets.share(offering)) == 0;
+        let is_on_spot = planned.iter().any(|&(offering, _)| markets.has_limit(offering));
+        let extra = can_hold_pod.iter().filter(is_suitable).min_by_key(|&offering| {
+            let overfills_market = markets.room(offering, markets.share(offering)) == 0;
             let leaves_spot = is_on_spot && !markets.has_limit(offering);
-            (leaves_spot, is_on_spot && overfills_a_market, offerings[offering].price.0.abs_diff(wanted))
+            (leaves_spot, is_on_spot && overfills_market, price(offering).abs_diff(ideal_price))
         })?;
 
-        let mut counts: BTreeMap<OfferingIx, u64> = add().collect();
-        *counts.entry(offering).or_default() += 1;
+        let mut counts: BTreeMap<OfferingIx, u64> = planned.iter().copied().collect();
+        *counts.entry(extra).or_default() += 1;
         let change = Change { remove: replacement.change.remove.clone(), add: counts.into_iter().collect() };
-        Some(Replacement { change, options: replacement.options, is_searched: false })
+        Some(Replacement { change, options: replacement.options, is_from_search: false })
     }
 
-    /// Opens machines as for pending pods. Returns whether all have a place.
-    fn open(&mut self, sim: &mut Simulation<'_>, rest: &[Room], options: SearchOptions) -> bool {
-        let group =
-            |equal: &[Room]| PendingGroup::of_others(equal[0].0, equal.len() as u64).only_in(equal[0].1);
-        let mut pending: Vec<PendingGroup> = rest.chunk_by(|a, b| a == b).map(group).collect();
+    /// Adds machines for the demand to the simulation, as scale-up does for pending pods. Returns whether all of it fits.
+    fn add_machines(&mut self, sim: &mut Simulation<'_>, demand: &[Demand], options: SearchOptions) -> bool {
+        let mut groups: Vec<PendingGroup> = demand
+            .chunk_by(|a, b| a == b)
+            .map(|equal| {
+                PendingGroup::of_others(equal[0].spec, equal.len() as u64).only_in(equal[0].required_pool)
+            })
+            .collect();
+
+        // Offerings are ruled out by capping their launch limit at zero, which the caller reverts.
         for offering in sim.problem.each_offering() {
-            if Some(sim.problem.priority(offering)) < options.priority {
+            if Some(sim.problem.priority(offering)) < options.min_priority {
                 sim.supply.cap(offering, 0);
             }
         }
-        self.keep_to_mixes(sim, &mut pending, options.sizes);
-        if options.uniform {
-            let only = self.one_offering(sim, &pending);
-            for offering in sim.problem.each_offering().filter(|&offering| Some(offering) != only) {
+        self.restrict_to_mix_offerings(sim, &mut groups, options.sizes);
+        if options.single_offering {
+            let chosen = self.cheapest_single_offering(sim, &groups);
+            for offering in sim.problem.each_offering().filter(|&offering| Some(offering) != chosen) {
                 sim.supply.cap(offering, 0);
             }
         }
-        new_nodes::open(sim, self.probes, &mut pending, LaunchCause::Replacement, options.search);
-        pending.iter().all(|group| group.left() == 0)
+
+        new_nodes::open(sim, self.templates, &mut groups, LaunchCause::Replacement, options.search_time);
+        groups.iter().all(|group| group.left() == 0)
     }
 
-    fn keep_to_mixes(&mut self, sim: &mut Simulation<'_>, pending: &mut [PendingGroup], sizes: NodeSizes) {
-        for group in pending.iter_mut() {
-            group.among = self.probes.mix(sim, group.spec).map(|mix| mix.with(sizes).clone());
+    /// Makes each group of pods use the offerings of its [mix](crate::kubernetes::mix) that have the given sizes.
+    fn restrict_to_mix_offerings(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        groups: &mut [PendingGroup],
+        sizes: NodeSizes,
+    ) {
+        for group in groups.iter_mut() {
+            group.among = self.templates.mix(sim, group.spec).map(|mix| mix.with(sizes).clone());
         }
 
-        // Pods that need a host each have no mix. But if they are few, their nodes fill up with the others.
-        let (mixed, others): (Vec<_>, Vec<_>) = pending.iter_mut().partition(|group| group.among.is_some());
-        let count = |groups: &[&mut PendingGroup]| groups.iter().map(|group| group.left()).sum::<u64>();
-        let largest =
-            mixed.iter().max_by_key(|group| group.left()).filter(|_| count(&mixed) > count(&others));
-        let Some(mix) = largest.and_then(|group| self.probes.mix(sim, group.spec)) else { return };
+        // Pods that need a host each have no mix. But if they are in the minority, their nodes fill up with the other
+        // pods. So they use the mix of the largest group, with smaller sizes allowed too.
+        let (with_mix, without_mix): (Vec<_>, Vec<_>) =
+            groups.iter_mut().partition(|group| group.among.is_some());
+        let count_pods = |groups: &[&mut PendingGroup]| groups.iter().map(|group| group.left()).sum::<u64>();
+        if count_pods(&with_mix) <= count_pods(&without_mix) {
+            return;
+        }
+        let Some(largest) = with_mix.iter().max_by_key(|group| group.left()) else { return };
+        let Some(mix) = self.templates.mix(sim, largest.spec) else { return };
 
         let price = |offering: OfferingIx| sim.problem.offerings[offering].price;
-        let highest = mix.with(sizes).iter().map(price).max();
-        for group in others.into_iter().filter(|group| sim.ledger.spec(group.spec).is_some_and(needs_hosts)) {
-            group.among =
-                Some(mix.all_sizes.iter().filter(|&offering| Some(price(offering)) <= highest).collect());
+        let highest_price = mix.with(sizes).iter().map(price).max();
+        for group in without_mix {
+            if sim.ledger.spec(group.spec).is_some_and(needs_hosts) {
+                let offerings =
+                    mix.all_sizes.iter().filter(|&offering| Some(price(offering)) <= highest_price);
+                group.among = Some(offerings.collect());
+            }
         }
     }
 
-    /// The cheapest offering for the sum of the pods.
-    fn one_offering(&mut self, sim: &mut Simulation<'_>, pending: &[PendingGroup]) -> Option<OfferingIx> {
-        let suits: Vec<_> = pending.iter().map(|group| self.probes.preferred(sim, group.spec)).collect();
-        let asks = || pending.iter().map(|group| (sim.ledger.request(group.spec), u128::from(group.left())));
-        let load = crate::kubernetes::mix::Load::of(asks());
-        let price = |offering: OfferingIx| {
-            let (option, has) = (&sim.problem.offerings[offering], &self.probes.free[offering]);
-            let count = load.whole_nodes(has);
-            let will_do = count <= sim.supply.left(offering).into()
+    /// The offering whose machines alone hold all groups at the lowest price, estimated from their total requests. Among
+    /// equal prices, fewer machines win.
+    fn cheapest_single_offering(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        groups: &[PendingGroup],
+    ) -> Option<OfferingIx> {
+        let preferred: Vec<_> =
+            groups.iter().map(|group| self.templates.preferred(sim, group.spec)).collect();
+        let requests = groups.iter().map(|group| (sim.ledger.request(group.spec), u128::from(group.left())));
+        let load = Load::of(requests.clone());
+
+        let rate = |offering: OfferingIx| {
+            let option = &sim.problem.offerings[offering];
+            let free = &self.templates.free[offering];
+            let machine_count = load.whole_nodes(free);
+            let fits = |request: &[i64]| request.iter().zip(free).all(|(amount, free)| amount <= free);
+            let is_suitable = machine_count <= sim.supply.left(offering).into()
                 && !(option.is_last_resort() || option.unavailable)
-                && suits.iter().all(|suits| suits.has(offering))
-                && asks().all(|(ask, _)| ask.iter().zip(has).all(|(ask, has)| ask <= has));
-            will_do.then(|| (count * u128::from(option.price.0), count, offering))
+                && preferred.iter().all(|offerings| offerings.has(offering))
+                && requests.clone().all(|(request, _)| fits(request));
+            is_suitable.then(|| (machine_count * u128::from(option.price.0), machine_count, offering))
         };
-        sim.problem.each_offering().filter_map(price).min().map(|(.., offering)| offering)
+        let (.., offering) = sim.problem.each_offering().filter_map(rate).min()?;
+        Some(offering)
     }
 }

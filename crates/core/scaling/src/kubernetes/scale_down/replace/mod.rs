@@ -1,19 +1,29 @@
-//! Changes that launch machines in the place of others: of those that are [due](renewal), of small ones in a full offering, of those
-//! without room for [followers], and of [expensive ones](savings).
+//! The scale-down pass that launches new machines in place of those that cannot simply be removed.
+//!
+//! A plan begins at most one replacement in each [pool group](super::pool_groups). It takes the first of these that is
+//! feasible:
+//!
+//! 1. A [forced] replacement, for machines that must be removed regardless of cost.
+//! 2. A [top-up](top_up) for a replacement in progress whose new machines have become too few.
+//! 3. In a pool at its maximum, a swap of one machine for another that also holds a pending pod.
+//! 4. A replacement that [saves money](savings).
+//!
+//! The new machines are launched first, and a later plan drains the old ones. Only a pool with `drain_first` may do it
+//! the other way around. [`dependents`] uses the same search, but runs as an earlier pass.
 
+mod busy_offerings;
+pub(super) mod dependents;
 mod finder;
-mod finish;
-pub(super) mod followers;
+mod forced;
 mod payback;
-mod renewal;
 mod savings;
 mod spot;
-mod unsettled;
+mod top_up;
 
-use super::change::Mover;
+use super::candidates::Candidates;
+use super::drain_simulator::{DrainSimulator, PendingPods};
 use super::proposal::Proposal;
-use super::review::Review;
-use super::spread;
+use super::topology_spread;
 use super::verdict::Verdict;
 use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
@@ -28,122 +38,133 @@ use alloc::vec::Vec;
 use finder::{Finder, Replacement, SearchOptions};
 use ostler_model::{EndCause, Millis, OfferingIx};
 
-pub(super) use unsettled::Unsettled;
+pub(super) use busy_offerings::BusyOfferings;
 
-/// How many machines are tried on their own.
-const SINGLE_NODES_MAX: usize = 200;
-/// The most machines that are replaced at once. Until they are drained, old and new ones both cost money.
-const LARGEST_SET: usize = 128;
+/// For how many individual machines one search looks for a replacement.
+const SINGLE_MACHINES_MAX: usize = 200;
+/// The most machines that are replaced at once. Until they are drained, both the old and the new ones cost money.
+const BATCH_SIZE_MAX: usize = 128;
 
-/// The stuck machines of each part in which this plan has begun no replacement, in the order of removal.
-pub(super) fn candidates_by_part(sim: &Simulation<'_>, review: &Review<'_>) -> Vec<Vec<MachineIx>> {
-    let part = |machine: MachineIx| review.parts.number(sim, machine);
-    let is_stuck = |&machine: &MachineIx| matches!(review.machines[machine].verdict, Verdict::Stuck(_));
+/// The machines with the verdict [`Verdict::Stuck`], in one list for each pool group and in the order of removal. Groups
+/// in which this plan has already begun a replacement are left out.
+pub(super) fn stuck_machines_by_group(
+    sim: &Simulation<'_>,
+    candidates: &Candidates<'_>,
+) -> Vec<Vec<MachineIx>> {
+    let group_id = |machine: MachineIx| candidates.groups.group_id(sim, machine);
+    let is_stuck = |&machine: &MachineIx| matches!(candidates.machines[machine].verdict, Verdict::Stuck(_));
 
     let mut stuck: Vec<MachineIx> = sim.problem.each_machine().filter(is_stuck).collect();
-    for begun in &review.replacements {
-        stuck.retain(|&machine| part(machine) != part(begun.remove[0]));
+    for replacement in &candidates.replacements {
+        stuck.retain(|&machine| group_id(machine) != group_id(replacement.remove[0]));
     }
-    stuck.sort_by_cached_key(|&machine| review.removal_order(sim, machine));
+    stuck.sort_by_cached_key(|&machine| candidates.removal_order(sim, machine));
 
-    let mut parts = Vec::new();
-    while let Some(&worst) = stuck.first() {
-        parts.push(stuck.extract_if(.., |machine| part(*machine) == part(worst)).collect());
+    let mut groups = Vec::new();
+    while let Some(&first) = stuck.first() {
+        groups.push(stuck.extract_if(.., |machine| group_id(*machine) == group_id(first)).collect());
     }
-    parts
+    groups
 }
 
-/// Proposes at most one replacement for the stuck machines of one part, and says which of the others wait for one.
+/// Proposes at most one replacement for the stuck machines of one pool group, and a wait for those whose replacement
+/// cannot begin yet.
 pub(super) fn propose<'a>(
     sim: &mut Simulation<'a>,
-    probes: &mut Probes,
-    mover: &mut Mover,
-    unsettled: &mut Unsettled,
-    review: &Review<'a>,
-    grown: &Grown,
+    templates: &mut Probes,
+    drains: &mut DrainSimulator,
+    busy: &mut BusyOfferings,
+    candidates: &Candidates<'a>,
+    scale_up: &Grown,
     stuck: &[MachineIx],
 ) -> Vec<Proposal> {
-    let mut search = Search { sim, review, finder: Finder { mover, probes }, unsettled };
+    let mut search = ReplacementSearch { sim, candidates, finder: Finder { drains, templates }, busy };
     let mut proposals = Vec::new();
-    if let Some(replacement) = search.choose(stuck, &grown.unplaced, &mut proposals) {
+    if let Some(replacement) = search.choose_replacement(stuck, &scale_up.unplaced, &mut proposals) {
         proposals.push(search.commit(replacement));
     }
     proposals
 }
 
-struct Search<'s, 'a> {
+/// The state of one search for a replacement. Each submodule adds the methods for its kind of replacement.
+struct ReplacementSearch<'s, 'a> {
     sim: &'s mut Simulation<'a>,
-    review: &'s Review<'a>,
+    candidates: &'s Candidates<'a>,
     finder: Finder<'s>,
-    unsettled: &'s mut Unsettled,
+    busy: &'s mut BusyOfferings,
 }
 
-impl Search<'_, '_> {
-    /// Returns the replacement that can begin now, and adds the machines that have to wait to `proposals`.
-    fn choose(
+impl ReplacementSearch<'_, '_> {
+    /// Returns the replacement that can begin now, and adds a proposal for each machine that has to wait.
+    fn choose_replacement(
         &mut self,
         stuck: &[MachineIx],
         pending: &[Unplaced],
         proposals: &mut Vec<Proposal>,
     ) -> Option<Replacement> {
-        // Machines with a pod that blocks their drain are tried apart, so that they do not hold the others up.
-        let is_blocked = |machine: &MachineIx| self.review.machines[*machine].blocker.is_some();
-        let (blocked, free): (Vec<_>, Vec<_>) = stuck.iter().copied().partition(is_blocked);
+        // Machines with a pod that blocks their drain are tried separately, so that they do not delay the others.
+        let is_blocked = |machine: &MachineIx| self.candidates.machines[*machine].temporary_blocker.is_some();
+        let (blocked, unblocked): (Vec<_>, Vec<_>) = stuck.iter().copied().partition(is_blocked);
 
-        // Every set is tried even after one is chosen, because that keeps the waits of its machines running.
         let mut chosen = self
-            .for_due(stuck, proposals)
-            .or_else(|| self.for_unfinished(stuck))
-            .or_else(|| self.for_pending(&free, pending));
-        for set in [free, blocked].into_iter().filter(|set| !set.is_empty()) {
-            chosen = chosen.or(self.for_savings(set, proposals));
+            .find_forced_replacement(stuck, proposals)
+            .or_else(|| self.find_top_up(stuck))
+            .or_else(|| self.find_swap_for_pending_pod(&unblocked, pending));
+
+        // Search for savings even if a replacement is chosen already, because that keeps the unneeded timers running.
+        for machines in [unblocked, blocked] {
+            if !machines.is_empty() {
+                let cheaper = self.find_cheaper_replacement(machines, proposals);
+                chosen = chosen.or(cheaper);
+            }
         }
         chosen
     }
 
-    /// Counts the new machines against the limits, and returns the proposal that begins the replacement.
+    /// Counts the new machines against the launch limits, and returns the proposal that begins the replacement.
     fn commit(&mut self, replacement: Replacement) -> Proposal {
-        // The evicted pods will be pending, so scale-up launches their machines in a later plan.
+        // Nothing is launched yet. The evicted pods will be pending, so scale-up launches machines in a later plan.
         if replacement.options.drain_first {
             let machine = replacement.change.remove[0];
-            let cause = self.review.machines[machine].due.unwrap_or(EndCause::Consolidated);
+            let cause = self.candidates.machines[machine].forced_removal.unwrap_or(EndCause::Consolidated);
             return Proposal::MakeRoom { removal: Removal { machine, cause }, moves: Vec::new() };
         }
 
-        let purchase = self.finder.purchase(self.sim, &replacement).map(Box::new);
+        let quote_input = self.finder.quote_input(self.sim, &replacement).map(Box::new);
 
-        // The limits of the whole cluster also count for the other parts.
+        // The searches in other pool groups share the cluster-wide limits.
         for &(offering, count) in &replacement.change.add {
             self.sim.supply.take(offering, count);
-            self.unsettled.changing.insert(offering);
+            self.busy.changing.insert(offering);
         }
-        Proposal::Replace { change: replacement.change, purchase }
+        Proposal::Replace { change: replacement.change, quote_input }
     }
 
     /// Why the replacement of a machine cannot be launched yet.
     fn reason_to_delay_launch(&mut self, machine: MachineIx, cause: EndCause) -> Option<Keep> {
-        // It would stand idle while a pod blocks the drain. But if Jobs keep arriving, only a new node empties the old one.
-        // Jobs come to an open node anyway.
-        let state = &self.review.machines[machine];
-        let stays_open = self.finder.mover.receivers.contains(&machine) && state.stays_open_as_target();
-        if let Some(blocker) = &state.blocker
-            && (stays_open || !gets_new_jobs(self.sim, machine))
+        // The new machine would be idle while a pod blocks the drain. But if Jobs keep arriving on a tainted node, only
+        // a new node can empty it. On a node that stays untainted, arriving Jobs prove nothing.
+        let candidate = &self.candidates.machines[machine];
+        let stays_open =
+            self.finder.drains.receivers.contains(&machine) && candidate.stays_open_as_destination();
+        if let Some(blocker) = &candidate.temporary_blocker
+            && (stays_open || !keeps_receiving_jobs(self.sim, machine))
         {
             return Some(blocker.clone());
         }
 
-        if let Some(global_delay) = &self.review.global_delay {
+        if let Some(global_delay) = &self.candidates.global_delay {
             return Some(global_delay.clone());
         }
-        if !self.review.drains.allow(self.sim, machine, cause) {
+        if !self.candidates.budgets.allows(self.sim, machine, cause) {
             return Some(Keep::DrainBudget);
         }
 
-        // Nodes that start or leave change which replacement is best.
-        let part = self.review.parts.around(self.sim, machine);
-        if part.awaits_a_launch
-            || part.is_about_to_change(cause)
-            || self.uses_unsettled_offering(machine, cause)
+        // Nodes that are starting or draining change which replacement is best.
+        let group = self.candidates.groups.group_of(self.sim, machine);
+        if group.awaits_replacement_launch
+            || group.is_about_to_change(cause)
+            || self.depends_on_busy_offering(machine, cause)
             || self.awaits_evicted_pods(machine)
         {
             return Some(Keep::AwaitsTurn { cause });
@@ -151,100 +172,121 @@ impl Search<'_, '_> {
         None
     }
 
-    /// Such a machine cannot be drained before those pods have come, so its replacement would stand idle.
+    /// Whether the machine is to receive pods while a drain still has pods to evict. It cannot be drained before they
+    /// have arrived, so its replacement would be idle.
     fn awaits_evicted_pods(&self, machine: MachineIx) -> bool {
         let sim = &*self.sim;
         let has_pods_to_evict =
-            |other: MachineIx| sim.machine(other).stage.is_leaving() && sim.movable(other).next().is_some();
-        self.finder.mover.receivers.contains(&machine) && sim.problem.each_machine().any(has_pods_to_evict)
+            |other: MachineIx| sim.machine(other).stage.is_leaving() && sim.has_movable_pods(other);
+        self.finder.drains.receivers.contains(&machine) && sim.problem.each_machine().any(has_pods_to_evict)
     }
 
-    /// An offering at its maximum swaps a machine for one that also holds a pending pod.
-    fn for_pending(&mut self, free: &[MachineIx], pending: &[Unplaced]) -> Option<Replacement> {
-        let is_sound = |sim: &Simulation<'_>, replacement: &Replacement| {
-            replacement
-                .change
-                .add
-                .iter()
-                .all(|&(offering, _)| !sim.problem.offerings[offering].is_last_resort())
-        };
-        let pairs = pending.iter().flat_map(|left| free.iter().map(|&machine| (machine, left.spec)));
-        let mut pairs: Vec<_> = pairs.filter(|&(machine, _)| self.may_swap(machine)).collect();
-        pairs.retain(|&(machine, _)| self.reason_to_delay_launch(machine, EndCause::Consolidated).is_none());
-        pairs.into_iter().take(SINGLE_NODES_MAX).find_map(|(machine, spec)| {
+    /// Looks for a machine of an offering at its maximum that can be drained first, so that new machines can hold both
+    /// its pods and one pending pod.
+    fn find_swap_for_pending_pod(
+        &mut self,
+        machines: &[MachineIx],
+        pending: &[Unplaced],
+    ) -> Option<Replacement> {
+        let mut attempts = Vec::new();
+        for pods in pending {
+            for &machine in machines {
+                if self.may_swap(machine)
+                    && self.reason_to_delay_launch(machine, EndCause::Consolidated).is_none()
+                {
+                    attempts.push((machine, pods.spec));
+                }
+            }
+        }
+
+        for (machine, spec) in attempts.into_iter().take(SINGLE_MACHINES_MAX) {
             let options = SearchOptions {
                 drain_first: true,
-                pending: Some((spec, 1)),
-                search: Some(Millis(0)),
+                pending: Some(PendingPods { spec, count: 1 }),
+                search_time: Some(Millis(0)),
                 ..SearchOptions::default()
             };
-            self.feasible_for(machine, options).filter(|replacement| is_sound(self.sim, replacement))
-        })
+            let Some(replacement) = self.find_feasible_replacement(machine, options) else { continue };
+
+            // A working machine is not given up for an offering of last resort.
+            let offerings = &self.sim.problem.offerings;
+            if replacement.change.add.iter().all(|&(offering, _)| !offerings[offering].is_last_resort()) {
+                return Some(replacement);
+            }
+        }
+        None
     }
 
-    fn feasible_for(&mut self, machine: MachineIx, options: SearchOptions) -> Option<Replacement> {
+    /// The cheapest replacement for one machine, if the scheduler would then find a node for each of its pods.
+    fn find_feasible_replacement(
+        &mut self,
+        machine: MachineIx,
+        options: SearchOptions,
+    ) -> Option<Replacement> {
         let replacement = self.finder.cheapest(self.sim, &[machine], options, |_| true)?;
-        self.finder
-            .first_stuck(self.sim, self.review, &replacement, [score::scheduler as Score])
-            .is_none()
-            .then_some(replacement)
+        let failure =
+            self.finder.first_failure(self.sim, self.candidates, &replacement, [score::scheduler as Score]);
+        failure.is_none().then_some(replacement)
     }
 
-    /// May the machine go before its replacement comes? Its pods wait meanwhile, so their PodDisruptionBudgets must allow that.
+    /// Whether the machine may be drained before its replacement is launched. Its pool must have `drain_first` and be at
+    /// its limit. The pods are pending in between, so their PodDisruptionBudgets must allow evicting all of them.
     fn may_drain_first(&self, machine: MachineIx) -> bool {
-        let (sim, supply) = (&*self.sim, &self.sim.supply);
-        let is_full = |offering: OfferingIx| {
-            supply.left(offering) == 0
-                && supply.exceeded(offering).is_none()
-                && !supply.is_overdrawn(offering)
+        let sim = &*self.sim;
+        // If a limit is exceeded, removing the machine would not make room for a new one.
+        let is_exactly_at_limit = |offering: OfferingIx| {
+            sim.supply.left(offering) == 0
+                && sim.supply.exceeded(offering).is_none()
+                && !sim.supply.is_overdrawn(offering)
         };
         sim.problem.rules(machine).is_some_and(|rules| rules.drain_first)
-            && self.review.machines[machine].blocker.is_none()
-            && sim.machine(machine).offering.is_some_and(is_full)
-            && sim.problem.machines.iter().all(|machine| machine.stage != Stage::Ending)
-            && !self.shares_its_part_with_a_drain(machine)
-            && spread::leaves_at_once(sim, machine)
+            && self.candidates.machines[machine].temporary_blocker.is_none()
+            && sim.machine(machine).offering.is_some_and(is_exactly_at_limit)
+            && sim.problem.machines.iter().all(|other| other.stage != Stage::Ending)
+            && !self.has_drain_in_same_group(machine)
+            && topology_spread::can_evict_all_at_once(sim, machine)
     }
 
-    /// The same for a machine that need not go. Its drain would wait for ever for a ready replica of an app that has all
-    /// of its several replicas there.
+    /// Whether a machine that does not have to be removed [may be drained first](Self::may_drain_first). If it had all
+    /// replicas of an app, the drain would wait forever for one of them to become ready elsewhere.
     fn may_swap(&self, machine: MachineIx) -> bool {
-        let pods = &self.sim.problem.cluster.pods;
-        let holds_an_app = || {
-            let mut apps: BTreeMap<_, usize> = BTreeMap::new();
-            let owners = self.sim.movable(machine).filter_map(|pod| pods[pod.at as usize].owner.as_ref());
-            owners.for_each(|owner| *apps.entry(&owner.uid).or_default() += 1);
-            let running = pods.iter().filter(|pod| pod.is_movable() && pod.node.is_some());
-            let replicas = |app| {
-                running.clone().filter(|pod| pod.owner.as_ref().is_some_and(|one| one.uid == app)).count()
-            };
-            apps.into_iter().any(|(app, here)| here > 1 && here == replicas(app.clone()))
-        };
-        self.may_drain_first(machine) && !holds_an_app()
+        self.may_drain_first(machine) && !has_all_replicas_of_an_app(self.sim, machine)
     }
 
-    fn shares_its_part_with_a_drain(&self, machine: MachineIx) -> bool {
-        let part = |machine: MachineIx| self.review.parts.number(self.sim, machine);
+    /// Whether any machine in the same pool group is draining.
+    fn has_drain_in_same_group(&self, machine: MachineIx) -> bool {
+        let group_id = |machine: MachineIx| self.candidates.groups.group_id(self.sim, machine);
         let mut others = self.sim.problem.each_machine();
-        others.any(|other| self.sim.machine(other).stage.is_leaving() && part(other) == part(machine))
+        others.any(|other| self.sim.machine(other).stage.is_leaving() && group_id(other) == group_id(machine))
     }
 }
 
-/// Have all Jobs on the machine come since it was closed? Then they have no other node, and more will come until there is one.
-fn gets_new_jobs(sim: &Simulation<'_>, machine: MachineIx) -> bool {
-    let (problem, since) = (sim.problem, sim.machine(machine).unneeded_since);
-    let mut jobs = sim
-        .movable(machine)
-        .map(|pod| pod.whole(problem))
-        .filter(|pod| problem.must_complete(pod))
-        .peekable();
-    problem.policy.close
-        && jobs.peek().is_some()
-        && jobs.all(|job| since.is_some_and(|since| job.created_at > since))
+/// Whether the machine runs several pods of one controller, and no other node runs any.
+fn has_all_replicas_of_an_app(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+    let mut replicas_by_owner: BTreeMap<_, usize> = BTreeMap::new();
+    for pod in sim.movable(machine) {
+        if let Some(owner) = &pod.whole(sim.problem).owner {
+            *replicas_by_owner.entry(&owner.uid).or_default() += 1;
+        }
+    }
+
+    let running = sim.problem.cluster.pods.iter().filter(|pod| pod.is_movable() && pod.node.is_some());
+    for (uid, on_machine) in replicas_by_owner {
+        let replicas =
+            running.clone().filter(|pod| pod.owner.as_ref().is_some_and(|owner| owner.uid == *uid));
+        if on_machine > 1 && on_machine == replicas.count() {
+            return true;
+        }
+    }
+    false
 }
 
-/// With the expander `priority`, what was preferred is not given up for what is not, however cheap.
-fn same_priority(sim: &Simulation<'_>, old: &[MachineIx]) -> SearchOptions {
-    let priority = old.iter().filter_map(|&machine| sim.problem.priority_of(machine)).max();
-    SearchOptions { priority, ..SearchOptions::default() }
+/// Whether the machine runs Jobs, and all of them were created after it became unneeded and was tainted. Then they fit
+/// on no other node, and more will arrive until there is one.
+fn keeps_receiving_jobs(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+    let input = sim.problem;
+    let Some(unneeded_since) = sim.machine(machine).unneeded_since else { return false };
+    let mut jobs =
+        sim.movable(machine).map(|pod| pod.whole(input)).filter(|pod| input.must_complete(pod)).peekable();
+    input.policy.close && jobs.peek().is_some() && jobs.all(|job| job.created_at > unneeded_since)
 }

@@ -1,6 +1,10 @@
-//! Machines that have [overspent](crate::kubernetes::overspend) the cost of moving their pods are replaced even for a small saving.
+//! Decides how much a replacement must save.
+//!
+//! Usually it must save the percentage in the setting `min_saving`. But a machine may waste a little for a long time.
+//! Once its accumulated [overspend](crate::kubernetes::overspend) has reached the cost of moving its pods, the machine
+//! has *overspent*, and a saving of [`SMALL_SAVING_PERCENT`] can be enough.
 
-use super::Search;
+use super::ReplacementSearch;
 use crate::fleet::MachineIx;
 use crate::kubernetes::mix::Load;
 use crate::kubernetes::problem::Change;
@@ -8,93 +12,112 @@ use crate::kubernetes::tuning::SMALL_SAVING_PERCENT;
 use alloc::vec::Vec;
 use ostler_model::{OfferingIx, Price};
 
-/// A machine that has paid this much of its moves goes with one that has paid all. Only together do they get large nodes.
-const NEARLY_PAID_PERCENT: u32 = 50;
+/// A machine whose overspend has reached this percentage of its move cost is replaced along with one that has reached
+/// all of it. Only together can they get large nodes.
+const NEARLY_OVERSPENT_PERCENT: u32 = 50;
 
-impl Search<'_, '_> {
-    pub(super) fn has_nearly_paid(&self, machine: MachineIx) -> bool {
-        self.has_paid(machine, NEARLY_PAID_PERCENT)
+impl ReplacementSearch<'_, '_> {
+    /// Whether the machine's overspend has reached at least [`NEARLY_OVERSPENT_PERCENT`] of its move cost.
+    pub(super) fn has_nearly_overspent(&self, machine: MachineIx) -> bool {
+        self.overspend_has_reached(machine, NEARLY_OVERSPENT_PERCENT)
     }
 
-    fn has_paid(&self, machine: MachineIx, percent: u32) -> bool {
-        let problem = self.sim.problem;
-        self.review.machines[machine].overspend.is_some_and(|account| {
-            account.has_reached(percent, problem.now)
-                && problem.now.since(account.since) >= problem.unneeded_for(machine, false)
-        })
+    /// Whether the machine's overspend has reached this percentage of its move cost, and has been accumulating for at
+    /// least the `unneeded` time.
+    fn overspend_has_reached(&self, machine: MachineIx, percent: u32) -> bool {
+        let input = self.sim.problem;
+        let Some(overspend) = self.candidates.machines[machine].overspend else { return false };
+        overspend.has_reached(percent, input.now)
+            && input.now.since(overspend.since) >= input.unneeded_for(machine, false)
     }
 
-    /// One machine has paid, and those that have nearly paid make up most of the price.
-    pub(super) fn have_paid(&self, machines: &[MachineIx]) -> bool {
-        let price_of = |has_nearly_paid: bool| -> Price {
-            let some = machines.iter().filter(|&&machine| self.has_nearly_paid(machine) == has_nearly_paid);
-            some.map(|&machine| self.sim.machine(machine).price).sum()
-        };
-        machines.iter().any(|&machine| self.has_paid(machine, 100)) && price_of(true) >= price_of(false)
+    /// Whether the machines have overspent as a set: one of them fully, and those that have nearly overspent make up at
+    /// least half of the total price.
+    pub(super) fn have_overspent(&self, machines: &[MachineIx]) -> bool {
+        if !machines.iter().any(|&machine| self.overspend_has_reached(machine, 100)) {
+            return false;
+        }
+
+        let mut price_of_overspent = Price::ZERO;
+        let mut price_of_others = Price::ZERO;
+        for &machine in machines {
+            let price = self.sim.machine(machine).price;
+            if self.has_nearly_overspent(machine) {
+                price_of_overspent += price;
+            } else {
+                price_of_others += price;
+            }
+        }
+        price_of_overspent >= price_of_others
     }
 
-    /// The machines that have nearly paid, if one has paid. At a steady load, others follow, which may complete a large node.
-    pub(super) fn paid_among(&self, machines: &[MachineIx]) -> Vec<MachineIx> {
-        let (mut paid, others): (Vec<_>, Vec<_>) =
-            machines.iter().partition(|&&machine| self.has_nearly_paid(machine));
-        if !self.have_paid(&paid) {
+    /// Selects the machines that have nearly overspent, or none unless one has done so fully.
+    pub(super) fn select_overspent(&self, machines: &[MachineIx]) -> Vec<MachineIx> {
+        let (mut selected, others): (Vec<_>, Vec<_>) =
+            machines.iter().partition(|&&machine| self.has_nearly_overspent(machine));
+        if !self.have_overspent(&selected) {
             return Vec::new();
         }
 
-        if self.review.parts.is_steady(self.sim, paid[0]) {
-            paid.extend(others.into_iter().take(paid.len()));
+        // At a steady load, add up to as many other machines, whose pods may help to fill a large node.
+        if self.candidates.groups.has_steady_load(self.sim, selected[0]) {
+            selected.extend(others.into_iter().take(selected.len()));
         }
-        paid
+        selected
     }
 
-    /// While pods come and go, machines pay only for better types. Any dip in the load would otherwise move their pods.
-    pub(super) fn pay_for(&self, machines: &[MachineIx], change: &Change) -> bool {
-        self.have_paid(machines)
-            && (self.review.parts.is_steady(self.sim, change.remove[0]) || self.has_better_types(change))
+    /// Whether the overspend of `machines` justifies the change even for a small saving. Unless the load is steady, the
+    /// change must also bring better instance types, or any dip in the load would move pods.
+    pub(super) fn justifies_small_saving(&self, machines: &[MachineIx], change: &Change) -> bool {
+        self.have_overspent(machines)
+            && (self.candidates.groups.has_steady_load(self.sim, change.remove[0])
+                || self.has_better_types(change))
     }
 
-    pub(super) fn min_saving_percent(&self, is_paid_for: bool) -> u32 {
+    /// The percentage of the old price that a replacement must save.
+    pub(super) fn min_saving_percent(&self, have_overspent: bool) -> u32 {
         let policy = self.sim.problem.policy;
-        if is_paid_for && policy.takes_small_savings {
+        if have_overspent && policy.takes_small_savings {
             SMALL_SAVING_PERCENT
         } else {
             policy.min_saving_percent.min(100)
         }
     }
 
+    /// Whether the change saves the required percentage, without merely chasing spot prices or crowding a spot market.
     pub(super) fn saves_enough(&self, change: &Change) -> bool {
-        let percent = self.min_saving_percent(self.pay_for(&change.remove, change));
-        change.pays(self.sim, percent)
-            && !change.only_follows_spot_prices(self.sim, percent)
-            && !change.gathers_spot_nodes(self.sim)
+        let percent = self.min_saving_percent(self.justifies_small_saving(&change.remove, change));
+        change.is_worthwhile(self.sim, percent)
+            && !change.only_chases_spot_prices(self.sim, percent)
+            && !change.concentrates_spot_nodes(self.sim)
     }
 
-    /// What the change saves beyond the least that it must.
-    pub(super) fn spare_saving(&self, change: &Change) -> Price {
-        let percent = self.min_saving_percent(self.pay_for(&change.remove, change));
-        change.saving(self.sim) - Price(change.price(self.sim).0 / 100).times(percent.into())
+    /// What the change saves per hour beyond the required percentage.
+    pub(super) fn saving_above_minimum(&self, change: &Change) -> Price {
+        let percent = self.min_saving_percent(self.justifies_small_saving(&change.remove, change));
+        change.saving(self.sim) - Price(change.old_price(self.sim).0 / 100).times(percent.into())
     }
 
-    /// Whether the change would also save money if the old and the new machines were all full.
+    /// Whether the change would save [`SMALL_SAVING_PERCENT`] even if both the old and the new machines were full.
     fn has_better_types(&self, change: &Change) -> bool {
         let sim = &*self.sim;
         let specs = change.remove.iter().flat_map(|&machine| sim.specs_on(machine));
         let load = Load::of(specs.map(|spec| (sim.ledger.request(spec), 1)));
-        let old: Vec<_> =
-            change.remove.iter().filter_map(|&machine| Some((sim.machine(machine).offering?, 1))).collect();
+        let old: Vec<_> = change.old_offerings(sim).map(|offering| (offering, 1)).collect();
 
         self.cost_when_full(&load, &change.add) * 100
             <= self.cost_when_full(&load, &old) * u128::from(100 - SMALL_SAVING_PERCENT)
     }
 
+    /// [`Load::cost_when_full`] for a list of offerings, each with a number of machines, taken as one large machine.
     fn cost_when_full(&self, load: &Load, machines: &[(OfferingIx, u64)]) -> u128 {
-        let mut room = alloc::vec![0_i64; self.sim.ledger.resource_names().len()];
+        let mut total_free = alloc::vec![0_i64; self.sim.ledger.resource_names().len()];
         for &(offering, count) in machines {
-            for (sum, free) in room.iter_mut().zip(&self.finder.probes.free[offering]) {
-                *sum = sum.saturating_add(free.saturating_mul(count.cast_signed()));
+            for (total, free) in total_free.iter_mut().zip(&self.finder.templates.free[offering]) {
+                *total = total.saturating_add(free.saturating_mul(count.cast_signed()));
             }
         }
 
-        load.cost_when_full(&room, self.sim.problem.price_of(machines))
+        load.cost_when_full(&total_free, self.sim.problem.price_of(machines))
     }
 }

@@ -1,158 +1,202 @@
-//! Replacements that save money. The least efficient machines are tried together: one, two, four and so on. The set
-//! that saves the most wins, if it saves enough and the scheduler would find a place for every pod.
+//! Finds the replacement that saves the most money.
+//!
+//! 1. Like Karpenter's multi-node consolidation, try the least efficient machines together: the first two, the first
+//!    four, and so on. Also try each machine alone. A quick estimate gives the new machines for each set.
+//! 2. Choose the set that saves the most, if it saves enough and the scheduler would find a node for every pod.
+//! 3. Let the machines of that set wait until they have been unneeded for long enough.
+//! 4. Run the full search for the machines whose wait is over.
 
 use super::finder::{Replacement, SearchOptions};
-use super::{LARGEST_SET, SINGLE_NODES_MAX, Search, same_priority};
+use super::{BATCH_SIZE_MAX, ReplacementSearch, SINGLE_MACHINES_MAX};
 use crate::fleet::MachineIx;
 use crate::kubernetes::mix::NodeSizes;
 use crate::kubernetes::problem::{Change, Keep};
 use crate::kubernetes::purchase;
-use crate::kubernetes::scale_down::change::{Room, Stuck};
+use crate::kubernetes::scale_down::drain_simulator::{Demand, DrainError, DrainFailure};
 use crate::kubernetes::scale_down::keep;
 use crate::kubernetes::scale_down::proposal::Proposal;
-use crate::kubernetes::scale_down::{spread, waiting};
+use crate::kubernetes::scale_down::{topology_spread, waiting};
 use crate::kubernetes::scheduler::predict::score::{self, Score};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::{EndCause, Millis, Price};
 
-/// How many replacements are checked pod by pod.
-const FINALISTS: usize = 20;
+/// For how many of the most promising replacements the drains are simulated pod by pod.
+const FINALISTS_MAX: usize = 20;
 
-impl Search<'_, '_> {
-    /// The replacement that saves the most, once its machines have been unneeded for long enough.
-    pub(super) fn for_savings(
+impl ReplacementSearch<'_, '_> {
+    /// Returns the replacement that saves the most, once its machines have been unneeded for long enough. Adds the waits
+    /// to `proposals`. `machines` must be in the order of removal.
+    pub(super) fn find_cheaper_replacement(
         &mut self,
         mut machines: Vec<MachineIx>,
         proposals: &mut Vec<Proposal>,
     ) -> Option<Replacement> {
-        machines.retain(|&machine| self.is_candidate(machine) && !self.sim.machine(machine).has_bounced_pods);
-        let order: Vec<MachineIx> =
+        machines
+            .retain(|&machine| self.is_replaceable(machine) && !self.sim.machine(machine).has_bounced_pods);
+        let wasteful: Vec<MachineIx> =
             machines.iter().copied().filter(|&machine| self.is_wasteful(machine)).collect();
 
-        let chosen = self
-            .for_pinned_spread(&order, &machines)
-            .or_else(|| self.for_wasteful(&order, &machines, proposals))?;
-        let ready = self.propose_waits(&chosen.change, proposals);
+        let estimate = self
+            .replace_skew_limiting_machines(&wasteful, &machines)
+            .or_else(|| self.replace_wasteful_machines(&wasteful, &machines, proposals))?;
+        let ready = self.propose_waits(&estimate.change, proposals);
 
-        let mut found = Vec::from_iter(self.cheaper_than(&ready, Some(purchase::search(self.sim.problem))));
-        if ready == chosen.change.remove {
-            found.push(chosen);
+        // If all of its machines are ready, the estimate competes with the result of the full search.
+        let search_time = Some(purchase::search(self.sim.problem));
+        let mut replacements = Vec::from_iter(self.cheaper_machines_for(&ready, search_time));
+        if ready == estimate.change.remove {
+            replacements.push(estimate);
         }
-        self.best(found).map(|best| self.without_equal_exchanges(best))
+        let best = self.best_feasible(replacements)?;
+        Some(self.without_like_for_like_swaps(best))
     }
 
-    /// An old machine stays in place of a new one of its own offering, unless the other pods need its room.
-    fn without_equal_exchanges(&mut self, mut replacement: Replacement) -> Replacement {
+    /// Keeps each old machine that would be replaced by one of its own offering, unless the other pods need the room on
+    /// that new machine.
+    fn without_like_for_like_swaps(&mut self, mut replacement: Replacement) -> Replacement {
         for machine in replacement.change.remove.clone().into_iter().rev() {
-            let own = self.sim.machine(machine).offering;
-            let Some(at) = replacement.change.add.iter().position(|&(new, _)| Some(new) == own) else {
+            let offering = self.sim.machine(machine).offering;
+            let Some(index) = replacement.change.add.iter().position(|&(new, _)| Some(new) == offering)
+            else {
                 continue;
             };
 
-            let mut smaller = Replacement { is_searched: false, ..replacement.clone() };
+            let mut smaller = Replacement { is_from_search: false, ..replacement.clone() };
             smaller.change.remove.retain(|&other| other != machine);
-            smaller.change.add[at].1 -= 1;
+            smaller.change.add[index].1 -= 1;
             smaller.change.add.retain(|&(_, count)| count > 0);
-            if !smaller.change.add.is_empty() && self.first_stuck(&smaller).is_none() {
+            if !smaller.change.add.is_empty() && self.first_failure_with_deviations(&smaller).is_none() {
                 replacement = smaller;
             }
         }
         replacement
     }
 
-    /// The hosts that pin a spread go first, with as few wasteful ones as pay for that. The rest can then simply be removed.
-    fn for_pinned_spread(&mut self, wasteful: &[MachineIx], all: &[MachineIx]) -> Option<Replacement> {
-        let pinning = spread::pinning(self.sim, wasteful, all);
-        if pinning.is_empty() || pinning.len() > LARGEST_SET {
+    /// Replaces the full hosts that, through a `maxSkew`, keep the pods of the `wasteful` machines from being packed. As
+    /// few wasteful machines are included as make that pay off, because later plans can simply remove the rest.
+    fn replace_skew_limiting_machines(
+        &mut self,
+        wasteful: &[MachineIx],
+        all: &[MachineIx],
+    ) -> Option<Replacement> {
+        let limiting = topology_spread::skew_limiting_machines(self.sim, wasteful, all);
+        if limiting.is_empty() || limiting.len() > BATCH_SIZE_MAX {
             return None;
         }
 
-        let others: Vec<MachineIx> = wasteful.iter().copied().filter(|one| !pinning.contains(one)).collect();
-        doubling_prefixes(&others).find_map(|set| {
-            let replacement = self.cheaper_than(&[&pinning, set].concat(), None)?;
-            self.best([replacement].into())
-        })
+        let others: Vec<MachineIx> =
+            wasteful.iter().copied().filter(|machine| !limiting.contains(machine)).collect();
+        for prefix in doubling_prefixes(&others) {
+            if let Some(replacement) = self.cheaper_machines_for(&[&limiting, prefix].concat(), None)
+                && let Some(feasible) = self.best_feasible([replacement].into())
+            {
+                return Some(feasible);
+            }
+        }
+        None
     }
 
-    /// Machines that have paid for their moves are tried apart, because others in their set would need a larger saving.
-    fn for_wasteful(
+    /// The best replacement for some of the `wasteful` machines, or for some of `all` that have
+    /// [overspent](super::payback).
+    fn replace_wasteful_machines(
         &mut self,
         wasteful: &[MachineIx],
         all: &[MachineIx],
         proposals: &mut Vec<Proposal>,
     ) -> Option<Replacement> {
-        let mut found = self.candidates(wasteful, proposals);
+        let mut replacements = self.estimate_replacements(wasteful, proposals);
 
-        let paid = self.paid_among(all);
-        if paid != wasteful {
-            found.extend(self.candidates(&paid, proposals));
+        // Machines that have overspent are tried separately, because a set with other machines needs a larger saving.
+        let overspent = self.select_overspent(all);
+        if overspent != wasteful {
+            replacements.extend(self.estimate_replacements(&overspent, proposals));
         }
-        self.best(found)
+        self.best_feasible(replacements)
     }
 
-    fn candidates(&mut self, order: &[MachineIx], proposals: &mut Vec<Proposal>) -> Vec<Replacement> {
-        let mut found: Vec<Replacement> =
-            doubling_prefixes(order).filter_map(|set| self.cheaper_than(set, None)).collect();
-
-        // Of machines with one price, the first that has a replacement stands for the others.
-        let mut prices = BTreeSet::new();
-        for machine in self.singles(order, proposals) {
-            let price = self.sim.machine(machine).price;
-            if !prices.contains(&price)
-                && let Some(replacement) = self.cheaper_than(&[machine], None)
-                && let Some(replacement) = self.best([replacement].into())
-            {
-                prices.insert(price);
-                found.push(replacement);
+    /// Estimates replacements for growing prefixes of `machines`, and for single machines.
+    fn estimate_replacements(
+        &mut self,
+        machines: &[MachineIx],
+        proposals: &mut Vec<Proposal>,
+    ) -> Vec<Replacement> {
+        let mut replacements = Vec::new();
+        for prefix in doubling_prefixes(machines) {
+            if let Some(replacement) = self.cheaper_machines_for(prefix, None) {
+                replacements.push(replacement);
             }
         }
-        found
+
+        // Among machines with the same price, only the first that has a feasible replacement is considered.
+        let mut covered_prices = BTreeSet::new();
+        for machine in self.machines_to_try_alone(machines, proposals) {
+            let price = self.sim.machine(machine).price;
+            if !covered_prices.contains(&price)
+                && let Some(replacement) = self.cheaper_machines_for(&[machine], None)
+                && let Some(replacement) = self.best_feasible([replacement].into())
+            {
+                covered_prices.insert(price);
+                replacements.push(replacement);
+            }
+        }
+        replacements
     }
 
+    /// Whether the machine's pods could run for at least `min_saving` less than its price, or their cost is unknown.
     fn is_wasteful(&self, machine: MachineIx) -> bool {
-        let most = u64::from(100 - self.min_saving_percent(false)) * 1_000;
-        // Pods have no worth while their pools are full, although `drain_first` can make room there.
-        self.review.machines[machine].efficiency <= most
-            || self.review.worth.of_machine(self.sim, machine).is_none()
+        let max_efficiency = u64::from(100 - self.min_saving_percent(false)) * 1_000;
+        // The cost of pods is unknown while their pools are full, although `drain_first` can make room there.
+        self.candidates.machines[machine].efficiency <= max_efficiency
+            || self.candidates.pod_costs.of_machine(self.sim, machine).is_none()
     }
 
-    /// A machine to which a drain moves pods waits until they have come. One that only could take those of an unneeded
-    /// machine is a candidate, or each of these would interrupt its wait.
-    pub(super) fn is_candidate(&self, machine: MachineIx) -> bool {
-        let (sim, state) = (&*self.sim, &self.review.machines[machine]);
-        let is_taken = state.due.is_some() || state.expects_pods || sim.machine(machine).is_being_replaced();
-        !is_taken && sim.problem.consolidates(machine) && keep::blockers_are_new(sim, machine)
+    /// Whether the machine may be considered for a replacement that is not forced.
+    ///
+    /// A machine to which a drain is moving pods waits until they have arrived. One that merely could receive the pods of
+    /// an unneeded machine is considered, or else each unneeded machine would interrupt its wait.
+    pub(super) fn is_replaceable(&self, machine: MachineIx) -> bool {
+        let sim = &*self.sim;
+        let candidate = &self.candidates.machines[machine];
+        let is_in_another_change = candidate.forced_removal.is_some()
+            || candidate.expects_pods
+            || sim.machine(machine).is_being_replaced();
+        !is_in_another_change
+            && sim.problem.consolidates(machine)
+            && keep::all_blockers_are_young(sim, machine)
     }
 
-    /// Proposes a wait for each old machine of the change. Returns the machines whose wait is over.
+    /// Proposes a wait for each old machine of the change. Returns the machines that can be replaced now.
     fn propose_waits(&mut self, change: &Change, proposals: &mut Vec<Proposal>) -> Vec<MachineIx> {
-        let price = u128::from(change.price(self.sim).0);
+        let old_price = u128::from(change.old_price(self.sim).0);
         let saving = u128::from(change.saving(self.sim).0);
-        let mut budgets = self.review.drains.clone();
+        let mut budgets = self.candidates.budgets.clone();
 
-        // Machines that have paid for their moves wait only until the first of them has been unneeded for `unneeded`.
-        let mut paid = change.remove.clone();
-        paid.retain(|&machine| self.has_nearly_paid(machine));
-        let ends = paid.iter().map(|&machine| waiting::earliest_end(self.sim, machine));
-        let first_end = ends.min().filter(|_| self.pay_for(&paid, change));
+        // Machines that have overspent wait only until the first of them has been unneeded for the `unneeded` time.
+        let mut overspent = change.remove.clone();
+        overspent.retain(|&machine| self.has_nearly_overspent(machine));
+        let first_end =
+            overspent.iter().map(|&machine| waiting::end_of_unneeded_time(self.sim, machine)).min();
+        let shared_end = if self.justifies_small_saving(&overspent, change) { first_end } else { None };
 
         let mut ready = Vec::new();
         for &machine in &change.remove {
             // The machines share the saving in proportion to their prices.
-            let share = u128::from(self.sim.machine(machine).price.0) * saving / price.max(1);
+            let share = u128::from(self.sim.machine(machine).price.0) * saving / old_price.max(1);
             let per_hour = Price(u64::try_from(share).unwrap_or(u64::MAX));
-            let mut waste = waiting::waste(self.sim, self.review, machine, per_hour);
-            if let Some(end) = first_end.filter(|_| paid.contains(&machine)) {
+            let mut waste = waiting::waste(self.sim, self.candidates, machine, per_hour);
+            if let Some(end) = shared_end
+                && overspent.contains(&machine)
+            {
                 waste.until = waste.until.min(end);
             }
 
             let reason = if self.sim.problem.now < waste.until {
-                self.review.machines[machine].blocker.clone().unwrap_or(Keep::NotLongEnough)
+                self.candidates.machines[machine].temporary_blocker.clone().unwrap_or(Keep::NotLongEnough)
             } else if let Some(reason) = self.reason_to_delay_launch(machine, EndCause::Consolidated) {
                 reason
-            } else if budgets.count(self.sim, machine, EndCause::Consolidated) {
+            } else if budgets.try_reserve(self.sim, machine, EndCause::Consolidated) {
                 // This reason remains only if no replacement begins for the ready machines.
                 ready.push(machine);
                 Keep::NotLongEnough
@@ -164,108 +208,135 @@ impl Search<'_, '_> {
         ready
     }
 
-    /// The cheapest mix of offerings, if it pays.
-    fn cheaper_than(&mut self, old: &[MachineIx], search: Option<Millis>) -> Option<Replacement> {
-        let price: u128 = old.iter().map(|&machine| u128::from(self.sim.machine(machine).price.0)).sum();
-        let have_paid = self.have_paid(old);
-        let most = price * u128::from(100 - self.min_saving_percent(have_paid)) / 100;
-        let sizes = self.sizes_in_place_of(old);
-        let drain_first = old.len() == 1 && self.may_swap(old[0]);
-        let options = SearchOptions { drain_first, search, sizes, ..same_priority(self.sim, old) };
-        // Several machines that have paid may get larger nodes than the worth of their pods assumes.
-        let worth =
-            |&(spec, _): &Room| u128::from(self.review.worth.of_pod(spec, options.priority).unwrap_or(0));
-        let is_promising = |rest: &[Room]| {
-            price > 0 && (have_paid && old.len() > 1 || rest.iter().map(worth).sum::<u128>() <= most)
+    /// The cheapest new machines for `old`, if they save enough. The drains are not simulated yet. Without a
+    /// `search_time`, the result is a quick estimate.
+    fn cheaper_machines_for(
+        &mut self,
+        old: &[MachineIx],
+        search_time: Option<Millis>,
+    ) -> Option<Replacement> {
+        let old_price: u128 = old.iter().map(|&machine| u128::from(self.sim.machine(machine).price.0)).sum();
+        let have_overspent = self.have_overspent(old);
+        let max_new_price = old_price * u128::from(100 - self.min_saving_percent(have_overspent)) / 100;
+        let options = SearchOptions {
+            sizes: self.node_sizes_for(old),
+            drain_first: old.len() == 1 && self.may_swap(old[0]),
+            search_time,
+            ..SearchOptions::keeping_priority(self.sim, old)
         };
-        let replacement = self.finder.cheapest(self.sim, old, options, is_promising);
-        replacement.filter(|one| self.saves_enough(&one.change))
+
+        // Skip the search if the pods' own costs already rule out the saving. That test does not apply to several
+        // machines that have overspent, since they may get larger nodes than those costs assume.
+        let cost = |demand: &Demand| {
+            u128::from(self.candidates.pod_costs.of_pod(demand.spec, options.min_priority).unwrap_or(0))
+        };
+        let may_get_larger_nodes = have_overspent && old.len() > 1;
+        let is_promising = |leftover: &[Demand]| {
+            old_price > 0
+                && (may_get_larger_nodes || leftover.iter().map(cost).sum::<u128>() <= max_new_price)
+        };
+
+        let replacement = self.finder.cheapest(self.sim, old, options, is_promising)?;
+        self.saves_enough(&replacement.change).then_some(replacement)
     }
 
-    /// An exact fit lasts only at a steady load. And nodes whose only fault is free room show that the load is falling.
-    fn sizes_in_place_of(&self, old: &[MachineIx]) -> NodeSizes {
-        if old.iter().all(|&machine| self.review.parts.is_steady(self.sim, machine)) {
+    /// Which node sizes may replace the `old` machines.
+    fn node_sizes_for(&self, old: &[MachineIx]) -> NodeSizes {
+        // An exact fit lasts only at a steady load.
+        if old.iter().all(|&machine| self.candidates.groups.has_steady_load(self.sim, machine)) {
             return NodeSizes::All;
         }
 
-        let overspending = old.iter().filter(|&&machine| self.review.machines[machine].overspend.is_some());
-        if overspending.count() * 2 > old.len() { NodeSizes::Lasting } else { NodeSizes::ForPeaks }
+        // If most machines are of a good type and merely have free room, the load is falling, so use smaller nodes.
+        let overspending =
+            old.iter().filter(|&&machine| self.candidates.machines[machine].overspend.is_some());
+        if overspending.count() * 2 > old.len() { NodeSizes::Base } else { NodeSizes::Peak }
     }
 
-    /// The possible replacement that saves the most.
-    fn best(&mut self, mut found: Vec<Replacement>) -> Option<Replacement> {
-        found.sort_by_cached_key(|replacement| {
+    /// The replacement that saves the most after each has been [made feasible](Self::make_feasible).
+    fn best_feasible(&mut self, mut replacements: Vec<Replacement>) -> Option<Replacement> {
+        replacements.sort_by_cached_key(|replacement| {
             (Reverse(replacement.change.saving(self.sim)), replacement.change.remove.len())
         });
+
         let mut best: Option<Replacement> = None;
-        for replacement in found.into_iter().take(FINALISTS) {
-            let to_beat = best.as_ref().map(|best| best.change.saving(self.sim));
-            best = self.enlarged_to_fit(replacement, to_beat).or(best);
+        for replacement in replacements.into_iter().take(FINALISTS_MAX) {
+            let saving_to_beat = best.as_ref().map(|best| best.change.saving(self.sim));
+            if let Some(better) = self.make_feasible(replacement, saving_to_beat) {
+                best = Some(better);
+            }
         }
         best
     }
 
-    /// Pods move one machine at a time, which packs less tightly than planned. So a machine is added wherever a
-    /// pod would be stuck, for as long as the replacement saves enough.
-    fn enlarged_to_fit(
+    /// Adds a machine wherever a pod would find no node, because drains pack less tightly than the search. Returns `None`
+    /// once the replacement no longer saves enough or no more than `saving_to_beat`, or if more machines do not help.
+    fn make_feasible(
         &mut self,
         mut replacement: Replacement,
-        to_beat: Option<Price>,
+        saving_to_beat: Option<Price>,
     ) -> Option<Replacement> {
         for _ in 0..=self.sim.problem.tuning.most_added_machines {
-            if !self.beats(&replacement, to_beat) {
+            let change = &replacement.change;
+            if !self.saves_enough(change) || Some(change.saving(self.sim)) <= saving_to_beat {
                 return None;
             }
-            let Some(stuck) = self.first_stuck(&replacement) else { return Some(replacement) };
-            let (machine, Stuck::Pod(pod, _)) = stuck else { return None };
+
+            let Some(failure) = self.first_failure_with_deviations(&replacement) else {
+                return Some(replacement);
+            };
+            let DrainError::Unschedulable { pod, .. } = failure.error else { return None };
+
+            // Only where all sizes are allowed may the extra machine be made smaller to preserve the saving.
             let spec = self.sim.problem.cluster.pods[pod as usize].spec;
-            let may_be_tight = replacement.options.sizes == NodeSizes::All;
-            let budget = if may_be_tight { self.spare_saving(&replacement.change) } else { Price(u64::MAX) };
-            replacement = self.finder.enlarged(self.sim, &replacement, machine, spec, budget)?;
+            let allows_small_nodes = replacement.options.sizes == NodeSizes::All;
+            let budget = if allows_small_nodes { self.saving_above_minimum(change) } else { Price(u64::MAX) };
+            replacement =
+                self.finder.with_extra_machine(self.sim, &replacement, failure.machine, spec, budget)?;
         }
         None
     }
 
-    fn beats(&self, replacement: &Replacement, saving: Option<Price>) -> bool {
-        self.saves_enough(&replacement.change) && Some(replacement.change.saving(self.sim)) > saving
+    /// Simulates the drains with the model of the scheduler, and with deviations from that model. A replacement must not
+    /// depend on luck, since one that fails has still cost a launch.
+    fn first_failure_with_deviations(&mut self, replacement: &Replacement) -> Option<DrainFailure> {
+        let deviations: &[Score] =
+            if self.sim.problem.tuning.allows_for_deviations { &score::DEVIATIONS } else { &[] };
+        let scores = core::iter::once(score::scheduler as Score).chain(deviations.iter().copied());
+        self.finder.first_failure(self.sim, self.candidates, replacement, scores)
     }
 
-    /// A replacement must not rest on luck, since a failed one has cost a launch too.
-    fn first_stuck(&mut self, replacement: &Replacement) -> Option<(MachineIx, Stuck)> {
-        let deviations = self.sim.problem.tuning.allows_for_deviations.then_some(score::DEVIATIONS);
-        let scores = core::iter::once(score::scheduler as Score).chain(deviations.into_iter().flatten());
-        self.finder.first_stuck(self.sim, self.review, replacement, scores)
-    }
+    /// The machines for which a replacement of their own is searched. If there are too many, adds a proposal that says
+    /// where the next plan resumes.
+    fn machines_to_try_alone(&self, machines: &[MachineIx], proposals: &mut Vec<Proposal>) -> Vec<MachineIx> {
+        let sim = &*self.sim;
 
-    /// If there are too many, half are the least efficient, and the others take turns.
-    fn singles(&self, order: &[MachineIx], proposals: &mut Vec<Proposal>) -> Vec<MachineIx> {
-        let (sim, from) = (&*self.sim, &self.sim.problem.turn.replace);
-        let cheapest = sim
-            .problem
-            .offerings
-            .iter()
-            .filter(|offering| !offering.gone)
-            .map(|offering| offering.price)
-            .min();
-        let mut singles = order.to_vec();
-        singles.retain(|&machine| Some(sim.machine(machine).price) > cheapest);
-        if singles.len() > SINGLE_NODES_MAX {
-            let others = &mut singles[SINGLE_NODES_MAX / 2..];
-            let name = |machine: MachineIx| &sim.machine(machine).name;
+        // A machine that costs no more than the cheapest offering cannot have a cheaper replacement.
+        let configured = sim.problem.offerings.iter().filter(|offering| !offering.gone);
+        let lowest_price = configured.map(|offering| offering.price).min();
+        let mut machines = machines.to_vec();
+        machines.retain(|&machine| Some(sim.machine(machine).price) > lowest_price);
+
+        // Half of the attempts go to the least efficient machines. The other machines take turns by name, starting at
+        // the cursor and wrapping around.
+        if machines.len() > SINGLE_MACHINES_MAX {
+            let cursor = sim.problem.turn.replace.as_ref();
+            let others = &mut machines[SINGLE_MACHINES_MAX / 2..];
             others.sort_by_key(|&machine| {
-                (from.as_ref().is_some_and(|from| name(machine) < from), name(machine))
+                let name = &sim.machine(machine).name;
+                (cursor.is_some_and(|cursor| name < cursor), name)
             });
-            proposals.push(Proposal::ResumeSearchAt(others[SINGLE_NODES_MAX / 2]));
-            singles.truncate(SINGLE_NODES_MAX);
+            proposals.push(Proposal::ResumeSearchAt(others[SINGLE_MACHINES_MAX / 2]));
+            machines.truncate(SINGLE_MACHINES_MAX);
         }
-        singles
+        machines
     }
 }
 
-/// The first two machines, the first four, and so on.
-fn doubling_prefixes(order: &[MachineIx]) -> impl Iterator<Item = &[MachineIx]> {
+/// The first two machines, the first four, and so on, up to all of them or [`BATCH_SIZE_MAX`].
+fn doubling_prefixes(machines: &[MachineIx]) -> impl Iterator<Item = &[MachineIx]> {
     let sizes = core::iter::successors(Some(2), |size| Some(size * 2));
     sizes
-        .take_while(|size| size / 2 < order.len().min(LARGEST_SET))
-        .map(|size| &order[..size.min(order.len())])
+        .take_while(|size| size / 2 < machines.len().min(BATCH_SIZE_MAX))
+        .map(|size| &machines[..size.min(machines.len())])
 }

@@ -1,13 +1,16 @@
-//! What a replacement does to the [spot markets](crate::markets).
+//! Checks what a replacement does to the [spot markets](crate::markets). Ostler spreads spot nodes over several markets
+//! to limit the effect of interruptions, and a replacement that saves money must not undo that.
 
 use crate::kubernetes::problem::Change;
 use crate::kubernetes::simulation::Simulation;
 use crate::markets::{self, Cores, Markets};
-use ostler_model::OfferingIx;
 
 impl Change {
+    /// The spot markets as they would be after the change.
     pub(super) fn markets_after(&self, sim: &Simulation<'_>) -> Markets {
         let mut markets = sim.markets();
+
+        // A machine that is draining or already being replaced is not counted in the markets.
         let counted = self.remove.iter().filter(|&&machine| sim.stays(machine));
         for offering in counted.filter_map(|&machine| sim.machine(machine).offering) {
             markets.remove(offering, 1);
@@ -18,31 +21,33 @@ impl Change {
         markets
     }
 
-    /// Whether it moves spot nodes to a market that ends up above its share, and larger than the ones they came from.
-    pub(super) fn gathers_spot_nodes(&self, sim: &Simulation<'_>) -> bool {
-        let (before, after) = (sim.markets(), self.markets_after(sim));
-        let from = self.old_offerings(sim).filter(|&old| before.has_limit(old));
-        let Some(largest) = from.map(|old| before.used(old)).max() else { return false };
+    /// Whether the change replaces spot nodes with nodes in a market that ends up above its share, and with more cores than
+    /// any of the old nodes' markets has now.
+    pub(super) fn concentrates_spot_nodes(&self, sim: &Simulation<'_>) -> bool {
+        let before = sim.markets();
+        let after = self.markets_after(sim);
+        let old_spot_offerings = self.old_offerings(sim).filter(|&old| before.has_limit(old));
+        let Some(largest_old_market) = old_spot_offerings.map(|old| before.used(old)).max() else {
+            return false;
+        };
 
-        self.add.iter().any(|&(new, _)| after.is_above_share(new) && after.used(new) > largest)
+        self.add.iter().any(|&(new, _)| after.is_above_share(new) && after.used(new) > largest_old_market)
     }
 
-    /// Whether it only exchanges spot types within the price ceiling, and saves less than this percentage of the cores.
-    /// The cloud may have chosen the old types because they are safer, and could choose them again.
-    pub(super) fn only_follows_spot_prices(&self, sim: &Simulation<'_>, percent: u32) -> bool {
+    /// Whether the change only exchanges spot types, removes less than `percent` of the cores, and has an old price within
+    /// the price ceiling of the new machines. The provider may have chosen the old types because they are interrupted
+    /// less often, and could choose them again for the new launch.
+    pub(super) fn only_chases_spot_prices(&self, sim: &Simulation<'_>, percent: u32) -> bool {
         let markets = &sim.problem.markets;
-        let new = self.add.iter().map(|&(offering, _)| offering);
-        if !self.old_offerings(sim).chain(new).all(|offering| markets.has_limit(offering)) {
+        let new_offerings = self.add.iter().map(|&(offering, _)| offering);
+        if !self.old_offerings(sim).chain(new_offerings).all(|offering| markets.has_limit(offering)) {
             return false;
         }
 
-        let before: Cores = self.old_offerings(sim).map(|old| markets.size(old)).sum();
-        let after: Cores = self.add.iter().map(|&(new, count)| markets.size(new) * Cores::from(count)).sum();
-        after * 100 > before * Cores::from(100 - percent)
-            && self.price(sim) <= markets::ceiling(sim.problem.price_of(&self.add))
-    }
-
-    fn old_offerings(&self, sim: &Simulation<'_>) -> impl Iterator<Item = OfferingIx> {
-        self.remove.iter().filter_map(|&machine| sim.machine(machine).offering)
+        let old_cores: Cores = self.old_offerings(sim).map(|old| markets.size(old)).sum();
+        let new_cores: Cores =
+            self.add.iter().map(|&(new, count)| markets.size(new) * Cores::from(count)).sum();
+        new_cores * 100 > old_cores * Cores::from(100 - percent)
+            && self.old_price(sim) <= markets::ceiling(sim.problem.price_of(&self.add))
     }
 }

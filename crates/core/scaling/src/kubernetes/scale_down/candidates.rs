@@ -1,0 +1,291 @@
+//! The state that the scale-down passes share: the facts about each machine, the order in which machines are
+//! considered for removal, and the verdicts so far.
+//!
+//! [`Candidates::new`] applies the keep rules, and rates each machine by how well its pods use its price. The passes
+//! then only read this state, and [`Candidates::apply_proposals`] updates it after each of them. At the end,
+//! [`Candidates::write_to`] copies the result into the decision.
+
+use super::affinity_steering::AffinitySteering;
+use super::pool_groups::PoolGroups;
+use super::target_price;
+use super::verdict::Verdict;
+use crate::decision::Removal;
+use crate::fleet::{MachineIx, Stage};
+use crate::kubernetes::overspend::Overspend;
+use crate::kubernetes::problem::{Change, Closed, Decision, Keep, Overdue, Problem, Turn, Waste};
+use crate::kubernetes::purchase::Purchase;
+use crate::kubernetes::scale_down::keep::drain_budgets::DrainBudgets;
+use crate::kubernetes::scale_down::keep::{self, Facts, utilization};
+use crate::kubernetes::scale_up::Grown;
+use crate::kubernetes::scale_up::probe::Probes;
+use crate::kubernetes::simulation::Simulation;
+use crate::kubernetes::worth::Worth;
+use crate::markets::Markets;
+use alloc::boxed::Box;
+use alloc::rc::Rc;
+use alloc::vec::Vec;
+use ostler_model::kube::EvictionBlocker;
+use ostler_model::{EndCause, Timestamp};
+
+/// What scale-down knows about one machine.
+pub(super) struct Candidate {
+    pub(super) verdict: Verdict,
+    /// Why the machine must be removed regardless of cost, such as being outdated or above a maximum.
+    pub(super) forced_removal: Option<EndCause>,
+    /// The maximum that the machine exceeds, if a lasting eviction blocker keeps scale-down from even trying it.
+    pub(super) blocked_above_maximum: Option<EndCause>,
+    /// Names a pod that may not be evicted now, but is likely to finish or become evictable soon.
+    pub(super) temporary_blocker: Option<Keep>,
+    /// Names a pending pod that could run on the machine, and so delays its removal.
+    pub(super) pending_pod_hold: Option<Keep>,
+    /// Whether a drain that is in progress, or begins in this plan, moves pods to the machine.
+    pub(super) expects_pods: bool,
+    /// What the machine's pods would cost on the cheapest new nodes, in thousandths of a percent of its price.
+    pub(super) efficiency: u64,
+    /// Whether the machine wastes more than spare nodes would cost, so that its free room does not count as headroom.
+    pub(super) costs_more_than_spares: bool,
+    /// The possible saving and the end of the wait, if the machine could be removed or replaced.
+    pub(super) waste: Option<Waste>,
+    pub(super) overspend: Option<Overspend>,
+}
+
+impl Candidate {
+    /// Whether the node stays untainted when it is to receive the pods of other nodes. It does not if it should be
+    /// removed itself.
+    pub(super) fn stays_open_as_destination(&self) -> bool {
+        self.forced_removal.is_none()
+            && !self.costs_more_than_spares
+            && self.verdict != Verdict::Unneeded(Keep::ReplacementComing)
+    }
+
+    /// The report for a machine that must be removed, but whose drain a pod blocks.
+    fn overdue(&self, machine: MachineIx) -> Option<Overdue> {
+        let cause = self.forced_removal.or(self.blocked_above_maximum)?;
+        match self.temporary_blocker.as_ref().or(self.verdict.reason())? {
+            // Every drain uses up a PodDisruptionBudget for a moment, so that is normal while nodes are replaced.
+            Keep::Blocked { by: EvictionBlocker::Budget, .. } => None,
+            Keep::Blocked { pod, by } => Some(Overdue { machine, cause, pod: pod.clone(), by: *by }),
+            _ => None,
+        }
+    }
+}
+
+/// The sort key for removals. The machine with the smallest key is tried first, and fields compare from top to bottom.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct RemovalOrder<'a> {
+    /// Machines for which a replacement has already been launched come first.
+    lacks_replacement: bool,
+    /// Whether a pod blocks the drain. A pod that only interrupts the machine's unneeded wait does not count.
+    has_blocking_pod: bool,
+    /// The priority of the machine's pool.
+    priority: Option<i32>,
+    efficiency: u64,
+    unneeded_since: Option<Timestamp>,
+    /// What the pods would lose with the node: the weight of the preferred affinity terms that it meets, and the number
+    /// of domains of soft topology spread constraints in which it has the only replica.
+    preference_loss: Option<(u64, usize)>,
+    name: &'a str,
+}
+
+/// The sort key for emptying machines without evictions, by taints and pod deletion costs. The machine with the
+/// smallest key should become empty first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct EmptyingRank {
+    /// The priority of the machine's pool.
+    priority: Option<i32>,
+    /// As nothing is evicted, even a well-used node may be emptied if its spot market has more than its share.
+    is_within_market_share: bool,
+    efficiency: u64,
+}
+
+/// All machines with their verdicts so far, and the changes that have been accepted.
+pub(super) struct Candidates<'a> {
+    /// One entry for each machine of the input.
+    pub(super) machines: Vec<Candidate>,
+    pub(super) pod_costs: Worth,
+    /// The spot markets before any removal.
+    markets: Markets,
+    /// A reason that delays all replacements, and all removals that are not forced.
+    pub(super) global_delay: Option<Keep>,
+    pub(super) groups: PoolGroups,
+    pub(super) steering: Rc<AffinitySteering>,
+    /// What the drain budgets and PodDisruptionBudgets allow after the accepted drains.
+    pub(super) budgets: DrainBudgets<'a>,
+    pub(super) removals: Vec<Removal>,
+    pub(super) replacements: Vec<Change>,
+    /// The input for the decision's only quote, which is for the last replacement that has one.
+    pub(super) last_quote_input: Option<Box<Purchase>>,
+    /// Where the next plan resumes, if this one cannot examine all machines.
+    pub(super) scan_cursor: Turn,
+    /// The index of each pod of the drained machines, with the machine that it is expected to move to.
+    pub(super) moved: Vec<(usize, MachineIx)>,
+}
+
+impl<'a> Candidates<'a> {
+    /// Collects the facts about all machines. Those that a keep rule protects get their verdict at once.
+    pub(super) fn new(
+        sim: &mut Simulation<'a>,
+        templates: &mut Probes,
+        scale_up: &Grown,
+        decision: &Decision,
+    ) -> Self {
+        let pod_costs = Worth::of(sim, templates);
+        let groups = PoolGroups::new(sim, templates, decision);
+        let overspend = target_price::update_overspend(sim, templates, &pod_costs, &groups);
+        let rules = Facts::of(sim, keep::machines_awaiting_pods(sim, &decision.placed));
+        let mut pending_pod_holds = keep::pending_pod_holds(sim, &decision.placed);
+
+        let mut machines = Vec::with_capacity(sim.problem.machines.len());
+        for machine in sim.problem.each_machine() {
+            // Scale-up cancels a drain only if pods need the machine.
+            let is_drain_cancelled = decision.stays.binary_search(&machine).is_ok();
+            let keep_reason =
+                if is_drain_cancelled { Some(Keep::NeededByPending) } else { rules.keep(machine) };
+            let temporary_blocker = if keep_reason.is_none() { rules.passing_blocker(machine) } else { None };
+
+            machines.push(Candidate {
+                verdict: keep_reason.map_or(Verdict::Undecided, Verdict::KeptByRule),
+                forced_removal: sim.machine(machine).renewal,
+                blocked_above_maximum: None,
+                temporary_blocker,
+                pending_pod_hold: pending_pod_holds.remove(&machine),
+                expects_pods: scale_up.promised.contains(&machine),
+                efficiency: efficiency(sim, &pod_costs, machine),
+                costs_more_than_spares: scale_up.dearer_than_spares.contains(&machine),
+                waste: None,
+                overspend: overspend[machine],
+            });
+        }
+
+        Self {
+            machines,
+            global_delay: keep::global_delay(sim.problem),
+            steering: Rc::new(AffinitySteering::new(sim)),
+            groups,
+            budgets: DrainBudgets::new(sim, rules.pdbs),
+            removals: Vec::new(),
+            replacements: Vec::new(),
+            last_quote_input: None,
+            scan_cursor: Turn::default(),
+            moved: Vec::new(),
+            markets: sim.markets(),
+            pod_costs,
+        }
+    }
+
+    pub(super) fn removal_order<'s>(&self, sim: &Simulation<'s>, machine: MachineIx) -> RemovalOrder<'s> {
+        let info = sim.machine(machine);
+        let node = sim.problem.node(machine);
+        let unneeded_since = info.unneeded_since.filter(|&since| since < sim.problem.now);
+
+        RemovalOrder {
+            lacks_replacement: !info.is_being_replaced(),
+            has_blocking_pod: self.machines[machine].temporary_blocker.is_some()
+                && !unneeded_since.is_some_and(|since| blockers_only_interrupt_wait(sim, machine, since)),
+            priority: sim.problem.priority_of(machine),
+            efficiency: self.ranked_efficiency(sim, machine),
+            unneeded_since,
+            preference_loss: node.map(|node| sim.ledger.loss(sim.specs_on(machine), node)),
+            name: &info.name,
+        }
+    }
+
+    pub(super) fn emptying_rank(&self, sim: &Simulation<'_>, machine: MachineIx) -> EmptyingRank {
+        let is_above_market_share =
+            sim.machine(machine).offering.is_some_and(|offering| self.markets.is_above_share(offering));
+        EmptyingRank {
+            priority: sim.problem.priority_of(machine),
+            is_within_market_share: !is_above_market_share,
+            efficiency: self.ranked_efficiency(sim, machine),
+        }
+    }
+
+    /// The machine's efficiency, halved if its unneeded timer is already running. Otherwise similar nodes would
+    /// alternate at being unneeded, and none would be so for long enough.
+    fn ranked_efficiency(&self, sim: &Simulation<'_>, machine: MachineIx) -> u64 {
+        let efficiency = self.machines[machine].efficiency;
+        let is_waiting = sim.machine(machine).unneeded_since.is_some_and(|since| since < sim.problem.now);
+        if is_waiting && sim.problem.tuning.prefers_waiting_nodes { efficiency / 2 } else { efficiency }
+    }
+
+    /// The machines in the order in which they should become empty, starting with those that are about to be removed.
+    /// `closed` must be sorted by machine.
+    pub(super) fn emptying_order(
+        &self,
+        sim: &Simulation<'_>,
+        closed: &[(MachineIx, Closed)],
+    ) -> Vec<MachineIx> {
+        // Leave out the machines that a rule keeps, unless only a pending pod or a PodDisruptionBudget does.
+        let mut order = sim.order.clone();
+        order.retain(|&machine| match &self.machines[machine].verdict {
+            Verdict::KeptByRule(reason) => {
+                matches!(reason, Keep::NeededByPending | Keep::Blocked { by: EvictionBlocker::Budget, .. })
+            }
+            _ => sim.machine(machine).stage == Stage::Up,
+        });
+
+        let is_removed_soon = |machine: MachineIx| {
+            let index = closed.binary_search_by_key(&machine, |&(closed_machine, _)| closed_machine);
+            index.is_ok_and(|index| matches!(closed[index].1, Closed::Unneeded | Closed::Due { .. }))
+        };
+        order.sort_by_cached_key(|&machine| (!is_removed_soon(machine), self.emptying_rank(sim, machine)));
+        order
+    }
+
+    /// Copies the verdicts and the accepted changes into the decision.
+    pub(super) fn write_to(mut self, input: &Problem<'_>, decision: &mut Decision) {
+        for (machine, candidate) in input.each_machine().zip(self.machines) {
+            let is_unneeded = match candidate.verdict {
+                Verdict::Unneeded(_) | Verdict::Drain => true,
+                // A blocked machine that must be removed gets a timer too, which later tells which Jobs were
+                // scheduled on it after it was tainted.
+                _ => candidate.forced_removal.is_some() && candidate.temporary_blocker.is_some(),
+            };
+            if is_unneeded {
+                decision.unneeded.push(machine);
+            }
+            if let Some(overdue) = candidate.overdue(machine) {
+                decision.overdue.push(overdue);
+            }
+            if let Some(waste) = candidate.waste {
+                decision.waste.push((machine, waste));
+            }
+            if let Some(overspend) = candidate.overspend {
+                decision.overspend.push((machine, overspend));
+            }
+            if let Some(reason) = candidate.verdict.reason() {
+                decision.kept.push((machine, reason.clone()));
+            }
+        }
+
+        self.moved.sort_unstable();
+        decision.moved = self.moved;
+        decision.removals = self.removals;
+        decision.replacements = self.replacements;
+        decision.turn = self.scan_cursor;
+        if let Some(quote_input) = self.last_quote_input {
+            quote_input.quote(input, decision);
+        }
+    }
+}
+
+/// Computes [`Candidate::efficiency`]. If the machine's price or the cost of a pod is unknown, returns its utilization.
+fn efficiency(sim: &Simulation<'_>, pod_costs: &Worth, machine: MachineIx) -> u64 {
+    let price = u128::from(sim.machine(machine).price.0);
+    match pod_costs.of_machine(sim, machine) {
+        Some(cost) if price > 0 => {
+            // The cost never counts as zero, so that a prepaid machine is removed last even when it is empty.
+            let cost = u128::from(cost.max(10));
+            u64::try_from((cost * utilization::HUNDRED_PERCENT).div_ceil(price)).unwrap_or(u64::MAX)
+        }
+        _ => utilization::utilization(sim, machine).into(),
+    }
+}
+
+/// Whether all pods that block the drain are young, and either finish by themselves or were created after the machine
+/// became unneeded.
+fn blockers_only_interrupt_wait(sim: &Simulation<'_>, machine: MachineIx, unneeded_since: Timestamp) -> bool {
+    let mut blockers = sim.movable(machine).filter(|pod| pod.blocker.is_some());
+    keep::all_blockers_are_young(sim, machine)
+        && blockers.all(|pod| pod.must_complete() || pod.whole(sim.problem).created_at > unneeded_since)
+}

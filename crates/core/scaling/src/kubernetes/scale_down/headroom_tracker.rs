@@ -1,0 +1,174 @@
+//! Tracks where the headroom (room that is kept free for future pods) is while scale-down simulates its changes.
+//!
+//! kube-scheduler does not see headroom, and prefers the very nodes that it leaves empty. So a simulated drain first
+//! releases the headroom, then moves its pods, and then places the headroom again as the next scale-up would. If some
+//! is left over, [`is_worthwhile_after_restoring`] checks whether the change saves enough to pay for further nodes.
+
+use super::destinations::{Destinations, WorkLimitReached};
+use crate::fleet::MachineIx;
+use crate::kubernetes::headroom::{self, Claim, Hosts, Kept, Placement};
+use crate::kubernetes::problem::Change;
+use crate::kubernetes::scale_up::probe::Probes;
+use crate::kubernetes::scale_up::{Grown, new_nodes};
+use crate::kubernetes::scheduler::ledger::NodeIx;
+use crate::kubernetes::simulation::Simulation;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use ostler_model::{LaunchCause, Millis};
+
+/// With more reservations than this, releasing all of them for each change would exhaust a plan's work limit.
+const RESERVATIONS_MAX: usize = 1_000;
+
+/// Considering a node for a headroom claim takes about as long as this many checks of a node for a pod.
+const WORK_PER_NODE: usize = 16;
+
+/// The headroom reservations after the changes that have been committed so far.
+#[derive(Clone)]
+pub(super) struct HeadroomTracker {
+    by_node: BTreeMap<NodeIx, Vec<Kept>>,
+    /// Whether there are few enough reservations to release all of them for each change.
+    pub(super) can_release_all: bool,
+    /// The nodes that the committed changes remove. They are still in the simulated cluster.
+    drained: Vec<NodeIx>,
+    /// Machines that waste more than spare nodes would cost. Their room does not count for `headroom: auto`.
+    costlier_than_spares: BTreeSet<MachineIx>,
+}
+
+impl HeadroomTracker {
+    /// Starts with the reservations that scale-up has made.
+    pub(super) fn new(scale_up: &Grown) -> Self {
+        let mut tracker = Self {
+            by_node: BTreeMap::new(),
+            can_release_all: scale_up.headroom.len() <= RESERVATIONS_MAX,
+            drained: Vec::new(),
+            costlier_than_spares: scale_up.dearer_than_spares.clone(),
+        };
+        tracker.record_change(&[], &scale_up.headroom, []);
+        tracker
+    }
+
+    /// The nodes that hold headroom.
+    pub(super) fn nodes(&self) -> impl Iterator<Item = NodeIx> {
+        self.by_node.keys().copied()
+    }
+
+    /// Whether the node holds any headroom.
+    pub(super) fn is_on(&self, node: NodeIx) -> bool {
+        self.by_node.contains_key(&node)
+    }
+
+    pub(super) fn reservations_on(&self, node: NodeIx) -> &[Kept] {
+        self.by_node.get(&node).map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether headroom takes more than half of any resource of the node.
+    pub(super) fn fills_most_of(&self, sim: &Simulation<'_>, node: NodeIx) -> bool {
+        sim.ledger.capacity(node).iter().enumerate().any(|(resource, &capacity)| {
+            let reservations = self.reservations_on(node).iter();
+            let reserved: i64 =
+                reservations.map(|reservation| sim.ledger.request(reservation.spec)[resource]).sum();
+            reserved > capacity / 2
+        })
+    }
+
+    /// Records a committed change. `released` must contain either all of a node's reservations or none.
+    pub(super) fn record_change(
+        &mut self,
+        released: &[Kept],
+        placed: &[Kept],
+        drained: impl IntoIterator<Item = NodeIx>,
+    ) {
+        for reservation in released {
+            self.by_node.remove(&reservation.node);
+        }
+        for &reservation in placed {
+            self.by_node.entry(reservation.node).or_default().push(reservation);
+        }
+        self.drained.extend(drained);
+    }
+
+    /// Places released headroom on the nodes that remain when the `old` machines are removed.
+    pub(super) fn place_again(
+        &self,
+        sim: &mut Simulation<'_>,
+        destinations: &mut Destinations,
+        old: &[MachineIx],
+        claims: Vec<Claim>,
+    ) -> Result<Placement, WorkLimitReached> {
+        if claims.is_empty() {
+            return Ok(Placement::default());
+        }
+
+        // Headroom is for the time after the drains, when the drained nodes are no longer topology domains. That makes
+        // a difference only for pods with complex constraints.
+        let mut hidden_nodes = Vec::new();
+        if claims.iter().flat_map(|claim| &claim.groups).any(|group| !sim.is_plain(group.spec)) {
+            hidden_nodes.extend(&self.drained);
+            hidden_nodes.extend(old.iter().filter_map(|&machine| sim.nodes[machine]));
+        }
+
+        let nodes = destinations.nodes_for_headroom(sim, old[0], &claims)?;
+        destinations.spend_work((nodes.len() * claims.len() + hidden_nodes.len()) * WORK_PER_NODE)?;
+        let hosts = Hosts {
+            up: nodes,
+            last_resort: Vec::new(),
+            starting: Vec::new(),
+            dearer_than_spares: &self.costlier_than_spares,
+        };
+
+        // Take the drained nodes out while the headroom is placed. Those that were out already must not be restored.
+        hidden_nodes.retain(|&node| sim.ledger.remove_node(node));
+        let placement = headroom::place(sim, claims, &hosts, |_, _| {});
+        for node in hidden_nodes {
+            sim.ledger.restore_node(node);
+        }
+        Ok(placement)
+    }
+}
+
+/// Whether the change still saves enough after launching nodes for the headroom that it displaces. Leaves the
+/// simulation unchanged.
+pub(super) fn is_worthwhile_after_restoring(
+    sim: &mut Simulation<'_>,
+    templates: &mut Probes,
+    destinations: &mut Destinations,
+    change: &Change,
+    displaced: &[Claim],
+) -> bool {
+    if displaced.is_empty() {
+        return true;
+    }
+
+    // No launch makes up for room that a ProvisioningRequest has booked.
+    if displaced.iter().any(Claim::is_request) {
+        return false;
+    }
+    if destinations.spend_work(sim.ledger.len() * displaced.len()).is_err() {
+        return false;
+    }
+
+    // Simulate the scale-up that would follow, within the launch limits that the change leaves.
+    let before = sim.mark();
+    for &machine in &change.remove {
+        sim.supply.give_back(sim.machine(machine).offering, 1);
+    }
+    for &(offering, count) in &change.add {
+        sim.supply.take(offering, count);
+    }
+    let mut is_restored = true;
+    for mut claim in displaced.iter().cloned() {
+        new_nodes::open(sim, templates, &mut claim.groups, LaunchCause::Headroom, Some(Millis(0)));
+        if claim.left() > 0 {
+            is_restored = false;
+            break;
+        }
+    }
+
+    let mut with_launches = change.clone();
+    with_launches.add.extend(sim.opened[before.opened..].iter().map(|new_machine| (new_machine.offering, 1)));
+    sim.back_to(&before);
+
+    // Room that was found without a launch is on nodes that the change may not count on.
+    let has_launched = with_launches.add.len() > change.add.len();
+    is_restored && has_launched && with_launches.is_worthwhile(sim, sim.problem.policy.min_saving_percent)
+}

@@ -1,0 +1,258 @@
+//! Limits how many nodes are drained, either at once or within a period of time.
+//!
+//! There are two kinds of limit. Ostler's drain budgets, like Karpenter's disruption budgets, count nodes.
+//! PodDisruptionBudgets (PDBs) count pods. A drain may begin only if every budget that applies to it has room.
+
+use super::blocked::PdbIndex;
+use crate::fleet::{MachineIx, Stage};
+use crate::kubernetes::problem::Keep;
+use crate::kubernetes::simulation::Simulation;
+use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use ostler_model::EndCause;
+use ostler_model::kube::{DrainBudget, DrainReason, EvictionBlocker};
+
+/// A value of the label by which a budget counts nodes separately, such as a zone. `None` if the budget has no such
+/// label, or the node lacks it.
+type Domain<'a> = Option<&'a Arc<str>>;
+
+/// What is left of the drain budgets that are active now, and of the PDBs.
+#[derive(Clone)]
+pub(in crate::kubernetes) struct DrainBudgets<'a> {
+    budgets: Vec<ActiveBudget<'a>>,
+    pub(in crate::kubernetes) pdbs: PdbIndex,
+    /// For each PDB, how many disruptions it allows after deducting the pods on draining machines.
+    pdb_disruptions_left: Vec<u32>,
+    /// Whether a node with the [default budget](Self::has_default_budget) is being drained or terminated.
+    is_default_budget_used: bool,
+}
+
+/// A drain budget, and how many more drains it allows.
+#[derive(Clone)]
+struct ActiveBudget<'a> {
+    config: &'a DrainBudget,
+    /// The drains left in each domain. Negative if the budget is already exceeded.
+    drains_left: BTreeMap<Domain<'a>, i64>,
+}
+
+/// The nodes of one domain of a budget.
+#[derive(Default)]
+struct NodeCounts {
+    /// The nodes to which a budget's percentage refers.
+    total: u64,
+    /// The nodes that use up the budget.
+    disrupted: u64,
+}
+
+impl<'a> DrainBudgets<'a> {
+    /// Computes what the budgets allow after the drains that are already in progress.
+    pub(in crate::kubernetes) fn new(sim: &Simulation<'a>, pdbs: PdbIndex) -> Self {
+        let input = sim.problem;
+        let active = input.policy.budgets.iter().filter(|config| config.applies_at(input.now));
+        let mut budgets = Self {
+            budgets: active.map(|config| ActiveBudget::new(sim, config)).collect(),
+            pdbs,
+            pdb_disruptions_left: input.cluster.budgets.iter().map(|pdb| pdb.allowed).collect(),
+            is_default_budget_used: false,
+        };
+        for machine in input.each_machine().filter(|&machine| sim.machine(machine).stage.is_leaving()) {
+            budgets.deduct_from_pdbs(sim, machine);
+        }
+
+        let is_drained = |machine: MachineIx| {
+            sim.machine(machine).stage.is_leaving() || input.node(machine).is_some_and(|node| node.draining)
+        };
+        budgets.is_default_budget_used = input
+            .each_machine()
+            .any(|machine| is_drained(machine) && budgets.has_default_budget(sim, machine));
+        budgets
+    }
+
+    /// Whether the machine's offering is no longer configured, and no budget limits concurrent drains of it. The budget of
+    /// a removed or renamed pool may have been removed with it, so its nodes are drained one at a time by default.
+    fn has_default_budget(&self, sim: &Simulation<'a>, machine: MachineIx) -> bool {
+        let offering =
+            sim.machine(machine).offering.and_then(|offering| sim.problem.offerings.get(offering.0));
+        offering.is_some_and(|offering| offering.gone)
+            && !self.has_concurrency_budget(sim, machine, EndCause::PoolGone)
+    }
+
+    /// Whether a drain of the machine uses the default budget. That of an empty node does not.
+    fn needs_default_budget(&self, sim: &Simulation<'a>, machine: MachineIx) -> bool {
+        self.has_default_budget(sim, machine) && sim.foreign(machine).next().is_some()
+    }
+
+    /// Whether an active budget limits how many drains like this one may be in progress at once.
+    pub(in crate::kubernetes) fn has_concurrency_budget(
+        &self,
+        sim: &Simulation<'a>,
+        machine: MachineIx,
+        cause: EndCause,
+    ) -> bool {
+        self.budgets
+            .iter()
+            .any(|budget| budget.config.within.is_none() && budget.applies_to(sim, machine, cause))
+    }
+
+    /// Returns what the budgets leave for further replacements. An old node counts as disrupted from the launch of its
+    /// replacement, and the new nodes do not raise the total to which a percentage refers.
+    pub(in crate::kubernetes) fn counting_replacements(&self, sim: &Simulation<'a>) -> Self {
+        let mut budgets = self.clone();
+        for ActiveBudget { config, drains_left } in &mut budgets.budgets {
+            let mut domains: BTreeMap<Domain<'a>, NodeCounts> = BTreeMap::new();
+            for machine in counted_machines(sim, config) {
+                let info = sim.machine(machine);
+                let is_draining = info.stage.is_leaving();
+                let counts = domains.entry(domain_of(sim, config, machine)).or_default();
+                counts.total += u64::from(!is_draining && !info.replaces_others());
+                counts.disrupted += u64::from(is_draining || info.is_being_replaced());
+            }
+
+            for (domain, counts) in domains {
+                let allowed = config.nodes.of(counts.total).saturating_sub(counts.disrupted).cast_signed();
+                if let Some(left) = drains_left.get_mut(&domain) {
+                    *left = allowed.min(*left);
+                }
+            }
+        }
+        budgets
+    }
+
+    /// Deducts the drain from the drain budgets and the PDBs if all of them allow it. Otherwise returns why not.
+    pub(in crate::kubernetes) fn reserve_with_pdbs(
+        &mut self,
+        sim: &Simulation<'a>,
+        machine: MachineIx,
+        cause: EndCause,
+    ) -> Result<(), Keep> {
+        self.check_with_pdbs(sim, machine, cause)?;
+        self.try_reserve(sim, machine, cause);
+        self.deduct_from_pdbs(sim, machine);
+        Ok(())
+    }
+
+    /// Checks that the PDBs and the drain budgets allow the drain, without deducting anything.
+    pub(in crate::kubernetes) fn check_with_pdbs(
+        &self,
+        sim: &Simulation<'a>,
+        machine: MachineIx,
+        cause: EndCause,
+    ) -> Result<(), Keep> {
+        // Drains that need the same PDB run one after the other, or the last ones would time out. The pods of a NotReady
+        // node are not evicted, so PDBs do not delay its removal.
+        let is_exhausted = |&pdb: &usize| self.pdb_disruptions_left[pdb] == 0;
+        let blocked_pod = sim
+            .movable(machine)
+            .filter(|pod| !pod.surges && !pod.is_exempt_from_budget)
+            .find(|pod| self.pdbs.covering(pod.spec).iter().any(is_exhausted));
+        if let Some(pod) = blocked_pod
+            && cause != EndCause::Unready
+        {
+            return Err(Keep::Blocked {
+                pod: pod.whole(sim.problem).name.clone(),
+                by: EvictionBlocker::Budget,
+            });
+        }
+
+        if self.allows(sim, machine, cause) { Ok(()) } else { Err(Keep::DrainBudget) }
+    }
+
+    /// Counts each pod of the machine as one disruption in the PDBs that cover it.
+    fn deduct_from_pdbs(&mut self, sim: &Simulation<'a>, machine: MachineIx) {
+        for &pdb in sim.budgeted_specs_on(machine).flat_map(|spec| self.pdbs.covering(spec)) {
+            self.pdb_disruptions_left[pdb] = self.pdb_disruptions_left[pdb].saturating_sub(1);
+        }
+    }
+
+    /// Whether the drain budgets allow draining the machine for this cause. PDBs are not checked.
+    pub(in crate::kubernetes) fn allows(
+        &self,
+        sim: &Simulation<'a>,
+        machine: MachineIx,
+        cause: EndCause,
+    ) -> bool {
+        if self.is_default_budget_used && self.needs_default_budget(sim, machine) {
+            return false;
+        }
+
+        self.budgets.iter().filter(|budget| budget.applies_to(sim, machine, cause)).all(|budget| {
+            budget.drains_left.get(&domain_of(sim, budget.config, machine)).is_none_or(|&left| left > 0)
+        })
+    }
+
+    /// Deducts the drain from the drain budgets if they allow it, and returns whether they did. PDBs are not checked.
+    pub(in crate::kubernetes) fn try_reserve(
+        &mut self,
+        sim: &Simulation<'a>,
+        machine: MachineIx,
+        cause: EndCause,
+    ) -> bool {
+        if !self.allows(sim, machine, cause) {
+            return false;
+        }
+
+        self.is_default_budget_used |= self.needs_default_budget(sim, machine);
+        for budget in self.budgets.iter_mut().filter(|budget| budget.applies_to(sim, machine, cause)) {
+            if let Some(left) = budget.drains_left.get_mut(&domain_of(sim, budget.config, machine)) {
+                *left -= 1;
+            }
+        }
+        true
+    }
+}
+
+impl<'a> ActiveBudget<'a> {
+    fn new(sim: &Simulation<'a>, config: &'a DrainBudget) -> Self {
+        // A budget without a period counts the drains in progress. It ignores empty nodes unless it covers their drains.
+        let mut domains: BTreeMap<Domain<'a>, NodeCounts> = BTreeMap::new();
+        for machine in counted_machines(sim, config) {
+            let counts = domains.entry(domain_of(sim, config, machine)).or_default();
+            counts.total += 1;
+            if config.within.is_none()
+                && sim.machine(machine).stage.is_leaving()
+                && (config.covers(DrainReason::Empty) || sim.has_movable_pods(machine))
+            {
+                counts.disrupted += 1;
+            }
+        }
+
+        // A budget with a period counts the drains that began within it.
+        for drain in sim.problem.disruptions.iter().filter(|drain| config.counts(drain, sim.problem.now)) {
+            let domain = config.per.as_ref().and_then(|label| drain.labels.get(label));
+            domains.entry(domain).or_default().disrupted += 1;
+        }
+
+        let mut drains_left = BTreeMap::new();
+        for (domain, counts) in domains {
+            drains_left
+                .insert(domain, config.nodes.of(counts.total).cast_signed() - counts.disrupted.cast_signed());
+        }
+        Self { config, drains_left }
+    }
+
+    /// Whether the budget limits a drain of the machine for this cause.
+    fn applies_to(&self, sim: &Simulation<'_>, machine: MachineIx, cause: EndCause) -> bool {
+        self.config.covers(cause.into()) && selects_machine(sim, self.config, machine)
+    }
+}
+
+/// The managed machines that are up or draining, and that the budget's labels select.
+fn counted_machines(sim: &Simulation<'_>, config: &DrainBudget) -> impl Iterator<Item = MachineIx> {
+    sim.problem.each_machine().filter(move |&machine| {
+        let info = sim.machine(machine);
+        info.offering.is_some()
+            && (info.stage == Stage::Up || info.stage.is_leaving())
+            && selects_machine(sim, config, machine)
+    })
+}
+
+/// Whether the machine's node has the budget's labels. A budget without labels selects every machine.
+fn selects_machine(sim: &Simulation<'_>, config: &DrainBudget, machine: MachineIx) -> bool {
+    config.labels.is_empty() || sim.problem.node(machine).is_some_and(|node| config.selects(&node.labels))
+}
+
+fn domain_of<'a>(sim: &Simulation<'a>, config: &DrainBudget, machine: MachineIx) -> Domain<'a> {
+    let label = config.per.as_ref()?;
+    sim.problem.node(machine)?.labels.get(label)
+}

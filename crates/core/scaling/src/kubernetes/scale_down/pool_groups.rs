@@ -1,0 +1,231 @@
+//! Partitions the pools into groups that cannot affect each other, so that a removal or a replacement waits only for
+//! the activity in its own group. For example, a starting GPU node does not delay the replacement of a web node.
+//!
+//! Two offerings are in one group if they belong to the same pool, if a pod could run on both, or if a topology spread
+//! constraint or an affinity connects their pods. The groups are found with a union-find over offerings and pod specs.
+
+use crate::fleet::{MachineIx, Stage};
+use crate::kubernetes::problem::{Decision, Place};
+use crate::kubernetes::scale_down::keep;
+use crate::kubernetes::scale_up::probe::Probes;
+use crate::kubernetes::simulation::Simulation;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use ostler_model::{EndCause, SpecIx, Timestamp};
+
+/// The activity in one group of pools.
+#[derive(Clone, Default)]
+pub(super) struct PoolGroup {
+    /// Whether a drain has been requested or cancelled, and the cluster does not show that yet.
+    pub(super) has_drain_in_transition: bool,
+    /// Whether a machine is starting for pods with a topology spread constraint, which can change where they all fit.
+    awaits_topology_domain: bool,
+    /// Whether a node with headroom is starting and may not be tainted, so that it would attract the pods of a drain.
+    awaits_untainted_spare: bool,
+    /// Whether an evicted pod would have to wait in the scheduler's queue, which all groups share.
+    has_scheduler_backlog: bool,
+    /// Whether a machine that replaces others is still starting.
+    pub(super) has_starting_replacement: bool,
+    /// Whether the provider does not list that machine yet. The next replacement waits until it does, however often
+    /// Ostler plans.
+    pub(super) awaits_replacement_launch: bool,
+    /// When the youngest movable pod was created, not counting pods that run to completion.
+    newest_pod_at: Timestamp,
+}
+
+impl PoolGroup {
+    /// Whether a removal for this cause should wait, because the nodes and pods that justify it are about to change.
+    /// Only removals that save money wait.
+    pub(super) const fn is_about_to_change(&self, cause: EndCause) -> bool {
+        match cause {
+            EndCause::Underused | EndCause::Consolidated => {
+                self.has_drain_in_transition
+                    || self.awaits_topology_domain
+                    || self.awaits_untainted_spare
+                    || self.has_scheduler_backlog
+            }
+            EndCause::Idle => self.has_drain_in_transition,
+            _ => false,
+        }
+    }
+}
+
+/// All pool groups, and the group of each offering and pod spec.
+pub(super) struct PoolGroups {
+    /// The union-find forest. Its elements are the offerings, then the specs, and last one for all unmanaged machines.
+    /// After construction, each entry is the element's root, which serves as the id of its group.
+    parents: Vec<usize>,
+    offering_count: usize,
+    /// The activity, indexed by group id.
+    groups: Vec<PoolGroup>,
+}
+
+impl PoolGroups {
+    pub(super) fn new(sim: &mut Simulation<'_>, templates: &mut Probes, decision: &Decision) -> Self {
+        let offering_count = sim.problem.offerings.len();
+        let element_count = offering_count + sim.rank.len() + 1;
+        let mut groups = Self {
+            parents: (0..element_count).collect(),
+            offering_count,
+            groups: alloc::vec![PoolGroup::default(); element_count],
+        };
+
+        groups.union_related(sim, templates, decision);
+        for element in 0..element_count {
+            groups.parents[element] = groups.find_root(element);
+        }
+
+        groups.record_machine_activity(sim, decision);
+        groups.record_pod_activity(sim, decision);
+        groups
+    }
+
+    /// The id of the machine's group.
+    pub(super) fn group_id(&self, sim: &Simulation<'_>, machine: MachineIx) -> usize {
+        let element = match sim.machine(machine).offering {
+            Some(offering) if offering.0 < self.offering_count => offering.0,
+            _ => self.parents.len() - 1,
+        };
+        self.parents[element]
+    }
+
+    pub(super) fn group_of(&self, sim: &Simulation<'_>, machine: MachineIx) -> &PoolGroup {
+        &self.groups[self.group_id(sim, machine)]
+    }
+
+    /// Whether a replica was created in the machine's group within the machine's `unneeded` time.
+    pub(super) fn has_new_pods(&self, sim: &Simulation<'_>, machine: MachineIx) -> bool {
+        let since_newest_pod = sim.problem.now.since(self.group_of(sim, machine).newest_pod_at);
+        since_newest_pod < sim.problem.unneeded_for(machine, false)
+    }
+
+    /// Whether no replica was created in the machine's group for both `cost.lifetime` and the `unneeded` time. Free room
+    /// is then unlikely to be used.
+    pub(super) fn has_steady_load(&self, sim: &Simulation<'_>, machine: MachineIx) -> bool {
+        let since_newest_pod = sim.problem.now.since(self.group_of(sim, machine).newest_pod_at);
+        since_newest_pod >= sim.problem.policy.cost.lifetime && !self.has_new_pods(sim, machine)
+    }
+
+    /// The union-find element of a spec.
+    fn spec_element(&self, spec: SpecIx) -> usize {
+        self.offering_count + spec.index()
+    }
+
+    /// Merges the offerings and specs that can affect each other.
+    fn union_related(&mut self, sim: &mut Simulation<'_>, templates: &mut Probes, decision: &Decision) {
+        let input = sim.problem;
+
+        // The offerings of a pool share its maximum.
+        for (_, offerings) in sim.pools.iter() {
+            for offering in offerings {
+                self.union(offering.0, offerings[0].0);
+            }
+        }
+
+        // A spec belongs to the offerings on which it runs. Collect the specs of these pods, and of placed pending ones.
+        let mut specs: BTreeSet<SpecIx> =
+            decision.placed.iter().map(|&(pod, _)| input.cluster.pods[pod].spec).collect();
+        for machine in input.each_machine().filter(|&machine| sim.machine(machine).offering.is_some()) {
+            for spec in sim.specs_on(machine) {
+                if self.union(self.group_id(sim, machine), self.spec_element(spec)) {
+                    specs.insert(spec);
+                }
+            }
+        }
+
+        let mut element_by_class = BTreeMap::new();
+        let mut element_by_counter = BTreeMap::new();
+        for spec in specs {
+            // A spec also belongs to the offerings on which it could run. Those are the same for all specs with equal
+            // node constraints, so they are looked up only for the first.
+            let element = self.spec_element(spec);
+            if let Some(same_class) = element_by_class.insert(sim.ledger.nature(spec), element) {
+                self.union(element, same_class);
+            } else {
+                for offering in templates.suits(sim, spec).iter() {
+                    self.union(element, offering.0);
+                }
+            }
+
+            // Specs that share a pod counter are connected by a topology spread constraint or an affinity.
+            for counter in sim.ledger.kind(spec).into_iter().flat_map(|kind| kind.counts()) {
+                self.union(element, *element_by_counter.entry(counter).or_insert(element));
+            }
+        }
+    }
+
+    /// Merges the groups of two elements. Returns whether they were separate.
+    fn union(&mut self, a: usize, b: usize) -> bool {
+        let root_a = self.find_root(a);
+        let root_b = self.find_root(b);
+        self.parents[root_a.max(root_b)] = root_a.min(root_b);
+        root_a != root_b
+    }
+
+    /// Finds the root of an element, and halves the path to it.
+    fn find_root(&mut self, mut element: usize) -> usize {
+        while self.parents[element] != element {
+            self.parents[element] = self.parents[self.parents[element]];
+            element = self.parents[element];
+        }
+        element
+    }
+
+    /// Sets the flags of each group that depend on its machines.
+    fn record_machine_activity(&mut self, sim: &Simulation<'_>, decision: &Decision) {
+        for machine in sim.problem.each_machine() {
+            let info = sim.machine(machine);
+            let is_still_marked_as_draining =
+                info.stage == Stage::Up && sim.problem.node(machine).is_some_and(|node| node.draining);
+            let id = self.group_id(sim, machine);
+
+            let group = &mut self.groups[id];
+            group.has_drain_in_transition |= is_still_marked_as_draining
+                || info.stage == Stage::DrainRequested
+                || decision.stays.contains(&machine);
+            group.awaits_untainted_spare |= !sim.problem.policy.close
+                && info.stage.is_coming()
+                && decision.with_headroom.contains(&machine);
+            group.has_starting_replacement |= info.replaces_others() && info.stage.is_coming();
+            group.awaits_replacement_launch |=
+                info.replaces_others() && matches!(info.stage, Stage::Queued | Stage::Requested);
+        }
+    }
+
+    /// Sets the fields of each group that depend on its pods.
+    fn record_pod_activity(&mut self, sim: &Simulation<'_>, decision: &Decision) {
+        let input = sim.problem;
+        for pod in &input.cluster.pods {
+            let Some(&id) = self.parents.get(self.spec_element(pod.spec)) else { continue };
+            let group = &mut self.groups[id];
+            if pod.created_at > group.newest_pod_at && pod.is_movable() && !input.must_complete(pod) {
+                group.newest_pod_at = pod.created_at;
+            }
+        }
+
+        // A placed pending pod waits either for the scheduler, or for a machine to start.
+        let mut queued_pods = 0;
+        for &(pod, planned_node) in &decision.placed {
+            let pod = &input.cluster.pods[pod];
+            let id = self.parents[self.spec_element(pod.spec)];
+            match planned_node {
+                Place::Machine(machine) if !sim.machine(machine).stage.is_coming() => {
+                    if sim.machine(machine).stage == Stage::Up
+                        && keep::is_within_pending_hold(sim, pod, machine)
+                    {
+                        queued_pods += 1;
+                    }
+                }
+                _ => {
+                    self.groups[id].awaits_topology_domain |=
+                        sim.ledger.spec(pod.spec).is_some_and(|spec| !spec.spread.is_empty());
+                }
+            }
+        }
+
+        // The scheduler counts as backlogged if more pods wait for it than there are machines.
+        for group in &mut self.groups {
+            group.has_scheduler_backlog = queued_pods > input.machines.len();
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Tracks the offerings in which nodes are starting or pods are moving. Both change which replacement is best, so a
+//! machine is not replaced while its own offering, or one that its pods could use, is busy.
+
+use super::ReplacementSearch;
+use crate::fleet::{MachineIx, Stage};
+use crate::kubernetes::bound::BoundPod;
+use crate::kubernetes::scale_down::candidates::Candidates;
+use crate::kubernetes::scale_down::topology_spread;
+use crate::kubernetes::scale_down::verdict::Verdict;
+use crate::kubernetes::simulation::Simulation;
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+use ostler_model::{ChangeIx, EndCause, OfferingIx, SpecIx};
+
+/// The offerings whose activity delays replacements.
+#[derive(Default)]
+pub(in crate::kubernetes::scale_down) struct BusyOfferings {
+    /// Offerings with a node that is being launched, begins its drain, or could run a pending pod.
+    pub(super) changing: BTreeSet<OfferingIx>,
+    /// Offerings with a node whose drain is moving pods, or with a replacement node that still waits for pods.
+    moving_pods: BTreeSet<OfferingIx>,
+}
+
+impl BusyOfferings {
+    pub(in crate::kubernetes::scale_down) fn new(sim: &Simulation<'_>, candidates: &Candidates<'_>) -> Self {
+        let may_move_pods = |machine: MachineIx| !drain_only_waits_for_termination(sim, machine);
+        let unfinished_replacements: BTreeSet<ChangeIx> = sim
+            .problem
+            .each_machine()
+            .filter(|&machine| may_move_pods(machine))
+            .filter_map(|machine| sim.machine(machine).old_in)
+            .collect();
+
+        let mut busy = Self::default();
+        busy.changing.extend(sim.opened.iter().map(|new_machine| new_machine.offering));
+        for machine in sim.problem.each_machine() {
+            let info = sim.machine(machine);
+            let candidate = &candidates.machines[machine];
+            let Some(offering) = info.offering else { continue };
+
+            let begins_drain = candidate.verdict == Verdict::Drain || info.stage == Stage::DrainRequested;
+            let expects_pods = info.new_in.is_some_and(|change| unfinished_replacements.contains(&change));
+            if info.stage.is_coming() || begins_drain || candidate.pending_pod_hold.is_some() {
+                busy.changing.insert(offering);
+            } else if expects_pods || (info.stage.is_leaving() && may_move_pods(machine)) {
+                busy.moving_pods.insert(offering);
+            }
+        }
+        busy
+    }
+}
+
+/// Whether the machine is draining, and can evict nothing more until terminating pods have stopped. With a long grace
+/// period that can take hours, in which no pod moves, so other replacements need not wait.
+fn drain_only_waits_for_termination(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+    if sim.machine(machine).stage != Stage::Draining {
+        return false;
+    }
+
+    let input = sim.problem;
+    let spec = |pod: BoundPod| &input.cluster.specs[pod.spec];
+    let waits_for_terminating_pod = |pod: BoundPod| {
+        let mut others = sim.pods[machine].iter().copied();
+        others.any(|other| pod.whole(input).waits_for_the_end_of(spec(pod), other.whole(input), spec(other)))
+    };
+    if !sim.movable(machine).all(waits_for_terminating_pod) {
+        return false;
+    }
+
+    // Until the node is deleted it is an empty topology domain, which can keep the successors of pods that spread over
+    // hosts pending.
+    !sim.pods[machine].iter().any(|pod| topology_spread::spreads_over_hosts(sim, pod.spec))
+}
+
+impl ReplacementSearch<'_, '_> {
+    /// Whether the machine's offering is busy, or one on which any of its pods could run.
+    pub(super) fn depends_on_busy_offering(&mut self, machine: MachineIx, cause: EndCause) -> bool {
+        let info = self.sim.machine(machine);
+
+        // A machine that may be replaced in parallel does not wait for other drains, unless it has a part in one.
+        let is_in_another_change =
+            info.is_being_replaced() || self.finder.drains.receivers.contains(&machine);
+        let waits_for_drains = is_in_another_change || !self.may_replace_in_parallel(machine, cause);
+
+        let specs: Vec<SpecIx> = self.sim.specs_on(machine).collect();
+        let mut is_relevant = |&offering: &OfferingIx| {
+            info.offering == Some(offering)
+                || specs.iter().any(|&spec| self.finder.templates.suits(self.sim, spec).has(offering))
+        };
+        self.busy.changing.iter().any(&mut is_relevant)
+            || (waits_for_drains && self.busy.moving_pods.iter().any(is_relevant))
+    }
+}

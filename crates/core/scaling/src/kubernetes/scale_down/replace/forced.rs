@@ -1,0 +1,157 @@
+//! Finds replacements for machines that must be removed regardless of cost: those that are outdated, expired, broken, no
+//! longer configured, or above a maximum.
+//!
+//! By default they are replaced one at a time. If the user has set a drain budget, as many as it allows are replaced in
+//! one batch.
+
+use super::finder::{Replacement, SearchOptions};
+use super::{BATCH_SIZE_MAX, ReplacementSearch, SINGLE_MACHINES_MAX};
+use crate::decision::Removal;
+use crate::fleet::MachineIx;
+use crate::kubernetes::problem::Keep;
+use crate::kubernetes::scale_down::drain_simulator::DrainError;
+use crate::kubernetes::scale_down::proposal::{Obstacle, Proposal};
+use crate::kubernetes::scheduler::predict::score::{self, Score};
+use alloc::vec::Vec;
+use ostler_model::{EndCause, Millis, Price};
+
+impl ReplacementSearch<'_, '_> {
+    /// Returns a replacement for some of the `stuck` machines that must be removed, and adds a proposal with the reason
+    /// for each that has to wait.
+    pub(super) fn find_forced_replacement(
+        &mut self,
+        stuck: &[MachineIx],
+        proposals: &mut Vec<Proposal>,
+    ) -> Option<Replacement> {
+        let mut ready = Vec::new();
+        for &machine in stuck {
+            let Some(cause) = self.candidates.machines[machine].forced_removal else { continue };
+            match self.reason_to_delay_launch(machine, cause) {
+                Some(reason) => proposals.push(delayed(machine, reason)),
+                None => ready.push(Removal { machine, cause }),
+            }
+        }
+        if ready.is_empty() {
+            return None;
+        }
+
+        // Replacements in progress use up the budgets too, although their drains have not begun.
+        let mut budgets = self.candidates.budgets.counting_replacements(self.sim);
+        let mut allowed = Vec::new();
+        for Removal { machine, cause } in ready {
+            if self.may_replace_in_parallel(machine, cause) && !budgets.allows(self.sim, machine, cause) {
+                proposals.push(delayed(machine, Keep::DrainBudget));
+            } else {
+                allowed.push(Removal { machine, cause });
+            }
+        }
+
+        // Try as many machines together as the budgets allow, except those whose drain a pod blocks.
+        let mut batch = Vec::new();
+        for &Removal { machine, cause } in &allowed {
+            if self.candidates.machines[machine].temporary_blocker.is_none()
+                && self.may_replace_in_parallel(machine, cause)
+                && budgets.try_reserve(self.sim, machine, cause)
+            {
+                batch.push(machine);
+            }
+        }
+        if let Some(replacement) = self.replace_batch(batch) {
+            return Some(replacement);
+        }
+
+        allowed.into_iter().take(SINGLE_MACHINES_MAX).find_map(|removal| self.replace_single(removal))
+    }
+
+    /// Whether the machine may be replaced while other drains are in progress. That takes a configured drain budget.
+    pub(super) fn may_replace_in_parallel(&self, machine: MachineIx, cause: EndCause) -> bool {
+        matches!(cause, EndCause::Outdated | EndCause::Expired | EndCause::PoolGone)
+            && !self.sim.problem.rules(machine).is_some_and(|rules| rules.drain_first)
+            && self.candidates.budgets.has_concurrency_budget(self.sim, machine, cause)
+    }
+
+    /// Finds a replacement for at least two machines from the front of `batch`. A maximum, or a pod that fits nowhere,
+    /// may rule out the whole batch, so two thirds of it are tried next, and so on.
+    fn replace_batch(&mut self, mut batch: Vec<MachineIx>) -> Option<Replacement> {
+        batch.truncate(BATCH_SIZE_MAX);
+        while batch.len() > 1 {
+            let options = SearchOptions {
+                search_time: Some(Millis(0)),
+                ..SearchOptions::keeping_priority(self.sim, &batch)
+            };
+            let mut replacements = Vec::new();
+            for options in [options, SearchOptions { single_offering: true, ..options }] {
+                if let Some(cheapest) = self.finder.cheapest(self.sim, &batch, options, |_| true)
+                    && let Some(feasible) = self.add_machines_until_feasible(cheapest)
+                {
+                    replacements.push(feasible);
+                }
+            }
+
+            // Keeping the spot markets within their shares matters more than the price.
+            let best = replacements.into_iter().min_by_key(|Replacement { change, .. }| {
+                (change.markets_after(self.sim).excess(), change.price_increase(self.sim))
+            });
+            if best.is_some() {
+                return best;
+            }
+            batch.truncate(batch.len() * 2 / 3);
+        }
+        None
+    }
+
+    /// Adds a machine wherever a pod would find no node, because the scheduler packs less tightly than the search. Returns
+    /// `None` if one extra machine for every two old ones is not enough, or if a drain fails for another reason.
+    pub(super) fn add_machines_until_feasible(
+        &mut self,
+        mut replacement: Replacement,
+    ) -> Option<Replacement> {
+        for _ in 0..=replacement.change.remove.len().div_ceil(2) {
+            let failure = self.finder.first_failure(
+                self.sim,
+                self.candidates,
+                &replacement,
+                [score::scheduler as Score],
+            );
+            let Some(failure) = failure else { return Some(replacement) };
+            let DrainError::Unschedulable { pod, .. } = failure.error else { return None };
+
+            let spec = self.sim.problem.cluster.pods[pod as usize].spec;
+            replacement = self.finder.with_extra_machine(
+                self.sim,
+                &replacement,
+                failure.machine,
+                spec,
+                Price(u64::MAX),
+            )?;
+        }
+        None
+    }
+
+    /// Finds a feasible replacement for one machine.
+    fn replace_single(&mut self, Removal { machine, cause }: Removal) -> Option<Replacement> {
+        // If the machine's offering is above a maximum or no longer configured, a pool of any priority may be used.
+        let keeps_priority = matches!(cause, EndCause::Outdated | EndCause::Expired | EndCause::Broken);
+        let mut options = if keeps_priority {
+            SearchOptions::keeping_priority(self.sim, &[machine])
+        } else {
+            SearchOptions::default()
+        };
+        options.search_time = Some(Millis(0));
+        let drain_first = keeps_priority && self.may_drain_first(machine);
+
+        // The options that leave pods pending for a while are tried last.
+        let attempts = [
+            options,
+            SearchOptions { single_offering: true, ..options },
+            SearchOptions { remove_old_nodes: true, ..options },
+            SearchOptions { drain_first, ..options },
+        ];
+        attempts.into_iter().find_map(|options| self.find_feasible_replacement(machine, options))
+    }
+}
+
+/// The proposal for a machine whose replacement has to wait.
+const fn delayed(machine: MachineIx, reason: Keep) -> Proposal {
+    Proposal::Keep { machine, obstacle: Obstacle::ReplacementDelayed(reason) }
+}
