@@ -18,7 +18,8 @@ pub(super) struct BoundPod {
     pub(super) role: Role,
     /// Why the pod may not be evicted. PodDisruptionBudgets are not considered here.
     pub(super) blocker: Option<EvictionBlocker>,
-    /// Whether a drain starts a replacement pod first instead of evicting this one. No PodDisruptionBudget applies then.
+    /// Whether a drain starts a replacement pod first instead of evicting this one. No PodDisruptionBudget applies
+    /// then.
     pub(super) surges: bool,
     /// Whether the pod is not ready, and its PodDisruptionBudget allows unready pods to be evicted at any time.
     pub(super) is_exempt_from_budget: bool,

@@ -244,7 +244,8 @@ struct PodClass<'c, 'a> {
 }
 
 impl PodClass<'_, '_> {
-    /// Returns the mix and its best offering. `None` if the pods are too few or too large, or the offering has no price.
+    /// Returns the mix and its best offering. `None` if the pods are too few or too large, or the offering has no
+    /// price.
     fn find_mix(&self, is_base_load: bool) -> Option<(Mix, OfferingIx)> {
         // Prices differ between zones, and pods may need every zone. So the best size is chosen for each zone, and for
         // each pool priority.

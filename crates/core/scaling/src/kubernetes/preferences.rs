@@ -102,7 +102,8 @@ impl<'p> StrictCluster<'p> {
         self.assign_pending(&mut simulated, &pods);
     }
 
-    /// Makes each running pod require the preferences that its node meets. `running` lists pod indices with their nodes.
+    /// Makes each running pod require the preferences that its node meets. `running` lists pod indices with their
+    /// nodes.
     fn assign_running(&mut self, simulated: &mut Ledger<'_>, running: &[(usize, NodeIx)]) {
         // First check each pod with all other pods in place.
         let pods = &self.original.cluster.pods;

@@ -457,6 +457,7 @@ pub enum Closed {
     /// The node's pods cannot be evicted, but could run on much cheaper nodes.
     Overpriced {
         /// What the pods would cost on those nodes, in percent of this node's price.
+        #[serde(rename = "worth")]
         worth: u32,
         /// Whether the node should get pods only after the spare nodes of `headroom: auto`.
         #[serde(default, skip_serializing_if = "core::ops::Not::not")]
@@ -477,6 +478,7 @@ pub enum Closed {
         rank: usize,
     },
     /// A pod that is being moved would fit on the node, but the pods with a required affinity to that pod would not.
+    #[serde(rename = "no_room_for_followers")]
     NoRoomForFollowers,
     /// The node is empty and kept for `headroom: auto`, or holds any headroom during a drain. The scheduler would
     /// otherwise give it the next small pod.

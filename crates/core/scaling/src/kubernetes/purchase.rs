@@ -109,7 +109,8 @@ impl Purchase {
     }
 }
 
-/// The time for one search. The search for cheaper machines and that for the lower bound each get half of `cost.search`.
+/// The time for one search. The search for cheaper machines and that for the lower bound each get half of
+/// `cost.search`.
 pub(super) const fn search(input: &Problem<'_>) -> Millis {
     Millis(input.policy.cost.search.0 / 2)
 }

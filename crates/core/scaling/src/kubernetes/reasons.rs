@@ -1,5 +1,5 @@
-//! The reasons why a Kubernetes node is not removed, which `ostler status` and `ostler explain` show. The names of the
-//! variants and their fields are part of the API's JSON.
+//! The reasons why a Kubernetes node is not removed, which `ostler status` and `ostler explain` show. Their serialized
+//! names are part of the API's JSON, and must not change.
 
 use alloc::sync::Arc;
 use ostler_model::EndCause;
@@ -11,8 +11,10 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "snake_case")]
 pub enum Keep {
     /// Ostler does not manage the node.
+    #[serde(rename = "not_ours")]
     NotOurs,
     /// The machine is still starting.
+    #[serde(rename = "coming")]
     Coming,
     /// The machine is still starting: its node has registered, but is not ready.
     NodeNotReady { node: Arc<str> },
@@ -23,14 +25,17 @@ pub enum Keep {
         taint: Arc<str>,
     },
     /// The machine is already draining or terminating.
+    #[serde(rename = "leaving")]
     Leaving,
     /// Pending pods are planned to run on the node.
     NeededByPending,
     /// The node provides configured headroom.
     Headroom,
     /// The node's pool or offering would fall below its minimum.
+    #[serde(rename = "min")]
     Min,
     /// The node is not below the utilization threshold, and consolidation is off for its pool.
+    #[serde(rename = "used")]
     Used {
         /// The node's utilization.
         percent: u32,
@@ -38,10 +43,13 @@ pub enum Keep {
     /// Moving the node's pods would cost more than the removal saves.
     MovesCostMore,
     /// The last move of the node's pods did not help, so further moves are backing off.
+    #[serde(rename = "bounced")]
     Bounced,
     /// The node is to receive the pods of other nodes that will be removed.
+    #[serde(rename = "takes_pods")]
     TakesPods,
     /// A pod on the node fits on no other node.
+    #[serde(rename = "no_place")]
     NoPlace {
         pod: Arc<str>,
         /// `None` if the reason was not determined.
@@ -55,14 +63,15 @@ pub enum Keep {
     },
     /// The node must be removed for `cause`, but a pod on it fits on no other node.
     Due { cause: EndCause, pod: Arc<str> },
-    /// The node will be removed or replaced for `cause`, once other nodes that its pods could use have finished starting
-    /// or draining.
+    /// The node will be removed or replaced for `cause`, once other nodes that its pods could use have finished
+    /// starting or draining.
     AwaitsTurn { cause: EndCause },
     /// A pod on the node may not be evicted.
     Blocked { pod: Arc<str>, by: EvictionBlocker },
     /// The node is unneeded, but has not been so for long enough.
     NotLongEnough,
     /// Scale-down is in its cooldown after a scale-up or a failed drain.
+    #[serde(rename = "quiet")]
     Quiet,
     /// A pending pod could run on the node. With `while_pending: strict`, any pending pod counts.
     PendingPod { pod: Arc<str> },
@@ -76,10 +85,12 @@ pub enum Keep {
     /// The node is NotReady, but so are too many others for the node to be the likely cause.
     TooManyUnready,
     /// Ostler has no current observation of the machine's provider, pool or node.
+    #[serde(rename = "unseen")]
     Unseen,
     /// The provider would refuse to terminate the machine.
     CannotRemove,
     /// Scale-down is switched off.
+    #[serde(rename = "off")]
     Off,
     /// An operator has paused disruption.
     Paused,
@@ -93,10 +104,13 @@ pub enum Keep {
     /// The machine was launched to replace others that have not been removed yet.
     Replacing,
     /// The node will be removed once the machine that is to run its pods is up.
+    #[serde(rename = "replacement_coming")]
     ReplacementComing,
     /// This plan reached its work limit before it examined the node. A later plan will examine it.
+    #[serde(rename = "not_looked_at")]
     NotLookedAt,
     /// A pod on the node uses a scheduling feature, named in `what`, that Ostler cannot simulate.
+    #[serde(rename = "cannot_judge")]
     CannotJudge { what: Arc<str> },
 }
 

@@ -1,4 +1,5 @@
-//! Checks the `ray` policy against recorded decisions of Ray 2.60.0, and for properties that must hold whatever Ray does.
+//! Checks the `ray` policy against recorded decisions of Ray 2.60.0, and for properties that must hold whatever Ray
+//! does.
 //!
 //! `RAY_CASES=FILE[:FILE]` checks the same properties on other recorded cases.
 

@@ -1,8 +1,8 @@
 //! Steers an evicted pod to a node that also has room for the pods that must run on the same host.
 //!
 //! A pod with a required affinity is a *dependent*, and the pod that the affinity selects is its *affinity target*.
-//! kube-scheduler places the target first, and leaves no room for its dependents. So while a target moves, Ostler closes
-//! (taints with `PreferNoSchedule`) the nodes that could hold the target but not its dependents.
+//! kube-scheduler places the target first, and leaves no room for its dependents. So while a target moves, Ostler
+//! closes (taints with `PreferNoSchedule`) the nodes that could hold the target but not its dependents.
 
 use crate::fleet::MachineIx;
 use crate::kubernetes::bound::Role;

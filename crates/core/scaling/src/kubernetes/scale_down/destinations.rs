@@ -57,8 +57,8 @@ pub(super) struct MovingPod {
     pub(super) spec: SpecIx,
     /// The machine that is drained.
     pub(super) from: MachineIx,
-    /// Whether the pod may move to a node that is likely to be removed soon, because the pod finishes soon or has to move
-    /// regardless of cost.
+    /// Whether the pod may move to a node that is likely to be removed soon, because the pod finishes soon or has to
+    /// move regardless of cost.
     pub(super) allows_short_lived_node: bool,
 }
 

@@ -150,7 +150,8 @@ impl DrainSimulator {
         tight
     }
 
-    /// Applies the change to the simulation. If one of its machines cannot be drained, the simulation is left unchanged.
+    /// Applies the change to the simulation. If one of its machines cannot be drained, the simulation is left
+    /// unchanged.
     pub(super) fn try_change(
         &mut self,
         sim: &mut Simulation<'_>,
@@ -272,8 +273,8 @@ impl DrainSimulator {
         }
     }
 
-    /// Packs the pods and the headroom of `machines` tightly onto the other nodes. Returns the trial, and the demand that
-    /// is left for new machines, which includes `pending`. Returns `None` if the work limit is reached.
+    /// Packs the pods and the headroom of `machines` tightly onto the other nodes. Returns the trial, and the demand
+    /// that is left for new machines, which includes `pending`. Returns `None` if the work limit is reached.
     ///
     /// With `remove_nodes`, the old nodes no longer count as domains of topology spread constraints.
     pub(super) fn leftover_demand(

@@ -1,6 +1,6 @@
 //! Scale-down: removes the machines whose pods all fit on other nodes, and replaces others with cheaper ones.
 //!
-//! A removal or a replacement is a [`Change`](super::problem::Change), which is feasible if kube-scheduler would find
+//! A removal or a replacement is a [`Change`](super::types::Change), which is feasible if kube-scheduler would find
 //! a node for every evicted pod. [`run`] searches for changes in four passes:
 //!
 //! 1. [`replace::dependents`] makes room for pending pods that have a required affinity to a pod on a full node.

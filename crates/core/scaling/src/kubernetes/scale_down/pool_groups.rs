@@ -99,8 +99,8 @@ impl PoolGroups {
         since_newest_pod < sim.problem.unneeded_for(machine, false)
     }
 
-    /// Whether no replica was created in the machine's group for both `cost.lifetime` and the `unneeded` time. Free room
-    /// is then unlikely to be used.
+    /// Whether no replica was created in the machine's group for both `cost.lifetime` and the `unneeded` time. Free
+    /// room is then unlikely to be used.
     pub(super) fn has_steady_load(&self, sim: &Simulation<'_>, machine: MachineIx) -> bool {
         let since_newest_pod = sim.problem.now.since(self.group_of(sim, machine).newest_pod_at);
         since_newest_pod >= sim.problem.policy.cost.lifetime && !self.has_new_pods(sim, machine)
@@ -122,7 +122,8 @@ impl PoolGroups {
             }
         }
 
-        // A spec belongs to the offerings on which it runs. Collect the specs of these pods, and of placed pending ones.
+        // A spec belongs to the offerings on which it runs. Collect the specs of these pods, and of placed pending
+        // ones.
         let mut specs: BTreeSet<SpecIx> =
             decision.placed.iter().map(|&(pod, _)| input.cluster.pods[pod].spec).collect();
         for machine in input.each_machine().filter(|&machine| sim.machine(machine).offering.is_some()) {

@@ -15,8 +15,8 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::{OfferingIx, SpecIx};
 
-/// An offering counts as equally large if it has this percentage of another's free CPU and memory. Instance types of one
-/// size differ by a few percent in what they leave to pods.
+/// An offering counts as equally large if it has this percentage of another's free CPU and memory. Instance types of
+/// one size differ by a few percent in what they leave to pods.
 const SAME_SIZE_PERCENT: i64 = 95;
 
 /// Returns the current overspend of each machine.

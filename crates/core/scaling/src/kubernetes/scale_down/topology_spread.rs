@@ -58,7 +58,8 @@ pub(super) fn skew_limiting_machines(
     others.iter().copied().filter(|&machine| specs.iter().any(|&spec| limits_skew(machine, spec))).collect()
 }
 
-/// Whether the machine is removed for another reason than cost: it must be replaced, exceeds a maximum, or is not ready.
+/// Whether the machine is removed for another reason than cost: it must be replaced, exceeds a maximum, or is not
+/// ready.
 pub(super) fn must_be_removed(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     let info = sim.machine(machine);
     let exceeds_maximum = info.offering.is_some_and(|offering| sim.supply.exceeded(offering).is_some());

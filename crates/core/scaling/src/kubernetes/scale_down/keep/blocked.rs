@@ -87,8 +87,8 @@ fn blocking_reason(context: &Facts<'_, '_>, machine: MachineIx, pod: BoundPod) -
 
 /// Why PDBs forbid evicting the pod now.
 fn pdb_blocker(context: &Facts<'_, '_>, machine: MachineIx, pod: BoundPod) -> Option<EvictionBlocker> {
-    // A pod that is moved by a surge is not evicted. Neither are the pods of a node that has been NotReady for too long,
-    // and they are the very pods that have used up their PDB.
+    // A pod that is moved by a surge is not evicted. Neither are the pods of a node that has been NotReady for too
+    // long, and they are the very pods that have used up their PDB.
     if pod.surges || context.sim.lost[machine] {
         return None;
     }

@@ -69,8 +69,8 @@ impl<'a> DrainBudgets<'a> {
         budgets
     }
 
-    /// Whether the machine's offering is no longer configured, and no budget limits concurrent drains of it. The budget of
-    /// a removed or renamed pool may have been removed with it, so its nodes are drained one at a time by default.
+    /// Whether the machine's offering is no longer configured, and no budget limits concurrent drains of it. The budget
+    /// of a removed or renamed pool may have been removed with it, so its nodes are drained one at a time by default.
     fn has_default_budget(&self, sim: &Simulation<'a>, machine: MachineIx) -> bool {
         let offering =
             sim.machine(machine).offering.and_then(|offering| sim.problem.offerings.get(offering.0));
@@ -139,8 +139,8 @@ impl<'a> DrainBudgets<'a> {
         machine: MachineIx,
         cause: EndCause,
     ) -> Result<(), Keep> {
-        // Drains that need the same PDB run one after the other, or the last ones would time out. The pods of a NotReady
-        // node are not evicted, so PDBs do not delay its removal.
+        // Drains that need the same PDB run one after the other, or the last ones would time out. The pods of a
+        // NotReady node are not evicted, so PDBs do not delay its removal.
         let is_exhausted = |&pdb: &usize| self.pdb_disruptions_left[pdb] == 0;
         let blocked_pod = sim
             .movable(machine)
@@ -204,7 +204,8 @@ impl<'a> DrainBudgets<'a> {
 
 impl<'a> ActiveBudget<'a> {
     fn new(sim: &Simulation<'a>, config: &'a DrainBudget) -> Self {
-        // A budget without a period counts the drains in progress. It ignores empty nodes unless it covers their drains.
+        // A budget without a period counts the drains in progress. It ignores empty nodes unless it covers their
+        // drains.
         let mut domains: BTreeMap<Domain<'a>, NodeCounts> = BTreeMap::new();
         for machine in counted_machines(sim, config) {
             let counts = domains.entry(domain_of(sim, config, machine)).or_default();

@@ -99,7 +99,8 @@ impl Sizes {
         self.running[offering] <= self.minimums[offering] || pool_is_at_minimum
     }
 
-    /// Returns [`KeepReason::Min`] if the offering has no machine beyond its own minimum, counting starting ones too.
+    /// Returns [`KeepReason::AtMinimum`] if the offering has no machine beyond its own minimum, counting starting ones
+    /// too.
     pub(in crate::kubernetes) fn keep_coming(&self, offering: OfferingIx) -> Option<Keep> {
         (self.running_or_starting[offering] <= self.minimums[offering]).then_some(Keep::Min)
     }

@@ -12,11 +12,12 @@ use alloc::vec::Vec;
 use ostler_model::SpecIx;
 use ostler_model::kube::Pod;
 
-/// How many specs of pending pods are checked against each machine. With more of them pending, there is little to remove.
+/// How many specs of pending pods are checked against each machine. With more of them pending, there is little to
+/// remove.
 const SPECS_MAX: usize = 100;
 
-/// The machines on which scale-up has placed a pending pod that is still within its hold time. `placed` lists pod indices
-/// with their planned nodes.
+/// The machines on which scale-up has placed a pending pod that is still within its hold time. `placed` lists pod
+/// indices with their planned nodes.
 pub(in crate::kubernetes) fn machines_awaiting_pods(
     sim: &Simulation<'_>,
     placed: &[(usize, Place)],
@@ -36,8 +37,8 @@ pub(super) fn keep_reason(context: &Facts<'_, '_>, machine: MachineIx) -> Option
     context.awaiting_pods.contains(&machine).then_some(Keep::NeededByPending)
 }
 
-/// The machines that have room for one of the `placed` pending pods, even if it is planned for another machine, since the
-/// scheduler may choose differently. Each comes with a reason that names the pod.
+/// The machines that have room for one of the `placed` pending pods, even if it is planned for another machine, since
+/// the scheduler may choose differently. Each comes with a reason that names the pod.
 pub(in crate::kubernetes) fn pending_pod_holds(
     sim: &Simulation<'_>,
     placed: &[(usize, Place)],
@@ -70,8 +71,8 @@ pub(in crate::kubernetes) fn pending_pod_holds(
     holds
 }
 
-/// Whether the scheduler has had less than `pending_hold` to bind the pod to this machine. The time counts from when the
-/// pod existed and the node was ready.
+/// Whether the scheduler has had less than `pending_hold` to bind the pod to this machine. The time counts from when
+/// the pod existed and the node was ready.
 pub(in crate::kubernetes) fn is_within_pending_hold(
     sim: &Simulation<'_>,
     pod: &Pod,

@@ -10,7 +10,8 @@ use crate::kubernetes::bound::Role;
 use crate::kubernetes::problem::Keep;
 use crate::kubernetes::simulation::Simulation;
 
-/// Utilization is measured in thousandths of a percent, so that rounding does not affect the comparison with a threshold.
+/// Utilization is measured in thousandths of a percent, so that rounding does not affect the comparison with a
+/// threshold.
 pub(in crate::kubernetes) const HUNDRED_PERCENT: u128 = 100_000;
 
 /// The machine's utilization in thousandths of a percent. Zero if it has no node.
@@ -58,7 +59,8 @@ fn share(requested: i64, usable: i64) -> u128 {
     }
 }
 
-/// The reason for keeping a machine that is not below its threshold, with the utilization rounded up to a whole percent.
+/// The reason for keeping a machine that is not below its threshold, with the utilization rounded up to a whole
+/// percent.
 pub(in crate::kubernetes) fn above_threshold_reason(sim: &Simulation<'_>, machine: MachineIx) -> Keep {
     Keep::Used { percent: utilization(sim, machine).div_ceil(1000) }
 }

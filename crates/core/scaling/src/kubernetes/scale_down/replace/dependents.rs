@@ -68,8 +68,8 @@ impl ReplacementSearch<'_, '_> {
         let pending = PendingPods { spec: pods.spec, count: usize::try_from(pods.count).ok()? };
         let full_machines = self.full_machines_with_target(pending.spec, counts);
 
-        // Replacing one machine may be enough for all pods. But dependents that avoid each other need a machine each, so
-        // also try several machines, both for all pods and for one pod each.
+        // Replacing one machine may be enough for all pods. But dependents that avoid each other need a machine each,
+        // so also try several machines, both for all pods and for one pod each.
         let first = full_machines.get(..1)?;
         let several = &full_machines[..full_machines.len().min(pending.count).min(SINGLE_MACHINES_MAX)];
         let mut attempts =
@@ -96,7 +96,8 @@ impl ReplacementSearch<'_, '_> {
                 is_from_search: false,
             });
 
-            // The scheduler does not know the plan. It may take a larger machine than the pods need to attract the target.
+            // The scheduler does not know the plan, and may put the target on a new machine only if that is larger than
+            // the pods need. So try every size.
             if self.sim.problem.tuning.tries_each_offering_for_a_leader {
                 replacements.extend(self.one_replacement_per_offering(machine, pending.spec));
             }
@@ -140,8 +141,8 @@ impl ReplacementSearch<'_, '_> {
         Some(Proposal::MakeRoom { removal: Removal { machine, cause }, moves })
     }
 
-    /// The machines that run an affinity target of `dependent`, have no room for that pod, and may be replaced now. They
-    /// are in the order of removal.
+    /// The machines that run an affinity target of `dependent`, have no room for that pod, and may be replaced now.
+    /// They are in the order of removal.
     fn full_machines_with_target(&mut self, dependent: SpecIx, counts: &Sizes) -> Vec<MachineIx> {
         let sim = &*self.sim;
         let may_be_replaced = |&machine: &MachineIx| {

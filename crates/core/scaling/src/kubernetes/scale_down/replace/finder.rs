@@ -38,8 +38,8 @@ pub(super) struct Replacement {
 pub(super) struct SearchOptions {
     /// The lowest priority that the new machines' pools may have. `None` allows any.
     pub(super) min_priority: Option<i32>,
-    /// Use only one offering. Machines of several types may hold the pods only if each pod lands on the right one, which
-    /// the scheduler does not guarantee.
+    /// Use only one offering. Machines of several types may hold the pods only if each pod lands on the right one,
+    /// which the scheduler does not guarantee.
     pub(super) single_offering: bool,
     pub(super) sizes: NodeSizes,
     /// Assume that the old nodes are deleted, and so are no longer domains of topology spread constraints.
@@ -53,8 +53,8 @@ pub(super) struct SearchOptions {
 }
 
 impl SearchOptions {
-    /// Options that allow no pool with a lower priority than any of the `old` machines has. With the `priority` expander,
-    /// a preferred pool is never given up for another, however cheap that is.
+    /// Options that allow no pool with a lower priority than any of the `old` machines has. With the `priority`
+    /// expander, a preferred pool is never given up for another, however cheap that is.
     pub(super) fn keeping_priority(sim: &Simulation<'_>, old: &[MachineIx]) -> Self {
         let min_priority = old.iter().filter_map(|&machine| sim.problem.priority_of(machine)).max();
         Self { min_priority, ..Self::default() }
@@ -66,15 +66,16 @@ impl SearchOptions {
     }
 }
 
-/// Searches for replacements, and checks them. Its `pub(super)` methods leave the simulation unchanged.
+/// Searches for replacements, and checks them. Each search or check leaves the simulation as it found it.
 pub(super) struct Finder<'m> {
     pub(super) drains: &'m mut DrainSimulator,
     pub(super) templates: &'m mut Probes,
 }
 
 impl Finder<'_> {
-    /// Finds the cheapest machines for the pods and the headroom of `old` that do not fit on the remaining nodes. Returns
-    /// `None` if nothing is left over, if no machines can hold it, or if `is_promising` rejects it before the search.
+    /// Finds the cheapest machines for the pods and the headroom of `old` that do not fit on the remaining nodes.
+    /// Returns `None` if nothing is left over, if no machines can hold it, or if `is_promising` rejects it before the
+    /// search.
     pub(super) fn cheapest(
         &mut self,
         sim: &mut Simulation<'_>,
@@ -124,8 +125,8 @@ impl Finder<'_> {
         let remove_nodes = options.remove_old_nodes || !must_keep_domains;
         let (trial, leftover) = self.drains.leftover_demand(sim, old, remove_nodes, options.pending)?;
 
-        // The bin packing must not count the old machines as remaining. With `drain_first`, it gets their room under the
-        // limits.
+        // The bin packing must not count the old machines as remaining. With `drain_first`, it gets their room under
+        // the limits.
         let first_new = sim.opened.len();
         let accepted_pods: Vec<MachineIx> =
             old.iter().copied().filter(|&machine| sim.takes[machine]).collect();
@@ -226,7 +227,8 @@ impl Finder<'_> {
         Some(Replacement { change, options: replacement.options, is_from_search: false })
     }
 
-    /// Adds machines for the demand to the simulation, as scale-up does for pending pods. Returns whether all of it fits.
+    /// Adds machines for the demand to the simulation, as scale-up does for pending pods. Returns whether all of it
+    /// fits.
     fn add_machines(&mut self, sim: &mut Simulation<'_>, demand: &[Demand], options: SearchOptions) -> bool {
         let mut groups: Vec<PendingGroup> = demand
             .chunk_by(|a, b| a == b)
@@ -286,8 +288,8 @@ impl Finder<'_> {
         }
     }
 
-    /// The offering whose machines alone hold all groups at the lowest price, estimated from their total requests. Among
-    /// equal prices, fewer machines win.
+    /// The offering whose machines alone hold all groups at the lowest price, estimated from their total requests.
+    /// Among equal prices, fewer machines win.
     fn cheapest_single_offering(
         &mut self,
         sim: &mut Simulation<'_>,

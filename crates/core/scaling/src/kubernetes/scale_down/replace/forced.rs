@@ -1,8 +1,8 @@
-//! Finds replacements for machines that must be removed regardless of cost: those that are outdated, expired, broken, no
-//! longer configured, or above a maximum.
+//! Finds replacements for machines that must be removed regardless of cost: those that are outdated, expired, broken,
+//! no longer configured, or above a maximum.
 //!
-//! By default they are replaced one at a time. If the user has set a drain budget, as many as it allows are replaced in
-//! one batch.
+//! By default they are replaced one at a time. If the user has set a drain budget, machines that are outdated, expired
+//! or no longer configured are replaced in batches as large as that budget allows.
 
 use super::finder::{Replacement, SearchOptions};
 use super::{BATCH_SIZE_MAX, ReplacementSearch, SINGLE_MACHINES_MAX};
@@ -100,8 +100,9 @@ impl ReplacementSearch<'_, '_> {
         None
     }
 
-    /// Adds a machine wherever a pod would find no node, because the scheduler packs less tightly than the search. Returns
-    /// `None` if one extra machine for every two old ones is not enough, or if a drain fails for another reason.
+    /// Adds a machine wherever a pod would find no node, because the scheduler packs less tightly than the search.
+    /// Returns `None` if one extra machine for every two old ones is not enough, or if a drain fails for another
+    /// reason.
     pub(super) fn add_machines_until_feasible(
         &mut self,
         mut replacement: Replacement,

@@ -45,8 +45,8 @@ const SINGLE_MACHINES_MAX: usize = 200;
 /// The most machines that are replaced at once. Until they are drained, both the old and the new ones cost money.
 const BATCH_SIZE_MAX: usize = 128;
 
-/// The machines with the verdict [`Verdict::Stuck`], in one list for each pool group and in the order of removal. Groups
-/// in which this plan has already begun a replacement are left out.
+/// The machines with the verdict [`Verdict::Stuck`], in one list for each pool group and in the order of removal.
+/// Groups in which this plan has already begun a replacement are left out.
 pub(super) fn stuck_machines_by_group(
     sim: &Simulation<'_>,
     candidates: &Candidates<'_>,
@@ -229,8 +229,8 @@ impl ReplacementSearch<'_, '_> {
         failure.is_none().then_some(replacement)
     }
 
-    /// Whether the machine may be drained before its replacement is launched. Its pool must have `drain_first` and be at
-    /// its limit. The pods are pending in between, so their PodDisruptionBudgets must allow evicting all of them.
+    /// Whether the machine may be drained before its replacement is launched. Its pool must have `drain_first` and be
+    /// at its limit. The pods are pending in between, so their PodDisruptionBudgets must allow evicting all of them.
     fn may_drain_first(&self, machine: MachineIx) -> bool {
         let sim = &*self.sim;
         // If a limit is exceeded, removing the machine would not make room for a new one.

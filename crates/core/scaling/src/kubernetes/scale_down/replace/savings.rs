@@ -26,8 +26,8 @@ use ostler_model::{EndCause, Millis, Price};
 const FINALISTS_MAX: usize = 20;
 
 impl ReplacementSearch<'_, '_> {
-    /// Returns the replacement that saves the most, once its machines have been unneeded for long enough. Adds the waits
-    /// to `proposals`. `machines` must be in the order of removal.
+    /// Returns the replacement that saves the most, once its machines have been unneeded for long enough. Adds the
+    /// waits to `proposals`. `machines` must be in the order of removal.
     pub(super) fn find_cheaper_replacement(
         &mut self,
         mut machines: Vec<MachineIx>,
@@ -74,8 +74,8 @@ impl ReplacementSearch<'_, '_> {
         replacement
     }
 
-    /// Replaces the full hosts that, through a `maxSkew`, keep the pods of the `wasteful` machines from being packed. As
-    /// few wasteful machines are included as make that pay off, because later plans can simply remove the rest.
+    /// Replaces the full hosts that, through a `maxSkew`, keep the pods of the `wasteful` machines from being packed.
+    /// Includes only as many wasteful machines as it takes to save enough, since later plans can remove the rest.
     fn replace_skew_limiting_machines(
         &mut self,
         wasteful: &[MachineIx],
@@ -154,8 +154,8 @@ impl ReplacementSearch<'_, '_> {
 
     /// Whether the machine may be considered for a replacement that is not forced.
     ///
-    /// A machine to which a drain is moving pods waits until they have arrived. One that merely could receive the pods of
-    /// an unneeded machine is considered, or else each unneeded machine would interrupt its wait.
+    /// A machine to which a drain is moving pods waits until they have arrived. One that merely could receive the pods
+    /// of an unneeded machine is considered, or else each unneeded machine would interrupt its wait.
     pub(super) fn is_replaceable(&self, machine: MachineIx) -> bool {
         let sim = &*self.sim;
         let candidate = &self.candidates.machines[machine];
@@ -269,8 +269,8 @@ impl ReplacementSearch<'_, '_> {
         best
     }
 
-    /// Adds a machine wherever a pod would find no node, because drains pack less tightly than the search. Returns `None`
-    /// once the replacement no longer saves enough or no more than `saving_to_beat`, or if more machines do not help.
+    /// Adds a machine wherever a pod would find no node, because drains pack less tightly than the search. Returns
+    /// `None` if the saving becomes too small, if it does not exceed `saving_to_beat`, or if more machines do not help.
     fn make_feasible(
         &mut self,
         mut replacement: Replacement,
@@ -297,8 +297,8 @@ impl ReplacementSearch<'_, '_> {
         None
     }
 
-    /// Simulates the drains with the model of the scheduler, and with deviations from that model. A replacement must not
-    /// depend on luck, since one that fails has still cost a launch.
+    /// Simulates the drains with the model of the scheduler, and with deviations from that model. A replacement must
+    /// not depend on luck, since one that fails has still cost a launch.
     fn first_failure_with_deviations(&mut self, replacement: &Replacement) -> Option<DrainFailure> {
         let deviations: &[Score] =
             if self.sim.problem.tuning.allows_for_deviations { &score::DEVIATIONS } else { &[] };

@@ -21,8 +21,8 @@ impl Change {
         markets
     }
 
-    /// Whether the change replaces spot nodes with nodes in a market that ends up above its share, and with more cores than
-    /// any of the old nodes' markets has now.
+    /// Whether the change replaces spot nodes with nodes in a market that ends up above its share, and with more cores
+    /// than any of the old nodes' markets has now.
     pub(super) fn concentrates_spot_nodes(&self, sim: &Simulation<'_>) -> bool {
         let before = sim.markets();
         let after = self.markets_after(sim);
@@ -34,9 +34,9 @@ impl Change {
         self.add.iter().any(|&(new, _)| after.is_above_share(new) && after.used(new) > largest_old_market)
     }
 
-    /// Whether the change only exchanges spot types, removes less than `percent` of the cores, and has an old price within
-    /// the price ceiling of the new machines. The provider may have chosen the old types because they are interrupted
-    /// less often, and could choose them again for the new launch.
+    /// Whether the change only exchanges spot types, removes less than `percent` of the cores, and has an old price
+    /// within the price ceiling of the new machines. The provider may have chosen the old types because they are
+    /// interrupted less often, and could choose them again for the new launch.
     pub(super) fn only_chases_spot_prices(&self, sim: &Simulation<'_>, percent: u32) -> bool {
         let markets = &sim.problem.markets;
         let new_offerings = self.add.iter().map(|&(offering, _)| offering);

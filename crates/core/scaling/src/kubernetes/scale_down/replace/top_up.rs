@@ -24,8 +24,8 @@ impl ReplacementSearch<'_, '_> {
             return None;
         }
 
-        // Tight packing may find room for all pods where the scheduler does not. In that case, start with no new machine,
-        // and add one for each pod that the scheduler leaves over.
+        // Tight packing may find room for all pods where the scheduler does not. In that case, start with no new
+        // machine, and add one for each pod that the scheduler leaves over.
         let options =
             SearchOptions { search_time: Some(Millis(0)), ..SearchOptions::keeping_priority(self.sim, &old) };
         let cheapest = self.finder.cheapest(self.sim, &old, options, |_| true).unwrap_or(Replacement {
@@ -42,7 +42,8 @@ impl ReplacementSearch<'_, '_> {
         (top_up.change.saving(self.sim) > self.price_of_unused_machines(change)).then_some(top_up)
     }
 
-    /// The replacement in progress that will remove the machine. `None` if the machine must be removed regardless of cost.
+    /// The replacement in progress that will remove the machine. `None` if the machine must be removed regardless of
+    /// cost.
     fn unforced_replacement_of(&self, machine: MachineIx) -> Option<ChangeIx> {
         if self.candidates.machines[machine].forced_removal.is_some() {
             return None;
@@ -50,8 +51,8 @@ impl ReplacementSearch<'_, '_> {
         self.sim.machine(machine).old_in
     }
 
-    /// Whether the replacement still has new machines that are starting, or old ones that are not `stuck`. How much room
-    /// is missing shows only after that.
+    /// Whether the replacement still has new machines that are starting, or old ones that are not `stuck`. How much
+    /// room is missing shows only after that.
     fn can_make_progress(&self, change: ChangeIx, stuck: &[MachineIx]) -> bool {
         self.sim.problem.each_machine().any(|machine| {
             let info = self.sim.machine(machine);
