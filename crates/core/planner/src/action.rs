@@ -1,4 +1,7 @@
-//! What an operator does by hand. An action only changes the memory; the next plan follows it.
+//! Manual operator commands, such as `ostler pause` and `ostler drain`.
+//!
+//! An [`Action`] is validated and stored as an entry of the [`Overrides`] in the planner's memory. It changes no
+//! instance record itself: later plans read the overrides and act on them.
 
 use crate::memory::Memory;
 use crate::plan::{Note, Plan, Severity, Subject};
@@ -9,12 +12,10 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{
-    CloudId, CloudInstance, EndCause, InstanceId, NodeKind, Offering, OfferingId, PoolRef, Timestamp,
-};
+use ostler_model::{CloudId, EndCause, InstanceId, NodeKind, Offering, OfferingId, PoolRef, Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// What an operator asks of one workload.
+/// An operator's command for one workload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Action {
@@ -22,40 +23,36 @@ pub enum Action {
     Pause,
     /// Remove nothing, but go on launching.
     PauseDisruption,
-    /// Scale again.
+    /// End either kind of pause.
     Resume,
     /// Drain this node, and then terminate its machine.
     Drain(InstanceId),
     /// Do not scale this node down.
     Protect(InstanceId),
-    /// Treat this node like any other again.
+    /// Allow this node to be scaled down again.
     Unprotect(InstanceId),
-    /// Lower the maximum of a pool.
-    Cap {
-        pool: PoolRef,
-        /// Its new maximum.
-        max: u32,
-    },
+    /// Lower the maximum number of machines of a pool or offering.
+    Cap { pool: PoolRef, max: u32 },
     /// Go back to the configured maximum.
     Uncap(PoolRef),
     /// Manage this machine like any other, although nothing else proves that it belongs to the observed cluster.
     Adopt(CloudId),
 }
 
-/// The actions that are in force.
+/// The effects of earlier [`Action`]s that are still in force.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Overrides {
     /// Nothing is launched or removed.
     pub paused: bool,
-    /// No node is removed by Ostler's own choice.
+    /// Ostler removes no node voluntarily, but still launches.
     pub disruption_paused: bool,
     /// Since when one of the two pauses has been in force.
     pub paused_at: Option<Timestamp>,
-    /// Nodes whose drain has yet to begin.
+    /// Nodes whose requested drain has not begun yet.
     pub to_drain: BTreeSet<InstanceId>,
     /// Nodes that are not scaled down.
     pub protected: BTreeSet<InstanceId>,
-    /// Lowered maximums.
+    /// The lowered maximums of pools and offerings.
     pub caps: BTreeMap<PoolRef, u32>,
     /// Adopted machines that have no record yet, or whose workload is still held.
     pub adopted: BTreeSet<CloudId>,
@@ -71,29 +68,31 @@ impl Overrides {
         self.paused || self.disruption_paused
     }
 
-    /// Whether the policies must plan without removing this machine. A queued launch can always be withdrawn.
+    /// Whether an override forbids the scaling policies to remove the machine. A pause of disruption does not cover
+    /// queued launches, because withdrawing one disrupts nothing.
     pub(crate) fn keeps(&self, record: &Instance) -> bool {
         self.protected.contains(record.id())
-            || self.disruption_paused && record.state().name() != StateName::Queued
+            || (self.disruption_paused && record.state().name() != StateName::Queued)
     }
 
-    /// An offering with its cap as the maximum. A minimum that was raised since then wins.
+    /// Returns the offering with its maximums lowered to the caps. A cap never goes below the configured minimum,
+    /// which may have been raised after the cap was set.
     pub fn capped(&self, offering: &Offering) -> Offering {
         let mut capped = offering.clone();
-        if let Some(&cap) = self.caps.get(offering.id.as_str()) {
-            capped.max = capped.max.min(cap.max(offering.min));
+        if let Some(&offering_cap) = self.caps.get(offering.id.as_str()) {
+            capped.max = capped.max.min(offering_cap.max(offering.min));
         }
-        if let Some(&cap) = self.caps.get(offering.pool.name.as_str()) {
-            let cap = cap.max(offering.min).max(offering.pool.min);
-            capped.max = capped.max.min(cap);
-            capped.pool_mut().max = offering.pool.max.map(|max| max.min(cap));
+        if let Some(&pool_cap) = self.caps.get(offering.pool.name.as_str()) {
+            let pool_cap = pool_cap.max(offering.min).max(offering.pool.min);
+            capped.max = capped.max.min(pool_cap);
+            capped.pool_mut().max = offering.pool.max.map(|max| max.min(pool_cap));
         }
         capped
     }
 }
 
 impl Action {
-    /// Its entry in the journal.
+    /// The journal entry that records the action.
     pub fn note(&self) -> Note {
         let subject = match self {
             Self::Pause | Self::PauseDisruption | Self::Resume | Self::Adopt(_) => Subject::Workload,
@@ -103,6 +102,7 @@ impl Action {
         Note { subject, severity: Severity::Info, reason: Reason::Acted { action: self.clone() } }
     }
 
+    /// The message of the journal entry. In it, "it" refers to the entry's subject.
     pub(crate) fn text(&self) -> String {
         match self {
             Self::Pause => "an operator paused scaling",
@@ -120,53 +120,65 @@ impl Action {
 }
 
 impl TargetStatus<'_> {
-    /// What to commit for an action.
+    /// Validates an action, and returns the plan that stores it in the overrides.
     ///
     /// # Errors
-    /// Why it is not possible.
+    /// Returns a message for the operator if the action is not possible.
     pub fn act(&self, action: &Action) -> Result<Plan, &'static str> {
         let mut overrides = self.memory.overrides.clone();
         match action {
             Action::Pause | Action::PauseDisruption | Action::Resume => {
                 overrides.paused = *action == Action::Pause;
                 overrides.disruption_paused = *action == Action::PauseDisruption;
-                overrides.paused_at =
-                    overrides.has_a_pause().then(|| overrides.paused_at.unwrap_or(self.now));
+                if overrides.has_a_pause() {
+                    // Switching from one kind of pause to the other keeps the start time.
+                    overrides.paused_at.get_or_insert(self.now);
+                } else {
+                    overrides.paused_at = None;
+                }
             }
-            Action::Drain(id) => overrides.to_drain.extend(self.drainable(id)?),
+            Action::Drain(id) => overrides.to_drain.extend(self.instances_to_drain(id)?),
             Action::Protect(id) => {
-                overrides.protected.extend(self.protectable(id)?);
+                overrides.protected.extend(self.instances_to_protect(id)?);
                 overrides.to_drain.retain(|id| !overrides.protected.contains(id));
             }
             Action::Unprotect(id) => {
-                let slice = self.slice(self.record(id)?);
+                let slice = self.slice_members(self.find_record(id)?);
                 overrides.protected.retain(|id| !slice.contains(id));
             }
-            Action::Cap { pool, max } if *max < self.minimum(pool)? => {
-                return Err("the cap is below the minimum of the pool");
+            Action::Cap { pool, max } => {
+                if *max < self.configured_minimum(pool)? {
+                    return Err("the cap is below the minimum of the pool");
+                }
+                overrides.caps.insert(pool.clone(), *max);
             }
-            Action::Cap { pool, max } => drop(overrides.caps.insert(pool.clone(), *max)),
-            Action::Adopt(id)
-                if !self.machines().any(|(_, machine)| machine.id == *id)
-                    && !self.held().any(|(held, _)| held == id) =>
-            {
-                return Err("no provider lists such a machine for this workload");
+            Action::Adopt(id) => {
+                let is_known = self.machines().any(|(_, machine)| machine.id == *id)
+                    || self.held().any(|(held, _)| held == id);
+                if !is_known {
+                    return Err("no provider lists such a machine for this workload");
+                }
+                overrides.adopted.insert(id.clone());
             }
-            Action::Adopt(id) => drop(overrides.adopted.insert(id.clone())),
             Action::Uncap(pool) => {
-                self.minimum(pool)?;
+                // The call only checks that the pool exists.
+                self.configured_minimum(pool)?;
                 overrides.caps.remove(pool);
             }
         }
         Ok(self.plan(Memory { overrides, ..self.memory.clone() }, [action.note()].into()))
     }
 
-    /// Of a pool, over all of its offerings.
-    fn minimum(&self, name: &PoolRef) -> Result<u32, &'static str> {
+    /// The minimum number of machines of a pool or offering. Fails if the name matches none.
+    fn configured_minimum(&self, name: &PoolRef) -> Result<u32, &'static str> {
         // An offering from the catalogue has no minimum of its own, and need not be on the shortlist.
         let as_offering = OfferingId::from(name.as_str());
-        let mut pools = self.offerings.iter().filter(|one| one.is_from_catalogue()).map(|one| &one.pool);
-        if let Some(pool) = pools.find(|pool| pool.name.as_str() == as_offering.presumed_pool()) {
+        let mut catalogue_pools = self
+            .offerings
+            .iter()
+            .filter(|offering| offering.is_from_catalogue())
+            .map(|offering| &offering.pool);
+        if let Some(pool) = catalogue_pools.find(|pool| pool.name.as_str() == as_offering.presumed_pool()) {
             return Ok(if pool.name.as_str() == name.as_str() { pool.min } else { 0 });
         }
 
@@ -175,59 +187,76 @@ impl TargetStatus<'_> {
         minimums.reduce(u32::saturating_add).ok_or("there is no such pool")
     }
 
-    fn record(&self, id: &InstanceId) -> Result<&Instance, &'static str> {
-        self.instances.iter().copied().find(|one| one.id() == id).ok_or("Ostler manages no such node")
+    fn find_record(&self, id: &InstanceId) -> Result<&Instance, &'static str> {
+        self.instances.iter().copied().find(|record| record.id() == id).ok_or("Ostler manages no such node")
     }
 
-    fn drainable(&self, id: &InstanceId) -> Result<Vec<InstanceId>, &'static str> {
+    /// The instances that `ostler drain` affects: the given one and the rest of its slice.
+    fn instances_to_drain(&self, id: &InstanceId) -> Result<Vec<InstanceId>, &'static str> {
         if self.policy.polars().is_some() {
             return Err("Polars workers cannot be drained, because only the scheduler knows which are busy");
         }
         if self.policy.is_shadow() {
             return Err("Ostler is in shadow mode");
         }
-        let slice = self.running(id)?;
+        let slice = self.slice_of_running_worker(id)?;
         if slice.iter().any(|id| self.memory.overrides.protected.contains(id)) {
             return Err("the node is protected");
         }
         Ok(slice)
     }
 
-    fn protectable(&self, id: &InstanceId) -> Result<Vec<InstanceId>, &'static str> {
-        let state = self.record(id)?.state();
-        let can_stay = state.node().is_some() && state.end_cause().is_none_or(EndCause::is_voluntary);
-        match state.name() {
-            _ if can_stay && self.policy.kubernetes().is_some() => Ok(self.slice(self.record(id)?)),
-            StateName::DrainRequested | StateName::Draining => Err("the drain of the node cannot be stopped"),
-            _ => self.running(id),
+    /// The instances that `ostler protect` affects: the given one and the rest of its slice.
+    fn instances_to_protect(&self, id: &InstanceId) -> Result<Vec<InstanceId>, &'static str> {
+        let record = self.find_record(id)?;
+        let state = record.state();
+
+        // Kubernetes can cancel a voluntary drain, so even a draining node can be protected there.
+        let can_be_kept = state.node().is_some() && state.end_cause().is_none_or(EndCause::is_voluntary);
+        if can_be_kept && self.policy.kubernetes().is_some() {
+            return Ok(self.slice_members(record));
         }
+        if matches!(state.name(), StateName::DrainRequested | StateName::Draining) {
+            return Err("the drain of the node cannot be stopped");
+        }
+        self.slice_of_running_worker(id)
     }
 
-    fn running(&self, id: &InstanceId) -> Result<Vec<InstanceId>, &'static str> {
-        let record = self.record(id)?;
-        match (record.kind(), record.state().name()) {
-            (NodeKind::Head, _) => Err("Ostler never removes the head node"),
-            // Only the listing says which machines belong together.
-            _ if !self.is_seen(record) => Err("the node's provider cannot be reached"),
-            (_, StateName::Running) => Ok(self.slice(record)),
-            (_, StateName::DrainRequested | StateName::Draining) => Err("the node is already being drained"),
+    /// The members of the instance's slice. Fails unless the instance is a running worker.
+    fn slice_of_running_worker(&self, id: &InstanceId) -> Result<Vec<InstanceId>, &'static str> {
+        let record = self.find_record(id)?;
+        if record.kind() == NodeKind::Head {
+            return Err("Ostler never removes the head node");
+        }
+        // Only the provider's listing shows which machines form a slice.
+        if !self.is_seen(record) {
+            return Err("the node's provider cannot be reached");
+        }
+        match record.state().name() {
+            StateName::Running => Ok(self.slice_members(record)),
+            StateName::DrainRequested | StateName::Draining => Err("the node is already being drained"),
             _ => Err("the node is not running"),
         }
     }
 
-    /// The record, and those whose machines can only end together with it.
-    fn slice(&self, record: &Instance) -> Vec<InstanceId> {
-        let listed = self.listings.values().filter_map(|look| look.result.as_ref().ok()).flatten();
-        let of_offering =
-            |one: &&CloudInstance| one.workload == *self.workload && one.pool == *record.offering();
-        let slices: BTreeMap<_, _> =
-            listed.filter(of_offering).filter_map(|one| Some((&one.id, one.slice.as_ref()?))).collect();
-        let slice_of = |one: &Instance| slices.get(one.state().cloud()?).copied();
+    /// The instances whose machines can only be terminated together with the record's, such as the hosts of a TPU
+    /// slice. The result includes the record itself.
+    fn slice_members(&self, record: &Instance) -> Vec<InstanceId> {
+        let mut slice_by_machine = BTreeMap::new();
+        for (_, machine) in self.machines() {
+            if machine.pool == *record.offering()
+                && let Some(slice) = &machine.slice
+            {
+                slice_by_machine.insert(&machine.id, slice);
+            }
+        }
+
+        let slice_of = |instance: &Instance| slice_by_machine.get(instance.state().cloud()?).copied();
         let Some(slice) = slice_of(record) else { return [record.id().clone()].into() };
-        let together = self
-            .instances
+        self.instances
             .iter()
-            .filter(|one| one.offering() == record.offering() && slice_of(one) == Some(slice));
-        together.map(|one| one.id().clone()).collect()
+            .filter(|other| other.offering() == record.offering() && slice_of(other) == Some(slice))
+            .map(|other| other.id().clone())
+            .collect()
     }
 }

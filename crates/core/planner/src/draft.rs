@@ -1,8 +1,14 @@
-//! The working copy that the steps change.
+//! The [`Draft`] is the mutable state of a plan in progress.
+//!
+//! It starts as a copy of the snapshot's instance records and memory. Each planning step changes records through
+//! [`Draft::create`] and [`Draft::apply`], which log the change, and later steps see the result. [`Draft::finish`] then
+//! turns the changes into a [`Plan`]. Because every state transition goes through `apply`, that is also where the
+//! safety check for terminations is enforced.
 
+use crate::attempts::recheck::ExpensiveFallback;
 use crate::evidence::departed;
 use crate::evidence::members::Members;
-use crate::evidence::{Evidence, Hold, Intent, evidence};
+use crate::evidence::{Evidence, Hold, Intent, find_evidence};
 use crate::memory::Memory;
 use crate::plan::{Note, Plan, Severity, Step, Subject};
 use crate::reason::{HoldReason, Reason};
@@ -18,55 +24,64 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::cell::OnceCell;
 use ostler_lifecycle::{Event, Instance};
-use ostler_model::{
-    CloudId, Failure, InstanceId, Node, NodeId, Observed, Offering, OfferingId, Pools, ProviderId, Timestamp,
-};
+use ostler_model::{CloudId, InstanceId, Node, NodeId, Offering, OfferingId, Pools, ProviderId, Timestamp};
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::kubernetes::overspend::Overspend;
 use ostler_scaling::kubernetes::problem::{Closed, Waste};
 use ostler_scaling::ray::problem::Keep;
 
-/// The serial number of a record. Loops over records run in this order, oldest first, whatever the order of the
-/// snapshot.
+/// The serial number of an instance record. Loops over records run in this order, oldest first, whatever the order of
+/// the snapshot.
 pub(crate) type Serial = u64;
 
+/// A plan in progress: the working copy of the records, and the data that the steps pass to each other.
 pub(crate) struct Draft<'a> {
+    /// The unchanged input of the plan.
     pub(crate) snapshot: &'a Snapshot,
+    /// The instance records, including the changes of the steps so far.
     pub(crate) instances: BTreeMap<Serial, Instance>,
+    /// The planner state that will be committed with the plan.
     pub(crate) memory: Memory,
     pub(crate) report: Report,
     pub(crate) looks: Looks<'a>,
-    /// The pools of the snapshot's offerings.
+    /// The snapshot's offerings, grouped by pool.
     pub(crate) pools: Pools,
+    /// The nodes that the workload lists. Empty if the workload could not be observed.
     pub(crate) nodes: BTreeMap<&'a NodeId, &'a Node>,
-    /// Few plans need it.
+    /// Built on first use, because few plans need it.
     members: OnceCell<Members<'a>>,
-    /// Machines that wait for an operator, and why.
+    /// The machines that are left alone until an operator intervenes, each with the reason.
     pub(crate) held: BTreeMap<Serial, Reason>,
-    /// Records from which no node is expected, such as those of held or overdue machines.
+    /// Records that do not count as upcoming capacity, such as those of held or overdue machines.
     pub(crate) written_off: BTreeSet<Serial>,
     pub(crate) notices: Notices<'a>,
-    /// Something on machines that are on their way out has no place elsewhere.
+    /// Whether some work on machines that are being removed fits nowhere else.
     pub(crate) displaced: bool,
-    /// Launches that are of no use until an offering that was refused has given a machine.
+    /// Queued launches that are useless until a probe launch of a refused offering has succeeded.
     pub(crate) behind_a_probe: BTreeSet<Serial>,
-    /// A machine that has just been created, and the far cheaper offering that was refused before it.
-    pub(crate) expensive_fallback: Option<(Serial, OfferingId)>,
-    /// Nodes with a status that we do not know.
+    /// Set if this plan has found the machine of a far more expensive fallback launch.
+    pub(crate) expensive_fallback: Option<ExpensiveFallback>,
+    /// Nodes with a status that this version of Ostler does not know.
     pub(crate) odd: BTreeSet<NodeId>,
+    /// The records that this plan has created or changed.
     changed: BTreeSet<Serial>,
+    /// The records that this plan deletes.
     forgotten: Vec<InstanceId>,
     steps: Vec<Step>,
     notes: Vec<Note>,
+    /// The keys of all notes that apply in this plan, whether or not they are new.
     reported: BTreeSet<String>,
     explained: BTreeMap<Serial, Explained>,
 }
 
-/// Why a record stays, and what it waits for.
+/// What the report shows about one record, apart from its state.
 #[derive(Default, Clone)]
 pub(crate) struct Explained {
+    /// Why the scaling policy does not remove the machine.
     pub(crate) kept: Option<Keep>,
+    /// What the record is waiting for, or what else an operator should know about it.
     pub(crate) reason: Option<Box<Reason>>,
+    /// Why new pods should avoid the node.
     pub(crate) closed: Option<Closed>,
     pub(crate) waste: Option<Waste>,
     pub(crate) overspend: Option<Overspend>,
@@ -78,10 +93,10 @@ impl<'a> Draft<'a> {
         Self {
             snapshot,
             nodes: nodes.iter().map(|node| (&node.id, node)).collect(),
-            instances: snapshot.instances.iter().map(|i| (i.serial(), i.clone())).collect(),
+            instances: records_by_serial(snapshot),
             memory: snapshot.memory.clone(),
             report: Report::new(snapshot),
-            looks: Looks::of(snapshot),
+            looks: Looks::new(snapshot),
             pools: Pools::of(snapshot.offerings.iter().map(|offering| &offering.pool)),
             members: OnceCell::new(),
             held: BTreeMap::new(),
@@ -100,46 +115,59 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Applies an event to a record. If the event is illegal, the record stays as it is and the fault is reported. It
-    /// also stays if the event could end work and there is no evidence against that, whichever step asks for it.
+    /// Applies a lifecycle event to a record, and logs it as a step of the plan.
+    ///
+    /// The record stays unchanged in two cases: if the event could interrupt work and there is no [`Evidence`] that it
+    /// is safe, and if the event is illegal in the record's state. The latter is reported as an error.
     pub(crate) fn apply(&mut self, serial: Serial, event: Event, reason: Reason) {
-        let now = self.snapshot.now;
-        if Intent::of(&event).is_some_and(|intent| self.evidence(serial, intent).is_err()) {
+        if let Some(intent) = Intent::from_event(&event)
+            && self.check_safety(serial, intent).is_err()
+        {
             return;
         }
+
         let Some(instance) = self.instances.get_mut(&serial) else { return };
-        let (id, offering) = (instance.id().clone(), instance.offering().clone());
-        let node = instance.state().node().cloned();
-        match instance.transition(&event, now) {
-            Ok(()) => {
-                if let Some(node) = node.filter(|_| instance.state().node().is_none()) {
-                    departed::note_release(self, &node);
-                }
-                self.changed.insert(serial);
-                self.steps.push(Step { instance: id, pool: offering, event: Some(event), reason });
-            }
-            Err(error) => self.note(
-                Subject::Instance(id),
-                Severity::Error,
-                Reason::Illegal { message: error.to_string() },
-            ),
+        let id = instance.id().clone();
+        let offering = instance.offering().clone();
+        let previous_node = instance.state().node().cloned();
+        if let Err(error) = instance.transition(&event, self.snapshot.now) {
+            self.note(Subject::Instance(id), Severity::Error, Reason::Illegal { message: error.to_string() });
+            return;
+        }
+
+        // A Kubernetes Node object can outlive its record, so remember that Ostler managed it.
+        if let Some(node) = previous_node
+            && instance.state().node().is_none()
+        {
+            departed::remember_released_node(self, &node);
+        }
+        self.changed.insert(serial);
+        self.steps.push(Step { instance: id, pool: offering, event: Some(event), reason });
+    }
+
+    /// Checks whether the machine may be terminated, set up or drained. A refusal is also recorded for the report.
+    pub(crate) fn check_safety(&mut self, serial: Serial, intent: Intent) -> Result<Evidence, Hold> {
+        let result = find_evidence(self, serial, intent);
+        if let Err(hold) = &result {
+            self.hold(serial, hold);
+        }
+        result
+    }
+
+    /// Marks the machine as waiting for an operator, unless the hold is of a kind that resolves itself.
+    pub(crate) fn hold(&mut self, serial: Serial, hold: &Hold) {
+        if let Some(reason) = hold.reason() {
+            self.held.insert(serial, reason);
         }
     }
 
-    /// Asks the rule for ending machines, and takes note of a hold.
-    pub(crate) fn evidence(&mut self, serial: Serial, intent: Intent) -> Result<Evidence, Hold> {
-        evidence(self, serial, intent).inspect_err(|hold| self.hold(serial, hold))
-    }
-
-    pub(crate) fn hold(&mut self, serial: Serial, hold: &Hold) {
-        self.held.extend(hold.reason().map(|reason| (serial, reason)));
-    }
-
+    /// The index of the listed machines and the nodes that run on them.
     pub(crate) fn members(&self) -> &Members<'a> {
-        self.members.get_or_init(|| Members::of(self.snapshot))
+        self.members.get_or_init(|| Members::new(self.snapshot))
     }
 
-    /// How far the machine is, as policies should see it.
+    /// The stage in which the scaling policies should see the machine. A machine that is written off or has a
+    /// termination notice does not count as capacity.
     pub(crate) fn stage(&self, instance: &Instance) -> Stage {
         if self.written_off.contains(&instance.serial()) {
             Stage::Ending
@@ -152,7 +180,7 @@ impl<'a> Draft<'a> {
         self.steps.iter().any(|step| step.event == Some(Event::DrainCancelled))
     }
 
-    /// Adds a new record.
+    /// Adds a new record, and logs it as a step of the plan.
     pub(crate) fn create(&mut self, instance: Instance, reason: Reason) {
         let serial = instance.serial();
         self.steps.push(Step {
@@ -165,8 +193,8 @@ impl<'a> Draft<'a> {
         self.instances.insert(serial, instance);
     }
 
-    /// Drops a final record.
-    pub(crate) fn forget(&mut self, serial: Serial) {
+    /// Deletes a record, which must be in a final state.
+    pub(crate) fn delete(&mut self, serial: Serial) {
         if let Some(instance) = self.instances.remove(&serial) {
             self.changed.remove(&serial);
             self.memory.attempts.machines.remove(instance.id());
@@ -174,49 +202,59 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Reports something once, and again only after it has not applied for a while.
+    /// Logs a lasting condition once. A note with the same subject and reason code is logged again only after a plan
+    /// in which the condition did not apply.
     pub(crate) fn note(&mut self, subject: Subject, severity: Severity, reason: Reason) {
         let mut key = alloc::format!("{} {}", subject.stored_key(), reason.code());
-        // Other text is something new.
+        // All decisions of shadow mode share one reason code, so their text tells them apart.
         if let Reason::Would { what } = &reason {
             key.push_str(what);
         }
-        if self.reported.insert(key.clone()) && !self.memory.reported.contains(&key) {
+
+        let is_first_in_plan = self.reported.insert(key.clone());
+        if is_first_in_plan && !self.memory.reported.contains(&key) {
             self.notes.push(Note { subject, severity, reason });
         }
     }
 
-    /// Reports something that `status` also shows while it applies.
+    /// Logs a warning once, and shows it in `ostler status` for as long as it applies.
     pub(crate) fn warn(&mut self, subject: Subject, reason: Reason) {
         let severity = Severity::Warning;
         self.report.warnings.push(Note { subject: subject.clone(), severity, reason: reason.clone() });
         self.note(subject, severity, reason);
     }
 
-    /// Reports what a shadow would do: once in the log, and in each report while it applies. `name` stands for the subject.
+    /// Reports an action that shadow mode suppresses: once in the log, and in each report while it applies. `name` is
+    /// how the report refers to the subject.
     pub(crate) fn would(&mut self, subject: Subject, name: &str, what: String) {
         self.report.would.push(alloc::format!("{name}: {what}"));
         self.note(subject, Severity::Info, Reason::Would { what });
     }
 
-    /// Puts the records back as the snapshot has them, and returns the steps that had changed them.
-    pub(crate) fn take_back_steps(&mut self) -> Vec<Step> {
-        self.instances = self.snapshot.instances.iter().map(|i| (i.serial(), i.clone())).collect();
+    /// Resets the records to those of the snapshot, and returns the steps that had changed them.
+    pub(crate) fn revert_steps(&mut self) -> Vec<Step> {
+        self.instances = records_by_serial(self.snapshot);
         core::mem::take(&mut self.steps)
     }
 
-    /// Reports an event, every time.
+    /// Logs a one-off event. Unlike [`note`](Self::note), this does not suppress repetitions.
     pub(crate) fn announce(&mut self, subject: Subject, severity: Severity, reason: Reason) {
         self.notes.push(Note { subject, severity, reason });
     }
 
-    /// Explains why a machine stays, or what its record waits for.
+    /// Records for the report why a machine is kept, or what its record is waiting for. An argument that is `None`
+    /// leaves the earlier explanation in place.
     pub(crate) fn explain(&mut self, serial: Serial, kept: Option<Keep>, reason: Option<Reason>) {
-        let entry = self.explained.entry(serial).or_default();
-        entry.kept = kept.or(entry.kept);
-        entry.reason = reason.map(Box::new).or(entry.reason.take());
+        let explanation = self.explained.entry(serial).or_default();
+        if kept.is_some() {
+            explanation.kept = kept;
+        }
+        if let Some(reason) = reason {
+            explanation.reason = Some(Box::new(reason));
+        }
     }
 
+    /// Records why new pods should avoid the node. A reason that also signals Kubernetes operators is not overwritten.
     pub(crate) fn close(&mut self, serial: Serial, why: Closed) {
         let closed = &mut self.explained.entry(serial).or_default().closed;
         if !matches!(closed, Some(Closed::Due { signals_operators: true, .. })) {
@@ -232,21 +270,27 @@ impl<'a> Draft<'a> {
         self.explained.entry(serial).or_default().overspend = Some(overspend);
     }
 
-    /// Is it a launch that waits until others are terminated?
+    /// Whether the record is a queued launch that would exceed a limit until other machines have been terminated.
     pub(crate) fn waits_for_room(&self, serial: Serial) -> bool {
-        let reason = self.explained.get(&serial).and_then(|explained| explained.reason.as_deref());
+        let reason = self.explained.get(&serial).and_then(|explanation| explanation.reason.as_deref());
         matches!(reason, Some(Reason::LaunchHeld { why: HoldReason::RoomTaken }))
     }
 
-    /// Serials of the records for which `wanted` holds, oldest first.
-    pub(crate) fn serials(&self, wanted: impl Fn(&Instance) -> bool) -> Vec<Serial> {
-        self.instances.values().filter(|i| wanted(i)).map(Instance::serial).collect()
+    /// The serial numbers of the records that match, oldest first. The caller can change the draft while it iterates
+    /// over them.
+    pub(crate) fn serials(&self, matches: impl Fn(&Instance) -> bool) -> Vec<Serial> {
+        self.instances.values().filter(|instance| matches(instance)).map(Instance::serial).collect()
     }
 
-    /// Who owns which machine.
+    /// Builds an index from machines to the records that currently own them.
     pub(crate) fn owners(&self) -> Owners {
-        let owner = |i: &Instance| Some((i.state().cloud()?.clone(), i.offering().clone(), i.serial()));
-        let mut owners: Vec<_> = self.instances.values().filter_map(owner).collect();
+        let mut owners = Vec::new();
+        for instance in self.instances.values() {
+            if let Some(cloud) = instance.state().cloud() {
+                let offering = instance.offering().clone();
+                owners.push(Owner { cloud: cloud.clone(), offering, serial: instance.serial() });
+            }
+        }
         owners.sort();
         Owners(owners)
     }
@@ -256,69 +300,82 @@ impl<'a> Draft<'a> {
         self.nodes.get(instance.state().node()?).copied()
     }
 
-    /// Listed nodes that no record names, in order of their ids.
+    /// The observed nodes that no record refers to, sorted by id.
     pub(crate) fn unknown_nodes(&self) -> Vec<&'a Node> {
-        let mut known: Vec<&NodeId> = self.instances.values().filter_map(|i| i.state().node()).collect();
-        known.sort();
-        let mut known = known.into_iter().peekable();
-        let is_unknown = |node: &&Node| {
-            while known.next_if(|id| **id < node.id).is_some() {}
-            known.peek() != Some(&&node.id)
-        };
-        self.nodes.values().copied().filter(is_unknown).collect()
+        let mut recorded: Vec<&NodeId> =
+            self.instances.values().filter_map(|instance| instance.state().node()).collect();
+        recorded.sort();
+
+        // Both lists are sorted by id, so one pass over each finds the difference.
+        let mut recorded = recorded.into_iter().peekable();
+        let mut unrecorded = Vec::new();
+        for &node in self.nodes.values() {
+            while recorded.next_if(|id| **id < node.id).is_some() {}
+            if recorded.peek() != Some(&&node.id) {
+                unrecorded.push(node);
+            }
+        }
+        unrecorded
     }
 
-    /// Was the workload observed since the record last changed? Until then, its node cannot be drained.
+    /// Whether the workload was observed after the record's last transition. Until then, its node cannot be drained.
     pub(crate) fn is_observed(&self, instance: &Instance) -> bool {
-        self.snapshot.seen().is_some_and(|(_, at)| at > instance.since())
+        self.snapshot.seen().is_some_and(|(_, observed_at)| observed_at > instance.since())
     }
 
-    /// Has this node a status that we do not know?
+    /// Whether the node has a status that this version of Ostler does not know.
     pub(crate) fn is_odd(&self, node: &NodeId) -> bool {
         self.odd.contains(node)
     }
 
-    /// An offering of the configuration.
+    /// Looks up an offering. `None` if it has been removed from the configuration.
     pub(crate) fn offering(&self, id: &OfferingId) -> Option<&'a Offering> {
         self.looks.offerings.get(id).copied()
     }
 
-    /// The name of an offering's pool, also if the offering has left the configuration.
+    /// The name of an offering's pool, even if the offering has been removed from the configuration.
     pub(crate) fn pool_name<'d>(&'d self, id: &'d OfferingId) -> &'d str {
-        let known = self.offering(id).or_else(|| self.memory.known_offerings.get(id));
-        known.map_or_else(|| id.presumed_pool(), |offering| offering.pool.name.as_str())
+        match self.offering(id).or_else(|| self.memory.known_offerings.get(id)) {
+            Some(offering) => offering.pool.name.as_str(),
+            None => id.presumed_pool(),
+        }
     }
 
-    /// When the offering's provider was looked at, if that look succeeded.
+    /// When the newest listing of the offering's machines began. `None` if it failed, or if there has been none.
     pub(crate) fn looked_at(&self, offering: &OfferingId) -> Option<Timestamp> {
-        self.looks.at(offering)
+        self.looks.listed_at(offering)
     }
 
-    /// The plan for a workload that cannot be observed: nothing is decided, and that is reported.
-    pub(crate) fn unobserved(mut self) -> Plan {
-        let failed = |o: &Observed<_>| o.result.as_ref().err().cloned();
-        let failure: Option<Failure> = self.snapshot.state.as_ref().and_then(failed);
-        let why = HoldReason::Unobserved { failure };
+    /// Finishes the plan for a workload that cannot be observed. The plan changes no record, and reports the failure.
+    pub(crate) fn finish_unobserved(mut self) -> Plan {
+        let why = HoldReason::Unobserved { failure: self.snapshot.observation_failure().cloned() };
         self.report.hold = Some(why.clone());
-        // What was reported before still holds for all we know.
+
+        // Assume that earlier notes still apply, so that they are not logged again after the outage.
         self.reported = self.memory.reported.clone();
         self.note(Subject::Workload, Severity::Error, Reason::WorkloadHeld { why });
-        // Nodes had no chance to be listed: their time to be heard of again begins anew.
+
+        // Missing nodes cannot reappear during the outage, so their timeouts start again afterwards.
         self.memory.missing_since.clear();
-        // If a move fails now, the outage or an unseen change of the load may be to blame.
-        for last in self.memory.kube.last_moves.values_mut().filter(|last| last.bounces == 0) {
-            last.load = None;
+
+        // If a recent move of pods is undone now, the outage or an unobserved change of the load may be the cause.
+        for last_move in self.memory.kube.last_moves.values_mut() {
+            if last_move.bounces == 0 {
+                last_move.load = None;
+            }
         }
         self.finish()
     }
 
+    /// Completes the report, and turns the accumulated changes into a plan.
     pub(crate) fn finish(mut self) -> Plan {
-        self.say_resting_offerings();
+        self.report_backoffs();
         self.memory.reported = core::mem::take(&mut self.reported);
-        let goes_at = GoesAt::new(self.snapshot, &self.memory);
-        self.report.fill(&self.instances, self.explained, &goes_at);
+        let removal_times = GoesAt::new(self.snapshot, &self.memory);
+        self.report.fill(&self.instances, self.explained, &removal_times);
+
         let changed = self.changed.iter().filter_map(|serial| self.instances.get(serial).cloned()).collect();
-        let memory = (self.memory != self.snapshot.memory).then_some(self.memory);
+        let memory = if self.memory == self.snapshot.memory { None } else { Some(self.memory) };
         Plan {
             steps: self.steps,
             changed,
@@ -329,26 +386,30 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Which offerings rest, and why.
-    fn say_resting_offerings(&mut self) {
-        for n in 0..self.report.pools.len() {
-            let id = self.report.pools[n].pool.clone();
-            let own = self.memory.attempts.last_refusal(&id).cloned();
-            let (until, refusal) = match self.unavailable(&id) {
+    /// Adds each offering's back-off and last refusal to its row of the report.
+    fn report_backoffs(&mut self) {
+        for index in 0..self.report.pools.len() {
+            let offering = self.report.pools[index].pool.clone();
+            let (until, refusal) = match self.unavailable(&offering) {
                 Some(Unavailable { until, refusal }) => (Some(until), refusal.cloned()),
-                None => (None, own),
+                None => (None, self.memory.attempts.last_refusal(&offering).cloned()),
             };
-            if let Some(until) =
-                until.filter(|_| refusal.is_none() && self.memory.offerings.contains_key(&id))
+
+            // A back-off without a refusal means that machines fail during startup.
+            if let Some(until) = until
+                && refusal.is_none()
+                && self.memory.offerings.contains_key(&offering)
             {
-                self.note(Subject::Pool((&id).into()), Severity::Warning, Reason::PoolRests { until });
+                self.note(Subject::Pool((&offering).into()), Severity::Warning, Reason::PoolRests { until });
             }
-            let report = &mut self.report.pools[n];
-            (report.backing_off_until, report.last_refusal) = (until, refusal);
+
+            let row = &mut self.report.pools[index];
+            row.backing_off_until = until;
+            row.last_refusal = refusal;
         }
     }
 
-    /// Is the offering not to be asked for machines, because its provider refused or because they fail during startup?
+    /// The offering's current back-off, which follows refused launches or machines that failed during startup.
     pub(crate) fn unavailable(&self, offering: &OfferingId) -> Option<Unavailable<'_>> {
         self.health(self.offering(offering)?).closed()
     }
@@ -359,42 +420,60 @@ impl<'a> Draft<'a> {
         rules.is_some_and(|rules| rules.is_suspended)
     }
 
-    /// Is the provider of this offering listed well enough to act on the offering?
+    /// Whether the newest listing of the offering's machines succeeded, which is required to act on the offering.
     pub(crate) fn is_seen(&self, offering: &OfferingId) -> bool {
         self.looked_at(offering).is_some()
     }
 
-    /// Is the offering configured, or listed by a provider that is? If neither, its provider has left with it.
+    /// Whether the offering is configured, or a configured provider still lists machines of it. Otherwise, the
+    /// provider has been removed from the configuration together with the offering.
     pub(crate) fn has_provider(&self, offering: &OfferingId) -> bool {
         self.looks.offerings.contains_key(offering) || self.looks.removed.contains_key(offering)
     }
 
-    /// Providers of the workload's offerings, each once, in order of name.
+    /// The providers of the workload's offerings.
     pub(crate) fn providers(&self) -> BTreeSet<&'a ProviderId> {
         self.snapshot.offerings.iter().map(|offering| &offering.pool.provider).collect()
     }
 }
 
-/// Which record owns which machine. Ids are unique only within a provider, and each offering has one provider.
-pub(crate) struct Owners(Vec<(CloudId, OfferingId, Serial)>);
+fn records_by_serial(snapshot: &Snapshot) -> BTreeMap<Serial, Instance> {
+    snapshot.instances.iter().map(|instance| (instance.serial(), instance.clone())).collect()
+}
+
+/// A sorted index from machines to the records that own them.
+pub(crate) struct Owners(Vec<Owner>);
+
+/// An entry of [`Owners`]. Machine ids are unique only within a provider, so the offering is part of the key.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Owner {
+    cloud: CloudId,
+    offering: OfferingId,
+    serial: Serial,
+}
 
 impl Owners {
-    /// The owner of a machine of this offering.
+    /// The newest record that owns the machine.
     pub(crate) fn of(&self, cloud: &CloudId, offering: &OfferingId) -> Option<Serial> {
-        self.with(cloud).iter().rfind(|(_, of, _)| of == offering).map(|(.., serial)| *serial)
+        self.with_machine_id(cloud)
+            .iter()
+            .rfind(|owner| owner.offering == *offering)
+            .map(|owner| owner.serial)
     }
 
-    /// The owner of the machine under a node, which may not know its offering, or call it something else.
+    /// The record that owns the machine on which a node runs. A node may report no offering, or the wrong one, so its
+    /// offering is used only if the machine id is ambiguous.
     pub(crate) fn under(&self, node: &Node) -> Option<Serial> {
         let cloud = node.cloud.as_ref()?;
-        match self.with(cloud) {
-            [(.., only)] => Some(*only),
+        match self.with_machine_id(cloud) {
+            [only] => Some(only.serial),
             _ => self.of(cloud, node.pool.as_ref()?),
         }
     }
 
-    fn with(&self, cloud: &CloudId) -> &[(CloudId, OfferingId, Serial)] {
-        let rest = &self.0[self.0.partition_point(|(id, ..)| id < cloud)..];
-        &rest[..rest.iter().take_while(|(id, ..)| id == cloud).count()]
+    fn with_machine_id(&self, cloud: &CloudId) -> &[Owner] {
+        let start = self.0.partition_point(|owner| owner.cloud < *cloud);
+        let count = self.0[start..].iter().take_while(|owner| owner.cloud == *cloud).count();
+        &self.0[start..start + count]
     }
 }

@@ -1,26 +1,40 @@
-//! Records as the policies see them.
+//! Classifies instance records for the scaling policies, which work with a coarse [`Stage`] instead of the full
+//! lifecycle state.
 
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::Offering;
+use ostler_model::{CloudId, Offering, OfferingId};
 use ostler_scaling::fleet::Stage;
 
-/// Does its machine count toward the limits? It does from the request until the machine is gone.
+/// Whether the record's machine counts toward the limits, which it does from the launch request until it is gone.
 pub(crate) fn exists(instance: &Instance) -> bool {
     !instance.state().name().is_final() && instance.state().name() != StateName::Queued
 }
 
-/// Is its machine starting or running, and not about to go?
+/// Whether the record's machine has been created, but its node has not joined yet.
+pub(crate) fn is_booting(instance: &Instance) -> bool {
+    matches!(instance.state().name(), StateName::Allocated | StateName::Installing)
+}
+
+/// Whether a machine in this state is starting or running, as opposed to being drained or terminated.
 pub(crate) const fn stays(state: StateName) -> bool {
     matches!(state, StateName::Running) || stage(state).is_coming()
 }
 
-/// Was its machine launched with an older configuration of the offering? That is not known of adopted machines.
+/// Whether the machine was launched with an older configuration of the offering (drift, in Karpenter's terms).
+/// Returns `false` if either launch hash is unknown, as for an adopted machine.
 pub(crate) fn is_outdated(instance: &Instance, offering: &Offering) -> bool {
-    let (now, then) = (offering.launch_hash.as_str(), instance.launch_hash());
-    !now.is_empty() && !then.is_empty() && now != then
+    let current_hash = offering.launch_hash.as_str();
+    let hash_at_launch = instance.launch_hash();
+    !current_hash.is_empty() && !hash_at_launch.is_empty() && current_hash != hash_at_launch
 }
 
-/// How far the machine of a record in this state is.
+/// Identifies the record's machine, if it has one. Machine ids are unique only within a provider, so the key includes
+/// the offering.
+pub(crate) fn machine_key(instance: &Instance) -> Option<(CloudId, OfferingId)> {
+    Some((instance.state().cloud()?.clone(), instance.offering().clone()))
+}
+
+/// Maps a lifecycle state to the stage that the scaling policies see.
 pub(crate) const fn stage(state: StateName) -> Stage {
     match state {
         StateName::Queued => Stage::Queued,

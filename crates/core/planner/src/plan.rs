@@ -1,4 +1,15 @@
-//! The plan, and the list of steps that make it.
+//! The planner's entry point, [`plan()`], and its result, the [`Plan`].
+//!
+//! Planning is one pass of a reconciliation loop over a [`Draft`], which is a working copy of the instance records:
+//!
+//! 1. Prepare the snapshot: drop the offerings that are not worth considering, hide the machines that may belong to
+//!    another cluster, and match nodes to machines.
+//! 2. Update the records from what was observed: the providers' machines, the workload's nodes, the results of earlier
+//!    calls, and timeouts.
+//! 3. Ask the workload's scaling policy what to launch and remove, and move the records on accordingly.
+//! 4. Report problems, and delete old records.
+//!
+//! The planner calls no provider. After the plan is committed, the calls are derived from the states of the records.
 
 use crate::attempts::recheck;
 use crate::draft::Draft;
@@ -21,84 +32,83 @@ use ostler_lifecycle::{Event, Instance};
 use ostler_model::{InstanceId, NodeId, OfferingId, PoolRef, ProviderId, Timestamp, WorkloadState};
 use serde::{Deserialize, Serialize};
 
-/// What should happen. It is committed as a whole or not at all.
+/// The changes that the planner has decided on for one workload. A plan is committed atomically.
 #[must_use]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// Facts and decisions, in order.
+    /// Every change to an instance record, in the order in which it was made.
     pub steps: Vec<Step>,
     /// New and changed records, as they are after the steps.
     pub changed: Vec<Instance>,
-    /// Final records to delete.
+    /// Records in a final state that are to be deleted from the store.
     pub forgotten: Vec<InstanceId>,
-    /// The new memory, if it changed.
+    /// The planner's new state. `None` if it is unchanged.
     pub memory: Option<Memory>,
-    /// Notes for the log and the journal, each written once.
+    /// New messages for the log and the journal.
     pub notes: Vec<Note>,
-    /// The complete state, for people and for the workload.
+    /// The complete status of the workload, which is shown to users and published to the workload.
     pub report: Report,
 }
 
 impl Plan {
-    /// Is there nothing to commit?
+    /// Whether the plan has nothing to commit.
     pub fn is_empty(&self) -> bool {
         self.changed.is_empty() && self.forgotten.is_empty() && self.memory.is_none()
     }
 
-    /// Does it change nothing except for the nodes that the next plan begins with?
+    /// Whether the plan changes nothing except for the cursor at which the next plan resumes its scan of Kubernetes
+    /// nodes. `before` is the memory of the snapshot.
     pub fn is_quiet(&self, before: &Memory) -> bool {
-        let is_as_before = |after: &Memory| {
-            let kube = KubeMemory { turn: before.kube.turn.clone(), ..after.kube.clone() };
-            Memory { kube, ..after.clone() } == *before
-        };
-        self.changed.is_empty() && self.forgotten.is_empty() && self.memory.as_ref().is_none_or(is_as_before)
+        if !self.changed.is_empty() || !self.forgotten.is_empty() {
+            return false;
+        }
+        let Some(after) = &self.memory else { return true };
+
+        let kube = KubeMemory { turn: before.kube.turn.clone(), ..after.kube.clone() };
+        Memory { kube, ..after.clone() } == *before
     }
 }
 
-/// One change of one record.
+/// One change to an instance record: its creation, or a state transition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Step {
-    /// The record.
     pub instance: InstanceId,
+    #[serde(rename = "pool")]
     pub pool: OfferingId,
-    /// What happened to it; `None` for a new record.
+    /// The lifecycle event that was applied. `None` if the step creates the record.
     pub event: Option<Event>,
     pub reason: Reason,
 }
 
-/// Something to report that changes no record.
+/// A message for the log and the journal that is not tied to a state transition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Note {
-    /// What it is about.
     pub subject: Subject,
-    /// How bad it is.
     pub severity: Severity,
-    /// What to report.
+    /// The reason code and the values from which the message is formatted.
     pub reason: Reason,
 }
 
-/// What a note is about.
+/// The object that a [`Note`] is about.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Subject {
     /// The workload as a whole.
     Workload,
-    /// One provider.
     Provider(ProviderId),
-    /// One pool.
+    /// A pool, or one offering of a pool.
     Pool(PoolRef),
-    /// One record.
     Instance(InstanceId),
-    /// One node.
     Node(NodeId),
-    /// A piece of demand, in words.
+    /// A description of pending work, such as `{"CPU": 1}`.
     Demand(String),
-    /// A record of an observation, in words.
+    /// A description of an invalid or unreadable entry in an observation, such as `pod web`.
     Record(String),
 }
 
 impl Subject {
-    /// The subject as [`Memory::reported`] stores it. With another text, an upgrade would repeat every note.
+    /// The key under which [`Memory::reported`] stores the subject. The format must stay stable, or every note would
+    /// be logged again after an upgrade.
     pub(crate) fn stored_key(&self) -> String {
         let (kind, name) = match self {
             Self::Workload => return "Workload".into(),
@@ -113,11 +123,11 @@ impl Subject {
     }
 }
 
-/// How bad a note is.
+/// The log level of a [`Note`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// Good to know.
+    /// Needs no action.
     Info,
     /// Needs attention, but not at once.
     Warning,
@@ -125,115 +135,139 @@ pub enum Severity {
     Error,
 }
 
-/// Plans one workload. It never fails, and the order of the lists in the snapshot does not matter. Planning again after
-/// a plan was applied changes nothing, except at a limit: there the next plan may add to this one.
+/// Plans one workload.
 ///
-/// A workload that cannot be observed gets an empty plan, and one that may be another cluster only has its records
-/// follow the providers. If a provider cannot be listed, its offerings stay as they are.
+/// Planning is idempotent: planning again after a plan was applied changes nothing. The exception is a plan that ran
+/// into a limit, to which the next plan may add. The order of the lists in the snapshot does not matter.
+///
+/// The function never fails, but decides less when it knows less:
+///
+/// - If the workload cannot be observed, no record changes.
+/// - If the observed cluster may be a different one than before, records only follow the providers' listings.
+/// - If a provider cannot be listed, its offerings stay as they are.
 pub fn plan(snapshot: &Snapshot) -> Plan {
-    let shortlisted = shortlist::of(snapshot);
-    let mut plan = plan_with(&shortlisted);
-    if shortlisted.offerings.len() < snapshot.offerings.len() {
-        shortlist::complete(&mut plan.report, &snapshot.offerings);
+    let shortlisted = shortlist::narrow_listed_offerings(snapshot);
+    let mut plan = run_steps(&shortlisted);
+    if shortlisted.policy.is_shadow() {
+        plan = steps::discard_changes(plan, &shortlisted.memory);
     }
-    pool_rows::gather(
-        &mut plan.report,
-        &snapshot.offerings,
-        plan.memory.as_ref().unwrap_or(&snapshot.memory),
-    );
+
+    // The report also covers the offerings that were left off the shortlist.
+    if shortlisted.offerings.len() < snapshot.offerings.len() {
+        shortlist::restore_report_rows(&mut plan.report, &snapshot.offerings);
+    }
+    let memory = plan.memory.as_ref().unwrap_or(&snapshot.memory);
+    pool_rows::gather(&mut plan.report, &snapshot.offerings, memory);
     plan
 }
 
-fn plan_with(snapshot: &Snapshot) -> Plan {
-    let plan = draft_plan(snapshot);
-    if snapshot.policy.is_shadow() { steps::only_say(plan, &snapshot.memory) } else { plan }
-}
-
-fn draft_plan(snapshot: &Snapshot) -> Plan {
-    let view = cluster::view(snapshot);
-    let (snapshot, unowned) = ownership::separate(snapshot, &view);
+/// Prepares the snapshot, and runs the steps that the state of the workload allows.
+fn run_steps(snapshot: &Snapshot) -> Plan {
+    // Hide the machines without proof of ownership first, so that no step can adopt or terminate them.
+    let cluster_match = cluster::identify(snapshot);
+    let (snapshot, unowned) = ownership::hide_unowned(snapshot, &cluster_match);
     let mut snapshot = addresses::match_nodes(snapshot);
+
+    // In shadow mode, another autoscaler has launched the Ray or Polars workers, so they have no records.
     if snapshot.policy.is_shadow() && snapshot.policy.kubernetes().is_none() {
         snapshot = Cow::Owned(snapshot.into_owned().with_all_workers_as_ours());
     }
+
+    // Ray node types that declare no resources get the resources that were measured on their nodes.
     let sizes = Sizes::of(&snapshot);
     let snapshot = &*sizes.fill(snapshot);
+
     let mut draft = Draft::new(snapshot);
     draft.report.unowned = unowned;
     if snapshot.policy.shutdown.is_some() {
-        return shut_down(draft, &view);
+        return plan_shutdown(draft, &cluster_match);
     }
-    let Some((state, seen_at)) = snapshot.seen() else {
-        return draft.unobserved();
+    let Some((state, observed_at)) = snapshot.seen() else {
+        return draft.finish_unobserved();
     };
-    // First what was observed, then what follows from it.
-    steps::session(&mut draft, state, &view);
-    steps::machines(&mut draft, state);
-    match &view {
-        View::Disputed(dispute) => steps::dispute(&mut draft, dispute),
-        _ => {
-            steps::confirm(&mut draft, &view);
-            decide(&mut draft, state, seen_at, sizes);
+
+    steps::sync_session(&mut draft, state, &cluster_match);
+    steps::sync_machines(&mut draft, state);
+    if let View::Disputed(dispute) = &cluster_match {
+        // The nodes of a different cluster are no evidence about the recorded machines.
+        steps::hold_disputed_workload(&mut draft, dispute);
+    } else {
+        steps::confirm_membership(&mut draft, &cluster_match);
+        reconcile(&mut draft, state, observed_at, sizes);
+    }
+    clean_up_and_finish(draft)
+}
+
+/// Runs the steps that rely on the observed cluster being the one that the records belong to.
+fn reconcile(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Timestamp, sizes: Sizes) {
+    // Bring the records up to date, so that the scaling policy sees the real capacity.
+    steps::sync_nodes(draft, state, observed_at);
+    steps::apply_effect_outcomes(draft);
+    steps::handle_timeouts(draft);
+    if draft.has_cancelled_a_drain() {
+        // Another node may have started on the machine while the drain was pending.
+        steps::sync_nodes(draft, state, observed_at);
+    }
+    steps::cancel_failed_terminations(draft);
+
+    // Decide which machines to add and remove.
+    steps::start_requested_drains(draft, observed_at);
+    recheck::conclude(draft, observed_at);
+    steps::scale(draft, state, observed_at);
+    sizes.review(draft);
+
+    // Move records into the states that trigger calls to the providers and the workload.
+    steps::terminate_machines(draft);
+    steps::request_launches(draft);
+    recheck::begin(draft);
+    steps::drain_reclaimed_machines(draft, observed_at);
+    steps::start_installs(draft);
+
+    // Report the result.
+    steps::report_shadow_decisions(draft);
+    steps::review_overrides(draft);
+    steps::report_problems(draft);
+    steps::report_idle_cluster(draft, state, observed_at);
+}
+
+/// Plans `ostler down`, which removes all machines. If the cluster cannot be observed, its nodes cannot be drained, so
+/// the machines are left running until the deadline of the shutdown.
+fn plan_shutdown(mut draft: Draft<'_>, cluster_match: &View) -> Plan {
+    let snapshot = draft.snapshot;
+    let is_past_deadline = snapshot.policy.shutdown_is_due(snapshot.now);
+    if let Some((state, _)) = snapshot.seen() {
+        steps::sync_session(&mut draft, state, cluster_match);
+    }
+
+    // An observation of what may be a different cluster is treated like no observation.
+    let trusted_state = if matches!(cluster_match, View::Disputed(_)) { None } else { snapshot.seen() };
+    if let Some((state, observed_at)) = trusted_state {
+        steps::sync_machines(&mut draft, state);
+        steps::confirm_membership(&mut draft, cluster_match);
+        steps::sync_nodes(&mut draft, state, observed_at);
+    } else {
+        steps::sync_machines(&mut draft, &WorkloadState::default());
+        if let View::Disputed(dispute) = cluster_match {
+            draft.report.hold = Some(dispute.why.clone());
         }
     }
-    steps::report_holds(&mut draft);
-    steps::spend(&mut draft);
-    steps::forget(&mut draft);
-    former_offerings::remember(&mut draft);
-    draft.finish()
+
+    steps::apply_effect_outcomes(&mut draft);
+    // Skip the timeouts in a disputed cluster, where working machines would look as if they had never joined.
+    if trusted_state.is_some() || (is_past_deadline && !draft.memory.identity.disputed) {
+        steps::handle_timeouts(&mut draft);
+    }
+
+    steps::remove_all_machines(&mut draft, is_past_deadline);
+    steps::terminate_machines(&mut draft);
+    clean_up_and_finish(draft)
 }
 
-/// The steps that rely on the observed cluster being the right one.
-fn decide(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp, sizes: Sizes) {
-    steps::nodes(draft, state, seen_at);
-    steps::outcomes(draft);
-    steps::overdue(draft);
-    if draft.has_cancelled_a_drain() {
-        // Another node may have started on the machine meanwhile.
-        steps::nodes(draft, state, seen_at);
-    }
-    steps::take_back(draft);
-    steps::drain(draft, seen_at);
-    recheck::conclude(draft, seen_at);
-    steps::scale(draft, state, seen_at);
-    sizes.review(draft);
-    steps::terminate(draft);
-    steps::launch(draft);
-    recheck::begin(draft);
-    steps::reclaim(draft, seen_at);
-    steps::install(draft);
-    steps::shadow(draft);
-    steps::review_overrides(draft);
-    steps::say(draft);
-    steps::idle_stop(draft, state, seen_at);
-}
-
-/// Ends everything. While their cluster cannot be observed, the machines have until the deadline.
-fn shut_down(mut draft: Draft<'_>, view: &View) -> Plan {
-    let snapshot = draft.snapshot;
-    let due = snapshot.policy.shutdown_is_due(snapshot.now);
-    let unobserved = WorkloadState::default();
-    if let Some((state, _)) = snapshot.seen() {
-        steps::session(&mut draft, state, view);
-    }
-    let seen = snapshot.seen().filter(|_| !matches!(view, View::Disputed(_)));
-    steps::machines(&mut draft, seen.map_or(&unobserved, |(state, _)| state));
-    if let Some((state, seen_at)) = seen {
-        steps::confirm(&mut draft, view);
-        steps::nodes(&mut draft, state, seen_at);
-    } else if let View::Disputed(dispute) = view {
-        draft.report.hold = Some(dispute.why.clone());
-    }
-    steps::outcomes(&mut draft);
-    // In another cluster, the machines that are found would time out as if they had never joined.
-    if due && !draft.memory.identity.disputed || seen.is_some() {
-        steps::overdue(&mut draft);
-    }
-    steps::shutdown(&mut draft, due);
-    steps::terminate(&mut draft);
+/// Runs the bookkeeping steps with which both a normal plan and a shutdown end.
+fn clean_up_and_finish(mut draft: Draft<'_>) -> Plan {
     steps::report_holds(&mut draft);
-    steps::spend(&mut draft);
-    steps::forget(&mut draft);
+    steps::update_monthly_spend(&mut draft);
+    steps::prune_records(&mut draft);
     former_offerings::remember(&mut draft);
     draft.finish()
 }

@@ -1,4 +1,4 @@
-//! A fault is put down to what the failed offerings share and the working ones lack.
+//! Infers the cause of failed launches: the attributes that the failed offerings share, and that the working ones lack.
 //!
 //! If `c6g.large` and `m6g.large` fail in zone a, the Arm types of that zone are suspected. If `c6g.large` then works in
 //! zone b, the architecture is cleared, and all of zone a is suspected.
@@ -10,7 +10,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_model::{Offering, OfferingId, Price, Scope, Timestamp};
 
-/// Failures in more zones than this have another cause.
+/// Failures in more zones than this are not attributed to the zones.
 const ZONES_MAX: usize = 2;
 
 /// The last attempt to launch one offering.
@@ -19,22 +19,22 @@ pub(crate) struct Attempt {
     pub(crate) offering: OfferingId,
     pub(crate) attributes: Attributes,
     pub(crate) price: Price,
-    /// When its outcome was known.
+    /// When the result of the attempt became known.
     pub(crate) at: Timestamp,
-    /// In which round of its suspect it was made.
+    /// The retry round in which the attempt was made.
     pub(crate) round: u32,
-    /// The machines of records before this one were launched earlier, and say nothing against the failure.
+    /// The serial number of the first record that was planned together with the attempt. Records with lower numbers were
+    /// launched earlier, so their success does not disprove the failure.
     pub(crate) batch: Serial,
-    /// What else the provider said that it refuses.
+    /// The offerings that the refusal covers, if the provider said so.
     pub(crate) scope: Option<Box<Scope>>,
 }
 
 impl Attempt {
     pub(crate) fn of(offering: &Offering, at: Timestamp) -> Self {
-        let attributes = Attributes::of(offering);
         Self {
             offering: offering.id.clone(),
-            attributes,
+            attributes: Attributes::of(offering),
             price: offering.price,
             at,
             round: 1,
@@ -43,64 +43,78 @@ impl Attempt {
         }
     }
 
-    /// The offering must be of the same provider.
-    pub(super) fn is_of(&self, offering: &Offering) -> bool {
+    /// Whether the attempt was for this offering, or its scope covers it. The offering must be of the same provider.
+    pub(super) fn applies_to(&self, offering: &Offering) -> bool {
         self.offering == offering.id || self.scope.as_ref().is_some_and(|scope| scope.covers(offering))
     }
 }
 
+/// The failed and the successful launches from which a cause is inferred.
 pub(super) struct Evidence<'a> {
     pub(super) failed: Vec<&'a Attributes>,
     pub(super) working: &'a [Attempt],
-    /// What could have caused such failures.
-    pub(super) candidates: &'static [Attribute],
+    /// The attributes that can cause this kind of failure.
+    pub(super) possible_causes: &'static [Attribute],
 }
 
 impl Evidence<'_> {
-    /// The attributes that are to blame. Without any, the whole pool is.
-    pub(super) fn blamed(&self) -> Vec<Attribute> {
-        let mut shared: Vec<Attribute> =
-            self.candidates.iter().copied().filter(|&attribute| self.is_shared(attribute)).collect();
+    /// The attributes to which the failures are attributed. If there are none, the whole pool is suspected.
+    pub(super) fn blamed_attributes(&self) -> Vec<Attribute> {
+        let mut shared: Vec<Attribute> = self
+            .possible_causes
+            .iter()
+            .copied()
+            .filter(|&attribute| self.is_common_to_failures(attribute))
+            .collect();
 
-        let no_success_has = |&attribute: &Attribute| {
-            self.working.iter().all(|success| !self.has_failed(attribute, &success.attributes))
+        // Prefer the attributes that no working offering has. If there is none, only their combination can be the cause.
+        let is_unique_to_failures = |&attribute: &Attribute| {
+            self.working.iter().all(|success| !self.any_failure_shares(attribute, &success.attributes))
         };
-        if shared.iter().any(no_success_has) {
-            shared.retain(no_success_has);
+        if shared.iter().any(is_unique_to_failures) {
+            shared.retain(is_unique_to_failures);
         }
         shared
     }
 
-    /// A single failure says nothing about other offerings.
-    pub(super) fn covers(&self, other: &Attributes) -> bool {
-        self.failed.len() > 1 && self.blamed().into_iter().all(|attribute| self.has_failed(attribute, other))
+    /// Whether an offering has all blamed attributes. A single failure is no evidence against other offerings.
+    pub(super) fn covers(&self, offering: &Attributes) -> bool {
+        self.failed.len() > 1
+            && self
+                .blamed_attributes()
+                .into_iter()
+                .all(|attribute| self.any_failure_shares(attribute, offering))
     }
 
-    /// Whether an offering has worked although it has all that the failed ones share.
+    /// Whether an offering has worked although it has all blamed attributes, so that the failures have no common cause.
     pub(super) fn is_refuted(&self) -> bool {
         self.working.iter().any(|success| self.covers(&success.attributes))
     }
 
-    /// Whether both its type and its zone have failed, so that another offering would show more.
-    pub(super) fn resembles(&self, other: &Attributes) -> bool {
-        !other.instance_type.is_empty()
+    /// Whether the offering's instance type, zone and capacity type each occur among the failures. Trying another
+    /// offering would then reveal more.
+    pub(super) fn resembles(&self, offering: &Attributes) -> bool {
+        !offering.instance_type.is_empty()
             && [Attribute::InstanceType, Attribute::Zone, Attribute::CapacityType]
                 .into_iter()
-                .all(|attribute| self.has_failed(attribute, other))
+                .all(|attribute| self.any_failure_shares(attribute, offering))
     }
 
-    pub(super) fn has_failed(&self, attribute: Attribute, other: &Attributes) -> bool {
-        self.failed.iter().any(|failed| other.shares(attribute, failed))
+    /// Whether the offering is like at least one of the failed ones in this attribute.
+    pub(super) fn any_failure_shares(&self, attribute: Attribute, offering: &Attributes) -> bool {
+        self.failed.iter().any(|failed| offering.shares(attribute, failed))
     }
 
-    fn is_shared(&self, attribute: Attribute) -> bool {
+    /// Whether the failed offerings are alike enough in this attribute for it to be their cause.
+    fn is_common_to_failures(&self, attribute: Attribute) -> bool {
         match attribute {
+            // Any failures can be explained by a size limit below the smallest of them.
             Attribute::Size => true,
             Attribute::Zone => {
-                self.failed.iter().map(|one| &one.zone).collect::<BTreeSet<_>>().len() <= ZONES_MAX
+                self.failed.iter().map(|failed| &failed.zone).collect::<BTreeSet<_>>().len() <= ZONES_MAX
             }
-            // A lack of accelerators causes no fault, and must not send work to machines that have them.
-            Attribute::Accelerators => self.failed.iter().all(|one| one.has_accelerators),
+            // A lack of accelerators causes no failure, and blaming it would send work to machines that have them.
+            Attribute::Accelerators => self.failed.iter().all(|failed| failed.has_accelerators),
             _ => self.failed.windows(2).all(|pair| pair[0].shares(attribute, pair[1])),
         }
     }

@@ -1,7 +1,7 @@
-//! Judges the machines that were launched.
+//! Derives failed and successful launches from what became of the machines: crashes, early losses and spot reclaims.
 //!
 //! A machine has crashed if it ended by itself before its node had been up for `launch_backoff`. A node that was up only
-//! for a moment clears no suspect, or the fastest probes would lead to the most restarts.
+//! for a moment does not count as a success, or a crash loop would reset its own back-off.
 
 use super::fault::SHORT_LIFE;
 use super::{FailedLaunch, LaunchFault, Suspect};
@@ -12,36 +12,43 @@ use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{EndCause, NodeStatus, OfferingId, Timestamp};
 
-/// Counts the machines that have ended too early and those that work, and forgets what is long past.
+/// Records the machines that have ended too early and those that work, and drops the suspects that have expired.
 pub(crate) fn review(draft: &mut Draft<'_>) {
-    count_crashes(draft);
-    count_losses(draft);
-    count_reclaims(draft);
+    record_crashes(draft);
+    record_early_losses(draft);
+    record_spot_reclaims(draft);
     review_timeouts(draft);
-    count_successes(draft, LaunchFault::Crashed, has_stayed_up);
-    count_successes(draft, LaunchFault::SetupFailed, has_stayed_up);
+    record_successes(draft, LaunchFault::Crashed, has_stayed_up);
+    record_successes(draft, LaunchFault::SetupFailed, has_stayed_up);
 }
 
-/// The part of [`review`] on which the timeouts of starting machines depend.
+/// Drops the expired suspects, and records the nodes that have joined. This is the part of [`review`] on which the
+/// timeouts of starting machines depend.
 pub(crate) fn review_timeouts(draft: &mut Draft<'_>) {
     let snapshot = draft.snapshot;
-    draft.memory.attempts.suspects.retain(|suspect| snapshot.now < suspect.forgotten_at(&snapshot.policy));
-    count_successes(draft, LaunchFault::Late, |_, record| came_up(record).is_some());
+    draft.memory.attempts.suspects.retain(|suspect| snapshot.now < suspect.expires_at(&snapshot.policy));
+    record_successes(draft, LaunchFault::Late, |_, record| came_up(record).is_some());
 }
 
-/// Counts the nodes that have taken work. While other work has no place, a suspected one may still be of no use to that.
-pub(crate) fn count_useful_nodes(draft: &mut Draft<'_>) {
-    count_successes(draft, LaunchFault::Unusable, |draft, record| {
-        let is_suspected = |offering| {
-            draft.memory.attempts.with_fault(LaunchFault::Unusable).any(|one| one.implicates(offering))
-        };
-        draft.node_of(record).is_some_and(|node| node.status == NodeStatus::Running)
-            && (draft.report.unplaced.is_empty()
-                || !draft.offering(record.offering()).is_some_and(is_suspected))
-    });
+/// Records the nodes that have taken work as successes against earlier unusable nodes.
+pub(crate) fn record_usable_nodes(draft: &mut Draft<'_>) {
+    record_successes(draft, LaunchFault::Unusable, has_proven_usable);
 }
 
-/// Records that the machine has failed at this time, unless it has been counted.
+fn has_proven_usable(draft: &Draft<'_>, record: &Instance) -> bool {
+    if draft.node_of(record).is_none_or(|node| node.status != NodeStatus::Running) {
+        return false;
+    }
+    if draft.report.unplaced.is_empty() {
+        return true;
+    }
+
+    // While other work is still pending, the node of a suspected offering may be unusable for exactly that work.
+    let Some(offering) = draft.offering(record.offering()) else { return true };
+    !draft.memory.attempts.with_fault(LaunchFault::Unusable).any(|suspect| suspect.implicates(offering))
+}
+
+/// Records that the machine has failed, unless a failure of it has been recorded before.
 pub(crate) fn note_failure(draft: &mut Draft<'_>, serial: Serial, fault: LaunchFault, failed_at: Timestamp) {
     let id = draft.instances[&serial].id();
     if draft.memory.attempts.machines.contains_key(id) {
@@ -54,151 +61,199 @@ pub(crate) fn note_failure(draft: &mut Draft<'_>, serial: Serial, fault: LaunchF
     }
 }
 
-/// Whether the machine may still show that the suspect works, so that further launches should wait for it.
+/// Whether the record's launch is a probe: its result may still clear the suspect, so further launches should wait.
 pub(crate) fn is_probe(draft: &Draft<'_>, suspect: &Suspect, record: &Instance) -> bool {
     let state = record.state().name();
-    let is_undecided = match suspect.fault {
+    let is_result_pending = match suspect.fault {
         LaunchFault::Refused => state == StateName::Requested,
-        // The machines that replace the first failed ones come together, since most such faults are brief.
+        // Most startup faults are brief, so the replacements for the first failed machines are launched together.
         fault if fault.is_during_startup() && suspect.in_a_row > 1 => {
             let is_starting = stage(state).is_coming() && !draft.memory.attempts.is_overdue(record.id());
-            is_starting && entered(record, StateName::Requested).is_some_and(|at| at >= suspect.at)
+            is_starting
+                && entered(record, StateName::Requested)
+                    .is_some_and(|requested_at| requested_at >= suspect.at)
         }
         _ => false,
     };
-    is_undecided
+    is_result_pending
         && state != StateName::Queued
         && draft.offering(record.offering()).is_some_and(|offering| suspect.implicates(offering))
 }
 
-fn count_crashes(draft: &mut Draft<'_>) {
-    for serial in draft.serials(|record| ended_by_itself(record) || lost_its_node(draft, record).is_some()) {
+/// Records a failure for each machine that ended by itself before its node had stayed up for long enough.
+fn record_crashes(draft: &mut Draft<'_>) {
+    for serial in
+        draft.serials(|record| has_ended_by_itself(record) || node_deleted_at(draft, record).is_some())
+    {
         let record = &draft.instances[&serial];
-        let Some(end) = ended(draft, record).filter(|_| !has_stayed_up(draft, record)) else { continue };
+        let Some(ended_at) = ended_at(draft, record) else { continue };
+        if has_stayed_up(draft, record) {
+            continue;
+        }
+
         let fault = match record.state().end_cause() {
             Some(EndCause::InstallFailed) => LaunchFault::SetupFailed,
             _ => LaunchFault::Crashed,
         };
-        note_failure(draft, serial, fault, end);
+        note_failure(draft, serial, fault, ended_at);
     }
 }
 
-fn count_successes(draft: &mut Draft<'_>, fault: LaunchFault, works: fn(&Draft<'_>, &Instance) -> bool) {
+/// Records a success against `fault` for each offering that has launched a machine for which `is_success` is true.
+fn record_successes(
+    draft: &mut Draft<'_>,
+    fault: LaunchFault,
+    is_success: fn(&Draft<'_>, &Instance) -> bool,
+) {
+    // Machines that were launched before the first failure disprove nothing.
     let attempts = &draft.memory.attempts;
-    let failed = attempts.with_fault(fault).flat_map(|suspect| &suspect.failed);
-    let Some(first) = failed.map(|attempt| attempt.batch).min() else { return };
+    let failures = attempts.with_fault(fault).flat_map(|suspect| &suspect.failed);
+    let Some(first_failed_batch) = failures.map(|attempt| attempt.batch).min() else { return };
 
-    let mut newest = BTreeMap::new();
-    for (&serial, record) in draft.instances.range(first..) {
+    let mut newest_successes = BTreeMap::new();
+    for (&serial, record) in draft.instances.range(first_failed_batch..) {
         if record.launched_for().is_some()
             && attempts.machines.get(record.id()) != Some(&fault)
-            && works(draft, record)
+            && is_success(draft, record)
             && let Some(offering) = draft.offering(record.offering())
         {
-            newest.insert(&offering.id, (offering, serial));
+            newest_successes.insert(&offering.id, (offering, serial));
         }
     }
-    for (offering, serial) in newest.into_values() {
-        draft
-            .memory
-            .attempts
-            .add_success(offering, fault, draft.snapshot.now, |failure| failure.batch <= serial);
+
+    let now = draft.snapshot.now;
+    for (offering, serial) in newest_successes.into_values() {
+        draft.memory.attempts.add_success(offering, fault, now, |failure| failure.batch <= serial);
     }
 }
 
-/// Counts a loss for each offering of which a young machine was taken away, unless most of its machines still run.
-fn count_losses(draft: &mut Draft<'_>) {
-    let now = draft.snapshot.now;
-    let is_lost = |record: &&Instance| {
-        let taken = ended_by_itself(record) || record.state().end_cause() == Some(EndCause::Reclaimed);
-        let end = if taken { left(record) } else { draft.notices.get(record).map(|_| now) };
-        end.zip(came_up(record)).is_some_and(|(end, up)| end.since(up).max(now.since(end)) < SHORT_LIFE)
-    };
-    let mut lost: BTreeMap<OfferingId, BTreeSet<Serial>> = BTreeMap::new();
-    for record in draft.instances.values().filter(is_lost) {
-        lost.entry(record.offering().clone()).or_default().insert(record.serial());
+/// Records a failure for each offering that has lost machines soon after their start, unless more of its machines are
+/// still running than were lost.
+fn record_early_losses(draft: &mut Draft<'_>) {
+    let mut lost_by_offering: BTreeMap<OfferingId, BTreeSet<Serial>> = BTreeMap::new();
+    for record in draft.instances.values().filter(|record| is_recent_early_loss(draft, record)) {
+        lost_by_offering.entry(record.offering().clone()).or_default().insert(record.serial());
     }
 
-    for (id, serials) in lost {
+    for (id, lost) in lost_by_offering {
         let Some(offering) = draft.offering(&id) else { continue };
-        let runs = |record: &&Instance| {
+        // A loss counts again only for a machine that was launched after the previous loss was recorded.
+        let previous = draft
+            .memory
+            .attempts
+            .with_fault(LaunchFault::Lost)
+            .find_map(|suspect| suspect.failure_of(offering));
+        if previous.is_some_and(|previous| lost.last() < Some(&previous.batch)) {
+            continue;
+        }
+
+        let still_running = draft.instances.values().filter(|record| {
             *record.offering() == id
                 && record.state().name() == StateName::Running
                 && draft.notices.get(record).is_none()
-        };
-        let before =
-            draft.memory.attempts.with_fault(LaunchFault::Lost).find_map(|one| one.failure_of(offering));
-        let is_new = before.is_none_or(|before| serials.last() >= Some(&before.batch));
-        if is_new && serials.len() >= draft.instances.values().filter(runs).count() {
+        });
+        if lost.len() >= still_running.count() {
             FailedLaunch::of_offering(draft, offering, LaunchFault::Lost).record(draft);
         }
     }
 }
 
-/// A spot market that has just taken one machine back is likely to take its replacement too.
-fn count_reclaims(draft: &mut Draft<'_>) {
+/// Whether the machine ended, or got a termination notice, within [`SHORT_LIFE`] after its node joined, and no longer
+/// ago than that.
+fn is_recent_early_loss(draft: &Draft<'_>, record: &Instance) -> bool {
     let now = draft.snapshot.now;
-    let mut markets = Vec::new();
+    let lost_at = if has_ended_by_itself(record) || record.state().end_cause() == Some(EndCause::Reclaimed) {
+        left_service_at(record)
+    } else if draft.notices.get(record).is_some() {
+        Some(now)
+    } else {
+        None
+    };
+    let Some(lost_at) = lost_at else { return false };
+    let Some(joined_at) = came_up(record) else { return false };
+    lost_at.since(joined_at) < SHORT_LIFE && now.since(lost_at) < SHORT_LIFE
+}
+
+/// Records a failure for each spot market that has just reclaimed a machine, because it is likely to reclaim the
+/// replacement too.
+fn record_spot_reclaims(draft: &mut Draft<'_>) {
+    let snapshot = draft.snapshot;
+    let mut reclaims = Vec::new();
     for record in draft.instances.values() {
-        let announced = |_| draft.memory.announced.get(record.id()).copied().unwrap_or(now);
-        let reclaimed_at = match record.state().end_cause() {
-            Some(EndCause::Reclaimed | EndCause::Vanished) => left(record),
-            _ => draft.notices.get(record).map(announced),
-        };
-        if let Some(at) =
-            reclaimed_at.filter(|&at| now.since(at) < draft.snapshot.policy.availability_recovery)
-            && let Some(market) = draft.offering(record.offering()).filter(|offering| offering.is_spot())
+        if let Some(reclaimed_at) = reclaimed_at(draft, record)
+            && snapshot.now.since(reclaimed_at) < snapshot.policy.availability_recovery
+            && let Some(offering) = draft.offering(record.offering())
+            && offering.is_spot()
         {
-            markets.push((market, at));
+            reclaims.push((offering, reclaimed_at));
         }
     }
 
-    for (market, failed_at) in markets {
-        let is_known = |suspect: &Suspect| suspect.at >= failed_at && suspect.has_failed(market);
-        if !draft.memory.attempts.with_fault(LaunchFault::Reclaimed).any(is_known) {
-            let launch = FailedLaunch::of_offering(draft, market, LaunchFault::Reclaimed);
+    for (offering, failed_at) in reclaims {
+        let is_recorded = draft
+            .memory
+            .attempts
+            .with_fault(LaunchFault::Reclaimed)
+            .any(|suspect| suspect.at >= failed_at && suspect.has_failed(offering));
+        if !is_recorded {
+            let launch = FailedLaunch::of_offering(draft, offering, LaunchFault::Reclaimed);
             FailedLaunch { failed_at, ..launch }.record(draft);
         }
     }
 }
 
-fn ended_by_itself(record: &Instance) -> bool {
+/// When the provider took the machine away, or announced that it would. `None` if it has done neither.
+fn reclaimed_at(draft: &Draft<'_>, record: &Instance) -> Option<Timestamp> {
+    if matches!(record.state().end_cause(), Some(EndCause::Reclaimed | EndCause::Vanished)) {
+        return left_service_at(record);
+    }
+    draft.notices.get(record)?;
+    Some(draft.memory.announced.get(record.id()).copied().unwrap_or(draft.snapshot.now))
+}
+
+fn has_ended_by_itself(record: &Instance) -> bool {
     let cause = record.state().end_cause();
     matches!(cause, Some(EndCause::Vanished | EndCause::NodeDead | EndCause::InstallFailed))
 }
 
-/// Pods need a new node as soon as theirs is gone, which can be before the provider stops listing the machine.
-fn lost_its_node(draft: &Draft<'_>, record: &Instance) -> Option<Timestamp> {
+/// When the Kubernetes node of a running machine that Ostler launched went missing. Its pods need a new node from then
+/// on, which can be before the provider stops listing the machine.
+fn node_deleted_at(draft: &Draft<'_>, record: &Instance) -> Option<Timestamp> {
     draft.snapshot.policy.kubernetes()?;
-    let since = draft.memory.missing_since.get(record.id()).copied();
-    since.filter(|_| record.state().name() == StateName::Running && record.launched_for().is_some())
+    if record.state().name() != StateName::Running || record.launched_for().is_none() {
+        return None;
+    }
+    draft.memory.missing_since.get(record.id()).copied()
 }
 
-fn ended(draft: &Draft<'_>, record: &Instance) -> Option<Timestamp> {
-    left(record).or_else(|| lost_its_node(draft, record))
+/// When the machine stopped being available for work. `None` if it still is.
+fn ended_at(draft: &Draft<'_>, record: &Instance) -> Option<Timestamp> {
+    left_service_at(record).or_else(|| node_deleted_at(draft, record))
 }
 
+/// Whether the machine's node was up for at least `launch_backoff`.
 fn has_stayed_up(draft: &Draft<'_>, record: &Instance) -> bool {
-    let end = ended(draft, record).unwrap_or(draft.snapshot.now);
-    came_up(record).is_some_and(|up| end.since(up) >= draft.snapshot.policy.launch_backoff)
+    let until = ended_at(draft, record).unwrap_or(draft.snapshot.now);
+    came_up(record).is_some_and(|joined_at| until.since(joined_at) >= draft.snapshot.policy.launch_backoff)
 }
 
-/// When the record was created. Machines that one plan has launched together have the same time.
+/// When the record was created. All records that one plan creates have the same time.
 pub(crate) fn planned_at(record: &Instance) -> Timestamp {
     record.history().first().map_or(record.since(), |first| first.at)
 }
 
+/// When the machine's node joined the cluster, if it has.
 pub(crate) fn came_up(record: &Instance) -> Option<Timestamp> {
     entered(record, StateName::Running)
 }
 
-/// When the record was first in this state.
+/// When the record first entered the state, if it has.
 pub(crate) fn entered(record: &Instance, state: StateName) -> Option<Timestamp> {
-    record.history().iter().find(|entered| entered.state == state).map(|entered| entered.at)
+    record.history().iter().find(|entry| entry.state == state).map(|entry| entry.at)
 }
 
-/// When it stopped starting or running, if it has.
-fn left(record: &Instance) -> Option<Timestamp> {
-    let since_then = record.history().iter().rev().take_while(|entered| !stays(entered.state));
-    since_then.last().map(|entered| entered.at)
+/// When the record last left the states in which a machine is starting or running. `None` if it is in one of them.
+fn left_service_at(record: &Instance) -> Option<Timestamp> {
+    let later_states = record.history().iter().rev().take_while(|entry| !stays(entry.state));
+    later_states.last().map(|entry| entry.at)
 }

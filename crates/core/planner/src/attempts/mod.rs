@@ -1,7 +1,9 @@
-//! The one record of failed launches, for all causes and workloads (`docs/providers/failures.md`).
+//! The history of failed launches, from which the back-off of every offering is derived.
 //!
-//! Failures that belong together form a [`Suspect`]. [`evidence`] says which other offerings it covers, and [`rounds`]
-//! when they are tried again. Refusals come from the step `outcomes`, and [`machines`] judges what was launched.
+//! Failures that probably have one cause, such as a zone without capacity, are grouped into a [`Suspect`]. [`evidence`]
+//! works out which other offerings the cause would affect, and [`rounds`] when they are tried again. Refused launches are
+//! recorded when the provider responds, and [`machines`] records the machines that fail later. The rules are described
+//! for users in `docs/providers/failures.md`.
 
 pub(crate) mod attributes;
 mod evidence;
@@ -23,84 +25,102 @@ use alloc::vec::Vec;
 use ostler_lifecycle::StateName;
 use ostler_model::{Failure, InstanceId, Offering, OfferingId, Policy, PoolName, Timestamp};
 
-/// This bounds what the store holds. The suspects that have been quiet for longest are forgotten first.
+/// The most suspects that are stored. Those whose last failure is oldest are dropped first.
 const SUSPECTS_MAX: usize = 256;
 
-/// The launches of a workload that did not help their work.
+/// A workload's recent launches that did not produce a usable node.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct FailedAttempts {
-    /// In the order of their last failures.
+    /// The groups of related failures, ordered by their last failure.
     pub(crate) suspects: Vec<Suspect>,
-    /// The records whose machines have been counted, so that each counts once.
+    /// The records whose machines have been counted as failed, so that none is counted twice.
     pub(crate) machines: BTreeMap<InstanceId, LaunchFault>,
-    /// For each open [`recheck`], the record of the expensive machine that it would replace.
+    /// Maps the record of each open [`recheck`] launch to that of the expensive machine that it would replace.
     pub(crate) rechecks: BTreeMap<InstanceId, InstanceId>,
 }
 
-/// A failure that is about to be recorded.
+/// A failure that is about to be added to [`FailedAttempts`].
 pub(crate) struct FailedLaunch<'a> {
     offering: &'a Offering,
     fault: LaunchFault,
-    /// What the provider said.
+    /// The provider's error, if it refused the launch.
     refusal: Option<Failure>,
-    /// The first of the records that were planned together with it.
+    /// The serial number of the first record that was planned together with the launch.
     batch: Serial,
+    /// When the launch was queued.
     planned_at: Timestamp,
+    /// When the launch was sent to the provider.
     requested_at: Timestamp,
     failed_at: Timestamp,
 }
 
 impl<'a> FailedLaunch<'a> {
-    /// A failure that only a future launch can disprove.
+    /// A failure of the offering in general, which no existing machine can disprove, but only a future launch.
     pub(crate) const fn of_offering(draft: &Draft<'_>, offering: &'a Offering, fault: LaunchFault) -> Self {
         let now = draft.snapshot.now;
         let batch = draft.memory.serial + 1;
         Self { offering, fault, refusal: None, batch, planned_at: now, requested_at: now, failed_at: now }
     }
 
-    /// `None` if the offering has left the configuration.
+    /// The failure of one record's launch. `None` if its offering has been removed from the configuration.
     pub(crate) fn of_record(draft: &Draft<'a>, serial: Serial, fault: LaunchFault) -> Option<Self> {
         let record = &draft.instances[&serial];
         let offering = draft.offering(record.offering())?;
         let planned_at = machines::planned_at(record);
 
+        // The records of one plan have consecutive serial numbers and the same creation time.
         let earlier = draft.instances.range(..serial).rev();
-        let siblings = earlier.take_while(|(_, other)| machines::planned_at(other) == planned_at);
+        let same_batch = earlier.take_while(|(_, other)| machines::planned_at(other) == planned_at);
         Some(Self {
-            batch: siblings.last().map_or(serial, |(&first, _)| first),
+            batch: same_batch.last().map_or(serial, |(&first, _)| first),
             planned_at,
             requested_at: machines::entered(record, StateName::Requested).unwrap_or(planned_at),
             ..Self::of_offering(draft, offering, fault)
         })
     }
 
+    /// Adds the failure to the planner's memory.
     pub(crate) fn record(self, draft: &mut Draft<'_>) {
-        // An offering with such an entry stays on the shortlist, and has a row of its own in the report.
+        // An offering with an entry in the memory stays on the shortlist, and has a row of its own in the report.
         draft.memory.offerings.entry(self.offering.id.clone()).or_default();
         draft.memory.attempts.add_failure(&self, &draft.snapshot.policy);
     }
 }
 
-/// The provider has refused to launch the machine of this record.
-pub(crate) fn note_refusal(draft: &mut Draft<'_>, serial: Serial, failure: &Failure) {
+/// Records that the provider has refused to launch the record's machine.
+pub(crate) fn record_refusal(draft: &mut Draft<'_>, serial: Serial, failure: &Failure) {
     if let Some(launch) = FailedLaunch::of_record(draft, serial, LaunchFault::Refused) {
         FailedLaunch { refusal: Some(failure.clone()), ..launch }.record(draft);
     }
 }
 
-/// The provider has created the machine that this record has requested.
-pub(crate) fn note_machine(draft: &mut Draft<'_>, serial: Serial) {
+/// Records that the provider has created the machine for a record in `Requested`, which disproves earlier refusals.
+pub(crate) fn record_allocation(draft: &mut Draft<'_>, serial: Serial) {
     let record = &draft.instances[&serial];
     let Some(offering) = draft.offering(record.offering()) else { return };
-    if let Some(cheapest) = recheck::cheaper_offering(draft, record) {
-        draft.expensive_fallback = Some((serial, cheapest));
+    if let Some(cheapest_offering) = recheck::cheaper_offering(draft, record) {
+        draft.expensive_fallback = Some(recheck::ExpensiveFallback { serial, cheapest_offering });
     }
 
-    // A fallback is requested in the very plan that learns of the refusal.
-    let is_later = |failure: &Attempt| {
-        failure.at < record.since() || failure.at == record.since() && !failure.is_of(offering)
+    // A fallback is requested in the same plan that learns of the refusal. So at equal times, the request for another
+    // offering is the later event.
+    let requested_at = record.since();
+    let precedes_success = |failure: &Attempt| {
+        failure.at < requested_at || (failure.at == requested_at && !failure.applies_to(offering))
     };
-    draft.memory.attempts.add_success(offering, LaunchFault::Refused, draft.snapshot.now, is_later);
+    draft.memory.attempts.add_success(offering, LaunchFault::Refused, draft.snapshot.now, precedes_success);
+}
+
+/// Records a trial launch as failed, which doubles the wait for the pool's next trial. If the trial's node takes work,
+/// that success clears the failure again.
+pub(crate) fn note_trial(draft: &mut Draft<'_>, launch: FailedLaunch<'_>) {
+    let earlier_trials =
+        draft.memory.attempts.on_trial(&launch.offering.pool.name).map_or(0, |suspect| suspect.in_a_row);
+    launch.record(draft);
+    // The suspect that has just been updated is the last one.
+    if let Some(suspect) = draft.memory.attempts.suspects.last_mut() {
+        suspect.in_a_row = earlier_trials.saturating_add(1);
+    }
 }
 
 impl FailedAttempts {
@@ -108,11 +128,12 @@ impl FailedAttempts {
         self.suspects.iter().filter(move |suspect| suspect.fault == fault)
     }
 
-    /// What the provider said when it was last asked for this offering, if it has given no machine since.
+    /// The provider's error for a refused launch of the offering. `None` if the offering has worked since.
     pub(crate) fn last_refusal(&self, id: &OfferingId) -> Option<&Failure> {
-        let mut own =
-            self.suspects.iter().filter(|one| one.failed.iter().any(|attempt| attempt.offering == *id));
-        own.find_map(|suspect| suspect.refusal.as_ref())
+        self.suspects
+            .iter()
+            .filter(|suspect| suspect.failed.iter().any(|attempt| attempt.offering == *id))
+            .find_map(|suspect| suspect.refusal.as_ref())
     }
 
     /// Whether the machine has taken so long to start that no work waits for it any more.
@@ -120,31 +141,37 @@ impl FailedAttempts {
         self.machines.get(id) == Some(&LaunchFault::Late)
     }
 
-    /// Whether later nodes have shown that the node of this record says nothing about the offering's next one.
-    /// Until a new node works, that holds for the whole pool.
+    /// Whether several nodes that were launched after the record `serial` have been unusable, so that its node no longer
+    /// predicts the offering's next one. Until a new node works, this holds for the whole pool.
     pub(crate) fn supersedes(&self, offering: &Offering, serial: Serial) -> bool {
         self.with_fault(LaunchFault::Unusable).any(|suspect| {
+            let covers_whole_pool = suspect.working.is_empty() && suspect.pool == offering.pool.name;
             suspect.failures > 1
                 && suspect.failed.iter().all(|attempt| serial < attempt.batch)
-                && (suspect.implicates(offering)
-                    || suspect.working.is_empty() && suspect.pool == offering.pool.name)
+                && (suspect.implicates(offering) || covers_whole_pool)
         })
     }
 
-    /// The suspect that sets the pace of a pool's trials.
+    /// The suspect whose back-off determines when the pool gets its next trial launch.
     pub(crate) fn on_trial(&self, pool: &PoolName) -> Option<&Suspect> {
-        let of_pool = self.with_fault(LaunchFault::Unusable).filter(|suspect| suspect.pool == *pool);
-        of_pool.max_by_key(|suspect| suspect.in_a_row)
+        self.with_fault(LaunchFault::Unusable)
+            .filter(|suspect| suspect.pool == *pool)
+            .max_by_key(|suspect| suspect.in_a_row)
     }
 
+    /// Adds the failure to a related suspect, or to a new one, and moves that suspect to the end of the list.
     fn add_failure(&mut self, launch: &FailedLaunch<'_>, policy: &Policy) {
+        // The offering no longer counts as one that works.
         for suspect in self.suspects.iter_mut().filter(|suspect| suspect.fault == launch.fault) {
             suspect.working.retain(|attempt| attempt.offering != launch.offering.id);
         }
 
-        let has_failed = |one: &Suspect| one.fault == launch.fault && one.has_failed(launch.offering);
-        let own = self.suspects.iter().rposition(has_failed);
-        let related = own.or_else(|| self.suspects.iter().rposition(|one| one.could_explain(launch, policy)));
+        // Prefer a suspect in which the offering has already failed to one that could merely have the same cause.
+        let related = self
+            .suspects
+            .iter()
+            .rposition(|suspect| suspect.fault == launch.fault && suspect.has_failed(launch.offering))
+            .or_else(|| self.suspects.iter().rposition(|suspect| suspect.could_explain(launch, policy)));
         let mut suspect = match related {
             Some(position) => self.suspects.remove(position),
             None => Suspect::new(launch.offering.pool.name.clone(), launch.fault, launch.failed_at),
@@ -157,35 +184,28 @@ impl FailedAttempts {
         self.suspects.push(suspect);
     }
 
-    /// The offering has given a machine without this fault. That only counts against failures for which `is_later` holds.
+    /// Records that the offering has produced a machine without this fault. The success counts only against the
+    /// failures for which `precedes_success` is true.
     fn add_success(
         &mut self,
         offering: &Offering,
         fault: LaunchFault,
         now: Timestamp,
-        is_later: impl Fn(&Attempt) -> bool,
+        precedes_success: impl Fn(&Attempt) -> bool,
     ) {
         for suspect in core::mem::take(&mut self.suspects) {
             if suspect.fault == fault {
-                self.suspects.extend(suspect.after_success(offering, now, &is_later));
+                self.suspects.extend(suspect.after_success(offering, now, &precedes_success));
             } else {
                 self.suspects.push(suspect);
             }
         }
     }
 
+    /// All stored timestamps, so that they can be corrected after a clock jump.
     pub(crate) fn times_mut(&mut self) -> impl Iterator<Item = &mut Timestamp> {
         self.suspects.iter_mut().flat_map(|Suspect { at, failed, working, .. }| {
             failed.iter_mut().chain(working).map(|attempt| &mut attempt.at).chain([at])
         })
-    }
-}
-
-/// Makes the pool's next trial wait longer, unless this one turns out to help.
-pub(crate) fn note_trial(draft: &mut Draft<'_>, launch: FailedLaunch<'_>) {
-    let before = draft.memory.attempts.on_trial(&launch.offering.pool.name).map_or(0, |one| one.in_a_row);
-    launch.record(draft);
-    if let Some(suspect) = draft.memory.attempts.suspects.last_mut() {
-        suspect.in_a_row = before.saturating_add(1);
     }
 }

@@ -1,4 +1,5 @@
-//! Tells operators what is suspected, on what evidence, and when it is tried again.
+//! Warns operators about groups of failed launches: which offerings are suspected, which of them have failed, and when
+//! they will be tried again.
 
 use super::{LaunchFault, Suspect};
 use crate::attempts::attributes::{Attribute, Attributes};
@@ -10,30 +11,39 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// So many of the failed offerings are named.
-const EXAMPLES: usize = 3;
+/// The most failed offerings that a warning lists by name.
+const EXAMPLES_MAX: usize = 3;
 
-/// The refusals and crashes of a single offering show in its own row of the report.
-pub(crate) fn warn(draft: &mut Draft<'_>) {
-    let (policy, now) = (&draft.snapshot.policy, draft.snapshot.now);
+/// Adds a warning for each suspect that has failed repeatedly, and still restricts launches.
+pub(crate) fn warn_about_suspects(draft: &mut Draft<'_>) {
+    let policy = &draft.snapshot.policy;
+    let now = draft.snapshot.now;
     let mut warnings = Vec::new();
     for suspect in &draft.memory.attempts.suspects {
-        let has_no_row =
+        // The refusals and crashes of a single offering already show in that offering's row of the report.
+        let needs_warning =
             suspect.is_wide() || matches!(suspect.fault, LaunchFault::Late | LaunchFault::Unusable);
+        let is_configured = suspect.failed.iter().any(|attempt| draft.offering(&attempt.offering).is_some());
         let retry_at = suspect.retry_at(policy);
-        let until = retry_at.max(suspect.avoided_until(policy));
-        let is_configured = suspect.failed.iter().any(|one| draft.offering(&one.offering).is_some());
-        if !has_no_row || !is_configured || suspect.failures < 2 || now >= until {
+        let restricted_until = retry_at.max(suspect.avoided_until(policy));
+        if !needs_warning || !is_configured || suspect.failures < 2 || now >= restricted_until {
             continue;
         }
 
+        let is_backing_off = now < retry_at;
         let reason = Reason::LaunchesFail {
             suspect: describe(draft, suspect),
             fault: suspect.fault,
             failures: suspect.failures,
-            latest: suspect.failed.iter().rev().take(EXAMPLES).map(|one| one.offering.clone()).collect(),
-            retry_at: (now < retry_at).then_some(retry_at),
-            last_resort_until: (now >= retry_at).then_some(until),
+            latest: suspect
+                .failed
+                .iter()
+                .rev()
+                .take(EXAMPLES_MAX)
+                .map(|attempt| attempt.offering.clone())
+                .collect(),
+            retry_at: if is_backing_off { Some(retry_at) } else { None },
+            last_resort_until: if is_backing_off { None } else { Some(restricted_until) },
         };
         warnings.push((Subject::Pool(suspect.pool.as_str().into()), reason));
     }
@@ -42,7 +52,7 @@ pub(crate) fn warn(draft: &mut Draft<'_>) {
     }
 }
 
-/// The suspect as a selector, such as `general{family=c6g, zone=a|b}`.
+/// Formats the suspected offerings as a selector, such as `general{family=c6g, zone=a|b}`.
 fn describe(draft: &Draft<'_>, suspect: &Suspect) -> String {
     if let [only] = &suspect.failed[..] {
         return only.offering.as_str().into();
@@ -52,12 +62,12 @@ fn describe(draft: &Draft<'_>, suspect: &Suspect) -> String {
     let of_pool = draft.snapshot.offerings.iter().filter(|offering| offering.pool.name == suspect.pool);
     let mut covered: Vec<Attributes> = of_pool.map(Attributes::of).collect();
     let mut terms = Vec::new();
-    for attribute in evidence.blamed() {
-        // An attribute that rules out no further offering would only make the name longer.
-        let before = covered.len();
-        covered.retain(|offering| evidence.has_failed(attribute, offering));
-        if covered.len() < before {
-            terms.push(term(attribute, &evidence.failed));
+    for attribute in evidence.blamed_attributes() {
+        // An attribute that rules out no further offering would only make the selector longer.
+        let count_before = covered.len();
+        covered.retain(|offering| evidence.any_failure_shares(attribute, offering));
+        if covered.len() < count_before {
+            terms.push(selector_term(attribute, &evidence.failed));
         }
     }
 
@@ -68,21 +78,27 @@ fn describe(draft: &Draft<'_>, suspect: &Suspect) -> String {
     }
 }
 
-fn term(attribute: Attribute, failed: &[&Attributes]) -> String {
-    let (name, value): (&str, fn(&Attributes) -> &str) = match attribute {
+/// Formats the values that the failed offerings have for one attribute, such as `zone=a|b`.
+fn selector_term(attribute: Attribute, failed: &[&Attributes]) -> String {
+    let (name, value_of): (&str, fn(&Attributes) -> &str) = match attribute {
         Attribute::Size => {
-            return format!("cpu>={}", failed.iter().map(|one| one.cpus).min().unwrap_or_default());
+            return format!(
+                "cpu>={}",
+                failed.iter().map(|attributes| attributes.cpus).min().unwrap_or_default()
+            );
         }
         Attribute::Accelerators => return "accelerators".into(),
         Attribute::Architecture | Attribute::Platform => {
-            ("arch", |one| if one.is_arm { "arm64" } else { "amd64" })
+            ("arch", |attributes| if attributes.is_arm { "arm64" } else { "amd64" })
         }
-        Attribute::CapacityType => ("capacity-type", |one| &one.capacity_type),
-        Attribute::Category => ("category", |one| ostler_model::Scope::category(&one.instance_type)),
+        Attribute::CapacityType => ("capacity-type", |attributes| &attributes.capacity_type),
+        Attribute::Category => {
+            ("category", |attributes| ostler_model::Scope::category(&attributes.instance_type))
+        }
         Attribute::Family => ("family", Attributes::family),
-        Attribute::InstanceType => ("type", |one| &one.instance_type),
-        Attribute::Zone => ("zone", |one| &one.zone),
+        Attribute::InstanceType => ("type", |attributes| &attributes.instance_type),
+        Attribute::Zone => ("zone", |attributes| &attributes.zone),
     };
-    let values: BTreeSet<&str> = failed.iter().map(|one| value(one)).collect();
+    let values: BTreeSet<&str> = failed.iter().map(|attributes| value_of(attributes)).collect();
     format!("{name}={}", Vec::from_iter(values).join("|"))
 }

@@ -1,8 +1,9 @@
-//! Which offerings of a suspect may be launched, and which of them first.
+//! The retry strategy for a group of failed launches (a [`Suspect`]): which offerings may be launched, and which first.
 //!
-//! Only the policies know what suits the work. So a suspect steers them by closing offerings, and by making others a
-//! last resort. When a wait ends, all of them open together, and the work gets the one that suits it best. If that
-//! fails, a few others are tried, and then the whole suspect is closed until the next round.
+//! Only the scaling policies know which offering suits the pending work. So a suspect does not pick one, but blocks some
+//! offerings, and makes others a last resort. Retries come in *rounds*. When a back-off ends, all offerings are unblocked
+//! together, and the work gets the one that suits it best. If that fails, a few others are tried, and then all offerings
+//! of the suspect are blocked until the next round. A *shortage* is a suspect whose provider is out of capacity.
 
 use super::evidence::{Attempt, Evidence};
 use super::fault::SHORTAGE_PROBE;
@@ -12,91 +13,107 @@ use ostler_model::{Millis, Offering, Policy, Timestamp};
 
 /// The usual number of attempts in a round.
 const TRIES: u32 = 3;
-/// Markets sell out one by one, so a search for capacity goes on for longer.
+/// The number of attempts in a search for capacity. Spot markets sell out one by one, so it pays to try more of them.
 const TRIES_FOR_CAPACITY: u32 = 10;
-/// In a lasting shortage, such a search is made in one of so many rounds.
-const SEARCH_EVERY: u32 = 4;
-const QUICK_ANSWER: Millis = Millis::secs(30);
-/// After the first round, a failure that costs a machine gets the best offering and one other.
+/// In a lasting shortage, every fourth round is a search for capacity.
+const ROUNDS_PER_SEARCH: u32 = 4;
+/// A refusal that takes longer than this cuts a search for capacity short.
+const SLOW_RESPONSE: Millis = Millis::secs(30);
+/// The number of attempts in later rounds if each failure costs a machine: the best offering, and one other.
 const TRIES_WITH_MACHINES: u32 = 2;
-/// An offering that costs more than so many times the cheapest of a round is far more expensive.
+/// An offering is far more expensive if it costs more than this multiple of the cheapest one that failed in the round.
 const PRICE_FACTOR: u64 = 2;
 
 impl Suspect {
-    /// Moves the counters and the wait on for a failure that is not in `failed` yet.
-    pub(super) fn count(&mut self, launch: &FailedLaunch<'_>, policy: &Policy) {
+    /// Updates the counters and the back-off for a failure that has not been added to `failed` yet.
+    pub(super) fn advance_backoff(&mut self, launch: &FailedLaunch<'_>, policy: &Policy) {
         self.failures = self.failures.saturating_add(1);
         if self.failed.is_empty() {
-            (self.at, self.tries) = (launch.failed_at, 1);
+            self.at = launch.failed_at;
+            self.tries = 1;
             return;
         }
 
-        // Launches that were under way together are one answer, however many there were.
-        let is_next = launch.requested_at >= self.last_failure_at();
+        // Launches that were in flight together count as one attempt, however many there were.
+        let is_new_attempt = launch.requested_at >= self.last_failure_at();
         let is_repeated = self.has_failed_in_this_round(launch.offering);
-        let begins_a_round = self.begins_a_round(launch, policy);
+        let begins_round = self.begins_new_round(launch, policy);
+        let is_refusal = self.fault == LaunchFault::Refused;
 
-        if begins_a_round {
-            (self.round, self.tries) = (self.next_round(launch), 1);
-        } else if self.ends_the_search(launch) {
-            self.tries = self.tries.max(self.most_tries());
-        } else if is_next && (!is_repeated || self.fault == LaunchFault::Refused && !self.is_shortage()) {
-            // Only in a shortage is the cheapest offering asked again for free.
+        // Count the attempt. Asking the same offering again uses one up only for a refusal that is not a shortage.
+        if begins_round {
+            self.round = self.next_round(launch);
+            self.tries = 1;
+        } else if self.ends_capacity_search(launch) {
+            self.tries = self.tries.max(self.tries_per_round());
+        } else if is_new_attempt && (!is_repeated || (is_refusal && !self.is_shortage())) {
             self.tries = self.tries.saturating_add(1);
         }
 
-        let doubles = match self.fault {
-            LaunchFault::Refused => begins_a_round,
-            // Only trials wait for each other.
+        // Double the back-off. A widened refusal starts from the shortest one again after a long time without launches.
+        let should_double = match self.fault {
+            LaunchFault::Refused => begins_round,
+            // The back-off for unusable nodes grows only with trial launches, which count themselves.
             LaunchFault::Unusable => false,
-            _ => is_next,
+            _ => is_new_attempt,
         };
-        let was_quiet = launch.requested_at > self.retry_at(policy) + policy.launch_backoff_max;
-        if self.fault == LaunchFault::Refused && self.is_wide() && was_quiet {
+        let follows_long_pause = launch.requested_at > self.retry_at(policy) + policy.launch_backoff_max;
+        if is_refusal && self.is_wide() && follows_long_pause {
             self.in_a_row = 1;
-        } else if doubles {
+        } else if should_double {
             self.in_a_row = self.in_a_row.saturating_add(1);
         }
 
-        if begins_a_round || !is_repeated || self.fault != LaunchFault::Refused {
+        // Restart the back-off, unless an offering has only been refused once more in the same round.
+        if begins_round || !is_repeated || !is_refusal {
             self.at = self.at.max(launch.failed_at);
         }
     }
 
-    /// A long search pays only while the answers are quick and the prices similar.
-    fn ends_the_search(&self, launch: &FailedLaunch<'_>) -> bool {
-        let was_slow = launch.failed_at.since(launch.requested_at) > QUICK_ANSWER;
-        self.is_shortage()
-            && (was_slow && self.tries >= TRIES - 1
-                || self.is_far_more_expensive(launch.offering) && self.tries >= TRIES)
+    /// Whether the failure ends a search for capacity early. A long search pays only while the provider responds quickly
+    /// and the prices are similar.
+    fn ends_capacity_search(&self, launch: &FailedLaunch<'_>) -> bool {
+        if !self.is_shortage() {
+            return false;
+        }
+        let was_slow = launch.failed_at.since(launch.requested_at) > SLOW_RESPONSE;
+        (was_slow && self.tries >= TRIES - 1)
+            || (self.is_far_more_expensive(launch.offering) && self.tries >= TRIES)
     }
 
-    fn begins_a_round(&self, launch: &FailedLaunch<'_>, policy: &Policy) -> bool {
-        let retry_at = self.retry_at(policy);
-        // A fallback belongs to the round in which it was requested, however long its answer takes.
+    /// Whether the failed launch came after the end of the last back-off.
+    fn begins_new_round(&self, launch: &FailedLaunch<'_>, policy: &Policy) -> bool {
+        // A fallback belongs to the round in which it was requested, however long the response takes.
         let is_fallback = self.is_wide() || !self.has_failed(launch.offering);
-        retry_at > self.at && retry_at <= if is_fallback { launch.requested_at } else { launch.failed_at }
+        let attempted_at = if is_fallback { launch.requested_at } else { launch.failed_at };
+
+        let retry_at = self.retry_at(policy);
+        let had_backoff = retry_at > self.at;
+        had_backoff && retry_at <= attempted_at
     }
 
-    /// The rounds of a shortage that a long wait has left out count too, so rare rounds always explore.
+    /// The number of the round that the launch begins. After a long wait in a shortage, the count skips ahead to the next
+    /// search for capacity, so that rounds which are far apart always search.
     fn next_round(&self, launch: &FailedLaunch<'_>) -> u32 {
         let next = self.round.saturating_add(1);
-        let was_long = launch.requested_at.since(self.at).0 >= SHORTAGE_PROBE.0 * u64::from(SEARCH_EVERY);
-        if self.is_shortage() && was_long {
-            next.checked_next_multiple_of(SEARCH_EVERY).unwrap_or(next)
+        let was_long_wait =
+            launch.requested_at.since(self.at).0 >= SHORTAGE_PROBE.0 * u64::from(ROUNDS_PER_SEARCH);
+        if self.is_shortage() && was_long_wait {
+            next.checked_next_multiple_of(ROUNDS_PER_SEARCH).unwrap_or(next)
         } else {
             next
         }
     }
 
-    /// Whether this round looks for an offering that has not been tried. The others only repeat the cheapest ones.
-    fn explores(&self) -> bool {
-        let every = if self.is_shortage() { SEARCH_EVERY } else { 2 };
-        self.round <= 2 || self.round.is_multiple_of(every)
+    /// Whether the current round looks for offerings that have not been tried. Other rounds only retry the cheapest ones.
+    fn is_exploring_round(&self) -> bool {
+        let interval = if self.is_shortage() { ROUNDS_PER_SEARCH } else { 2 };
+        self.round <= 2 || self.round.is_multiple_of(interval)
     }
 
-    fn most_tries(&self) -> u32 {
-        if self.is_shortage() && self.explores() {
+    /// How many attempts the current round allows.
+    fn tries_per_round(&self) -> u32 {
+        if self.is_shortage() && self.is_exploring_round() {
             TRIES_FOR_CAPACITY
         } else if self.fault.is_during_startup() && self.round > 1 {
             TRIES_WITH_MACHINES
@@ -105,92 +122,111 @@ impl Suspect {
         }
     }
 
-    fn this_round(&self) -> impl DoubleEndedIterator<Item = &Attempt> {
+    fn failures_of_this_round(&self) -> impl DoubleEndedIterator<Item = &Attempt> {
         self.failed.iter().filter(|attempt| attempt.round == self.round)
     }
 
+    /// Whether the offering has failed in the current round. Until the suspect is widened, any earlier failure counts.
     fn has_failed_in_this_round(&self, offering: &Offering) -> bool {
         self.failure_of(offering).is_some_and(|attempt| attempt.round == self.round || !self.is_wide())
     }
 
-    /// Capacity comes back in one zone or market at a time, so a shortage must show its extent in each round.
-    fn present_evidence(&self) -> Evidence<'_> {
-        if self.is_shortage() { self.evidence(self.this_round()) } else { self.evidence(&self.failed) }
+    /// The failures that still count as evidence. Capacity returns in one zone or market at a time, so for a shortage
+    /// these are only the failures of the current round.
+    fn current_evidence(&self) -> Evidence<'_> {
+        if self.is_shortage() {
+            self.evidence(self.failures_of_this_round())
+        } else {
+            self.evidence(&self.failed)
+        }
     }
 
-    pub(super) fn cheapest(&self) -> Option<&Attempt> {
-        self.this_round().rev().min_by_key(|attempt| attempt.price)
+    /// The cheapest offering that has failed in the current round. Of equal ones, the newest failure.
+    pub(super) fn cheapest_failure(&self) -> Option<&Attempt> {
+        self.failures_of_this_round().rev().min_by_key(|attempt| attempt.price)
     }
 
     pub(super) fn is_far_more_expensive(&self, offering: &Offering) -> bool {
-        self.cheapest()
+        self.cheapest_failure()
             .is_some_and(|cheapest| offering.price.0 > cheapest.price.0.saturating_mul(PRICE_FACTOR))
     }
 
-    /// Whether a refusal has just sent work on, which has no machine yet.
-    fn is_searching(&self, policy: &Policy, now: Timestamp) -> bool {
-        let last = self.last_failure_at();
-        self.fault == LaunchFault::Refused && now < last + policy.launch_backoff && !self.has_alternative()
+    /// Whether a launch has just been refused, and no other offering has produced a machine for its work yet.
+    fn is_seeking_fallback(&self, policy: &Policy, now: Timestamp) -> bool {
+        self.fault == LaunchFault::Refused
+            && now < self.last_failure_at() + policy.launch_backoff
+            && !self.has_alternative()
     }
 
-    /// The cheapest offering is open again as a last resort after a more expensive one was refused. Far more expensive
-    /// ones are a last resort too, so the cheapest is asked just before any of them, if it suits the work.
-    fn asks_again(&self, offering: &Offering, policy: &Policy, now: Timestamp) -> bool {
-        let is_due =
-            |cheapest: &Attempt| cheapest.offering == offering.id && cheapest.at < self.last_failure_at();
-        self.is_searching(policy, now)
-            && (self.is_shortage() || self.tries < self.most_tries())
-            && self.cheapest().is_some_and(is_due)
+    /// Whether the offering is the cheapest of the round, and may be retried because another one was refused after it.
+    ///
+    /// It is then a last resort, as far more expensive offerings are. So it is retried just before any of those would be
+    /// launched.
+    fn may_retry_cheapest(&self, offering: &Offering, policy: &Policy, now: Timestamp) -> bool {
+        self.is_seeking_fallback(policy, now)
+            && (self.is_shortage() || self.tries < self.tries_per_round())
+            && self.cheapest_failure().is_some_and(|cheapest| {
+                cheapest.offering == offering.id && cheapest.at < self.last_failure_at()
+            })
     }
 
-    /// Whether the offering is not launched before the next round.
+    /// Whether the offering must not be launched before the next round.
     pub(crate) fn closes(&self, offering: &Offering, policy: &Policy, now: Timestamp) -> bool {
-        // What was learned from unusable nodes keeps just the work away that they do not suit.
+        // Unusable nodes block no offering. What was learned from them keeps away only the work that they do not suit.
         if self.fault == LaunchFault::Unusable || now >= self.retry_at(policy) {
             return false;
         }
-        if !self.reaches(offering) {
+        if !self.extends_to_pool_of(offering) {
             return self.has_failed(offering);
         }
         if self.has_failed_in_this_round(offering) {
-            return !self.asks_again(offering, policy, now);
+            return !self.may_retry_cheapest(offering, policy, now);
         }
 
-        let own = Attributes::of(offering);
-        if self.tries >= self.most_tries() && self.present_evidence().covers(&own) {
+        // Once the round's attempts are used up, every offering that the evidence covers is blocked.
+        let attributes = Attributes::of(offering);
+        if self.tries >= self.tries_per_round() && self.current_evidence().covers(&attributes) {
             return true;
         }
-        if !self.explores() {
+
+        // An exploring round also blocks the failures of earlier rounds, so that its attempts go to new offerings.
+        if !self.is_exploring_round() {
             return false;
         }
         if self.is_shortage() {
-            return self.tries >= TRIES && self.has_failed(offering) && self.present_evidence().covers(&own);
+            return self.tries >= TRIES
+                && self.has_failed(offering)
+                && self.current_evidence().covers(&attributes);
         }
-        self.has_failed(offering) || self.round > 1 && self.evidence(&self.failed).resembles(&own)
+        self.has_failed(offering) || (self.round > 1 && self.evidence(&self.failed).resembles(&attributes))
     }
 
-    /// Whether the offering is launched only if no other will do.
+    /// Whether the offering is a last resort, which is launched only if no other suits the work.
     pub(crate) fn defers(&self, offering: &Offering, policy: &Policy, now: Timestamp) -> bool {
         if self.fault == LaunchFault::Refused && now < self.retry_at(policy) {
-            return self.reaches(offering) && self.is_poor_fallback(offering, policy, now);
+            return self.extends_to_pool_of(offering) && self.is_poor_fallback(offering, policy, now);
         }
         if now >= self.avoided_until(policy) {
             return false;
         }
-        self.implicates(offering)
-            || self.reaches(offering) && (self.adds_accelerators(offering) || self.shows_little(offering))
+        if self.implicates(offering) {
+            return true;
+        }
+        self.extends_to_pool_of(offering)
+            && (self.adds_accelerators(offering) || self.is_uninformative_retry(offering))
     }
 
+    /// Whether the offering is likely to be refused too, or is far more expensive than the refused ones.
     fn is_poor_fallback(&self, offering: &Offering, policy: &Policy, now: Timestamp) -> bool {
-        self.is_searching(policy, now)
+        self.is_seeking_fallback(policy, now)
             && (self.has_failed_in_this_round(offering)
                 || self.is_far_more_expensive(offering)
-                || self.present_evidence().resembles(&Attributes::of(offering)))
+                || self.current_evidence().resembles(&Attributes::of(offering)))
     }
 
-    /// Few machines may be wasted. So until one works, the third is of another family, and the fourth of another
-    /// capacity type.
-    fn shows_little(&self, offering: &Offering) -> bool {
+    /// Whether launching the offering would reveal little about why machines fail during startup. Each attempt costs a
+    /// machine, so until one works, the third should be of another family, and the fourth of another capacity type.
+    fn is_uninformative_retry(&self, offering: &Offering) -> bool {
         let to_vary = match self.failed.len() {
             2 => Attribute::Family,
             3 => Attribute::CapacityType,
@@ -198,12 +234,14 @@ impl Suspect {
         };
         self.fault.is_during_startup()
             && self.working.is_empty()
-            && self.evidence(&self.failed).has_failed(to_vary, &Attributes::of(offering))
+            && self.evidence(&self.failed).any_failure_shares(to_vary, &Attributes::of(offering))
     }
 
-    /// Work that avoids a suspect must not end up on accelerators for that.
+    /// Whether the offering has accelerators although none of the failed ones has. Work should not end up on expensive
+    /// accelerators just to avoid a suspect.
     fn adds_accelerators(&self, offering: &Offering) -> bool {
-        let own = Attributes::of(offering);
-        own.has_accelerators && !self.evidence(&self.failed).has_failed(Attribute::Accelerators, &own)
+        let attributes = Attributes::of(offering);
+        attributes.has_accelerators
+            && !self.evidence(&self.failed).any_failure_shares(Attribute::Accelerators, &attributes)
     }
 }

@@ -1,4 +1,8 @@
-//! Failures that probably have one cause, and how further outcomes widen, split or clear that suspicion.
+//! A [`Suspect`] is a group of failed launches that probably have one cause, such as a zone without capacity.
+//!
+//! It begins with one failure, which concerns only its own offering. Related failures *widen* it to all offerings that
+//! share the attributes of the failed ones. A success of another offering narrows or splits it, and a success of an
+//! offering that had failed clears it.
 
 use super::evidence::{Attempt, Evidence};
 use super::{FailedLaunch, LaunchFault};
@@ -7,30 +11,31 @@ use alloc::vec::Vec;
 use ostler_model::kube::INSTANCE_TYPE;
 use ostler_model::{Failure, FailureClass, Millis, Offering, Policy, PoolName, ProviderId, Timestamp};
 
-/// This bounds what the store holds. The oldest attempts are forgotten first.
+/// The most attempts that a suspect stores. The oldest failures are dropped first.
 const ATTEMPTS_MAX: usize = 128;
-/// A launch that is planned this soon after a refusal is taken for its fallback.
+/// A launch that is planned this soon after a refusal is assumed to be the fallback for it.
 const FALLBACK_WITHIN: Millis = Millis::secs(30);
 
-/// Failures of one kind, until an offering that has failed works again.
+/// Related failures of one kind in one pool, and their shared back-off.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Suspect {
     pub(crate) pool: PoolName,
+    /// The provider of the last failed launch. `None` if it is unknown.
     pub(crate) provider: Option<ProviderId>,
     pub(crate) fault: LaunchFault,
-    /// What the provider said last.
+    /// The provider's last error, if the launches were refused.
     pub(crate) refusal: Option<Failure>,
-    /// When the present wait began.
+    /// When the current back-off began.
     pub(crate) at: Timestamp,
-    /// Each step doubles the wait. It counts rounds of refusals, and machines that failed one after the other.
+    /// The exponent of the back-off. It counts rounds of refusals, or machines that failed one after the other.
     pub(crate) in_a_row: u32,
-    /// How many launches have failed in all.
+    /// How many launches have failed in total.
     pub(crate) failures: u32,
-    /// A round is a few attempts and the wait after them.
+    /// The number of the current round, from 1. A round is a few attempts and the back-off after them.
     pub(crate) round: u32,
-    /// How many of this round's attempts are used up.
+    /// How many attempts of the current round have been used.
     pub(crate) tries: u32,
-    /// Oldest first.
+    /// The last failure of each offering, oldest first.
     pub(crate) failed: Vec<Attempt>,
     /// The offerings of the pool that have worked since the first failure.
     pub(crate) working: Vec<Attempt>,
@@ -44,6 +49,7 @@ impl Suspect {
             fault,
             refusal: None,
             at,
+            // The first trial after an unusable node is made without a wait.
             in_a_row: if matches!(fault, LaunchFault::Unusable) { 0 } else { 1 },
             failures: 0,
             round: 1,
@@ -58,38 +64,46 @@ impl Suspect {
         self.failure_of(offering).is_some()
     }
 
+    /// The newest failure that applies to the offering.
     pub(super) fn failure_of(&self, offering: &Offering) -> Option<&Attempt> {
-        let has_its_provider = self.provider.as_ref() == Some(&offering.pool.provider);
-        self.failed
-            .iter()
-            .rfind(|one| if has_its_provider { one.is_of(offering) } else { one.offering == offering.id })
+        // The scope of a refusal, such as a zone or a quota, has a meaning only at the provider that reported it.
+        if self.provider.as_ref() == Some(&offering.pool.provider) {
+            self.failed.iter().rfind(|attempt| attempt.applies_to(offering))
+        } else {
+            self.failed.iter().rfind(|attempt| attempt.offering == offering.id)
+        }
     }
 
-    /// Whether the offering has failed, or is suspected with those that have.
+    /// Whether the offering has failed, or has the attributes to which the failures are attributed.
     pub(crate) fn implicates(&self, offering: &Offering) -> bool {
         self.has_failed(offering)
-            || self.reaches(offering) && self.evidence(&self.failed).covers(&Attributes::of(offering))
+            || (self.extends_to_pool_of(offering)
+                && self.evidence(&self.failed).covers(&Attributes::of(offering)))
     }
 
-    /// Whether conclusions are drawn about offerings that have not failed.
+    /// Whether the suspect has been widened, so that it also applies to offerings that have not failed themselves.
     pub(crate) fn is_wide(&self) -> bool {
         self.failed.len() > 1 && self.may_widen()
     }
 
-    /// Whether another offering of the pool has worked since the present wait began.
+    /// Whether another offering of the pool has worked since the current back-off began.
     pub(crate) fn has_alternative(&self) -> bool {
         self.working.iter().any(|success| success.at > self.at)
     }
 
+    /// Whether failures of this kind allow conclusions about other offerings. That is not so for machines that were
+    /// taken away, or if the provider has already said what its refusal covers.
     pub(crate) fn may_widen(&self) -> bool {
         !matches!(self.fault, LaunchFault::Lost | LaunchFault::Reclaimed)
-            && !self.refusal.as_ref().is_some_and(names_its_extent)
+            && !self.refusal.as_ref().is_some_and(has_explicit_scope)
     }
 
-    pub(super) fn reaches(&self, offering: &Offering) -> bool {
+    /// Whether the suspect has been widened, and the offering is in its pool.
+    pub(super) fn extends_to_pool_of(&self, offering: &Offering) -> bool {
         self.is_wide() && self.pool == offering.pool.name
     }
 
+    /// Sets the given failures against the suspect's successes, to find the attributes that explain them.
     pub(super) fn evidence<'a>(&'a self, failed: impl IntoIterator<Item = &'a Attempt>) -> Evidence<'a> {
         use Attribute::{
             Accelerators, Architecture, CapacityType, Category, Family, InstanceType, Size, Zone,
@@ -97,56 +111,62 @@ impl Suspect {
         const ALL: &[Attribute] =
             &[Size, InstanceType, Family, Category, Architecture, Accelerators, CapacityType, Zone];
 
-        let candidates = match &self.refusal {
-            // Each such launch has taken several calls, and the kind of machine is hardly to blame.
+        let possible_causes = match &self.refusal {
+            // A transient error is reported only after several calls, and rarely depends on the kind of machine.
             Some(refusal) if refusal.class == FailureClass::Transient => &[],
             Some(_) => ALL,
-            // Ruling out one size after the other would cost too many machines.
+            // These failures cost a machine each, so ruling out one size after the other would be too expensive.
             None => &ALL[1..],
         };
         let failed = failed.into_iter().map(|attempt| &attempt.attributes).collect();
-        Evidence { failed, working: &self.working, candidates }
+        Evidence { failed, working: &self.working, possible_causes }
     }
 
     pub(super) fn last_failure_at(&self) -> Timestamp {
         self.failed.last().map_or(self.at, |last| last.at)
     }
 
-    /// Whether the failure of another offering may have the same cause.
+    /// Whether the failure of another offering may have the same cause as this suspect's failures.
     pub(super) fn could_explain(&self, launch: &FailedLaunch<'_>, policy: &Policy) -> bool {
         let class = |refusal: Option<&Failure>| refusal.map(|refusal| refusal.class);
-        let is_alike = self.fault == launch.fault
+        let is_same_kind = self.fault == launch.fault
             && self.pool == launch.offering.pool.name
             && class(self.refusal.as_ref()) == class(launch.refusal.as_ref());
-        if !is_alike
+        if !is_same_kind
             || !self.may_widen()
-            || launch.refusal.as_ref().is_some_and(names_its_extent)
+            || launch.refusal.as_ref().is_some_and(has_explicit_scope)
             || policy.is_ray_exact()
         {
             return false;
         }
 
-        // Some market is always sold out, so refusals of unrelated launches have nothing to do with each other.
+        // Some spot market is always sold out, so the refusals of unrelated launches are not grouped.
         let is_fallback = launch.planned_at <= self.last_failure_at() + FALLBACK_WITHIN;
         if self.fault == LaunchFault::Refused && !is_fallback && !self.implicates(launch.offering) {
             return false;
         }
 
+        // The enlarged group must not cover an offering that is known to work.
         let attempt = Attempt::of(launch.offering, launch.failed_at);
         !self.evidence(self.failed.iter().chain([&attempt])).is_refuted()
     }
 
+    /// Adds a failure to the group, and advances the back-off.
     pub(super) fn add_failure(&mut self, launch: &FailedLaunch<'_>, policy: &Policy) {
-        self.count(launch, policy);
+        self.advance_backoff(launch, policy);
         self.provider = Some(launch.offering.pool.provider.clone());
         self.refusal.clone_from(&launch.refusal);
 
-        let oldest = launch.failed_at - self.remembered_for();
-        let is_shortage = self.is_shortage();
-        self.failed.retain(|one| one.offering != launch.offering.id && (!is_shortage || one.at >= oldest));
+        // Only the last failure of each offering is kept. Capacity changes quickly, so old shortages expire too.
+        self.failed.retain(|attempt| attempt.offering != launch.offering.id);
+        if self.is_shortage() {
+            let oldest = launch.failed_at - self.retention();
+            self.failed.retain(|attempt| attempt.at >= oldest);
+        }
         if self.failed.len() >= ATTEMPTS_MAX {
             self.failed.remove(0);
         }
+
         self.failed.push(Attempt {
             round: self.round,
             batch: launch.batch,
@@ -155,24 +175,27 @@ impl Suspect {
         });
     }
 
-    /// What is left of the suspicion once the offering has worked.
+    /// The suspects that remain after a launch of the offering has worked: none, this one, or the parts of a split. The
+    /// success counts only against the failures for which `precedes_success` is true.
     pub(super) fn after_success(
         mut self,
         offering: &Offering,
         now: Timestamp,
-        is_later: impl Fn(&Attempt) -> bool,
+        precedes_success: impl Fn(&Attempt) -> bool,
     ) -> Vec<Self> {
+        // If an offering that had failed works again, the cause is gone.
         match self.failure_of(offering) {
-            Some(failure) if is_later(failure) => return Vec::new(),
+            Some(failure) if precedes_success(failure) => return Vec::new(),
             Some(_) => return alloc::vec![self],
             None => {}
         }
 
-        let is_news = self.pool == offering.pool.name
+        // The success of another offering in the pool shows which attributes are not to blame.
+        let is_new_evidence = self.pool == offering.pool.name
             && self.may_widen()
-            && self.failed.iter().any(is_later)
-            && self.working.iter().all(|one| one.offering != offering.id);
-        if is_news && (self.working.len() < ATTEMPTS_MAX || self.implicates(offering)) {
+            && self.failed.iter().any(precedes_success)
+            && self.working.iter().all(|success| success.offering != offering.id);
+        if is_new_evidence && (self.working.len() < ATTEMPTS_MAX || self.implicates(offering)) {
             self.working.push(Attempt::of(offering, now));
             if self.evidence(&self.failed).is_refuted() {
                 return self.split();
@@ -181,7 +204,7 @@ impl Suspect {
         alloc::vec![self]
     }
 
-    /// Groups the failures so that no group covers an offering that works.
+    /// Regroups the failures into several suspects, so that none covers an offering that works.
     fn split(&self) -> Vec<Self> {
         let mut groups: Vec<Vec<Attempt>> = Vec::new();
         for attempt in &self.failed {
@@ -191,15 +214,17 @@ impl Suspect {
             }
         }
 
-        let part = |failed: Vec<Attempt>| {
-            let count = failed.len() as u32;
-            Self { failures: count, tries: self.tries.min(count), failed, ..self.clone() }
-        };
-        groups.into_iter().map(part).collect()
+        let mut suspects = Vec::new();
+        for failed in groups {
+            let failures = failed.len() as u32;
+            suspects.push(Self { failures, tries: self.tries.min(failures), failed, ..self.clone() });
+        }
+        suspects
     }
 }
 
-/// A provider that names a zone or a quota knows best. One that names a type has only answered what it was asked.
-fn names_its_extent(refusal: &Failure) -> bool {
+/// Whether the provider has said which offerings its refusal covers, such as a zone or a quota. A scope that names an
+/// instance type does not count, because it only repeats the request.
+fn has_explicit_scope(refusal: &Failure) -> bool {
     refusal.scope.as_ref().is_some_and(|scope| !scope.labels.contains_key(INSTANCE_TYPE))
 }

@@ -1,10 +1,15 @@
-//! Is the observed cluster the one that the machines belong to?
+//! Decides whether the observed cluster is the one that the recorded machines belong to.
 //!
-//! Another id of a Kubernetes cluster is always another cluster. Another session of Ray is a restart only with evidence.
-//! Polars has no id, so there a store that was copied to another place stands for another cluster.
+//! If Ostler is pointed at the wrong cluster, all of its machines look as if they had lost their nodes, and would be
+//! terminated. So each plan first compares the cluster with the one in the store:
+//!
+//! - A Kubernetes cluster with another id is always another cluster.
+//! - A new Ray session counts as a restart only if there is evidence that the former head is gone.
+//! - Polars has no cluster id. There, a store that was copied to another place is treated as another cluster.
 
 use super::members::{self, Members};
-use crate::fleet;
+use crate::draft::Draft;
+use crate::fleet::{self, machine_key};
 use crate::memory::Identity;
 use crate::reason::HoldReason;
 use crate::snapshot::Snapshot;
@@ -13,62 +18,68 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::whereabouts::{Port, Vantage, host_of, is_loopback};
-use ostler_model::{
-    CloudId, CloudInstance, CloudPhase, NodeKind, OfferingId, ProviderId, WorkloadPolicy, WorkloadState,
-};
+use ostler_model::{CloudId, CloudInstance, CloudPhase, NodeKind, OfferingId, WorkloadPolicy, WorkloadState};
 use ostler_scaling::fleet::Stage;
 
-/// The observed cluster, as against the one that the store knows.
+/// How the observed cluster relates to the one that the store remembers.
 pub(crate) enum View {
-    /// The same one, or none was observed.
+    /// The cluster is the same, or could not be observed.
     Same,
-    /// The same one with a new session.
+    /// The cluster is the same, and has a new session.
     Restarted,
-    /// Possibly another one, but no machine is left behind in the earlier one.
+    /// The cluster may be another one, but no machine is left behind in the former one, so Ostler moves on.
     Switched,
-    /// Possibly another one, while machines may be at work in theirs.
+    /// The cluster may be another one, and machines may still be working in the former one, so Ostler waits.
     Disputed(Dispute),
 }
 
+/// Why a workload is on hold until the identity of its cluster is settled.
 pub(crate) struct Dispute {
     pub(crate) why: HoldReason,
-    /// The machines that may be at work.
+    /// The machines that may be working in another cluster.
     pub(crate) machines: BTreeSet<(CloudId, OfferingId)>,
 }
 
-pub(crate) fn view(snapshot: &Snapshot) -> View {
+/// Identifies the observed cluster, from the store's memory and from the nodes that the providers report.
+pub(crate) fn identify(snapshot: &Snapshot) -> View {
     let Some((state, _)) = snapshot.seen() else { return View::Same };
-    let by_session = || by_session(snapshot, state);
-    let elsewhere = || joined_elsewhere(snapshot).map(View::Disputed);
     if snapshot.policy.shutdown.is_none() {
-        return elsewhere().unwrap_or_else(by_session);
+        return match find_nodes_elsewhere(snapshot) {
+            Some(dispute) => View::Disputed(dispute),
+            None => compare_with_store(snapshot, state),
+        };
     }
 
-    // At the deadline of `ostler down`, machines end wherever their nodes are. The store's word still counts.
-    match by_session() {
-        view @ View::Disputed(_) => view,
-        view if snapshot.policy.shutdown_is_due(snapshot.now) => view,
-        view => elsewhere().unwrap_or(view),
+    // After the deadline of `ostler down`, machines are terminated wherever their nodes are. Only a mismatch with the
+    // store still prevents that.
+    let by_store = compare_with_store(snapshot, state);
+    if matches!(by_store, View::Disputed(_)) || snapshot.policy.shutdown_is_due(snapshot.now) {
+        return by_store;
     }
+    find_nodes_elsewhere(snapshot).map_or(by_store, View::Disputed)
 }
 
-/// Could the listed machines be those of another cluster? Providers follow the same kubeconfig, so a Kubernetes cluster that
-/// does not answer may not be the store's either.
-pub(crate) fn may_be_another(draft: &crate::draft::Draft<'_>) -> bool {
-    let is_silent = draft.snapshot.policy.kubernetes().is_some() && draft.snapshot.seen().is_none();
-    draft.memory.identity.disputed || is_silent && !draft.memory.session.is_empty()
+/// Whether the listed machines could be those of another cluster. Providers use the same kubeconfig as the workload, so
+/// if a Kubernetes cluster cannot be observed, their listings may not be from the store's cluster either.
+pub(crate) fn may_be_another(draft: &Draft<'_>) -> bool {
+    let is_unobserved_kubernetes =
+        draft.snapshot.policy.kubernetes().is_some() && draft.snapshot.seen().is_none();
+    draft.memory.identity.disputed || (is_unobserved_kubernetes && !draft.memory.session.is_empty())
 }
 
 /// Compares the observed cluster with the one that the store remembers.
-fn by_session(snapshot: &Snapshot, state: &WorkloadState) -> View {
-    let (memory, vantage) = (&snapshot.memory, snapshot.policy.ownership.vantage.as_ref());
+fn compare_with_store(snapshot: &Snapshot, state: &WorkloadState) -> View {
+    let memory = &snapshot.memory;
+    let vantage = snapshot.policy.ownership.vantage.as_ref();
     let is_same_session = memory.session.is_empty() || memory.session == state.session;
     let why = match snapshot.policy.workload {
-        WorkloadPolicy::Polars(_) if is_foreign_copy(snapshot) => HoldReason::StoreCopied,
+        WorkloadPolicy::Polars(_) if is_copied_store(snapshot) => HoldReason::StoreCopied,
         WorkloadPolicy::Polars(_) => return View::Same,
         _ if is_same_session => return View::Same,
-        WorkloadPolicy::Ray(_) if is_restart(&memory.identity, vantage, state) => return View::Restarted,
-        // A GCS answers a moment before its head has registered.
+        WorkloadPolicy::Ray(_) if is_head_restart(&memory.identity, vantage, state) => {
+            return View::Restarted;
+        }
+        // Ray's GCS responds a moment before the head node has registered.
         WorkloadPolicy::Ray(_) if state.head.is_none() && memory.identity.vantage.as_ref() == vantage => {
             HoldReason::NoHead
         }
@@ -78,151 +89,194 @@ fn by_session(snapshot: &Snapshot, state: &WorkloadState) -> View {
             former_head: memory.identity.head.as_ref().map(|head| head.raylet.clone()),
         },
     };
-    let machines = left_behind(snapshot);
-    let must_wait = match why {
-        // `ostler down` never moves on to another cluster, because it would end the machines there.
-        _ if snapshot.policy.shutdown.is_some() => true,
-        // The evidence for a restart is yet to come.
+
+    let machines = machines_left_behind(snapshot);
+    if machines.is_empty() && !must_not_switch(snapshot, state, &why) {
+        View::Switched
+    } else {
+        View::Disputed(Dispute { why, machines })
+    }
+}
+
+/// Whether Ostler must not move on to the observed cluster, even if no machine is known to be left behind.
+fn must_not_switch(snapshot: &Snapshot, state: &WorkloadState, why: &HoldReason) -> bool {
+    // `ostler down` never moves on to another cluster, because it would terminate the machines there.
+    if snapshot.policy.shutdown.is_some() {
+        return true;
+    }
+    match why {
+        // The evidence for a restart may still arrive: the new head's address, or the state of the former head's port.
         HoldReason::NoHead => true,
-        HoldReason::OtherCluster { former_head: Some(ref raylet), .. } => port_of(raylet, state).is_none(),
-        // No node will ever show whose worker comes of such a launch, or is missing from a list that failed.
+        HoldReason::OtherCluster { former_head: Some(raylet), .. } => {
+            former_head_port(raylet, state).is_none()
+        }
+        // A launch in flight or a failed listing may hide a Polars worker, and no node would ever show which cluster
+        // that worker serves.
         HoldReason::StoreCopied => {
-            snapshot.instances.iter().any(|record| is_being_launched(snapshot, record))
+            snapshot.instances.iter().any(|record| is_launch_in_flight(snapshot, record))
                 || snapshot.listings.values().any(|listing| listing.result.is_err())
         }
         _ => false,
-    };
-    if machines.is_empty() && !must_wait { View::Switched } else { View::Disputed(Dispute { why, machines }) }
+    }
 }
 
-fn is_being_launched(snapshot: &Snapshot, record: &Instance) -> bool {
+fn is_launch_in_flight(snapshot: &Snapshot, record: &Instance) -> bool {
     record.state().name() == StateName::Requested
         && snapshot.now.since(record.since()) <= snapshot.policy.timeouts.request
 }
 
-/// Is there evidence that the head of the former session is gone?
-fn is_restart(identity: &Identity, vantage: Option<&Vantage>, state: &WorkloadState) -> bool {
+/// Whether there is evidence that the Ray head of the former session is gone, and the observed head replaces it.
+/// `vantage` is the host on which Ostler now runs, and the endpoint through which it reaches the cluster.
+fn is_head_restart(identity: &Identity, vantage: Option<&Vantage>, state: &WorkloadState) -> bool {
     // Earlier releases did not record where the head was, and upgrading them often restarts it.
-    let Some((before, now)) = identity.vantage.as_ref().zip(vantage) else { return true };
-    let same_host = before.host == now.host;
-    let same_way = same_host && before.endpoint == now.endpoint;
-    let Some(old) = &identity.head else { return same_way };
-    let Some(new) = &state.head else { return false };
-    if same_way && host_of(&old.raylet) == host_of(&new.raylet) {
+    let Some((former_vantage, vantage)) = identity.vantage.as_ref().zip(vantage) else { return true };
+    let is_same_host = former_vantage.host == vantage.host;
+    let is_same_route = is_same_host && former_vantage.endpoint == vantage.endpoint;
+
+    let Some(former_head) = &identity.head else { return is_same_route };
+    let Some(head) = &state.head else { return false };
+    if is_same_route && host_of(&former_head.raylet) == host_of(&head.raylet) {
         return true;
     }
-    // From another host, a loopback address does not lead to the former head.
-    if !same_host && is_loopback(&old.raylet) {
+    // From another host, a loopback address does not lead to the former head, so its port proves nothing.
+    if !is_same_host && is_loopback(&former_head.raylet) {
         return false;
     }
-    match port_of(&old.raylet, state) {
-        _ if old.raylet == new.raylet => true,
+    if former_head.raylet == head.raylet {
+        return true;
+    }
+
+    match former_head_port(&former_head.raylet, state) {
         Some(Port::Closed) => true,
-        // A name may lead to a replacement, but a loopback port may be a tunnel that leads anywhere.
-        Some(Port::Silent) => same_way && (!is_loopback(&now.endpoint) || old.is_local && new.is_local),
+        // The former host does not respond. The same DNS name may well lead to its replacement, but a loopback endpoint
+        // may be a tunnel to any cluster.
+        Some(Port::Silent) => {
+            is_same_route && (!is_loopback(&vantage.endpoint) || (former_head.is_local && head.is_local))
+        }
         Some(Port::Open) | None => false,
     }
 }
 
-/// `None` until the workload has tried this former head.
-fn port_of(raylet: &str, state: &WorkloadState) -> Option<Port> {
+/// The state of the former head's raylet port. `None` until a connection to it has been tried.
+fn former_head_port(raylet: &str, state: &WorkloadState) -> Option<Port> {
     state.former_head.as_ref().filter(|former| former.raylet == raylet).map(|former| former.port)
 }
 
-/// Is the store a copy that serves at another place, to a scheduler that has not named any of its workers?
-fn is_foreign_copy(snapshot: &Snapshot) -> bool {
-    let identity = &snapshot.memory.identity;
-    let Some((before, now)) = identity.vantage.as_ref().zip(snapshot.policy.ownership.vantage.as_ref())
-    else {
-        return false;
-    };
-    let has_moved = before.host != now.host || before.endpoint != now.endpoint;
-    let is_copy = before.store.zip(now.store).is_some_and(|(before, now)| before != now);
-    // The request that was copied with the store is dropped when the dispute begins.
-    let request =
-        snapshot.memory.polars.target.as_ref().filter(|_| identity.disputed).map(|target| &target.request);
-    let is_named = |record: &Instance| {
-        request.is_some_and(|request| {
-            request.keep.contains(record.name()) || request.delete.contains(record.name())
-        })
-    };
-    has_moved && is_copy && snapshot.policy.shutdown.is_none() && !snapshot.instances.iter().any(is_named)
+/// Whether a Polars store is a copy that runs in another place, for a scheduler that has named none of its workers.
+fn is_copied_store(snapshot: &Snapshot) -> bool {
+    let Some(former) = &snapshot.memory.identity.vantage else { return false };
+    let Some(current) = &snapshot.policy.ownership.vantage else { return false };
+    let has_moved = former.host != current.host || former.endpoint != current.endpoint;
+    let is_copy = former.store.zip(current.store).is_some_and(|(former, current)| former != current);
+    has_moved && is_copy && snapshot.policy.shutdown.is_none() && !has_scheduler_named_a_worker(snapshot)
 }
 
-/// Machines of the former cluster that may be at work, that have no node in the observed one, and that no operator has
-/// adopted into it.
-fn left_behind(snapshot: &Snapshot) -> BTreeSet<(CloudId, OfferingId)> {
-    let (members, memory) = (Members::of(snapshot), &snapshot.memory);
+/// Whether the Polars scheduler has named a recorded worker during the dispute, which shows that it is the right one.
+fn has_scheduler_named_a_worker(snapshot: &Snapshot) -> bool {
+    // Before the dispute, the stored request is the one that was copied. It is dropped when the dispute begins.
+    if !snapshot.memory.identity.disputed {
+        return false;
+    }
+    let Some(target) = &snapshot.memory.polars.target else { return false };
+    let request = &target.request;
+    snapshot
+        .instances
+        .iter()
+        .any(|record| request.keep.contains(record.name()) || request.delete.contains(record.name()))
+}
+
+/// The machines that may be working in the former cluster, have no node in the observed one, and have not been adopted
+/// by an operator.
+fn machines_left_behind(snapshot: &Snapshot) -> BTreeSet<(CloudId, OfferingId)> {
+    let memory = &snapshot.memory;
+    let members = Members::new(snapshot);
+    let listing_times = Looks::new(snapshot);
+    // The nodes of a Polars cluster are derived from the listings, so they do not show which cluster a worker serves.
     let is_polars = snapshot.policy.polars().is_some();
-    // A machine that is still starting will be confirmed by its node, or held.
-    let may_work = |machine: &CloudInstance| match machine.phase {
+    let may_be_working = |machine: &CloudInstance| match machine.phase {
+        // Outside Polars, a machine that is still starting is later confirmed by its node, or held.
         CloudPhase::Queued | CloudPhase::Pending => is_polars,
         CloudPhase::Running => true,
         CloudPhase::Stopping => false,
     };
-    let looks = Looks::of(snapshot);
-    let is_up = |record: &Instance| {
-        members
-            .node_on(record)
-            .is_some_and(|node| node.status.is_up() && record.state().node() == Some(&node.id))
-    };
-    let may_exist = |record: &Instance| !looks.has_vanished(record, is_up(record));
-    let is_left = |record: &&Instance| {
-        fleet::stage(record.state().name()) != Stage::Ending
-            && members.machine(record).map_or_else(|| may_exist(record), may_work)
-            && (is_polars || members.node_on(record).is_none())
-            && !memory.identity.unconfirmed.contains(record.id())
-    };
-    let machine_of = |record: &Instance| Some((record.state().cloud()?.clone(), record.offering().clone()));
-    let recorded: BTreeSet<_> = snapshot.instances.iter().filter_map(machine_of).collect();
-    // The original of a copied store has gone on launching machines. No node shows whose a Polars worker is.
-    let would_be_ours = |provider: &ProviderId, one: &CloudInstance| {
-        one.launched_for.iter().any(|(name, _)| memory.serial_of(name).is_some())
-            || is_polars && !snapshot.policy.ownership.needs_proof(provider, one)
-    };
-    let listed = snapshot.listings.iter().flat_map(|(provider, listing)| {
-        listing.result.iter().flatten().filter(move |one| would_be_ours(provider, one))
-    });
-    let newer = listed.filter(|one| may_work(one) && (is_polars || !members.has_node(one)));
-    let newer =
-        newer.map(|one| (one.id.clone(), one.pool.clone())).filter(|machine| !recorded.contains(machine));
-    let machines = snapshot.instances.iter().filter(is_left).filter_map(machine_of).chain(newer);
-    machines.filter(|(cloud, _)| !memory.overrides.adopted.contains(cloud)).collect()
+
+    let mut left_behind = BTreeSet::new();
+    for record in &snapshot.instances {
+        let is_being_terminated = fleet::stage(record.state().name()) == Stage::Ending;
+        if is_being_terminated || memory.identity.unconfirmed.contains(record.id()) {
+            continue;
+        }
+        let node = members.node_on(record);
+        let may_work = match members.machine(record) {
+            Some(machine) => may_be_working(machine),
+            None => {
+                let node_is_up =
+                    node.is_some_and(|node| node.status.is_up() && record.state().node() == Some(&node.id));
+                !listing_times.has_vanished(record, node_is_up)
+            }
+        };
+        if may_work && (is_polars || node.is_none()) {
+            left_behind.extend(machine_key(record));
+        }
+    }
+
+    // If this store is a copy, the original may have launched machines of which it has no record.
+    let recorded: BTreeSet<_> = snapshot.instances.iter().filter_map(machine_key).collect();
+    for (provider, machine) in snapshot.listed_machines_with_provider() {
+        let has_own_seed =
+            machine.launched_for.as_ref().is_some_and(|(name, _)| memory.serial_of(name).is_some());
+        let would_be_adopted =
+            has_own_seed || (is_polars && !snapshot.policy.ownership.needs_proof(provider, machine));
+        if would_be_adopted && may_be_working(machine) && (is_polars || !members.has_node(machine)) {
+            let key = (machine.id.clone(), machine.pool.clone());
+            if !recorded.contains(&key) {
+                left_behind.insert(key);
+            }
+        }
+    }
+
+    left_behind.retain(|(cloud, _)| !memory.overrides.adopted.contains(cloud));
+    left_behind
 }
 
-/// Machines that Ostler found have joined a cluster, by their provider's word, and no machine has a node in this one.
-fn joined_elsewhere(snapshot: &Snapshot) -> Option<Dispute> {
+/// Detects that the machines belong to another cluster without help from the store: a provider reports that unconfirmed
+/// machines have joined a cluster, but no listed machine has a node in the observed one.
+fn find_nodes_elsewhere(snapshot: &Snapshot) -> Option<Dispute> {
     let memory = &snapshot.memory;
-    let listed = snapshot.listings.iter().flat_map(|(provider, listing)| {
-        listing.result.iter().flatten().map(move |machine| (provider, machine))
-    });
-    let mut joined = listed.filter(|(_, machine)| has_joined(machine)).peekable();
-    joined.peek()?;
+    let joined = snapshot.listed_machines_with_provider().filter(|(_, machine)| is_joined_worker(machine));
+    let (_, first) = joined.clone().next()?;
     let (state, _) = snapshot.seen()?;
-    // This is asked in every plan, and nearly always the first machine has a node.
-    if joined
-        .clone()
-        .take(1)
-        .any(|(_, one)| state.nodes.iter().any(|node| node.cloud.as_ref() == Some(&one.id)))
-        || Members::of(snapshot).any_has_node()
-    {
+
+    // This runs in every plan. The first machine nearly always has a node, which saves building the index.
+    let first_has_node = state.nodes.iter().any(|node| node.cloud.as_ref() == Some(&first.id));
+    if first_has_node || Members::new(snapshot).any_has_node() {
         return None;
     }
-    let records =
-        snapshot.instances.iter().filter_map(|one| Some(((one.state().cloud()?, one.offering()), one.id())));
-    let records: BTreeMap<_, _> = records.collect();
-    let found = joined.filter(|(provider, machine)| match records.get(&(&machine.id, &machine.pool)) {
-        Some(record) => {
-            memory.identity.unconfirmed.contains(*record) && !memory.overrides.adopted.contains(&machine.id)
+
+    let record_ids: BTreeMap<_, _> = snapshot
+        .instances
+        .iter()
+        .filter_map(|record| Some(((record.state().cloud()?, record.offering()), record.id())))
+        .collect();
+    let mut unconfirmed: Vec<&CloudInstance> = Vec::new();
+    for (provider, machine) in joined {
+        let is_unconfirmed = match record_ids.get(&(&machine.id, &machine.pool)) {
+            Some(&id) => {
+                memory.identity.unconfirmed.contains(id) && !memory.overrides.adopted.contains(&machine.id)
+            }
+            None => members::needs_confirmation(snapshot, memory, provider, machine),
+        };
+        if is_unconfirmed {
+            unconfirmed.push(machine);
         }
-        None => members::needs_confirmation(snapshot, memory, provider, machine),
-    });
-    let found: Vec<&CloudInstance> = found.map(|(_, machine)| machine).collect();
-    let node = found.iter().filter_map(|machine| machine.joined_as.clone()).min()?;
-    let machines = found.iter().map(|machine| (machine.id.clone(), machine.pool.clone())).collect();
+    }
+
+    let node = unconfirmed.iter().filter_map(|machine| machine.joined_as.clone()).min()?;
+    let machines = unconfirmed.iter().map(|machine| (machine.id.clone(), machine.pool.clone())).collect();
     Some(Dispute { why: HoldReason::NodesElsewhere { node }, machines })
 }
 
-fn has_joined(machine: &CloudInstance) -> bool {
+/// Whether the provider reports that the machine is a worker that has joined some cluster, and is not stopping.
+fn is_joined_worker(machine: &CloudInstance) -> bool {
     machine.joined_as.is_some() && machine.kind == NodeKind::Worker && machine.phase != CloudPhase::Stopping
 }

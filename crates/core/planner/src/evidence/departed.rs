@@ -1,4 +1,7 @@
-//! Node objects that have outlived their machines. Without a cloud controller, nothing deletes them.
+//! Finds orphaned Kubernetes Node objects, whose machines no longer exist.
+//!
+//! Without a cloud controller manager, nothing deletes these objects, and they stay `NotReady` forever. Ostler warns
+//! about them, and does not take them for a sign of an outage.
 
 use crate::Subject;
 use crate::draft::Draft;
@@ -9,13 +12,12 @@ use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, KubeNode};
 use ostler_model::{CloudId, NodeId, NodeStatus};
 
-const NAMED_MAX: usize = 10;
+/// The most nodes that the warning lists by name.
+const NAMED_NODES_MAX: usize = 10;
 
-/// The unready nodes that were Ostler's, and whose machines are neither listed nor on record. They are no sign of an outage.
-pub(super) fn nodes<'a>(draft: &Draft<'a>) -> Vec<&'a KubeNode> {
-    let (Some((state, _)), Some((_, cluster))) = (draft.snapshot.seen(), draft.snapshot.kubernetes()) else {
-        return Vec::new();
-    };
+/// The unready nodes that Ostler managed, and whose machines are neither listed nor recorded.
+pub(super) fn find<'a>(draft: &Draft<'a>) -> Vec<&'a KubeNode> {
+    let Some((_, cluster)) = draft.snapshot.kubernetes() else { return Vec::new() };
     let unready: BTreeMap<&NodeId, &KubeNode> =
         cluster.nodes.iter().filter(|node| !node.ready).map(|node| (&node.id, node)).collect();
     if unready.is_empty() {
@@ -23,32 +25,34 @@ pub(super) fn nodes<'a>(draft: &Draft<'a>) -> Vec<&'a KubeNode> {
     }
 
     let machines = existing_machines(draft);
-    let mut departed = Vec::new();
-    for node in state.nodes.iter() {
-        let (Some(&object), Some(machine)) = (unready.get(&node.id), &node.cloud) else { continue };
+    let mut orphaned = Vec::new();
+    for node in draft.snapshot.observed_nodes() {
+        let Some(&object) = unready.get(&node.id) else { continue };
+        let Some(machine) = &node.cloud else { continue };
+
+        // A pool label alone is not enough: a booting node has one too, and its machine may not be listed yet.
         let was_released = draft.memory.kube.nodes.get(&node.id).released_at.is_some();
-        // A node that is still booting has its pool's label too, and its machine may not be listed yet.
-        let was_ours = object.draining || was_released || node.pool.is_some() && object.is_lost();
-        if was_ours && !machines.contains(machine) {
-            departed.push(object);
+        let was_managed = object.draining || was_released || (node.pool.is_some() && object.is_lost());
+        if was_managed && !machines.contains(machine) {
+            orphaned.push(object);
         }
     }
-    departed
+    orphaned
 }
 
-/// While a listing fails, its machines are still on record. Those without proof of ownership are only in the report.
+/// All machines that may exist. Besides the listed ones, these are the recorded ones, because a listing may have failed,
+/// and those without proof of ownership, which have been removed from the listings.
 fn existing_machines<'d>(draft: &'d Draft<'_>) -> BTreeSet<&'d CloudId> {
-    let listed = draft.snapshot.listings.values().flat_map(|listing| listing.result.iter().flatten());
-    let open = draft.snapshot.instances.iter().filter(|record| !record.state().name().is_final());
-    listed
-        .map(|machine| &machine.id)
-        .chain(open.filter_map(|record| record.state().cloud()))
-        .chain(draft.report.unowned.iter().map(|machine| &machine.cloud))
-        .collect()
+    let listed = draft.snapshot.listed_machines().map(|machine| &machine.id);
+    let open_records = draft.snapshot.instances.iter().filter(|record| !record.state().name().is_final());
+    let recorded = open_records.filter_map(|record| record.state().cloud());
+    let unowned = draft.report.unowned.iter().map(|machine| &machine.cloud);
+    listed.chain(recorded).chain(unowned).collect()
 }
 
-/// A record has just let go of this node. A drained one needs no note, because it keeps its taint.
-pub(crate) fn note_release(draft: &mut Draft<'_>, id: &NodeId) {
+/// Remembers that Ostler managed a node whose record no longer refers to it. That is unnecessary for a drained node,
+/// which keeps Ostler's taint.
+pub(crate) fn remember_released_node(draft: &mut Draft<'_>, id: &NodeId) {
     let may_lack_taint = match draft.nodes.get(id) {
         Some(node) => node.status != NodeStatus::Drained,
         None => draft.snapshot.seen().is_none(),
@@ -58,23 +62,24 @@ pub(crate) fn note_release(draft: &mut Draft<'_>, id: &NodeId) {
     }
 }
 
-/// Forgets the Node objects that have been deleted, and warns of the others.
+/// Forgets the released nodes whose objects have been deleted, and warns about orphaned objects that remain.
 pub(crate) fn review(draft: &mut Draft<'_>, cluster: &Cluster) {
-    if draft.memory.kube.nodes.iter().any(|(_, node)| node.released_at.is_some()) {
-        let listed: BTreeSet<&NodeId> = cluster.nodes.iter().map(|node| &node.id).collect();
-        draft
-            .memory
-            .kube
-            .nodes
-            .update_each(|id, node| _ = node.released_at.take_if(|_| !listed.contains(id)));
+    let node_memory = &mut draft.memory.kube.nodes;
+    if node_memory.iter().any(|(_, node)| node.released_at.is_some()) {
+        let existing: BTreeSet<&NodeId> = cluster.nodes.iter().map(|node| &node.id).collect();
+        node_memory.update_each(|id, node| {
+            if !existing.contains(id) {
+                node.released_at = None;
+            }
+        });
     }
 
-    // A cloud controller deletes a Node within seconds after it has stopped being ready.
-    let deleted_by = draft.snapshot.now - draft.snapshot.policy.timeouts.node_missing;
+    // A cloud controller manager deletes an unready Node within seconds, so warn only about older ones.
+    let cutoff = draft.snapshot.now - draft.snapshot.policy.timeouts.node_missing;
     let left_over: BTreeSet<&NodeId> =
-        nodes(draft).into_iter().filter(|node| node.ready_since <= deleted_by).map(|node| &node.id).collect();
+        find(draft).into_iter().filter(|node| node.ready_since <= cutoff).map(|node| &node.id).collect();
     if !left_over.is_empty() {
-        let nodes = left_over.iter().take(NAMED_MAX).map(ToString::to_string).collect();
+        let nodes = left_over.iter().take(NAMED_NODES_MAX).map(ToString::to_string).collect();
         draft.warn(Subject::Workload, Reason::NodesLeftOver { count: left_over.len() as u32, nodes });
     }
 }

@@ -1,11 +1,13 @@
-//! The one rule for ending a machine, or setting it up anew, without a drain.
+//! The safety check that precedes every action that could interrupt running work.
 //!
-//! That Ostler does not see a node proves nothing: it may be looking at another cluster, or the machine may be another
-//! cluster's. So [`Draft::apply`] asks [`evidence`] before every such event, whichever step wants it.
+//! A missing node does not prove that a machine is unused: Ostler may be observing the wrong cluster, or the machine may
+//! belong to another one. So before a machine is terminated or set up without a drain, [`Draft::apply`] calls
+//! [`find_evidence`], whichever step wants the action. Drains are checked too, because Ray cannot cancel one.
 //!
-//! [`cluster`] decides whether the observed cluster is the one that the records belong to, and [`members`] whether a
-//! machine without a node belongs to it. [`partition`] decides whether nodes that are out of touch say anything about
-//! their machines. A drain of a Ray node cannot be taken back either, so it is asked for here too.
+//! - [`cluster`] decides whether the observed cluster is the one that the records belong to.
+//! - [`ownership`] hides the machines that nothing proves to belong to the workload.
+//! - [`members`] decides whether a machine without a node belongs to the observed cluster.
+//! - [`partition`] decides whether unready nodes point to their machines or to the network.
 
 pub(crate) mod cluster;
 pub(crate) mod departed;
@@ -20,21 +22,22 @@ use crate::reason::Reason;
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use ostler_lifecycle::{Event, Instance, State};
-use ostler_model::kube::Pod;
-use ostler_model::{CloudPhase, EndCause, Motive, Node, NodeId};
+use ostler_model::{CloudPhase, EndCause, Motive, NodeId};
 
-/// What a step wants to do to a machine.
+/// An action on a machine that could interrupt work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Intent {
+    /// Terminate the machine, or give up its node.
     End(EndCause),
-    /// The start commands stop whatever runs on the machine.
+    /// Run the setup and start commands, which stop whatever runs on the machine.
     SetUp,
+    /// Drain the machine's running node.
     Drain(EndCause),
 }
 
 impl Intent {
-    /// `None` if the event ends no work, or only reports what has happened.
-    pub(crate) const fn of(event: &Event) -> Option<Self> {
+    /// The action that a lifecycle event leads to. `None` if it interrupts no work, or only records what has happened.
+    pub(crate) const fn from_event(event: &Event) -> Option<Self> {
         match event {
             Event::TerminationRequested { cause }
             | Event::DrainRequested { cause, starting: Some(_), .. }
@@ -49,54 +52,54 @@ impl Intent {
     }
 }
 
-/// Why no work is lost that could have been spared.
+/// Why an [`Intent`] is safe: it loses no work that could have been saved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Evidence {
     /// An operator ran `ostler down`.
     Shutdown,
-    /// Its provider takes the machine away anyway.
-    Announced,
-    /// Its node was seen to drain or to die, or was given up on other evidence.
+    /// The provider is about to take the machine away in any case.
+    TerminationNotice,
+    /// The machine's node has drained or died, or was given up on other evidence.
     NodeEnded,
-    /// The cluster that listed its node no longer does.
+    /// The cluster that used to list the machine's node no longer does.
     NodeLeft,
-    /// The cluster has listed its node as not ready for the configured time.
+    /// The cluster has listed the machine's node as not ready for the configured time.
     NodeUnready,
-    /// The Polars scheduler has just given the worker up.
+    /// The Polars scheduler has just released the worker.
     Released,
-    /// Its provider says that it has not started.
+    /// The provider reports that the machine has not started.
     NotStarted,
-    /// It belongs to the observed cluster, and no node there is on it.
+    /// The machine belongs to the observed cluster, and has no node there.
     NotJoined,
-    /// The drain lets the work on its node finish, or has a deadline.
+    /// The drain lets the work on the node finish, or has a deadline.
     MayDrain,
 }
 
-/// Why a machine is left alone.
+/// Why an [`Intent`] is refused, so that the machine is left alone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Hold {
     /// The observed cluster may not be the machine's.
     OtherCluster,
-    /// Its provider has seen it join as this node, which the observed cluster does not have.
+    /// The provider reports that the machine has joined as the named node, which the observed cluster does not have.
     JoinedElsewhere(String),
-    /// Nothing ties it to the observed cluster.
+    /// Nothing ties the machine to the observed cluster.
     Unconfirmed,
-    /// This live node may run on it.
+    /// The given live node may run on the machine.
     Occupied(NodeId),
-    /// Pods run on its node.
+    /// Pods run on the machine's node.
     HasPods,
-    /// A node on it has a status that this version does not know.
+    /// A node on the machine has a status that this version of Ostler does not know.
     UnknownStatus,
-    /// So many nodes are not ready that the fault is hardly this machine's.
+    /// So many nodes are unready that the cause is probably not this machine.
     TooManyUnready,
     /// The Polars scheduler asked to keep the worker.
     Kept,
-    /// A query may run on the worker, or work on the node.
+    /// A Polars query or other work may be running on the machine.
     MayBeBusy,
 }
 
 impl Hold {
-    /// What to tell an operator, if the hold does not end by itself.
+    /// The reason to show to an operator. `None` for holds that resolve themselves.
     pub(crate) fn reason(&self) -> Option<Reason> {
         match self {
             Self::OtherCluster => Some(Reason::OfOtherCluster),
@@ -108,129 +111,172 @@ impl Hold {
     }
 }
 
-/// May the machine of this record be ended, or set up anew, without a drain?
-pub(crate) fn evidence(draft: &Draft<'_>, serial: Serial, intent: Intent) -> Result<Evidence, Hold> {
-    let (snapshot, instance) = (draft.snapshot, &draft.instances[&serial]);
+/// Decides whether the action is safe for the record's machine.
+pub(crate) fn find_evidence(draft: &Draft<'_>, serial: Serial, intent: Intent) -> Result<Evidence, Hold> {
+    let snapshot = draft.snapshot;
+    let record = &draft.instances[&serial];
     if let Intent::Drain(cause) = intent {
-        let may_drain = draft.node_of(instance).is_none_or(|node| Motive::of(cause).may_drain(node));
+        let may_drain = draft.node_of(record).is_none_or(|node| Motive::of(cause).may_drain(node));
         return if may_drain { Ok(Evidence::MayDrain) } else { Err(Hold::MayBeBusy) };
     }
+
+    // The deadline of a shutdown and a provider's termination notice override the protection of running work.
     if snapshot.policy.shutdown_is_due(snapshot.now) {
         // A machine of another cluster looks as if it had never joined.
         let may_have_joined = intent == Intent::End(EndCause::NeverJoined) && cluster::may_be_another(draft);
         return if may_have_joined { Err(Hold::MayBeBusy) } else { Ok(Evidence::Shutdown) };
     }
-    if intent == Intent::End(EndCause::Reclaimed) && fleet::stays(instance.state().name()) {
-        return Ok(Evidence::Announced);
+    if intent == Intent::End(EndCause::Reclaimed) && fleet::stays(record.state().name()) {
+        return Ok(Evidence::TerminationNotice);
     }
+
     if draft.is_protected(serial) && intent != Intent::SetUp {
         return Err(Hold::Kept);
     }
-    match instance.state() {
-        State::Drained { .. } | State::TerminationFailed { .. } => Ok(Evidence::NodeEnded),
-        _ if draft.memory.identity.disputed => Err(Hold::OtherCluster),
-        _ if is_for_the_scheduler_to_say(draft, intent) && draft.is_released(serial) => {
-            Ok(Evidence::Released)
-        }
-        _ if is_for_the_scheduler_to_say(draft, intent) => Err(Hold::MayBeBusy),
-        state if state.node().is_some() => with_a_node(draft, instance, intent),
-        _ => without_a_node(draft, instance, intent),
+    // A record reaches these states only after its node has ended, or after an earlier check has passed.
+    if matches!(record.state(), State::Drained { .. } | State::TerminationFailed { .. }) {
+        return Ok(Evidence::NodeEnded);
+    }
+    if draft.memory.identity.disputed {
+        return Err(Hold::OtherCluster);
+    }
+    if needs_release_by_polars(draft, intent) {
+        return if draft.is_released(serial) { Ok(Evidence::Released) } else { Err(Hold::MayBeBusy) };
+    }
+
+    if record.state().node().is_some() {
+        evidence_for_joined_machine(draft, record, intent)
+    } else {
+        evidence_for_unjoined_machine(draft, record, intent)
     }
 }
 
-/// A Polars worker may get a query before Ostler sees it ready, so only the scheduler can say that it is spare.
-fn is_for_the_scheduler_to_say(draft: &Draft<'_>, intent: Intent) -> bool {
+/// Whether the action is a scale-down of a Polars worker. A worker may get a query before Ostler sees it ready, so only
+/// the scheduler knows that it is spare.
+fn needs_release_by_polars(draft: &Draft<'_>, intent: Intent) -> bool {
     use EndCause::{Asked, MaxPerPool, PoolGone, Surplus};
     draft.snapshot.policy.polars().is_some()
         && matches!(intent, Intent::End(Asked | Surplus | PoolGone | MaxPerPool))
 }
 
-/// The machine's node has joined this cluster.
-fn with_a_node(draft: &Draft<'_>, instance: &Instance, intent: Intent) -> Result<Evidence, Hold> {
+/// Checks a machine whose node has joined the observed cluster at some time.
+fn evidence_for_joined_machine(
+    draft: &Draft<'_>,
+    record: &Instance,
+    intent: Intent,
+) -> Result<Evidence, Hold> {
     let snapshot = draft.snapshot;
-    match (intent, draft.node_of(instance)) {
-        // Polars has no drains, and the scheduler does not keep this worker.
-        (Intent::End(EndCause::Shutdown), _) if snapshot.policy.polars().is_some() => Ok(Evidence::Shutdown),
-        (Intent::End(EndCause::Unready), _) if partition::is_suspected(draft) => Err(Hold::TooManyUnready),
-        (Intent::End(EndCause::Unready), Some(node)) if !node.status.is_up() => Ok(Evidence::NodeUnready),
-        (_, Some(_)) => Err(Hold::MayBeBusy),
-        (_, None) if has_unknown_status(draft, instance) => Err(Hold::UnknownStatus),
-        (_, None) => {
-            let since = draft.memory.missing_since.get(instance.id()).copied().unwrap_or(snapshot.now);
-            if let Some(policy) = snapshot.policy.kubernetes() {
-                return partition::without_its_node(draft, policy, instance, since);
-            }
-            let given_up_at = since + snapshot.policy.timeouts.node_missing;
-            if draft.may_be_busy(instance.serial(), given_up_at) {
-                Err(Hold::MayBeBusy)
-            } else {
-                Ok(Evidence::NodeLeft)
-            }
-        }
+    // Polars has no drains, and the caller has checked that the scheduler does not want to keep this worker.
+    if intent == Intent::End(EndCause::Shutdown) && snapshot.policy.polars().is_some() {
+        return Ok(Evidence::Shutdown);
+    }
+    let is_for_unready_node = intent == Intent::End(EndCause::Unready);
+    if is_for_unready_node && partition::is_suspected(draft) {
+        return Err(Hold::TooManyUnready);
+    }
+
+    // A node that is still listed must be drained, unless it is unready.
+    if let Some(node) = draft.node_of(record) {
+        return if is_for_unready_node && !node.status.is_up() {
+            Ok(Evidence::NodeUnready)
+        } else {
+            Err(Hold::MayBeBusy)
+        };
+    }
+
+    // The node is missing from the cluster.
+    if has_node_with_unknown_status(draft, record) {
+        return Err(Hold::UnknownStatus);
+    }
+    let missing_since = draft.memory.missing_since.get(record.id()).copied().unwrap_or(snapshot.now);
+    if let Some(policy) = snapshot.policy.kubernetes() {
+        return partition::evidence_for_deleted_node(draft, policy, record, missing_since);
+    }
+    let timed_out_at = missing_since + snapshot.policy.timeouts.node_missing;
+    if draft.may_be_busy(record.serial(), timed_out_at) {
+        Err(Hold::MayBeBusy)
+    } else {
+        Ok(Evidence::NodeLeft)
     }
 }
 
-/// No node has joined for the record, as far as Ostler has seen.
-fn without_a_node(draft: &Draft<'_>, instance: &Instance, intent: Intent) -> Result<Evidence, Hold> {
-    let never_joined = intent == Intent::End(EndCause::NeverJoined);
-    if never_joined && draft.memory.kube.partition.is_some() {
+/// Checks a machine whose record has no node. The machine may still run a node that Ostler could not match to it.
+fn evidence_for_unjoined_machine(
+    draft: &Draft<'_>,
+    record: &Instance,
+    intent: Intent,
+) -> Result<Evidence, Hold> {
+    let is_start_timeout = intent == Intent::End(EndCause::NeverJoined);
+    let is_setup = intent == Intent::SetUp;
+    if is_start_timeout && draft.memory.kube.partition.is_some() {
         return Err(Hold::TooManyUnready);
     }
-    if has_pods(draft, instance) {
+
+    // Look for any sign of work in the observed cluster.
+    if has_pods(draft, record) {
         return Err(Hold::HasPods);
     }
-    if intent != Intent::SetUp && may_have_stray_pods(draft, instance) {
+    if !is_setup && may_have_stray_pods(draft, record) {
         return Err(Hold::MayBeBusy);
     }
     // A worker may share the head's host. Only the provider knows whether its start commands would stop the head.
-    if let Some(node) =
-        draft.members().occupant(instance).filter(|node| !(node.head && intent == Intent::SetUp))
+    if let Some(node) = draft.members().possible_occupant(record)
+        && !(node.head && is_setup)
     {
         return Err(Hold::Occupied(node.id.clone()));
     }
-    if intent != Intent::SetUp
-        && let Some(node) = unmatched::possible_node(draft, instance)
-    {
+    if !is_setup && let Some(node) = unmatched::possible_node(draft, record) {
         return Err(Hold::Occupied(node.id.clone()));
     }
-    if has_unknown_status(draft, instance) {
+    if has_node_with_unknown_status(draft, record) {
         return Err(Hold::UnknownStatus);
     }
-    let phase = draft.members().machine(instance).map(|machine| machine.phase);
-    match members::doubt(draft, instance) {
+
+    // The machine has no work in this cluster, but it may have some in another.
+    let phase = draft.members().machine(record).map(|machine| machine.phase);
+    match members::membership_hold(draft, record) {
         None => Ok(Evidence::NotJoined),
-        Some(Hold::Unconfirmed) if never_joined && phase == Some(CloudPhase::Pending) => {
+        Some(Hold::Unconfirmed) if is_start_timeout && phase == Some(CloudPhase::Pending) => {
             Ok(Evidence::NotStarted)
         }
-        // It carries Ostler's tags, which is all that `ostler down` has when the store and the cluster are gone.
+        // If the store and the cluster are gone, the machine's tags are all that `ostler down` can go by.
         Some(Hold::Unconfirmed) if draft.snapshot.policy.shutdown.is_some() => Ok(Evidence::Shutdown),
         Some(hold) => Err(hold),
     }
 }
 
-/// Do pods run on its machine, although the node there does not count as up?
-fn has_pods(draft: &Draft<'_>, instance: &Instance) -> bool {
+/// Whether a node on the record's machine runs pods that would have to be evicted.
+fn has_pods(draft: &Draft<'_>, record: &Instance) -> bool {
     let Some((_, cluster)) = draft.snapshot.kubernetes() else { return false };
-    let runs_on = |node: &Node, pod: &Pod| pod.node.as_ref() == Some(&node.id) && pod.is_movable();
-    draft.members().node_on(instance).is_some_and(|node| cluster.pods.iter().any(|pod| runs_on(node, pod)))
+    let Some(node) = draft.members().node_on(record) else { return false };
+    cluster.pods.iter().any(|pod| pod.node.as_ref() == Some(&node.id) && pod.is_movable())
 }
 
-/// Are pods bound to a deleted node that no record names? That node may have been this machine's.
-fn may_have_stray_pods(draft: &Draft<'_>, instance: &Instance) -> bool {
+/// Whether pods are bound to a deleted node that no record refers to. That node may have been on this machine.
+fn may_have_stray_pods(draft: &Draft<'_>, record: &Instance) -> bool {
     let Some((_, cluster)) = draft.snapshot.kubernetes() else { return false };
-    let runs = draft.members().machine(instance).is_some_and(|machine| machine.phase == CloudPhase::Running);
-    if !runs || draft.members().node_on(instance).is_some() {
+    let is_running =
+        draft.members().machine(record).is_some_and(|machine| machine.phase == CloudPhase::Running);
+    if !is_running || draft.members().node_on(record).is_some() {
         return false;
     }
 
-    let recorded = draft.instances.values().filter_map(|record| record.state().node());
-    let known: BTreeSet<&NodeId> = cluster.nodes.iter().map(|node| &node.id).chain(recorded).collect();
-    let mut hosts = cluster.pods.iter().filter(|pod| pod.is_movable()).filter_map(|pod| pod.node.as_ref());
-    hosts.any(|node| !known.contains(node))
+    let recorded_nodes = draft.instances.values().filter_map(|other| other.state().node());
+    let known_nodes: BTreeSet<&NodeId> =
+        cluster.nodes.iter().map(|node| &node.id).chain(recorded_nodes).collect();
+    cluster
+        .pods
+        .iter()
+        .filter(|pod| pod.is_movable())
+        .filter_map(|pod| pod.node.as_ref())
+        .any(|node| !known_nodes.contains(node))
 }
 
-fn has_unknown_status(draft: &Draft<'_>, instance: &Instance) -> bool {
-    let cloud = instance.state().cloud();
-    let is_here = |node: &Node| node.cloud.as_ref() == cloud && draft.is_odd(&node.id);
-    !draft.odd.is_empty() && draft.snapshot.seen().is_some_and(|(state, _)| state.nodes.iter().any(is_here))
+fn has_node_with_unknown_status(draft: &Draft<'_>, record: &Instance) -> bool {
+    // The set is nearly always empty, which saves the search through all nodes.
+    if draft.odd.is_empty() {
+        return false;
+    }
+    let cloud = record.state().cloud();
+    draft.snapshot.observed_nodes().iter().any(|node| node.cloud.as_ref() == cloud && draft.is_odd(&node.id))
 }

@@ -1,7 +1,11 @@
-//! Which listed machines provably belong to a workload. All others are hidden from the plan, and only reported.
+//! Decides which listed machines provably belong to a workload. All others are hidden from the plan, and only reported.
 //!
-//! A machine that needs proof is ours if this store launched it or has a record of it, if its name ends with the mark of
-//! our cluster, if its node is in our cluster, if the Polars scheduler names it, or if an operator adopted it.
+//! If several clusters share a provider account, tags alone do not show whose a machine is. Any of these is proof:
+//!
+//! - This store launched the machine, or has a record of it.
+//! - The machine's name ends with the cluster's mark, which is a short hash of the cluster's identity.
+//! - The machine has a node in the cluster, or the Polars scheduler names it.
+//! - An operator has adopted the machine.
 
 use crate::evidence::cluster::View;
 use crate::memory::Memory;
@@ -21,48 +25,72 @@ use serde::{Deserialize, Serialize};
 /// A machine with the workload's tags that may belong to another cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct UnownedMachine {
-    /// The provider that lists it.
     pub provider: ProviderId,
-    /// The provider's id.
+    /// The provider's id of the machine.
     pub cloud: CloudId,
-    /// The pool in its tags.
+    /// The offering that the machine's tags name.
+    #[serde(rename = "pool")]
     pub pool: OfferingId,
-    /// Its address, if the provider knows it.
+    /// The machine's address. Empty if the provider does not know it.
     pub address: String,
 }
 
 /// The parts of a record's id: `i-SEED-SERIAL`, or `i-SEED-SERIAL-MARK`.
 pub(crate) struct IdParts<'a> {
+    /// The random number of the store that issued the id.
     pub(crate) seed: u32,
     pub(crate) serial: u64,
+    /// The cluster's mark, as eight hexadecimal digits.
     pub(crate) mark: Option<&'a str>,
 }
 
 impl<'a> IdParts<'a> {
+    /// Splits an id into its parts. `None` if the id does not have Ostler's format.
     pub(crate) fn of(id: &'a InstanceId) -> Option<Self> {
-        let hex = |text: &str| u32::from_str_radix(text, 16).ok().filter(|_| text.len() == 8);
         let mut parts = id.as_str().strip_prefix("i-")?.splitn(3, '-');
-        let (seed, serial, mark) = (hex(parts.next()?)?, parts.next()?.parse().ok()?, parts.next());
-        mark.is_none_or(|mark| hex(mark).is_some()).then_some(Self { seed, serial, mark })
+        let seed = parse_eight_hex_digits(parts.next()?)?;
+        let serial = parts.next()?.parse().ok()?;
+        let mark = parts.next();
+        if mark.is_some_and(|mark| parse_eight_hex_digits(mark).is_none()) {
+            return None;
+        }
+        Some(Self { seed, serial, mark })
     }
 }
 
-/// The mark of the cluster: from its session, or from the last one while it cannot be observed.
-pub(crate) fn mark(policy: &Policy, memory: &Memory, state: Option<&WorkloadState>) -> Option<ClusterMark> {
+fn parse_eight_hex_digits(text: &str) -> Option<u32> {
+    if text.len() != 8 {
+        return None;
+    }
+    u32::from_str_radix(text, 16).ok()
+}
+
+/// The mark with which the names of the cluster's machines end. `None` if no provider is shared, or if the cluster has
+/// no identity yet.
+pub(crate) fn cluster_mark(
+    policy: &Policy,
+    memory: &Memory,
+    state: Option<&WorkloadState>,
+) -> Option<ClusterMark> {
     if policy.ownership.shared.is_empty() {
         return None;
     }
+    if policy.ownership.mark.is_some() {
+        return policy.ownership.mark;
+    }
+
+    // While the cluster cannot be observed, its last known session is used.
     let session = state.map_or(&memory.session, |state| &state.session);
-    policy.ownership.mark.or_else(|| (!session.is_empty()).then(|| ClusterMark::of(session)))
+    (!session.is_empty()).then(|| ClusterMark::of(session))
 }
 
 impl<'a> TargetStatus<'a> {
     /// The workers that have the workload's tags and no proof of ownership, in order of their providers and ids.
     pub fn unowned(&self) -> Vec<UnownedMachine> {
-        reported(&self.unproven())
+        to_unowned_workers(&self.machines_without_proof())
     }
 
-    /// The machines on record that waited for an operator in the last plan, with their offerings.
+    /// The recorded machines that the last plan held for an operator, each with its offering.
     pub fn held(&self) -> impl Iterator<Item = (&'a CloudId, &'a OfferingId)> {
         let held = self.instances.iter().filter(|record| self.memory.identity.held.contains(record.id()));
         held.filter_map(|record| Some((record.state().cloud()?, record.offering())))
@@ -77,115 +105,164 @@ impl<'a> TargetStatus<'a> {
         listed.filter(move |(_, machine)| machine.workload == *workload)
     }
 
-    fn unproven(&self) -> Vec<(&'a ProviderId, &'a CloudInstance)> {
+    /// The listed machines that need proof of ownership and have none.
+    fn machines_without_proof(&self) -> Vec<(&'a ProviderId, &'a CloudInstance)> {
         if !may_lack_proof(self.policy, self.memory) {
             return Vec::new();
         }
         let state = self.state.and_then(|observed| observed.result.as_ref().ok());
-        let mark = mark(self.policy, self.memory, state).map(|mark| mark.to_string());
-        let has_our_name = |machine: &CloudInstance| {
-            name(machine).and_then(IdParts::of).is_some_and(|parts| {
-                parts.seed == self.memory.seed as u32 || parts.mark.is_some() && parts.mark == mark.as_deref()
-            })
-        };
-        let needs_proof = |(provider, machine): &(&ProviderId, &CloudInstance)| {
-            self.policy.ownership.needs_proof(provider, machine) && !has_our_name(machine)
-                || name(machine).is_some_and(|name| self.is_of_the_original(name))
-        };
-        let mut machines: Vec<_> = self.machines().filter(needs_proof).collect();
+        let mark = cluster_mark(self.policy, self.memory, state).map(|mark| mark.to_string());
+
+        // The name is the cheapest proof to check, and nearly always settles the matter.
+        let mut machines = Vec::new();
+        for (provider, machine) in self.machines() {
+            let needs_other_proof = self.policy.ownership.needs_proof(provider, machine)
+                && !self.is_proven_by_name(machine, mark.as_deref());
+            if needs_other_proof || launch_name(machine).is_some_and(|name| self.is_from_original_store(name))
+            {
+                machines.push((provider, machine));
+            }
+        }
         if machines.is_empty() {
             return machines;
         }
-        let recorded: BTreeSet<_> =
-            self.instances.iter().filter_map(|one| Some((one.state().cloud()?, one.offering()))).collect();
-        let (names, joined) = (self.proven_names(), self.joined(state));
+
+        let recorded: BTreeSet<_> = self
+            .instances
+            .iter()
+            .filter_map(|record| Some((record.state().cloud()?, record.offering())))
+            .collect();
+        let proven_names = self.proven_names();
+        let with_node = self.machines_with_node(state);
         machines.retain(|(_, machine)| {
-            !(recorded.contains(&(&machine.id, &machine.pool))
-                || joined.contains(&(&machine.id, &machine.pool))
-                || name(machine).is_some_and(|name| names.contains(name))
-                || self.memory.overrides.adopted.contains(&machine.id))
+            let key = (&machine.id, &machine.pool);
+            let is_proven = recorded.contains(&key)
+                || with_node.contains(&key)
+                || launch_name(machine).is_some_and(|name| proven_names.contains(name))
+                || self.memory.overrides.adopted.contains(&machine.id);
+            !is_proven
         });
         machines
     }
 
-    /// The names of our records, and those in the lists of the Polars scheduler. Final records count too, because a
-    /// machine that one listing left out may come back.
+    /// Whether the machine's name contains the seed of this store, or the mark of this cluster.
+    fn is_proven_by_name(&self, machine: &CloudInstance, mark: Option<&str>) -> bool {
+        let Some(parts) = launch_name(machine).and_then(IdParts::of) else { return false };
+        parts.seed == self.memory.seed as u32 || (parts.mark.is_some() && parts.mark == mark)
+    }
+
+    /// The names of this store's records, and those in the last request of the Polars scheduler. Final records count
+    /// too, because a machine that one listing left out may reappear.
     fn proven_names(&self) -> BTreeSet<&'a InstanceId> {
-        let requests = self.memory.polars.target.iter().map(|target| &target.request);
-        let listed = requests.flat_map(|request| request.keep.iter().chain(&request.delete));
-        let recorded = self.instances.iter().map(|instance| instance.name());
-        recorded.filter(|name| !self.is_of_the_original(name)).chain(listed).collect()
-    }
-
-    /// Whether the store that this one is a copy of has launched the worker. It may serve the original's scheduler.
-    fn is_of_the_original(&self, name: &InstanceId) -> bool {
-        seed_of_the_original(self.policy, self.memory)
-            .is_some_and(|seed| IdParts::of(name).is_some_and(|parts| parts.seed == seed))
-    }
-
-    /// The machines whose nodes are in the cluster. Polars has no such list: its nodes are made from the listings.
-    fn joined(&self, state: Option<&'a WorkloadState>) -> BTreeSet<(&'a CloudId, &'a OfferingId)> {
-        let Some(state) = state.filter(|_| self.policy.polars().is_none()) else { return BTreeSet::new() };
-        let mut offerings: BTreeMap<&CloudId, Vec<&OfferingId>> = BTreeMap::new();
-        for (_, machine) in self.machines() {
-            offerings.entry(&machine.id).or_default().push(&machine.pool);
+        let mut names: BTreeSet<&InstanceId> = self
+            .instances
+            .iter()
+            .map(|record| record.name())
+            .filter(|name| !self.is_from_original_store(name))
+            .collect();
+        if let Some(target) = &self.memory.polars.target {
+            names.extend(&target.request.keep);
+            names.extend(&target.request.delete);
         }
-        // Ids are unique only within a provider, and a dead node may be from an earlier machine with the same id.
-        let machine = |node: &'a Node| {
-            let cloud = node.cloud.as_ref().filter(|_| node.status != NodeStatus::Dead && !node.head)?;
-            match offerings.get(cloud)?.as_slice() {
-                [only] => Some((cloud, *only)),
-                _ => Some((cloud, node.pool.as_ref()?)),
+        names
+    }
+
+    /// Whether this store is a copy, and the original has launched the worker, which may then serve another scheduler.
+    fn is_from_original_store(&self, name: &InstanceId) -> bool {
+        let Some(original_seed) = seed_of_original_store(self.policy, self.memory) else { return false };
+        IdParts::of(name).is_some_and(|parts| parts.seed == original_seed)
+    }
+
+    /// The machines that have a worker node in the cluster.
+    fn machines_with_node(
+        &self,
+        state: Option<&'a WorkloadState>,
+    ) -> BTreeSet<(&'a CloudId, &'a OfferingId)> {
+        let Some(state) = state else { return BTreeSet::new() };
+        // The nodes of a Polars cluster are derived from the listings, so they prove nothing.
+        if self.policy.polars().is_some() {
+            return BTreeSet::new();
+        }
+
+        let mut offerings_by_machine: BTreeMap<&CloudId, Vec<&OfferingId>> = BTreeMap::new();
+        for (_, machine) in self.machines() {
+            offerings_by_machine.entry(&machine.id).or_default().push(&machine.pool);
+        }
+
+        let mut with_node = BTreeSet::new();
+        // A dead node may be from an earlier machine with the same id.
+        for node in state.nodes.iter().filter(|node| node.status != NodeStatus::Dead && !node.head) {
+            let Some(cloud) = &node.cloud else { continue };
+            let Some(offerings) = offerings_by_machine.get(cloud) else { continue };
+            // Ids are unique only within a provider. If several machines share one, the node's own offering decides.
+            let offering = match offerings.as_slice() {
+                [only] => Some(*only),
+                _ => node.pool.as_ref(),
+            };
+            if let Some(offering) = offering {
+                with_node.insert((cloud, offering));
             }
-        };
-        state.nodes.iter().filter_map(machine).collect()
+        }
+        with_node
     }
 }
 
+/// Whether any machine of the workload could need proof of ownership.
 fn may_lack_proof(policy: &Policy, memory: &Memory) -> bool {
-    !policy.ownership.shared.is_empty() || seed_of_the_original(policy, memory).is_some()
+    !policy.ownership.shared.is_empty() || seed_of_original_store(policy, memory).is_some()
 }
 
-/// Only Polars needs this. In Ray and Kubernetes, a machine's node shows which cluster it serves.
-fn seed_of_the_original(policy: &Policy, memory: &Memory) -> Option<u32> {
+/// The seed of the store of which this one is a copy. `None` for Ray and Kubernetes, where a machine's node shows which
+/// cluster it serves.
+fn seed_of_original_store(policy: &Policy, memory: &Memory) -> Option<u32> {
     policy.polars().and(memory.identity.former_seed)
 }
 
-fn name(machine: &CloudInstance) -> Option<&InstanceId> {
+/// The record id in the machine's launch token.
+fn launch_name(machine: &CloudInstance) -> Option<&InstanceId> {
     machine.launched_for.as_ref().map(|(name, _)| name)
 }
 
-/// Nobody has to decide about a head, which is never adopted, or about a machine that is going away.
-fn reported(unproven: &[(&ProviderId, &CloudInstance)]) -> Vec<UnownedMachine> {
-    let workers =
-        unproven.iter().filter(|(_, one)| one.kind == NodeKind::Worker && one.phase != CloudPhase::Stopping);
-    let unowned = workers.map(|&(provider, machine)| UnownedMachine {
-        provider: provider.clone(),
-        cloud: machine.id.clone(),
-        pool: machine.pool.clone(),
-        address: machine.address.clone(),
-    });
-    unowned.collect::<BTreeSet<_>>().into_iter().collect()
+/// Lists the machines about which an operator has to decide, in sorted order. That excludes heads, which are never
+/// adopted, and machines that are stopping.
+fn to_unowned_workers(without_proof: &[(&ProviderId, &CloudInstance)]) -> Vec<UnownedMachine> {
+    let sorted: BTreeSet<UnownedMachine> = without_proof
+        .iter()
+        .filter(|(_, machine)| machine.kind == NodeKind::Worker && machine.phase != CloudPhase::Stopping)
+        .map(|&(provider, machine)| UnownedMachine {
+            provider: provider.clone(),
+            cloud: machine.id.clone(),
+            pool: machine.pool.clone(),
+            address: machine.address.clone(),
+        })
+        .collect();
+    sorted.into_iter().collect()
 }
 
-/// The snapshot without the machines that lack proof, and those of them that are reported. A disputed cluster proves
-/// nothing: its machines would stay on record after the mistake is corrected.
-pub(crate) fn separate<'s>(snapshot: &'s Snapshot, view: &View) -> (Cow<'s, Snapshot>, Vec<UnownedMachine>) {
+/// Returns the snapshot without the machines that lack proof of ownership, and the workers among those for the report.
+pub(crate) fn hide_unowned<'s>(
+    snapshot: &'s Snapshot,
+    cluster_match: &View,
+) -> (Cow<'s, Snapshot>, Vec<UnownedMachine>) {
     if !may_lack_proof(&snapshot.policy, &snapshot.memory) {
         return (Cow::Borrowed(snapshot), Vec::new());
     }
-    let state = snapshot.state.as_ref().filter(|_| !matches!(view, View::Disputed(_)));
-    let status = TargetStatus { state, ..snapshot.target_status() };
-    let unproven = status.unproven();
-    if unproven.is_empty() {
+
+    // The nodes of a disputed cluster are no proof. Their machines would get records, and keep them after Ostler has
+    // been pointed at the right cluster again.
+    let state = if matches!(cluster_match, View::Disputed(_)) { None } else { snapshot.state.as_ref() };
+    let without_proof = TargetStatus { state, ..snapshot.target_status() }.machines_without_proof();
+    if without_proof.is_empty() {
         return (Cow::Borrowed(snapshot), Vec::new());
     }
-    let hidden: BTreeSet<_> = unproven.iter().map(|(_, machine)| (&machine.id, &machine.pool)).collect();
-    let mut ours = snapshot.clone();
-    for machines in ours.listings.values_mut().flat_map(|listing| &mut listing.result) {
+
+    let hidden: BTreeSet<_> = without_proof.iter().map(|(_, machine)| (&machine.id, &machine.pool)).collect();
+    let mut filtered = snapshot.clone();
+    for machines in filtered.listings.values_mut().flat_map(|listing| &mut listing.result) {
         machines.retain(|machine| !hidden.contains(&(&machine.id, &machine.pool)));
     }
-    if let Some(Ok(state)) = ours.state.as_mut().map(|observed| &mut observed.result)
+    // The nodes of a Polars cluster are derived from the listings, so they are hidden with their machines.
+    if let Some(Ok(state)) = filtered.state.as_mut().map(|observed| &mut observed.result)
         && snapshot.policy.polars().is_some()
     {
         let is_hidden = |node: &Node| {
@@ -193,5 +270,5 @@ pub(crate) fn separate<'s>(snapshot: &'s Snapshot, view: &View) -> (Cow<'s, Snap
         };
         Arc::make_mut(&mut state.nodes).retain(|node| !is_hidden(node));
     }
-    (Cow::Owned(ours), reported(&unproven))
+    (Cow::Owned(filtered), to_unowned_workers(&without_proof))
 }

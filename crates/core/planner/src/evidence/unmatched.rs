@@ -1,4 +1,7 @@
-//! Kubernetes nodes that do not say which machine they run on, as after a join without `--provider-id`.
+//! Protects machines whose Kubernetes node has no provider id, as after a join without `--provider-id`.
+//!
+//! Ostler cannot match such a node to its machine, so the machine looks as if it had never joined. It must not be
+//! terminated for that, because pods may be running on it.
 
 use crate::attempts::machines::planned_at;
 use crate::draft::Draft;
@@ -6,9 +9,9 @@ use alloc::collections::BTreeSet;
 use ostler_lifecycle::Instance;
 use ostler_model::{Node, NodeId};
 
-/// Returns a ready node that may run on the record's machine, although no node names that machine.
+/// Returns a ready node that may run on the record's machine, although no node reports that machine's id.
 ///
-/// Such a node has the machine's id as its name, or has no provider id and appeared after the launch.
+/// The node either has the machine's id as its name, or has no provider id and was created after the launch.
 pub(super) fn possible_node<'a>(draft: &Draft<'a>, record: &Instance) -> Option<&'a Node> {
     let (state, _) = draft.snapshot.seen()?;
     let (_, cluster) = draft.snapshot.kubernetes()?;
@@ -17,17 +20,20 @@ pub(super) fn possible_node<'a>(draft: &Draft<'a>, record: &Instance) -> Option<
         return None;
     }
 
-    let ready = || cluster.nodes.iter().filter(|node| node.ready);
-    if let Some(namesake) = ready().find(|node| node.id.as_str() == machine.id.as_str()) {
-        return state.nodes.iter().find(|node| node.id == namesake.id);
+    let ready_nodes = cluster.nodes.iter().filter(|node| node.ready);
+    if let Some(same_name) = ready_nodes.clone().find(|node| node.id.as_str() == machine.id.as_str()) {
+        return state.nodes.iter().find(|node| node.id == same_name.id);
     }
 
-    // A provider may answer a launch only after the node has joined, so the record's first moment counts.
+    // A provider may answer a launch only after the node has joined, so the launch counts from the record's creation.
     let recorded_at = planned_at(record);
-    let launched_at = machine.created_at.map_or(recorded_at, |at| at.min(recorded_at));
-    let newer: BTreeSet<&NodeId> =
-        ready().filter(|node| node.created_at >= launched_at).map(|node| &node.id).collect();
+    let launched_at = machine.created_at.map_or(recorded_at, |created_at| created_at.min(recorded_at));
+    let created_since_launch: BTreeSet<&NodeId> =
+        ready_nodes.filter(|node| node.created_at >= launched_at).map(|node| &node.id).collect();
 
-    let unnamed = state.nodes.iter().filter(|node| node.cloud.is_none() && !node.head);
-    unnamed.filter(|node| newer.contains(&node.id)).min_by_key(|node| &node.id)
+    state
+        .nodes
+        .iter()
+        .filter(|node| node.cloud.is_none() && !node.head && created_since_launch.contains(&node.id))
+        .min_by_key(|node| &node.id)
 }

@@ -1,6 +1,10 @@
-//! A cloud knows better than Ostler which spot market has capacity, so a launch may leave it a choice.
+//! Chooses alternative instance types for spot launches.
+//!
+//! A cloud knows better than Ostler which spot market has capacity, so a launch may name several types and leave it the
+//! choice. Each alternative must hold the same work at an acceptable price. No market may exceed its share of the pool,
+//! even if all open launches end up there.
 
-use super::Rival;
+use super::Contender;
 use super::needs::Needs;
 use crate::snapshot::Snapshot;
 use crate::supply::health::OfferingHealth;
@@ -14,135 +18,161 @@ use ostler_scaling::markets::{self, Markets};
 /// Karpenter passes at most 60 types on to EC2, and one of them is the planned one.
 const ALTERNATIVES_MAX: u64 = 59;
 
-/// The alternatives of the launches that have no machine yet. Each of these may end up in any market that it names.
+/// The alternatives of each spot launch that has no machine yet.
 #[derive(Debug, Default)]
 pub struct OpenClaims(BTreeMap<InstanceId, Vec<Offering>>);
 
 impl OpenClaims {
-    /// The alternatives of this launch, if they have been chosen.
+    /// The alternatives of the record's launch, if they have been chosen.
     pub fn of(&self, record: &InstanceId) -> Option<&[Offering]> {
         self.0.get(record).map(Vec::as_slice)
     }
 
-    /// Chooses them for all launches that have none yet. `all` are the offerings before they were narrowed.
+    /// Chooses alternatives for the new spot launches, and forgets the launches that are no longer open. `all` are the
+    /// offerings before they were narrowed to the shortlist.
     pub fn update(&mut self, all: &[Offering], snapshot: &Snapshot) {
-        let places: BTreeMap<&OfferingId, OfferingIx> =
-            OfferingIx::enumerate(all).map(|(n, one)| (&one.id, n)).collect();
-        let mut planned = Markets::of(all, snapshot.policy.max_spot_share);
-        let mut open = BTreeMap::new();
-        for record in snapshot.instances.iter().filter(|record| stays(record)) {
-            let Some(&offering) = places.get(record.offering()) else { continue };
-            planned.add(offering, 1);
+        let indexes: BTreeMap<&OfferingId, OfferingIx> =
+            OfferingIx::enumerate(all).map(|(index, offering)| (&offering.id, index)).collect();
+        let mut planned_usage = Markets::of(all, snapshot.policy.max_spot_share);
+        let mut open_launches = BTreeMap::new();
+        for record in snapshot.instances.iter().filter(|record| is_active(record)) {
+            let Some(&offering) = indexes.get(record.offering()) else { continue };
+            planned_usage.add(offering, 1);
             if record.state().name() == StateName::Requested && all[offering].is_spot() {
-                open.insert(record.id(), offering);
+                open_launches.insert(record.id(), offering);
             }
         }
 
-        self.0.retain(|id, _| open.contains_key(id));
-        open.retain(|id, _| !self.0.contains_key(*id));
-        let mut at_worst = planned.clone();
-        for &offering in self.0.values().flatten().filter_map(|one| places.get(&one.id)) {
-            at_worst.add(offering, 1);
+        // A launch keeps the alternatives that it has, so only the new launches remain to be handled.
+        self.0.retain(|id, _| open_launches.contains_key(id));
+        open_launches.retain(|id, _| !self.0.contains_key(*id));
+
+        // A launch may end up in any market that it names, so the worst case counts it in all of them.
+        let mut worst_case_usage = planned_usage.clone();
+        for &offering in self.0.values().flatten().filter_map(|alternative| indexes.get(&alternative.id)) {
+            worst_case_usage.add(offering, 1);
         }
 
-        let needs = Needs::of(snapshot);
-        let mut suitable = BTreeMap::new();
-        while let Some((id, own)) = open.pop_first() {
-            let ceiling = snapshot.ceiling(id, &all[own]);
-            let others = suitable
-                .entry((own, ceiling))
-                .or_insert_with(|| snapshot.suitable(all, &all[own], ceiling, &needs));
+        let needs = Needs::new(snapshot);
+        let mut suitable_cache = BTreeMap::new();
+        while let Some((id, planned)) = open_launches.pop_first() {
+            let price_ceiling = snapshot.price_ceiling(id, &all[planned]);
+            let suitable = suitable_cache
+                .entry((planned, price_ceiling))
+                .or_insert_with(|| snapshot.suitable_alternatives(all, &all[planned], price_ceiling, &needs));
 
-            // If the plan could not keep to the share, another market may have as much as the planned one.
-            let limit = planned.share(own).max(planned.used(own));
-            let rivals = open.values().filter(|&&other| place(&all[other]) == place(&all[own])).count();
-            let chosen = fair_part(others, 1 + rivals as u64, |other| at_worst.room(other, limit));
+            // If the plan could not keep to the share, another market may have as many cores as the planned one.
+            let market_limit = planned_usage.share(planned).max(planned_usage.used(planned));
+            let competing_launches = open_launches
+                .values()
+                .filter(|&&other| id_without_type(&all[other]) == id_without_type(&all[planned]));
+            let launches = 1 + competing_launches.count() as u64;
+            let chosen =
+                choose_fair_share(suitable, launches, |other| worst_case_usage.room(other, market_limit));
 
-            chosen.iter().for_each(|&other| at_worst.add(other, 1));
-            self.0.insert(id.clone(), chosen.into_iter().map(|other| all[other].clone()).collect());
+            for &alternative in &chosen {
+                worst_case_usage.add(alternative, 1);
+            }
+            self.0
+                .insert(id.clone(), chosen.into_iter().map(|alternative| all[alternative].clone()).collect());
         }
     }
 }
 
-/// The markets for one of so many claims, which leaves as much room to each of the others.
-fn fair_part(
+/// Chooses the markets for one of several `launches`, and leaves as many to each of the others. `room` says how many more
+/// machines a market may get. The markets with the most room are chosen first, and of those the cheapest.
+fn choose_fair_share(
     cheapest_first: &[OfferingIx],
-    claims: u64,
+    launches: u64,
     room: impl Fn(OfferingIx) -> u64,
 ) -> Vec<OfferingIx> {
-    let useful_room = |offering: OfferingIx| room(offering).min(claims);
-    let all: u64 = cheapest_first.iter().map(|&offering| useful_room(offering)).sum();
+    // Each launch names a market at most once, so further room is of no use.
+    let usable_room = |offering: OfferingIx| room(offering).min(launches);
+    let total_room: u64 = cheapest_first.iter().map(|&offering| usable_room(offering)).sum();
 
     let mut chosen = cheapest_first.to_vec();
-    chosen.sort_by_cached_key(|&offering| Reverse(useful_room(offering)));
-    chosen.truncate(all.div_ceil(claims).min(ALTERNATIVES_MAX) as usize);
+    chosen.sort_by_cached_key(|&offering| Reverse(usable_room(offering)));
+    chosen.truncate(total_room.div_ceil(launches).min(ALTERNATIVES_MAX) as usize);
     chosen
 }
 
-fn stays(record: &Instance) -> bool {
+/// Whether the record is not final, and its machine is not being removed.
+fn is_active(record: &Instance) -> bool {
     !record.state().name().is_final() && record.state().end_cause().is_none()
 }
 
 impl Snapshot {
-    /// The other spot offerings in its zone that hold the same pods and take no more of any limit, the cheapest first.
-    fn suitable(&self, all: &[Offering], own: &Offering, ceiling: Price, needs: &Needs) -> Vec<OfferingIx> {
-        let (kind, own_place) = (needs.kind_of(own), place(own));
-        let planned = Rival { offering: own, useful: needs.useful(own) };
-        let will_do = |other: &Offering| {
+    /// The other spot offerings in the zone of `planned` that hold the same work and use no more of any limit, the
+    /// cheapest first.
+    fn suitable_alternatives(
+        &self,
+        all: &[Offering],
+        planned: &Offering,
+        price_ceiling: Price,
+        needs: &Needs,
+    ) -> Vec<OfferingIx> {
+        let class = needs.class_of(planned);
+        let location = id_without_type(planned);
+        let planned_contender = Contender::new(planned, needs);
+        let is_suitable = |other: &Offering| {
             other.is_spot()
-                && other.price <= ceiling
-                && other.instance_type != own.instance_type
-                && place(other) == own_place
-                && Rival { offering: other, useful: needs.useful(other) }.can_stand_in_for(&planned)
-                && needs.kind_of(other) == kind
-                && self.is_trouble_free(other)
+                && other.price <= price_ceiling
+                && other.instance_type != planned.instance_type
+                && id_without_type(other) == location
+                && Contender::new(other, needs).can_replace(&planned_contender)
+                && needs.class_of(other) == class
+                && self.has_no_known_problems(other)
         };
 
         let mut suitable: Vec<OfferingIx> =
-            OfferingIx::all(all.len()).filter(|&n| will_do(&all[n])).collect();
-        suitable.sort_by_key(|&n| all[n].price);
+            OfferingIx::all(all.len()).filter(|&index| is_suitable(&all[index])).collect();
+        suitable.sort_by_key(|&index| all[index].price);
         suitable
     }
 
-    /// The highest price that the machine of this record may have.
-    fn ceiling(&self, record: &InstanceId, own: &Offering) -> Price {
-        // The plan has checked these limits only at its own price.
+    /// The highest price that an alternative for the record's launch may have.
+    fn price_ceiling(&self, id: &InstanceId, planned: &Offering) -> Price {
+        // The plan has checked the cost limits only at the planned price.
         if self.policy.limits.as_ref().is_some_and(|limits| limits.per_hour.or(limits.per_month).is_some()) {
-            return own.price;
+            return planned.price;
         }
 
-        let usual = markets::ceiling(own.price);
-        let Some(change) = self.memory.kube.changes.iter().find(|change| change.new.contains(record)) else {
-            return usual;
+        // A launch that replaces more expensive nodes has a tighter ceiling.
+        let usual_ceiling = markets::ceiling(planned.price);
+        let Some(replacement) = self.memory.kube.changes.iter().find(|change| change.new.contains(id)) else {
+            return usual_ceiling;
         };
-        let old = self.price_of(|one| one.state().node().is_some_and(|node| change.old.contains(node)));
-        let new = self.price_of(|one| change.new.contains(one.id()));
-        if new == 0 || old <= new {
-            return usual;
+        let old_cost = self
+            .total_price(|record| record.state().node().is_some_and(|node| replacement.old.contains(node)));
+        let new_cost = self.total_price(|record| replacement.new.contains(record.id()));
+        if new_cost == 0 || old_cost <= new_cost {
+            return usual_ceiling;
         }
 
-        // A replacement keeps at least half of its saving, so it cannot repeat for ever.
-        let halfway = u128::from(own.price.0).saturating_mul(old.midpoint(new)) / new;
-        usual.min(Price(u64::try_from(halfway).unwrap_or(u64::MAX)))
+        // The replacement keeps at least half of its saving, so that it cannot repeat forever. If a node for 1.00 is to
+        // be replaced by one for 0.80, an alternative may cost up to 0.90.
+        let halfway = u128::from(planned.price.0).saturating_mul(old_cost.midpoint(new_cost)) / new_cost;
+        usual_ceiling.min(Price(u64::try_from(halfway).unwrap_or(u64::MAX)))
     }
 
-    fn price_of(&self, counts: impl Fn(&Instance) -> bool) -> u128 {
-        let offering = |record: &Instance| self.offerings.iter().find(|one| one.id == *record.offering());
+    /// The sum of the prices of the records for which `is_counted` is true.
+    fn total_price(&self, is_counted: impl Fn(&Instance) -> bool) -> u128 {
         self.instances
             .iter()
-            .filter(|record| counts(record))
-            .filter_map(offering)
-            .map(|one| u128::from(one.price.0))
+            .filter(|record| is_counted(record))
+            .filter_map(|record| self.offerings.iter().find(|offering| offering.id == *record.offering()))
+            .map(|offering| u128::from(offering.price.0))
             .sum()
     }
 
-    fn is_trouble_free(&self, offering: &Offering) -> bool {
+    /// Whether the offering is healthy and has no cap, and its nodes have not been found to reject pods or lack anything.
+    fn has_no_known_problems(&self, offering: &Offering) -> bool {
         let health = OfferingHealth { memory: &self.memory, offering, policy: &self.policy, now: self.now };
         let kube = &self.memory.kube;
         health.is_sound()
             && health.closed().is_none()
             && !self.memory.overrides.caps.keys().any(|name| name.as_str() == offering.id.as_str())
-            && kube.not_taken.iter().all(|one| *one.by != *offering.id.as_str())
+            && kube.not_taken.iter().all(|rejection| *rejection.by != *offering.id.as_str())
             && kube
                 .learned
                 .get(&offering.id)
@@ -150,7 +180,8 @@ impl Snapshot {
     }
 }
 
-/// All that its id says beside the instance type.
-fn place(offering: &Offering) -> Option<(&str, &str)> {
+/// The parts of the offering's id before and after the instance type, which give its pool, capacity type and zone. For
+/// `general/c6i.large-spot-us-east-1a`, these are `general` and `spot-us-east-1a`.
+fn id_without_type(offering: &Offering) -> Option<(&str, &str)> {
     offering.id.as_str().split_once(&alloc::format!("/{}-", offering.instance_type))
 }

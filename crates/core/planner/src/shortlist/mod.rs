@@ -1,8 +1,10 @@
-//! A pool may have thousands of offerings, and each takes time in every plan. Most are of no use at the moment: another
-//! offering is no dearer, looks the same to all selectors, has as much of all that is asked for, and can be had.
+//! Narrows thousands of offerings down to those that a plan could launch, because each offering costs time in every plan.
 //!
-//! The engine narrows the offerings from the catalogue before it takes a snapshot, and only when [`Needs`] change. Offerings
-//! that are written in the configuration are in every snapshot and report, so the planner narrows those.
+//! An offering is left out if another one *dominates* it: the other costs no more, looks the same to all selectors, has
+//! as much of every requested resource, and is available. [`Needs`] holds all that this comparison depends on.
+//!
+//! The engine narrows the offerings from the instance catalogue before it takes a snapshot, and only when the needs
+//! change. Offerings that are listed in the configuration are in every snapshot and report, so the planner narrows those.
 
 mod alternatives;
 mod needs;
@@ -21,33 +23,34 @@ use needs::Needs;
 use ostler_model::kube::{Expander, node_labels};
 use ostler_model::{Offering, OfferingIx, PoolKind, Quantity};
 
-/// With fewer offerings in all, leaving some out saves no time.
-const FEWEST: usize = 100;
+/// Up to this many offerings are not narrowed, because that would save no time.
+const NARROWING_THRESHOLD: usize = 100;
 
-/// Remembers what the offerings of one configuration were last narrowed for.
+/// Remembers the needs for which the catalogue offerings of one configuration were last narrowed.
 #[derive(Debug, Clone, Default)]
 pub struct Shortlist(Option<Needs>);
 
 impl Shortlist {
-    /// Those of `all` that a plan of this snapshot could use, unless they are the same as last time. The snapshot's own offerings
-    /// are not read.
+    /// Returns the offerings of `all` that a plan of this snapshot could use. `None` if the previous result is still
+    /// valid, or if there are too few offerings to narrow. The snapshot's own offerings are not read.
     pub fn update(&mut self, all: &[Offering], snapshot: &Snapshot) -> Option<Vec<Offering>> {
-        if !has_many(all, Offering::is_from_catalogue) {
+        if !is_worth_narrowing(all, Offering::is_from_catalogue) {
             return None;
         }
 
-        let needs = Needs::of(snapshot);
+        let needs = Needs::new(snapshot);
         if self.0.as_ref() == Some(&needs) {
             return None;
         }
 
         let mut offerings = narrow(all, Offering::is_from_catalogue, &needs);
         if snapshot.policy.kubernetes().is_some() {
-            // Each plan would work these out again. Only offerings with nodes must keep declared and assumed labels apart.
-            for offering in
-                offerings.iter_mut().filter(|offering| offering.is_from_catalogue() && !needs.names(offering))
-            {
-                offering.labels = node_labels(offering);
+            // Compute the full node labels once here instead of in every plan. Offerings that are in use are skipped,
+            // because the planner must tell their declared labels from the assumed ones.
+            for offering in &mut offerings {
+                if offering.is_from_catalogue() && !needs.is_in_use(offering) {
+                    offering.labels = node_labels(offering);
+                }
             }
         }
         self.0 = Some(needs);
@@ -56,20 +59,22 @@ impl Shortlist {
 }
 
 impl Snapshot {
-    /// As the engine would have taken it.
+    /// The snapshot with its catalogue offerings narrowed, as the engine would have passed it to the planner.
     pub fn shortlisted(&self) -> Cow<'_, Self> {
-        self.without_beaten(Offering::is_from_catalogue)
+        self.without_dominated_offerings(Offering::is_from_catalogue)
     }
 
-    fn without_beaten(&self, may_go: fn(&Offering) -> bool) -> Cow<'_, Self> {
-        if !has_many(&self.offerings, may_go) {
+    /// The snapshot without the dominated offerings among those for which `is_droppable` is true.
+    fn without_dominated_offerings(&self, is_droppable: fn(&Offering) -> bool) -> Cow<'_, Self> {
+        if !is_worth_narrowing(&self.offerings, is_droppable) {
             return Cow::Borrowed(self);
         }
+        // The fields are cloned one by one, so that the full list of offerings is not.
         Cow::Owned(Self {
             now: self.now,
             workload: self.workload.clone(),
             policy: self.policy.clone(),
-            offerings: narrow(&self.offerings, may_go, &Needs::of(self)),
+            offerings: narrow(&self.offerings, is_droppable, &Needs::new(self)),
             state: self.state.clone(),
             listings: self.listings.clone(),
             reports: self.reports.clone(),
@@ -79,83 +84,98 @@ impl Snapshot {
     }
 }
 
-/// The snapshot without the written offerings that no plan would launch. Other expanders may want a dearer one.
-pub(crate) fn of(snapshot: &Snapshot) -> Cow<'_, Snapshot> {
+/// The snapshot without the dominated offerings among those that the configuration lists. This applies only to
+/// Kubernetes with the cost or priority expander, because other expanders may prefer a more expensive offering.
+pub(crate) fn narrow_listed_offerings(snapshot: &Snapshot) -> Cow<'_, Snapshot> {
     let expander = snapshot.kubernetes().map(|(policy, _)| policy.expander);
     if !matches!(expander, Some(Expander::Cost | Expander::Priority)) {
         return Cow::Borrowed(snapshot);
     }
-    snapshot.without_beaten(|offering| offering.pool.kind == PoolKind::Listed)
+    snapshot.without_dominated_offerings(|offering| offering.pool.kind == PoolKind::Listed)
 }
 
-/// Puts the offerings that were left out back into a report, in their places.
-pub(crate) fn complete(report: &mut Report, all: &[Offering]) {
-    let mut planned = core::mem::take(&mut report.pools).into_iter().peekable();
+/// Adds an empty row to the report for each offering that was left off the shortlist, in the order of `all`.
+pub(crate) fn restore_report_rows(report: &mut Report, all: &[Offering]) {
+    let mut planned_rows = core::mem::take(&mut report.pools).into_iter().peekable();
     for offering in all {
-        report.pools.push(
-            planned.next_if(|one| one.pool == offering.id).unwrap_or_else(|| PoolReport::new(offering)),
-        );
+        let row =
+            planned_rows.next_if(|row| row.pool == offering.id).unwrap_or_else(|| PoolReport::new(offering));
+        report.pools.push(row);
     }
-    report.pools.extend(planned);
+    report.pools.extend(planned_rows);
 }
 
-fn has_many(offerings: &[Offering], may_go: fn(&Offering) -> bool) -> bool {
-    offerings.iter().filter(|offering| may_go(offering)).nth(FEWEST).is_some()
+fn is_worth_narrowing(offerings: &[Offering], is_droppable: fn(&Offering) -> bool) -> bool {
+    offerings.iter().filter(|offering| is_droppable(offering)).nth(NARROWING_THRESHOLD).is_some()
 }
 
-fn narrow(offerings: &[Offering], may_go: fn(&Offering) -> bool, needs: &Needs) -> Vec<Offering> {
-    let mut by_price: Vec<(OfferingIx, &Offering)> = OfferingIx::enumerate(offerings).collect();
-    // An offering that is in use stands in for no other, because this very plan may find that it fails.
-    by_price.retain(|(_, offering)| {
-        may_go(offering) && !needs.names(offering) && !offering.resources.0.is_empty()
-    });
+/// Returns the offerings in their original order, without the droppable ones that are dominated.
+fn narrow(offerings: &[Offering], is_droppable: fn(&Offering) -> bool, needs: &Needs) -> Vec<Offering> {
+    // An offering that is in use is always kept. It also dominates no other, because the next plan may find that it fails.
+    let mut cheapest_first: Vec<(OfferingIx, &Offering)> = OfferingIx::enumerate(offerings)
+        .filter(|(_, offering)| {
+            is_droppable(offering) && !needs.is_in_use(offering) && !offering.resources.0.is_empty()
+        })
+        .collect();
     let prices = generations::prices(offerings);
-    by_price.sort_by_key(|&(n, _)| prices[n]);
+    cheapest_first.sort_by_key(|&(index, _)| prices[index]);
 
-    let resemblance = needs.examples.among(offerings);
-    let mut unbeaten: BTreeMap<_, Vec<Rival<'_>>> = BTreeMap::new();
-    let mut is_listed = alloc::vec![true; offerings.len()];
-    for (n, offering) in by_price {
-        let rivals = unbeaten
-            .entry((offering.pool.name.as_str(), resemblance.of(offering), needs.kind_of(offering)))
-            .or_default();
-        let own = Rival { offering, useful: needs.useful(offering) };
+    // Compare each offering with the cheaper ones of its group that have been kept.
+    let examples = needs.examples.attributes_among(offerings);
+    let mut kept_by_group: BTreeMap<_, Vec<Contender<'_>>> = BTreeMap::new();
+    let mut is_kept = alloc::vec![true; offerings.len()];
+    for (index, offering) in cheapest_first {
+        let group =
+            (offering.pool.name.as_str(), examples.resemblance_of(offering), needs.class_of(offering));
+        let cheaper = kept_by_group.entry(group).or_default();
+        let contender = Contender::new(offering, needs);
 
-        is_listed[n] = !own.is_beaten_by(rivals, needs.markets);
-        if is_listed[n] && !offering.is_sold_out {
-            rivals.push(own);
+        is_kept[index] = !contender.is_dominated_by(cheaper, needs.spot_markets);
+        if is_kept[index] && !offering.is_sold_out {
+            cheaper.push(contender);
         }
     }
 
     offerings
         .iter()
-        .zip(is_listed)
-        .filter(|(_, is_listed)| *is_listed)
+        .zip(is_kept)
+        .filter(|(_, is_kept)| *is_kept)
         .map(|(offering, _)| offering.clone())
         .collect()
 }
 
-struct Rival<'p> {
+/// An offering, prepared for the comparison with others of its class.
+struct Contender<'p> {
     offering: &'p Offering,
-    useful: Vec<Quantity>,
+    /// See [`Needs::useful_amounts`].
+    useful_amounts: Vec<Quantity>,
 }
 
-impl Rival<'_> {
-    /// One spot market can take only its share, so it takes several to make another one useless.
-    fn is_beaten_by(&self, cheaper: &[Self], markets: usize) -> bool {
-        let needed = if self.offering.spot_market().is_some() { markets } else { 1 };
-        // The dearest rivals are the largest, so they beat the most.
-        cheaper.iter().rev().filter(|rival| rival.can_stand_in_for(self)).nth(needed - 1).is_some()
+impl<'p> Contender<'p> {
+    fn new(offering: &'p Offering, needs: &Needs) -> Self {
+        Self { offering, useful_amounts: needs.useful_amounts(offering) }
     }
 
-    fn can_stand_in_for(&self, other: &Self) -> bool {
-        if self.useful.iter().zip(&other.useful).any(|(own, theirs)| own < theirs) {
+    /// Whether enough of the `cheaper` offerings can replace this one. A spot market may hold only a share of the pool,
+    /// so it takes `spot_markets` of them to make a spot offering useless.
+    fn is_dominated_by(&self, cheaper: &[Self], spot_markets: usize) -> bool {
+        let needed = if self.offering.spot_market().is_some() { spot_markets } else { 1 };
+        // Search from the most expensive one, which is usually the largest, and so the most likely to match.
+        cheaper.iter().rev().filter(|other| other.can_replace(self)).nth(needed - 1).is_some()
+    }
+
+    /// Whether a machine of this offering can do all that one of `other` could.
+    fn can_replace(&self, other: &Self) -> bool {
+        if self.useful_amounts.iter().zip(&other.useful_amounts).any(|(amount, required)| amount < required) {
             return false;
         }
 
-        // An offering with a maximum of its own may be full while the others are not.
-        let [own, theirs] =
-            [self, other].map(|one| one.offering.node.as_ref().map(|node| (&node.taints, node.terms)));
-        self.offering.pool.max == Some(self.offering.max) && own == theirs
+        // An offering with a lower maximum than its pool may be full while the others are not.
+        if self.offering.pool.max != Some(self.offering.max) {
+            return false;
+        }
+        let node_settings =
+            |offering: &'p Offering| offering.node.as_ref().map(|node| (&node.taints, node.terms));
+        node_settings(self.offering) == node_settings(other.offering)
     }
 }

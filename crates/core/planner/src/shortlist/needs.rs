@@ -1,6 +1,9 @@
-//! All that decides which offerings a plan could use. It changes much less often than the cluster does.
+//! Extracts from a snapshot all that decides which offerings belong on the shortlist.
+//!
+//! The result, [`Needs`], changes much less often than the cluster does. The shortlist is computed again only when it
+//! has changed.
 
-use super::selected::{Seen, Selected};
+use super::selected::{LabelClass, SelectedLabels};
 use super::suspects::Examples;
 use crate::snapshot::Snapshot;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -9,179 +12,211 @@ use alloc::vec::Vec;
 use ostler_model::kube::{Cluster, KubePolicy, PODS};
 use ostler_model::{EffectOutcome, Labels, Offering, OfferingId, Quantity, Resources, Scope};
 
-/// The last machines under a maximum are bought for more than is asked for yet.
-const ROOM_TO_GROW: u128 = 4;
+/// The total demand is multiplied by this factor, because the last machines under a maximum are sized for growth.
+const GROWTH_FACTOR: u128 = 4;
 
+/// What a workload needs from its offerings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Needs {
-    /// The offerings that records, machines, the memory or the settings speak of.
-    named: BTreeSet<OfferingId>,
-    /// What providers have refused.
-    refused: Vec<Scope>,
+    /// The offerings that records, machines, nodes, the memory or the settings refer to.
+    referenced: BTreeSet<OfferingId>,
+    /// The scopes, such as a zone or a quota, for which providers have refused launches.
+    refused_scopes: Vec<Scope>,
     pub(super) examples: Examples,
-    /// How many spot markets a pool needs to keep each within its share.
-    pub(super) markets: usize,
+    /// How many spot markets a pool needs in order to keep each within its share.
+    pub(super) spot_markets: usize,
     /// The resources that the workload's `limits` count.
-    limited: Vec<Arc<str>>,
-    /// `None` for Ray and Polars. Their machines have few labels and resources, and all of them count.
-    pods: Option<Pods>,
+    limited_resources: Vec<Arc<str>>,
+    /// `None` for Ray and Polars, whose machines have few labels and resources, so that all of them are compared.
+    pods: Option<PodNeeds>,
 }
 
+/// What the pods of a Kubernetes cluster need from a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Pods {
-    selected: Selected,
-    /// No node needs more than this.
-    most: Resources,
+struct PodNeeds {
+    labels: SelectedLabels,
+    /// The most of each resource that a single node could make use of.
+    useful_maximum: Resources,
 }
 
-/// Only offerings of the same kind can stand in for each other.
+/// Only offerings of the same class can replace each other.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Kind<'p> {
+pub(super) struct OfferingClass<'p> {
+    /// The indexes of the refused scopes that cover the offering.
     refused_by: Vec<usize>,
-    looks: Looks<'p>,
+    features: Features<'p>,
 }
 
+/// The properties of an offering by which work selects it, apart from the amounts of its resources.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Looks<'p> {
-    Node(Vec<Seen<'p>>),
-    Worker { labels: &'p Labels, resources: Vec<&'p Arc<str>> },
+enum Features<'p> {
+    KubernetesNode(Vec<LabelClass<'p>>),
+    Worker { labels: &'p Labels, resource_names: Vec<&'p Arc<str>> },
 }
 
 impl Needs {
-    pub(super) fn of(snapshot: &Snapshot) -> Self {
-        let limited = snapshot.policy.limits.iter().flat_map(|limits| limits.resources.0.keys());
+    pub(super) fn new(snapshot: &Snapshot) -> Self {
+        let policy = &snapshot.policy;
         Self {
-            named: named(snapshot),
-            refused: refused(snapshot),
-            examples: Examples::of(snapshot),
-            markets: snapshot
-                .policy
+            referenced: referenced_offerings(snapshot),
+            refused_scopes: refused_scopes(snapshot),
+            examples: Examples::new(snapshot),
+            // The default share is a third.
+            spot_markets: policy
                 .max_spot_share
                 .map_or(3, |percent| 100_u32.div_ceil(percent.max(1)) as usize),
-            limited: limited.cloned().collect(),
-            pods: snapshot.policy.kubernetes().map(|policy| Pods::of(snapshot, policy)),
+            limited_resources: policy
+                .limits
+                .iter()
+                .flat_map(|limits| limits.resources.0.keys())
+                .cloned()
+                .collect(),
+            pods: policy.kubernetes().map(|policy| PodNeeds::new(snapshot, policy)),
         }
     }
 
-    pub(super) fn names(&self, offering: &Offering) -> bool {
-        offering.min > 0 || self.named.contains(&offering.id) || self.examples.contains(&offering.id)
+    /// Whether the offering has a minimum, or something refers to it, so that it must stay on the shortlist.
+    pub(super) fn is_in_use(&self, offering: &Offering) -> bool {
+        offering.min > 0 || self.referenced.contains(&offering.id) || self.examples.contains(&offering.id)
     }
 
-    pub(super) fn kind_of<'p>(&self, offering: &'p Offering) -> Kind<'p> {
-        let looks = match &self.pods {
-            Some(pods) => Looks::Node(pods.selected.of_offering(offering)),
-            None => {
-                Looks::Worker { labels: &offering.labels, resources: offering.resources.0.keys().collect() }
-            }
+    pub(super) fn class_of<'p>(&self, offering: &'p Offering) -> OfferingClass<'p> {
+        let features = match &self.pods {
+            Some(pods) => Features::KubernetesNode(pods.labels.classify(offering)),
+            None => Features::Worker {
+                labels: &offering.labels,
+                resource_names: offering.resources.0.keys().collect(),
+            },
         };
-        Kind {
-            refused_by: (0..self.refused.len()).filter(|&n| self.refused[n].covers(offering)).collect(),
-            looks,
-        }
+        let refused_by = (0..self.refused_scopes.len())
+            .filter(|&index| self.refused_scopes[index].covers(offering))
+            .collect();
+        OfferingClass { refused_by, features }
     }
 
-    /// Amounts of which more is better, in the same order for all offerings of a kind.
-    pub(super) fn useful(&self, offering: &Offering) -> Vec<Quantity> {
-        let mut useful: Vec<Quantity> = match &self.pods {
-            Some(pods) => {
-                pods.most.iter().map(|(name, most)| offering.resources.get(name).min(most)).collect()
-            }
+    /// The amounts by which offerings of one class are compared, always in the same order. More is better for each.
+    pub(super) fn useful_amounts(&self, offering: &Offering) -> Vec<Quantity> {
+        let mut amounts: Vec<Quantity> = match &self.pods {
+            // Capacity beyond what all pods together request is no advantage.
+            Some(pods) => pods
+                .useful_maximum
+                .iter()
+                .map(|(name, maximum)| offering.resources.get(name).min(maximum))
+                .collect(),
             None => offering.resources.0.values().copied().collect(),
         };
 
-        let limited = offering.pool.limits.iter().map(|(name, _)| name).chain(&self.limited);
-        useful.extend(limited.map(|name| Quantity::ZERO - offering.capacity(name)));
-        useful
+        // Using less of a limit is better, so these amounts are negated.
+        let limited = offering.pool.limits.iter().map(|(name, _)| name).chain(&self.limited_resources);
+        amounts.extend(limited.map(|name| Quantity::ZERO - offering.capacity(name)));
+        amounts
     }
 }
 
-impl Pods {
-    fn of(snapshot: &Snapshot, policy: &KubePolicy) -> Self {
-        let unobserved = Cluster::default();
-        let cluster = snapshot.kubernetes().map_or(&unobserved, |(_, cluster)| cluster);
-        // Automatic headroom is for pods that may be gone.
-        let expected = snapshot.memory.kube.growth.shapes();
+impl PodNeeds {
+    fn new(snapshot: &Snapshot, policy: &KubePolicy) -> Self {
+        let empty_cluster = Cluster::default();
+        let cluster = snapshot.kubernetes().map_or(&empty_cluster, |(_, cluster)| cluster);
+        // Automatic headroom is kept for pod specs that may no longer be in the cluster.
+        let expected_specs = snapshot.memory.kube.growth.shapes();
 
-        let requests = cluster.specs.iter().map(|spec| &spec.requests).zip(counts(cluster));
-        let headroom = policy.headroom.iter().map(|one| (&one.shape, one.count.into()));
-        let mut sums: BTreeMap<&str, Quantity> = BTreeMap::new();
-        for (requests, count) in
-            requests.chain(headroom).chain(expected.iter().map(|spec| (&spec.requests, 1)))
-        {
-            let place = requests.get(PODS).is_zero().then_some((PODS, Quantity::ONE));
-            for (name, amount) in requests.iter().map(|(name, amount)| (&**name, amount)).chain(place) {
-                // A spec without pods may be one that somebody asks about.
-                *sums.entry(name).or_default() += amount.times(count.max(1));
-            }
+        let mut totals: BTreeMap<&str, Quantity> = BTreeMap::new();
+        for (spec, count) in cluster.specs.iter().zip(pod_counts(cluster)) {
+            add_requests(&mut totals, &spec.requests, count);
+        }
+        for headroom in &policy.headroom {
+            add_requests(&mut totals, &headroom.shape, headroom.count.into());
+        }
+        for spec in expected_specs {
+            add_requests(&mut totals, &spec.requests, 1);
         }
 
-        // A type must also have room for what its nodes may lack of the declared amounts.
-        for (name, sum) in &mut sums {
-            let learned = snapshot.memory.kube.learned.values();
-            let lacking = learned.filter_map(|one| {
-                one.allocatable.0.get(*name).map(|&has| one.declared.get(name).saturating_sub(has))
+        // Real nodes may have less than they declare, so add the largest shortfall that has been observed.
+        for (name, total) in &mut totals {
+            let shortfalls = snapshot.memory.kube.learned.values().filter_map(|learned| {
+                let allocatable = *learned.allocatable.0.get(*name)?;
+                Some(learned.declared.get(name).saturating_sub(allocatable))
             });
-            *sum += lacking.max().unwrap_or_default();
+            *total += shortfalls.max().unwrap_or_default();
         }
 
         Self {
-            selected: Selected::of(policy, cluster.specs.iter().chain(expected)),
-            most: sums.into_iter().map(|(name, sum)| (name, rounded_up(sum))).collect(),
+            labels: SelectedLabels::new(policy, cluster.specs.iter().chain(expected_specs)),
+            useful_maximum: totals
+                .into_iter()
+                .map(|(name, total)| (name, with_room_to_grow(total)))
+                .collect(),
         }
     }
 }
 
-/// How many places each spec needs.
-fn counts(cluster: &Cluster) -> Vec<u64> {
-    let pods =
-        cluster.pods.iter().map(|pod| pod.spec).chain(cluster.daemons.iter().map(|daemon| daemon.spec));
-    let spare = cluster.headroom.iter().map(|one| (one.spec, one.count));
+/// Adds the requests of `count` pods to the totals.
+fn add_requests<'a>(totals: &mut BTreeMap<&'a str, Quantity>, requests: &'a Resources, count: u64) {
+    // A spec without pods counts once, because it may be that of a pod that somebody asks about.
+    let count = count.max(1);
+    for (name, amount) in requests.iter() {
+        *totals.entry(name).or_default() += amount.times(count);
+    }
+    // Each pod also takes one of the node's pod slots.
+    if requests.get(PODS).is_zero() {
+        *totals.entry(PODS).or_default() += Quantity::ONE.times(count);
+    }
+}
+
+/// The number of pods of each spec, including one for each DaemonSet, and those that headroom and requests stand for.
+fn pod_counts(cluster: &Cluster) -> Vec<u64> {
+    let pods = cluster.pods.iter().map(|pod| (pod.spec, 1));
+    let daemon_sets = cluster.daemons.iter().map(|daemon_set| (daemon_set.spec, 1));
+    let headroom = cluster.headroom.iter().map(|headroom| (headroom.spec, headroom.count));
     let requested = cluster.requests.iter().flat_map(|request| request.pod_sets.iter().copied());
 
     let mut counts = alloc::vec![0_u64; cluster.specs.len()];
-    for (spec, count) in pods.map(|spec| (spec, 1)).chain(spare).chain(requested) {
-        if let Some(all) = counts.get_mut(spec.index()) {
-            *all += u64::from(count);
+    for (spec, count) in pods.chain(daemon_sets).chain(headroom).chain(requested) {
+        if let Some(total) = counts.get_mut(spec.index()) {
+            *total += u64::from(count);
         }
     }
     counts
 }
 
-/// A power of two stays the same while single pods come and go.
-fn rounded_up(amount: Quantity) -> Quantity {
-    let grown = amount.as_ten_thousandths().unsigned_abs().saturating_mul(ROOM_TO_GROW);
+/// Multiplies the amount by [`GROWTH_FACTOR`], and rounds it up to a power of two, so that the result does not change
+/// with every pod that is created or deleted.
+fn with_room_to_grow(amount: Quantity) -> Quantity {
+    let grown = amount.as_ten_thousandths().unsigned_abs().saturating_mul(GROWTH_FACTOR);
     let rounded = grown.checked_next_power_of_two().and_then(|rounded| i128::try_from(rounded).ok());
     rounded.map_or(amount, Quantity::ten_thousandths)
 }
 
-fn named(snapshot: &Snapshot) -> BTreeSet<OfferingId> {
+/// The offerings that any part of the snapshot refers to.
+fn referenced_offerings(snapshot: &Snapshot) -> BTreeSet<OfferingId> {
     let Snapshot { memory, policy, .. } = snapshot;
-    let machines = snapshot.listings.values().filter_map(|look| look.result.as_ref().ok()).flatten();
-    let nodes = snapshot.seen().into_iter().flat_map(|(state, _)| state.nodes.iter());
+    let mut referenced: BTreeSet<&OfferingId> =
+        snapshot.listed_machines().map(|machine| &machine.pool).collect();
+    referenced.extend(snapshot.observed_nodes().iter().filter_map(|node| node.pool.as_ref()));
+    referenced.extend(snapshot.instances.iter().map(|record| record.offering()));
+    referenced.extend(memory.offerings.keys().chain(memory.kube.learned.keys()));
+    referenced
+        .extend(memory.kube.not_taken.iter().filter_map(|rejection| Some(&rejection.offering.as_ref()?.id)));
 
-    let mut named: BTreeSet<&OfferingId> = machines.map(|machine| &machine.pool).collect();
-    named.extend(nodes.filter_map(|node| node.pool.as_ref()));
-    named.extend(snapshot.instances.iter().map(|instance| instance.offering()));
-    named.extend(memory.offerings.keys().chain(memory.kube.learned.keys()));
-    named.extend(memory.kube.not_taken.iter().filter_map(|one| Some(&one.offering.as_ref()?.id)));
-
-    let headroom = policy.pool_headroom().iter().map(|one| &one.pool);
-    let settings =
-        headroom.chain(policy.schedule.iter().map(|one| &one.pool)).chain(memory.overrides.caps.keys());
-    named.into_iter().cloned().chain(settings.map(|name| name.as_str().into())).collect()
+    // Headroom, schedules and caps can name a single offering instead of a pool.
+    let with_headroom = policy.pool_headroom().iter().map(|headroom| &headroom.pool);
+    let with_schedule = policy.schedule.iter().map(|schedule| &schedule.pool);
+    let in_settings = with_headroom.chain(with_schedule).chain(memory.overrides.caps.keys());
+    referenced.into_iter().cloned().chain(in_settings.map(|name| name.as_str().into())).collect()
 }
 
-/// The refusals that this plan is about to learn of count too, because it sends their demand elsewhere at once.
-fn refused(snapshot: &Snapshot) -> Vec<Scope> {
-    let failed = snapshot.memory.attempts.suspects.iter().flat_map(|suspect| &suspect.failed);
-    let known = failed.filter_map(|attempt| attempt.scope.as_ref());
+/// The distinct scopes of all refusals. Those that the next plan is about to record count too, because that plan sends
+/// their demand to other offerings at once.
+fn refused_scopes(snapshot: &Snapshot) -> Vec<Scope> {
+    let failures = snapshot.memory.attempts.suspects.iter().flat_map(|suspect| &suspect.failed);
+    let recorded = failures.filter_map(|attempt| attempt.scope.as_ref());
     let new = snapshot.reports.iter().filter_map(|report| match &report.outcome {
         EffectOutcome::Failed(failure) => failure.scope.as_ref(),
         _ => None,
     });
 
     let mut scopes: Vec<Scope> = Vec::new();
-    for scope in known.chain(new) {
+    for scope in recorded.chain(new) {
         if !scopes.contains(scope) {
             scopes.push(Scope::clone(scope));
         }

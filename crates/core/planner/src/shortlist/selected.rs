@@ -1,4 +1,7 @@
-//! Which differences between the labels of nodes matter to pods.
+//! Finds the node labels by which the cluster's pods can tell two offerings apart.
+//!
+//! A label matters only if a node selector, an affinity, a topology spread constraint or a volume refers to it. Offerings
+//! that differ only in other labels are interchangeable, so the shortlist needs only the cheaper one.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -8,91 +11,105 @@ use ostler_model::kube::{
     ARCH, Field, INSTANCE_TYPE, KubePolicy, NodeOperator, NodeSelectorTerm, PodSpec, VolumeNeed, ZONE,
 };
 
-/// By the key of the label.
+/// The labels that pods refer to, by key.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(super) struct Selected(BTreeMap<Arc<str>, Values>);
+pub(super) struct SelectedLabels(BTreeMap<Arc<str>, LabelUsage>);
 
+/// How pods use one label key.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-struct Values {
-    /// Each value is a domain of a topology.
-    all_differ: bool,
-    named: BTreeSet<Arc<str>>,
-    /// The numbers of `Gt` and `Lt`.
-    bounds: BTreeSet<i64>,
+struct LabelUsage {
+    /// Whether the label is used as a topology key, in which case all of its values must be told apart.
+    is_topology_key: bool,
+    /// The values that selectors name.
+    named_values: BTreeSet<Arc<str>>,
+    /// The numbers with which the operators `Gt` and `Lt` compare the label.
+    numeric_bounds: BTreeSet<i64>,
 }
 
-/// What pods can tell of one label of a node.
+/// The value of a node label, reduced to what pods can distinguish.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Seen<'p> {
+pub(super) enum LabelClass<'p> {
     Absent,
-    Is(&'p str),
-    /// No pod names its value. If that is a number, it is above so many bounds.
+    Exact(&'p str),
+    /// No selector names the value. If it is a number, this holds how many of the numeric bounds lie below it.
     Other(Option<usize>),
 }
 
-impl Selected {
-    pub(super) fn of<'s>(policy: &KubePolicy, specs: impl Iterator<Item = &'s PodSpec>) -> Self {
+impl SelectedLabels {
+    pub(super) fn new<'s>(policy: &KubePolicy, specs: impl Iterator<Item = &'s PodSpec>) -> Self {
         let mut selected = Self::default();
+        // Zones always matter, and so do the labels over which `max_share` spreads the nodes.
         for key in policy.cost.max_share.keys().map(|key| &**key).chain([ZONE]) {
-            selected.values(&key.into()).all_differ = true;
+            selected.usage_mut(&key.into()).is_topology_key = true;
         }
         for spec in specs {
-            selected.add(spec);
+            selected.add_pod_spec(spec);
         }
         selected
     }
 
-    fn values(&mut self, key: &Arc<str>) -> &mut Values {
+    fn usage_mut(&mut self, key: &Arc<str>) -> &mut LabelUsage {
         self.0.entry(key.clone()).or_default()
     }
 
-    fn add(&mut self, spec: &PodSpec) {
-        let spreads = spec.spread.iter().chain(&spec.soft_spread).map(|spread| &spread.topology);
-        let neighbours = spec.affinity.iter().chain(&spec.anti_affinity).chain(&spec.avoids);
-        let neighbours = neighbours.chain(&spec.soft_affinity).chain(&spec.soft_anti_affinity);
-        for key in spreads.chain(neighbours.map(|term| &term.topology)) {
-            self.values(key).all_differ = true;
+    fn add_pod_spec(&mut self, spec: &PodSpec) {
+        for constraint in spec.spread.iter().chain(&spec.soft_spread) {
+            self.usage_mut(&constraint.topology).is_topology_key = true;
+        }
+        let pod_affinity_terms = spec
+            .affinity
+            .iter()
+            .chain(&spec.anti_affinity)
+            .chain(&spec.avoids)
+            .chain(&spec.soft_affinity)
+            .chain(&spec.soft_anti_affinity);
+        for term in pod_affinity_terms {
+            self.usage_mut(&term.topology).is_topology_key = true;
         }
 
         for (key, value) in spec.node_selector.iter() {
-            self.values(key).named.insert(value.clone());
+            self.usage_mut(key).named_values.insert(value.clone());
         }
 
-        for requirement in terms(spec).flat_map(|term| &term.requirements) {
+        for requirement in node_selector_terms(spec).flat_map(|term| &term.requirements) {
             let Field::Label(key) = &requirement.field else { continue };
-            let values = self.values(key);
-            values.named.extend(requirement.values.iter().cloned());
+            let usage = self.usage_mut(key);
+            usage.named_values.extend(requirement.values.iter().cloned());
             if matches!(requirement.operator, NodeOperator::Gt | NodeOperator::Lt) {
-                values.bounds.extend(requirement.values.iter().filter_map(|value| value.parse::<i64>().ok()));
+                usage
+                    .numeric_bounds
+                    .extend(requirement.values.iter().filter_map(|value| value.parse::<i64>().ok()));
             }
         }
     }
 
-    pub(super) fn of_offering<'p>(&self, offering: &'p Offering) -> Vec<Seen<'p>> {
-        self.0.iter().map(|(key, values)| values.seen(key, offering)).collect()
+    /// The class of each selected label on the offering's nodes. Offerings with equal results look the same to all pods.
+    pub(super) fn classify<'p>(&self, offering: &'p Offering) -> Vec<LabelClass<'p>> {
+        self.0.iter().map(|(key, usage)| usage.classify(key, offering)).collect()
     }
 }
 
-impl Values {
-    fn seen<'p>(&self, key: &str, offering: &'p Offering) -> Seen<'p> {
-        // Two labels follow from the instance type unless they are declared.
-        let value = match (key, declared(offering, key)) {
-            (ARCH | "beta.kubernetes.io/arch", _) => {
-                return Seen::Is(declared(offering, ARCH).unwrap_or(&offering.instance_type));
-            }
-            (_, Some(value)) => value,
-            (INSTANCE_TYPE, None) => &offering.instance_type,
-            (_, None) => return Seen::Absent,
+impl LabelUsage {
+    fn classify<'p>(&self, key: &str, offering: &'p Offering) -> LabelClass<'p> {
+        // The labels for the architecture and the instance type follow from the instance type unless they are declared.
+        if matches!(key, ARCH | "beta.kubernetes.io/arch") {
+            return LabelClass::Exact(declared_label(offering, ARCH).unwrap_or(&offering.instance_type));
+        }
+        let value = match declared_label(offering, key) {
+            Some(value) => value,
+            None if key == INSTANCE_TYPE => &offering.instance_type,
+            None => return LabelClass::Absent,
         };
 
-        if self.all_differ || self.named.contains(value) {
-            return Seen::Is(value);
+        if self.is_topology_key || self.named_values.contains(value) {
+            return LabelClass::Exact(value);
         }
-        Seen::Other(value.parse::<i64>().ok().map(|number| self.bounds.range(..number).count()))
+        LabelClass::Other(value.parse::<i64>().ok().map(|number| self.numeric_bounds.range(..number).count()))
     }
 }
 
-fn declared<'p>(offering: &'p Offering, key: &str) -> Option<&'p str> {
+/// The value of a label that the offering or its provider declares.
+fn declared_label<'p>(offering: &'p Offering, key: &str) -> Option<&'p str> {
     offering
         .labels
         .get(key)
@@ -100,12 +117,13 @@ fn declared<'p>(offering: &'p Offering, key: &str) -> Option<&'p str> {
         .map(|value| &**value)
 }
 
-fn terms(spec: &PodSpec) -> impl Iterator<Item = &NodeSelectorTerm> {
-    let of_volumes = spec.volumes.iter().filter_map(|volume| match volume {
+/// The terms of the pod's required and preferred node affinity, and of the node affinity of its volumes.
+fn node_selector_terms(spec: &PodSpec) -> impl Iterator<Item = &NodeSelectorTerm> {
+    let volume_selectors = spec.volumes.iter().filter_map(|volume| match volume {
         VolumeNeed::Bound { nodes, .. } | VolumeNeed::Unbound { nodes, .. } => nodes.as_ref(),
         VolumeNeed::Zone { nodes, .. } => Some(nodes),
         VolumeNeed::Missing { .. } => None,
     });
-    let required = spec.node_affinity.iter().chain(of_volumes).flat_map(|selector| &selector.0);
+    let required = spec.node_affinity.iter().chain(volume_selectors).flat_map(|selector| &selector.0);
     required.chain(spec.preferences.iter().map(|preference| &preference.nodes))
 }

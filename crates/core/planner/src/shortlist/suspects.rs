@@ -1,4 +1,8 @@
-//! An offering that resembles a faulty one may share its fault, so it must not push a different one off the shortlist.
+//! Keeps the shortlist diverse after failed launches.
+//!
+//! An offering that resembles a faulty one, for example by zone or instance family, may have the same fault. So it must
+//! not push an offering off the shortlist that does not resemble it. Offerings are compared only if they have the same
+//! [`Resemblance`] to the known faulty and working ones.
 
 use crate::attempts::attributes::{Attribute, Attributes};
 use crate::snapshot::Snapshot;
@@ -6,7 +10,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_model::{EffectOutcome, Offering, OfferingId, PoolName, Resources};
 
-/// The offerings from which the planner draws conclusions about others.
+/// The offerings from whose failure or success the planner draws conclusions about others.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Examples {
     faulty: BTreeSet<OfferingId>,
@@ -14,25 +18,34 @@ pub(super) struct Examples {
 }
 
 impl Examples {
-    pub(super) fn of(snapshot: &Snapshot) -> Self {
+    pub(super) fn new(snapshot: &Snapshot) -> Self {
         let memory = &snapshot.memory;
         let mut examples = Self::default();
         for suspect in memory.attempts.suspects.iter().filter(|suspect| suspect.may_widen()) {
-            examples.faulty.extend(suspect.failed.iter().map(|one| one.offering.clone()));
-            examples.working.extend(suspect.working.iter().map(|one| one.offering.clone()));
+            examples.faulty.extend(suspect.failed.iter().map(|attempt| attempt.offering.clone()));
+            examples.working.extend(suspect.working.iter().map(|attempt| attempt.offering.clone()));
         }
 
-        let nodes = memory.kube.learned.iter().filter(|(_, one)| {
-            !one.taints.is_empty()
-                || !one.lacks.is_empty()
-                || is_much_smaller(&one.allocatable, &one.declared)
-        });
-        let workers = memory.offerings.iter().filter(|(_, one)| {
-            one.smaller.as_ref().is_some_and(|smaller| is_much_smaller(&smaller.has, &smaller.declared))
-        });
-        examples.faulty.extend(nodes.map(|(id, _)| id).chain(workers.map(|(id, _)| id)).cloned());
+        // An offering is also faulty if its Kubernetes nodes or Ray workers turned out worse than it declares.
+        for (id, learned) in &memory.kube.learned {
+            if !learned.taints.is_empty()
+                || !learned.lacks.is_empty()
+                || is_much_smaller(&learned.allocatable, &learned.declared)
+            {
+                examples.faulty.insert(id.clone());
+            }
+        }
+        for (id, offering) in &memory.offerings {
+            if offering
+                .smaller
+                .as_ref()
+                .is_some_and(|smaller| is_much_smaller(&smaller.has, &smaller.declared))
+            {
+                examples.faulty.insert(id.clone());
+            }
+        }
 
-        // This plan is about to learn of these failures, and sends their demand elsewhere at once.
+        // The next plan is about to record these failed launches, and sends their demand to other offerings at once.
         for report in &snapshot.reports {
             if matches!(&report.outcome, EffectOutcome::Failed(_))
                 && let Some(record) = snapshot.instances.iter().find(|record| *record.id() == report.instance)
@@ -48,32 +61,55 @@ impl Examples {
         self.faulty.contains(id) || self.working.contains(id)
     }
 
-    pub(super) fn among<'o>(&self, offerings: &'o [Offering]) -> Resemblance<'o> {
-        Resemblance([&self.faulty, &self.working].map(|ids| {
+    /// Looks up the pools and attributes of the examples in `offerings`.
+    pub(super) fn attributes_among<'o>(&self, offerings: &'o [Offering]) -> ExampleAttributes<'o> {
+        let attributes_of = |ids: &BTreeSet<OfferingId>| {
             let examples = offerings.iter().filter(|offering| ids.contains(&offering.id));
             examples.map(|offering| (&offering.pool.name, Attributes::of(offering))).collect()
-        }))
+        };
+        ExampleAttributes { faulty: attributes_of(&self.faulty), working: attributes_of(&self.working) }
     }
 }
 
-/// Nearly all real nodes lack a few percent. That is the same for their rivals, and would only lengthen the shortlist.
+/// Whether a resource is more than 10% below its declared amount. Nearly all real nodes lack a few percent, so counting
+/// that as a fault would only lengthen the shortlist.
 fn is_much_smaller(observed: &Resources, declared: &Resources) -> bool {
     observed.iter().any(|(name, amount)| amount.times(10) < declared.get(name).times(9))
 }
 
-pub(super) struct Resemblance<'o>([Vec<(&'o PoolName, Attributes)>; 2]);
+/// The pool and the attributes of each of the [`Examples`].
+pub(super) struct ExampleAttributes<'o> {
+    faulty: Vec<(&'o PoolName, Attributes)>,
+    working: Vec<(&'o PoolName, Attributes)>,
+}
 
-impl Resemblance<'_> {
-    /// Which attributes the offering shares with a faulty offering of its pool, and which with a working one.
-    pub(super) fn of(&self, offering: &Offering) -> [Option<[bool; Attribute::ALL.len()]>; 2] {
-        self.0.each_ref().map(|examples| {
-            let siblings = examples.iter().filter(|(pool, _)| **pool == offering.pool.name);
-            siblings.clone().next()?;
-            let own = Attributes::of(offering);
-            Some(
-                Attribute::ALL
-                    .map(|attribute| siblings.clone().any(|(_, other)| own.shares(attribute, other))),
-            )
-        })
+/// For each of [`Attribute::ALL`], whether an offering shares it with an example of its pool.
+type SharedAttributes = [bool; Attribute::ALL.len()];
+
+/// What an offering has in common with the examples. A field is `None` if the pool has no example of that kind.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Resemblance {
+    to_faulty: Option<SharedAttributes>,
+    to_working: Option<SharedAttributes>,
+}
+
+impl ExampleAttributes<'_> {
+    pub(super) fn resemblance_of(&self, offering: &Offering) -> Resemblance {
+        Resemblance {
+            to_faulty: shared_attributes(offering, &self.faulty),
+            to_working: shared_attributes(offering, &self.working),
+        }
     }
+}
+
+/// `None` if none of the examples is in the offering's pool.
+fn shared_attributes(offering: &Offering, examples: &[(&PoolName, Attributes)]) -> Option<SharedAttributes> {
+    let same_pool = examples.iter().filter(|(pool, _)| **pool == offering.pool.name);
+    same_pool.clone().next()?;
+
+    let attributes = Attributes::of(offering);
+    Some(
+        Attribute::ALL
+            .map(|attribute| same_pool.clone().any(|(_, example)| attributes.shares(attribute, example))),
+    )
 }

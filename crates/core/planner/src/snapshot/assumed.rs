@@ -1,5 +1,7 @@
-//! A shadow and `ostler snapshot` have no records of the workers that another autoscaler has launched. They assume some,
-//! so that a plan also says which workers would go. A shadow never commits these.
+//! Makes up instance records for workers that another autoscaler has launched.
+//!
+//! Shadow mode and `ostler snapshot` have no records of these workers. With assumed records, a plan can also show which
+//! workers Ostler would remove. Shadow mode never commits the assumed records.
 
 use crate::polars::target_status::TargetStatus;
 use crate::snapshot::Snapshot;
@@ -9,8 +11,8 @@ use ostler_lifecycle::{Event, Instance};
 use ostler_model::{CloudId, CloudInstance, CloudPhase, InstanceId, Millis, Node, NodeKind, Offering};
 
 impl Snapshot {
-    /// Adds a running record for each worker of the offerings that has none. Not for Kubernetes, whose plans can name any
-    /// node that a provider lists.
+    /// Adds a record for each worker that has none, as if Ostler had launched it. Kubernetes does not need this,
+    /// because its plans can refer to any node that a provider lists.
     #[must_use]
     pub fn with_all_workers_as_ours(mut self) -> Self {
         self.list_unlisted_workers();
@@ -20,7 +22,8 @@ impl Snapshot {
         self
     }
 
-    /// The workers of Ray's own autoscaler lack Ostler's tags, so most providers do not list them.
+    /// Adds a machine to the listings for each worker node that no provider lists. The workers of Ray's own autoscaler
+    /// lack Ostler's tags, so most providers do not list them.
     fn list_unlisted_workers(&mut self) {
         let Some(state) = self.state.as_ref().and_then(|observed| observed.result.as_ref().ok()) else {
             return;
@@ -28,7 +31,7 @@ impl Snapshot {
         let machines = self.listings.values().flat_map(|listing| listing.result.iter().flatten());
         let mut listed: BTreeSet<CloudId> = machines.map(|machine| machine.id.clone()).collect();
 
-        let mut workers: Vec<&Node> = state.nodes.iter().filter(|node| is_worker(node)).collect();
+        let mut workers: Vec<&Node> = state.nodes.iter().filter(|node| is_live_worker_node(node)).collect();
         workers.sort_by_key(|node| &node.id);
         for node in workers {
             let Some(offering) =
@@ -40,37 +43,37 @@ impl Snapshot {
                 self.listings.get_mut(&offering.pool.provider).map(|listing| &mut listing.result)
                 && listed.insert(machine_id(node))
             {
-                machines.push(machine_under(node, offering));
+                machines.push(assumed_machine(node, offering));
             }
         }
     }
 }
 
 impl TargetStatus<'_> {
-    /// Answers as if a shadow had launched the listed workers itself.
-    pub(crate) fn with_assumed_records<T>(&self, answer: impl FnOnce(&TargetStatus<'_>) -> T) -> T {
+    /// Calls `respond` with this status. In shadow mode, the status also has assumed records for the listed workers.
+    pub(crate) fn with_assumed_records<T>(&self, respond: impl FnOnce(&TargetStatus<'_>) -> T) -> T {
         if !self.policy.is_shadow() {
-            return answer(self);
+            return respond(self);
         }
         let assumed = self.assumed_records();
         let instances = self.instances.iter().copied().chain(&assumed).collect();
-        answer(&TargetStatus { instances, ..*self })
+        respond(&TargetStatus { instances, ..*self })
     }
 
-    /// Records for the listed workers that have none, oldest first.
+    /// Creates records for the listed workers that have none, oldest first.
     fn assumed_records(&self) -> Vec<Instance> {
         let Some(observed) = self.state else { return Vec::new() };
         let mut workers: Vec<&Node> = observed
             .result
             .iter()
             .flat_map(|state| state.nodes.iter())
-            .filter(|node| is_worker(node))
+            .filter(|node| is_live_worker_node(node))
             .collect();
         workers.sort_by_key(|node| &node.id);
         let nodes: BTreeMap<CloudId, &Node> =
             workers.into_iter().map(|node| (machine_id(node), node)).collect();
 
-        // An observation says something only about records that are older.
+        // Backdate the records, because the planner applies an observation only to records that are older than it.
         let since = observed.at - Millis::secs(1);
         let newest = self.instances.iter().map(|record| record.serial()).fold(self.memory.serial, u64::max);
         let mut records = Vec::new();
@@ -81,7 +84,7 @@ impl TargetStatus<'_> {
                 Instance::adopted(id, serial, machine.pool.clone(), machine.kind, machine.id.clone(), since)
                     .named(name);
             if let Some(node) = nodes.get(&machine.id) {
-                // This is legal for every new record.
+                // `NodeUp` is legal for every adopted record, so the result can be ignored.
                 let _ = record.transition(&Event::NodeUp { node: node.id.clone() }, since);
             }
             records.push(record);
@@ -89,31 +92,39 @@ impl TargetStatus<'_> {
         records
     }
 
+    /// The listed workers that have no record, are not stopping, and do not lack proof of ownership, oldest first.
     fn unrecorded_workers(&self) -> Vec<&CloudInstance> {
         let unowned = self.unowned();
-        let recorded = self.instances.iter().filter_map(|record| record.state().cloud());
-        let mut taken: BTreeSet<&CloudId> = recorded.chain(unowned.iter().map(|one| &one.cloud)).collect();
+        let mut excluded: BTreeSet<&CloudId> =
+            self.instances.iter().filter_map(|record| record.state().cloud()).collect();
+        excluded.extend(unowned.iter().map(|machine| &machine.cloud));
 
         let mut machines: Vec<&CloudInstance> = self.machines().map(|(_, machine)| machine).collect();
         machines.sort_by_key(|machine| (machine.created_at, &machine.id, &machine.pool));
-        machines.retain(|machine| {
-            machine.kind == NodeKind::Worker
-                && machine.phase != CloudPhase::Stopping
-                && taken.insert(&machine.id)
-        });
-        machines
+
+        let mut workers = Vec::new();
+        for machine in machines {
+            let is_live_worker = machine.kind == NodeKind::Worker && machine.phase != CloudPhase::Stopping;
+            // Inserting the id also skips a second machine with the same id.
+            if is_live_worker && excluded.insert(&machine.id) {
+                workers.push(machine);
+            }
+        }
+        workers
     }
 }
 
-fn is_worker(node: &Node) -> bool {
+fn is_live_worker_node(node: &Node) -> bool {
     !node.head && node.status.is_up()
 }
 
+/// The id of the node's machine. The node's own id is used if it reports none.
 fn machine_id(node: &Node) -> CloudId {
     node.cloud.clone().unwrap_or_else(|| CloudId::new(node.id.as_str()))
 }
 
-fn machine_under(node: &Node, offering: &Offering) -> CloudInstance {
+/// Makes up the listing entry of the machine on which a node runs.
+fn assumed_machine(node: &Node, offering: &Offering) -> CloudInstance {
     CloudInstance {
         id: machine_id(node),
         workload: offering.pool.workload.clone(),

@@ -1,4 +1,5 @@
-//! When the machines of each offering were last listed, and what it means that one is missing.
+//! Tracks when the machines of each offering were last listed by their provider. A machine that is missing from a
+//! listing is known to be gone only if that listing succeeded and is newer than the machine's record.
 
 use crate::snapshot::Snapshot;
 use alloc::collections::BTreeMap;
@@ -6,55 +7,67 @@ use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
 use ostler_model::{CloudInstance, Observed, Offering, OfferingId, Timestamp};
 
+/// The times of the providers' newest successful listings, by offering.
 #[derive(Clone)]
 pub(crate) struct Looks<'a> {
     snapshot: &'a Snapshot,
+    /// The configured offerings.
     pub(crate) offerings: BTreeMap<&'a OfferingId, &'a Offering>,
-    /// Offerings that the configuration no longer has: when a provider that lists machines of it was looked at.
+    /// The offerings that are no longer configured but still have machines, each with the time of the oldest listing
+    /// that shows one.
     pub(crate) removed: BTreeMap<&'a OfferingId, Timestamp>,
-    /// The oldest listing, if all succeeded. Machines of a removed offering are in none of them if they are gone.
-    all: Option<Timestamp>,
+    /// The time of the oldest listing. `None` unless every provider has been listed successfully.
+    all_listed_at: Option<Timestamp>,
 }
 
 impl<'a> Looks<'a> {
-    pub(crate) fn of(snapshot: &'a Snapshot) -> Self {
-        // Of two offerings with one name the first counts.
+    pub(crate) fn new(snapshot: &'a Snapshot) -> Self {
+        // Collect in reverse, so that the first of two offerings with the same id wins.
         let offerings: BTreeMap<_, _> =
             snapshot.offerings.iter().rev().map(|offering| (&offering.id, offering)).collect();
+
         let mut removed: BTreeMap<&OfferingId, Timestamp> = BTreeMap::new();
-        for observed in snapshot.listings.values() {
-            let machines = observed.result.iter().flatten();
+        for listing in snapshot.listings.values() {
+            let machines = listing.result.iter().flatten();
             for machine in machines.filter(|machine| !offerings.contains_key(&machine.pool)) {
-                let seen = removed.entry(&machine.pool).or_insert(observed.at);
-                *seen = observed.at.min(*seen);
+                let oldest = removed.entry(&machine.pool).or_insert(listing.at);
+                *oldest = listing.at.min(*oldest);
             }
         }
-        let looked = |offering: &Offering| snapshot.listings.contains_key(&offering.pool.provider);
-        let complete = snapshot.offerings.iter().all(looked);
-        let looks: Option<Vec<Timestamp>> = snapshot.listings.values().map(at).collect();
-        let all = looks.filter(|_| complete).and_then(|looks| looks.into_iter().min());
-        Self { snapshot, offerings, removed, all }
+        Self { snapshot, offerings, removed, all_listed_at: all_listed_at(snapshot) }
     }
 
-    pub(crate) fn at(&self, offering: &OfferingId) -> Option<Timestamp> {
+    /// When the newest listing of the offering's machines began. `None` if it failed, or if there has been none.
+    pub(crate) fn listed_at(&self, offering: &OfferingId) -> Option<Timestamp> {
         match self.offerings.get(offering) {
-            Some(offering) => at(self.snapshot.listings.get(&offering.pool.provider)?),
-            None => self.removed.get(offering).copied().or(self.all),
+            Some(offering) => time_if_successful(self.snapshot.listings.get(&offering.pool.provider)?),
+            // The provider of a removed offering is unknown, so only all listings together show that it has no machines.
+            None => self.removed.get(offering).copied().or(self.all_listed_at),
         }
     }
 
-    /// The record's machine is not listed. Is it gone?
+    /// Whether the record's machine, which no listing shows, can be considered gone.
     pub(crate) fn has_vanished(&self, record: &Instance, node_is_up: bool) -> bool {
-        // An offering may have left the configuration together with its provider, and nobody lists its machines then.
-        let unlisted = !self.offerings.contains_key(record.offering());
-        // Ray and Kubernetes list dead nodes as up for a while, but a Polars worker answers for itself.
-        let answers = self.snapshot.policy.polars().is_some();
-        let alive = (unlisted || answers) && node_is_up;
-        !alive && self.at(record.offering()).is_some_and(|looked_at| looked_at > record.since())
+        // If an offering was removed from the configuration together with its provider, nothing lists its machines.
+        let is_unconfigured = !self.offerings.contains_key(record.offering());
+        // Ray and Kubernetes list dead nodes as up for a while, but a Polars worker is up only if it responds.
+        let is_polars = self.snapshot.policy.polars().is_some();
+        if node_is_up && (is_unconfigured || is_polars) {
+            return false;
+        }
+        self.listed_at(record.offering()).is_some_and(|listed_at| listed_at > record.since())
     }
 }
 
-/// When a successful listing began.
-fn at(observed: &Observed<Vec<CloudInstance>>) -> Option<Timestamp> {
-    observed.result.is_ok().then_some(observed.at)
+/// The time of the oldest listing, if every provider has been listed successfully.
+fn all_listed_at(snapshot: &Snapshot) -> Option<Timestamp> {
+    if !snapshot.offerings.iter().all(|offering| snapshot.listings.contains_key(&offering.pool.provider)) {
+        return None;
+    }
+    let times: Option<Vec<Timestamp>> = snapshot.listings.values().map(time_if_successful).collect();
+    times?.into_iter().min()
+}
+
+fn time_if_successful(listing: &Observed<Vec<CloudInstance>>) -> Option<Timestamp> {
+    listing.result.is_ok().then_some(listing.at)
 }

@@ -1,4 +1,5 @@
-//! Everything that a plan depends on.
+//! The [`Snapshot`], which is the only input of a plan. The submodules index its contents, and fill in what an
+//! observation leaves out.
 
 pub(crate) mod addresses;
 pub(crate) mod assumed;
@@ -12,30 +13,32 @@ use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
 use ostler_model::kube::{Cluster, KubePolicy};
 use ostler_model::{
-    CloudInstance, EffectReport, Observed, Offering, Policy, ProviderId, Timestamp, WorkloadId, WorkloadState,
+    CloudInstance, EffectReport, Failure, Node, Observed, Offering, Policy, ProviderId, Timestamp,
+    WorkloadId, WorkloadState,
 };
 use serde::{Deserialize, Serialize};
 
 /// One workload at one moment: the newest observations of it and of its providers, its records, and its policy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot {
-    /// The time.
+    /// The current time. The planner reads no clock.
     pub now: Timestamp,
     pub workload: WorkloadId,
-    /// How to scale it.
+    /// The workload's scaling settings.
     pub policy: Policy,
-    /// Its offerings, in the order of the configuration, which decides ties.
+    /// The kinds of machine that the workload may launch, in the order of the configuration, which breaks ties.
     #[serde(rename = "pools")]
     pub offerings: Vec<Offering>,
-    /// The newest observation of it; `None` before the first.
+    /// The newest observation of the workload's nodes and demand. `None` before the first poll.
     pub state: Option<Observed<WorkloadState>>,
-    /// The newest listing of its machines by each provider; absent before the first.
+    /// Each provider's newest listing of the workload's machines. A provider is absent before its first poll.
     pub listings: BTreeMap<ProviderId, Observed<Vec<CloudInstance>>>,
-    /// Results of effects since the last committed plan, and accepted launches whose machines have not appeared yet.
+    /// The results of launches, drains and other calls since the last committed plan. An accepted launch stays here
+    /// until its machine appears.
     pub reports: Vec<EffectReport>,
-    /// Its records, including final ones that have not been deleted yet.
+    /// The workload's instance records, including those in a final state that have not been deleted yet.
     pub instances: Vec<Instance>,
-    /// What the planner remembers between plans.
+    /// The planner's state as of the last committed plan.
     pub memory: Memory,
 }
 
@@ -46,6 +49,7 @@ impl Snapshot {
         self.policy.kubernetes().zip(self.seen()?.0.cluster.as_deref())
     }
 
+    /// A borrowed view of the snapshot, for the code that also answers requests between plans.
     pub(crate) fn target_status(&self) -> TargetStatus<'_> {
         TargetStatus {
             now: self.now,
@@ -59,7 +63,31 @@ impl Snapshot {
         }
     }
 
-    /// The workload's state, if the newest observation succeeded.
+    /// The machines in all successful listings.
+    pub(crate) fn listed_machines(&self) -> impl Iterator<Item = &CloudInstance> + Clone {
+        self.listings.values().flat_map(|listing| listing.result.iter().flatten())
+    }
+
+    /// The machines in all successful listings, each with its provider.
+    pub(crate) fn listed_machines_with_provider(
+        &self,
+    ) -> impl Iterator<Item = (&ProviderId, &CloudInstance)> + Clone {
+        self.listings.iter().flat_map(|(provider, listing)| {
+            listing.result.iter().flatten().map(move |machine| (provider, machine))
+        })
+    }
+
+    /// The workload's nodes. Empty if the workload could not be observed.
+    pub(crate) fn observed_nodes(&self) -> &[Node] {
+        self.seen().map_or(&[], |(state, _)| state.nodes.as_slice())
+    }
+
+    /// Why the newest observation of the workload failed. `None` if it succeeded, or if there has been none.
+    pub(crate) fn observation_failure(&self) -> Option<&Failure> {
+        self.state.as_ref()?.result.as_ref().err()
+    }
+
+    /// The workload's state and the time of its observation, if the newest observation succeeded.
     pub fn seen(&self) -> Option<(&WorkloadState, Timestamp)> {
         let observed = self.state.as_ref()?;
         observed.result.as_ref().ok().map(|state| (state, observed.at))

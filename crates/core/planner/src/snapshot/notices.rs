@@ -1,4 +1,5 @@
-//! What providers have announced of their machines: that they will end, cannot be ended, or are outdated.
+//! Indexes the notices that providers attach to listed machines: that a machine will be taken away (such as a spot
+//! interruption), that it cannot be terminated, or that it is outdated.
 
 use crate::fleet;
 use crate::polars::target_status::Listings;
@@ -7,68 +8,81 @@ use ostler_lifecycle::Instance;
 use ostler_model::{CloudId, EndNotice, Motive, Node, OfferingId, Policy};
 use ostler_scaling::fleet::Stage;
 
-/// By machine and offering, since ids are unique within a provider only.
-#[derive(Clone)]
+/// Identifies a machine. Machine ids are unique only within a provider, so the offering is part of the key.
+type MachineKey<'a> = (&'a CloudId, &'a OfferingId);
+
+/// The providers' notices, by machine.
+#[derive(Clone, Default)]
 pub(crate) struct Notices<'a> {
-    ends: BTreeMap<(&'a CloudId, &'a OfferingId), &'a EndNotice>,
-    refusals: BTreeMap<(&'a CloudId, &'a OfferingId), &'a str>,
-    outdated: BTreeMap<(&'a CloudId, &'a OfferingId), &'a str>,
+    /// Machines that the provider will terminate, or asks Ostler to remove.
+    termination_notices: BTreeMap<MachineKey<'a>, &'a EndNotice>,
+    /// Machines that the provider would refuse to terminate, each with its reason.
+    unremovable: BTreeMap<MachineKey<'a>, &'a str>,
+    /// Machines that the provider wants replaced, each with its reason.
+    outdated: BTreeMap<MachineKey<'a>, &'a str>,
 }
 
 impl<'a> Notices<'a> {
-    /// Ray's autoscaler knows of no announced ends, so its exact decisions ignore them.
     pub(crate) fn of(listings: &'a Listings, policy: &Policy) -> Self {
-        let machines = listings.values().filter_map(|look| look.result.as_ref().ok()).flatten();
-        let announced = machines.clone().filter(|_| !policy.is_ray_exact());
-        Self {
-            ends: announced.filter_map(|one| Some(((&one.id, &one.pool), one.notice.as_ref()?))).collect(),
-            outdated: machines
-                .clone()
-                .filter_map(|one| Some(((&one.id, &one.pool), one.outdated.as_deref()?)))
-                .collect(),
-            refusals: machines
-                .filter_map(|one| Some(((&one.id, &one.pool), one.cannot_end.as_deref()?)))
-                .collect(),
+        // `ray-exact` reproduces Ray's own autoscaler, which knows nothing of termination notices.
+        let ignores_termination_notices = policy.is_ray_exact();
+
+        let mut notices = Self::default();
+        for machine in listings.values().flat_map(|listing| listing.result.iter().flatten()) {
+            let key = (&machine.id, &machine.pool);
+            if !ignores_termination_notices && let Some(notice) = &machine.notice {
+                notices.termination_notices.insert(key, notice);
+            }
+            if let Some(why) = &machine.outdated {
+                notices.outdated.insert(key, why);
+            }
+            if let Some(why) = &machine.cannot_end {
+                notices.unremovable.insert(key, why);
+            }
         }
+        notices
     }
 
-    /// Leaves out the requests for machines whose node would not survive a drain. Such a machine stays in use.
+    /// Drops the notices that only request a removal, if the work on the machine's node would not survive a drain.
+    /// Those machines stay in use.
     pub(crate) fn without_refused_requests(mut self, nodes: &[Node]) -> Self {
-        if !self.ends.values().any(|notice| notice.is_request) {
+        if !self.termination_notices.values().any(|notice| notice.is_request) {
             return self;
         }
 
-        let staying = nodes.iter().filter(|node| !Motive::Renewal.may_drain(node));
-        let staying: BTreeSet<&CloudId> = staying.filter_map(|node| node.cloud.as_ref()).collect();
-        self.ends.retain(|(cloud, _), notice| !(notice.is_request && staying.contains(cloud)));
+        let undrainable: BTreeSet<&CloudId> = nodes
+            .iter()
+            .filter(|node| !Motive::Renewal.may_drain(node))
+            .filter_map(|node| node.cloud.as_ref())
+            .collect();
+        self.termination_notices
+            .retain(|(cloud, _), notice| !(notice.is_request && undrainable.contains(cloud)));
         self
     }
 
-    /// Would the provider refuse to terminate the machine of this record?
+    /// Whether the provider would refuse to terminate the record's machine.
     pub(crate) fn cannot_end(&self, instance: &Instance) -> bool {
-        instance
-            .state()
-            .cloud()
-            .is_some_and(|cloud| self.refusals.contains_key(&(cloud, instance.offering())))
+        let Some(cloud) = instance.state().cloud() else { return false };
+        self.unremovable.contains_key(&(cloud, instance.offering()))
     }
 
-    /// The offerings with such machines, each with one of the provider's reasons.
-    pub(crate) fn pools_that_cannot_shrink(&self) -> BTreeMap<&'a OfferingId, &'a str> {
-        self.refusals.iter().map(|(&(_, offering), &why)| (offering, why)).collect()
+    /// The offerings that have a machine that cannot be terminated, each with one of the provider's reasons.
+    pub(crate) fn offerings_that_cannot_shrink(&self) -> BTreeMap<&'a OfferingId, &'a str> {
+        self.unremovable.iter().map(|(&(_, offering), &why)| (offering, why)).collect()
     }
 
-    /// Why the provider wants the machine of this record renewed.
+    /// Why the provider wants the record's machine replaced, if it does.
     pub(crate) fn why_outdated(&self, instance: &Instance) -> Option<&'a str> {
         self.outdated.get(&(instance.state().cloud()?, instance.offering())).copied()
     }
 
-    /// What was announced for the machine of this record.
+    /// The termination notice for the record's machine, if it has one.
     pub(crate) fn get(&self, instance: &Instance) -> Option<&'a EndNotice> {
-        self.ends.get(&(instance.state().cloud()?, instance.offering())).copied()
+        self.termination_notices.get(&(instance.state().cloud()?, instance.offering())).copied()
     }
 
-    /// How far the machine is, as policies should see it. One that will be taken away is no capacity any longer, so what
-    /// needs it gets another.
+    /// The stage in which the scaling policies should see the machine. A machine with a termination notice counts as
+    /// draining, so that the policies launch a replacement for its work.
     pub(crate) fn stage(&self, instance: &Instance) -> Stage {
         let stage = fleet::stage(instance.state().name());
         if self.get(instance).is_some() { stage.max(Stage::Draining) } else { stage }

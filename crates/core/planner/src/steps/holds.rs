@@ -1,155 +1,186 @@
-//! Holds and reports the machines that may belong to another cluster, until they are confirmed.
+//! Tracks the machines that may belong to another cluster, and reports those that Ostler therefore leaves alone.
+//!
+//! A machine that Ostler found instead of launching it is *unconfirmed* until it, or a machine of the same origin, has a
+//! node in the observed cluster (see [`members`]). If that does not happen in time, the machine is *held*: Ostler does
+//! not terminate it, and asks an operator to adopt it.
 
 use super::start_timeout;
 use crate::draft::{Draft, Serial};
 use crate::evidence::cluster::{Dispute, View};
 use crate::evidence::{Hold, members};
+use crate::fleet::{is_booting, machine_key};
 use crate::plan::{Severity, Subject};
 use crate::reason::{HoldReason, Reason};
 use crate::report::HeldMachine;
 use alloc::collections::BTreeSet;
 use alloc::string::ToString;
-use ostler_lifecycle::{Event, Instance, StateName};
+use ostler_lifecycle::{Event, StateName};
 use ostler_model::{CloudId, EndCause, Failure, FailureClass, InstanceId, OfferingId, fingerprint};
 
-/// Takes note of what ties machines to the observed cluster: their nodes, those of their kin, and an operator's word.
-pub(crate) fn confirm(draft: &mut Draft<'_>, view: &View) {
-    if matches!(view, View::Switched) {
+/// Updates the set of unconfirmed machines from the observed nodes and the operators' adoptions.
+pub(crate) fn confirm_membership(draft: &mut Draft<'_>, cluster_match: &View) {
+    if matches!(cluster_match, View::Switched) {
         leave_former_cluster(draft);
     }
-    take_adoptions(draft);
+    transfer_adoptions(draft);
+
     let identity = &draft.memory.identity;
     if identity.unconfirmed.is_empty() && !identity.awaits_a_node {
         return;
     }
-    draft.memory.identity.awaits_a_node &= !draft.members().any_has_node();
-    let (identity, offerings) = (&draft.memory.identity, members::doubtful_offerings(draft));
-    let is_unconfirmed = |record: &&Instance| {
-        let is_adopted = record.state().cloud().is_some_and(|cloud| identity.adopted.contains(cloud));
-        (identity.unconfirmed.contains(record.id())
-            || offerings.contains(record.offering()) && is_starting(record))
-            && !record.state().name().is_final()
-            && !is_adopted
-            && !draft.members().confirm(record)
-    };
-    let unconfirmed =
-        draft.instances.values().filter(is_unconfirmed).map(|record| record.id().clone()).collect();
-    draft.memory.identity.unconfirmed = unconfirmed;
-    hold_overdue(draft);
-}
-
-/// Is its machine there, and waiting for a node?
-fn is_starting(record: &Instance) -> bool {
-    matches!(record.state().name(), StateName::Allocated | StateName::Installing)
-}
-
-/// Machines that are on their way may still join the former cluster. And if this store is a copy, the original goes on
-/// launching machines with its seed, so this one takes another.
-fn leave_former_cluster(draft: &mut Draft<'_>) {
-    let (snapshot, memory) = (draft.snapshot, &mut draft.memory);
-    let place = snapshot.policy.ownership.vantage.as_ref().map(|one| (one.host.to_string(), &one.endpoint));
-    memory.identity.former_seed = Some(memory.seed as u32);
-    memory.seed = fingerprint(&(memory.seed, &memory.session, place));
-    let is_on_its_way = |one: &&Instance| {
-        is_starting(one) || matches!(one.state().name(), StateName::Queued | StateName::Requested)
-    };
-    if snapshot.policy.polars().is_some() {
-        give_up_launches(draft);
-    } else {
-        memory
-            .identity
-            .unconfirmed
-            .extend(draft.instances.values().filter(is_on_its_way).map(|one| one.id().clone()));
-        memory.identity.awaits_a_node = true;
+    if draft.members().any_has_node() {
+        draft.memory.identity.awaits_a_node = false;
     }
+
+    draft.memory.identity.unconfirmed = unconfirmed_records(draft);
+    hold_overdue_machines(draft);
 }
 
-/// The original of a copied store sends the same launches, and no node will show whose Polars worker comes of them.
-fn give_up_launches(draft: &mut Draft<'_>) {
+/// The records whose machines are in doubt, and have been neither adopted nor confirmed by a node.
+fn unconfirmed_records(draft: &Draft<'_>) -> BTreeSet<InstanceId> {
+    let identity = &draft.memory.identity;
+    let doubtful_offerings = members::unconfirmed_offerings(draft);
+
+    let mut unconfirmed = BTreeSet::new();
+    for record in draft.instances.values().filter(|record| !record.state().name().is_final()) {
+        let is_in_doubt = identity.unconfirmed.contains(record.id())
+            || (doubtful_offerings.contains(record.offering()) && is_booting(record));
+        let is_adopted = record.state().cloud().is_some_and(|cloud| identity.adopted.contains(cloud));
+        if is_in_doubt && !is_adopted && !draft.members().is_confirmed(record) {
+            unconfirmed.insert(record.id().clone());
+        }
+    }
+    unconfirmed
+}
+
+/// Moves the store on to what may be a different cluster.
+fn leave_former_cluster(draft: &mut Draft<'_>) {
+    let policy = &draft.snapshot.policy;
+    let memory = &mut draft.memory;
+
+    // If this store is a copy, the original goes on launching machines with the old seed in their ids. Derive a new one.
+    let location =
+        policy.ownership.vantage.as_ref().map(|vantage| (vantage.host.to_string(), &vantage.endpoint));
+    memory.identity.former_seed = Some(memory.seed as u32);
+    memory.seed = fingerprint(&(memory.seed, &memory.session, location));
+
+    if policy.polars().is_some() {
+        abandon_launches(draft);
+        return;
+    }
+
+    // Machines that are still starting may join the former cluster.
+    for record in draft.instances.values() {
+        if is_booting(record) || matches!(record.state().name(), StateName::Queued | StateName::Requested) {
+            memory.identity.unconfirmed.insert(record.id().clone());
+        }
+    }
+    memory.identity.awaits_a_node = true;
+}
+
+/// Closes the open launches of a copied Polars store. The original store sends the same launches, and Polars has no
+/// node list that would show which cluster the resulting workers serve.
+fn abandon_launches(draft: &mut Draft<'_>) {
     let reason = Reason::WorkloadHeld { why: HoldReason::StoreCopied };
-    for serial in draft.serials(|one| one.state().name() == StateName::Queued) {
+    for serial in draft.serials(|record| record.state().name() == StateName::Queued) {
         draft.apply(serial, Event::Withdrawn { cause: EndCause::PendingIdle }, reason.clone());
     }
-    for serial in draft.serials(|one| one.state().name() == StateName::Requested) {
+    for serial in draft.serials(|record| record.state().name() == StateName::Requested) {
         let failure = Failure::new(FailureClass::Transient, "the launch was copied with the store");
         draft.apply(serial, Event::LaunchFailed { failure }, reason.clone());
     }
 }
 
-/// An adoption is kept with the record for as long as the machine exists, because `ostler down` must end it too.
-fn take_adoptions(draft: &mut Draft<'_>) {
+/// Moves an operator's adoption from the overrides to `identity.adopted` once the machine has a record. It stays there
+/// for as long as the machine exists, because `ostler down` must terminate adopted machines too.
+fn transfer_adoptions(draft: &mut Draft<'_>) {
     let memory = &mut draft.memory;
     if memory.overrides.adopted.is_empty() && memory.identity.adopted.is_empty() {
         return;
     }
     let recorded: BTreeSet<&CloudId> =
-        draft.instances.values().filter_map(|one| one.state().cloud()).collect();
+        draft.instances.values().filter_map(|record| record.state().cloud()).collect();
     memory.identity.adopted.extend(memory.overrides.adopted.extract_if(.., |cloud| recorded.contains(cloud)));
     memory.identity.adopted.retain(|cloud| recorded.contains(cloud));
 }
 
-/// An unconfirmed machine is held as soon as it is too old to be starting, not only when its record is.
-fn hold_overdue(draft: &mut Draft<'_>) {
+/// Holds the unconfirmed machines from which no node can be expected any more.
+fn hold_overdue_machines(draft: &mut Draft<'_>) {
     let unconfirmed = &draft.memory.identity.unconfirmed;
-    let doubtful: BTreeSet<OfferingId> = members::doubtful_offerings(draft).into_iter().cloned().collect();
-    for serial in draft.serials(|i| i.state().name() == StateName::Allocated && unconfirmed.contains(i.id()))
-    {
-        let instance = &draft.instances[&serial];
-        let created = draft.members().machine(instance).and_then(|machine| machine.created_at);
-        let age = draft.snapshot.now.since(created.map_or(instance.since(), |at| at.min(instance.since())));
-        // The limit grows with each late machine, which must not make a held one count as starting again.
-        let was_held = draft.memory.identity.held.contains(instance.id());
-        let is_overdue = was_held
-            || start_timeout::has_run_out(draft, serial, age)
-            || draft.snapshot.policy.sets_up(instance.offering());
-        let Some(hold) = members::doubt(draft, instance).filter(|_| is_overdue) else { continue };
-        // In a doubtful offering, a machine that took its place would only be held as well.
-        if hold == Hold::Unconfirmed && !doubtful.contains(instance.offering()) {
+    let doubtful_offerings: BTreeSet<OfferingId> =
+        members::unconfirmed_offerings(draft).into_iter().cloned().collect();
+    let waiting = draft
+        .serials(|record| record.state().name() == StateName::Allocated && unconfirmed.contains(record.id()));
+
+    for serial in waiting {
+        // The age of the machine counts, because an adopted machine may be much older than its record.
+        let record = &draft.instances[&serial];
+        let created_at = draft.members().machine(record).and_then(|machine| machine.created_at);
+        let age = draft.snapshot.now.since(created_at.map_or(record.since(), |at| at.min(record.since())));
+
+        // The timeout grows with each late machine, which must not release a machine that is already held. A machine
+        // that needs a setup is held at once, because it cannot join by itself.
+        let is_overdue = draft.memory.identity.held.contains(record.id())
+            || start_timeout::has_timed_out(draft, serial, age)
+            || draft.snapshot.policy.sets_up(record.offering());
+        if !is_overdue {
+            continue;
+        }
+        let Some(hold) = members::membership_hold(draft, record) else { continue };
+
+        // Let the policy launch a replacement, unless the whole offering is in doubt and the replacement would be held too.
+        if hold == Hold::Unconfirmed && !doubtful_offerings.contains(record.offering()) {
             draft.written_off.insert(serial);
         }
         draft.hold(serial, &hold);
     }
 }
 
-/// Holds the whole workload, and names the machines that it is held for.
-pub(crate) fn dispute(draft: &mut Draft<'_>, Dispute { why, machines }: &Dispute) {
-    let is_at_stake = |one: &Instance| {
-        one.state().cloud().is_some_and(|cloud| machines.contains(&(cloud.clone(), one.offering().clone())))
-    };
-    for serial in draft.serials(is_at_stake) {
+/// Puts the whole workload on hold because the observed cluster may be a different one, and marks the machines at risk.
+pub(crate) fn hold_disputed_workload(draft: &mut Draft<'_>, dispute: &Dispute) {
+    let at_risk =
+        draft.serials(|record| machine_key(record).is_some_and(|key| dispute.machines.contains(&key)));
+    for serial in at_risk {
         draft.hold(serial, &Hold::OtherCluster);
     }
-    draft.report.hold = Some(why.clone());
-    draft.note(Subject::Workload, Severity::Warning, Reason::WorkloadHeld { why: why.clone() });
+    draft.report.hold = Some(dispute.why.clone());
+    draft.note(Subject::Workload, Severity::Warning, Reason::WorkloadHeld { why: dispute.why.clone() });
 }
 
-/// Reports the held machines with their prices, and the offerings that cannot shrink.
+/// Reports the held machines with their prices, and the offerings whose provider cannot remove machines.
 pub(crate) fn report_holds(draft: &mut Draft<'_>) {
     let mut adoptable: BTreeSet<InstanceId> = BTreeSet::new();
     for (serial, reason) in core::mem::take(&mut draft.held) {
-        let Some(machine) = held_machine(draft, serial, &reason) else { continue };
+        let Some(machine) = describe_held_machine(draft, serial, &reason) else { continue };
         draft.explain(serial, None, Some(reason.clone()));
         match reason {
             Reason::NodeUnmatched { .. } => draft.warn(Subject::Instance(machine.instance.clone()), reason),
-            // The workload's hold says it.
+            // The hold of the whole workload has already been logged.
             Reason::OfOtherCluster => {}
             _ => draft.note(Subject::Pool((&machine.pool).into()), Severity::Warning, reason),
         }
-        adoptable.extend(machine.is_adoptable().then(|| machine.instance.clone()));
+        if machine.is_adoptable() {
+            adoptable.insert(machine.instance.clone());
+        }
         draft.report.held.push(machine);
     }
     draft.memory.identity.held = adoptable;
-    for (offering, why) in draft.notices.pools_that_cannot_shrink() {
+
+    for (offering, why) in draft.notices.offerings_that_cannot_shrink() {
         let reason = Reason::CannotRemove { why: why.into() };
-        let report = draft.report.pools.iter_mut().find(|report| report.pool == *offering);
-        report.into_iter().for_each(|report| report.reasons.push(reason.clone()));
+        if let Some(row) = draft.report.pools.iter_mut().find(|row| row.pool == *offering) {
+            row.reasons.push(reason.clone());
+        }
         draft.warn(Subject::Pool(offering.as_str().into()), reason);
     }
 }
 
-/// `None` if a later step has ended the machine on evidence.
-fn held_machine(draft: &Draft<'_>, serial: Serial, reason: &Reason) -> Option<HeldMachine> {
-    let record = draft.instances.get(&serial).filter(|one| one.state().name() != StateName::Terminating)?;
+/// The report's entry for a held machine. `None` if a later step has found it safe to terminate the machine after all.
+fn describe_held_machine(draft: &Draft<'_>, serial: Serial, reason: &Reason) -> Option<HeldMachine> {
+    let record = draft.instances.get(&serial)?;
+    if record.state().name() == StateName::Terminating {
+        return None;
+    }
     Some(HeldMachine {
         instance: record.id().clone(),
         cloud: record.state().cloud()?.clone(),

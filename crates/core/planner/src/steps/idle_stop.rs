@@ -1,4 +1,7 @@
-//! Says when a whole Ray cluster has been idle for long enough. The daemon then runs the user's command.
+//! Detects that a whole Ray cluster has been idle for the time set in `idle_stop`.
+//!
+//! The step first reports a warning, and then that the cluster is due to stop. The daemon reacts to the latter by
+//! running the user's stop command.
 
 use crate::draft::Draft;
 use crate::memory::Idle;
@@ -6,39 +9,61 @@ use crate::plan::Subject;
 use crate::reason::Reason;
 use ostler_model::{Millis, Node, NodeStatus, Timestamp, WorkloadState};
 
-/// The warning always has its full time, also if Ostler was not running when it was due.
-pub(crate) fn idle_stop(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp) {
-    let (now, known) = (draft.snapshot.now, draft.memory.ray.idle.take());
-    let Some(stop) = draft.snapshot.policy.ray().and_then(|ray| ray.idle_stop) else { return };
+/// Updates the cluster's idle timer, and reports an upcoming or due stop.
+pub(crate) fn report_idle_cluster(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Timestamp) {
+    let now = draft.snapshot.now;
+    // The timer is taken out of the memory, so each early return below resets it.
+    let previous_timer = draft.memory.ray.idle.take();
+    let Some(settings) = draft.snapshot.policy.ray().and_then(|ray| ray.idle_stop) else { return };
+
     let overrides = &draft.memory.overrides;
-    let may_stop = draft.report.hold.is_none() && overrides.protected.is_empty() && !overrides.has_a_pause();
-    let Some(span) = idle_for(state).filter(|_| may_stop) else { return };
-    // Work may have come and gone between two observations.
-    let known = known.filter(|known| seen_at - span <= known.since);
-    let since = known.map_or(now, |known| known.since);
-    let warns = now + stop.warning >= since + stop.after;
-    let warned_at = warns.then(|| known.and_then(|known| known.warned_at).unwrap_or(now));
-    draft.memory.ray.idle = Some(Idle { since, warned_at });
-    if let Some(warned_at) = warned_at {
-        let at = (warned_at + stop.warning).max(since + stop.after);
-        let reason =
-            if seen_at < at { Reason::IdleWarning { since, at } } else { Reason::IdleStop { since } };
-        draft.warn(Subject::Workload, reason);
+    if draft.report.hold.is_some() || !overrides.protected.is_empty() || overrides.has_a_pause() {
+        return;
     }
+    let Some(idle_for) = cluster_idle_time(state) else { return };
+
+    // Start a new timer if Ray's idle times show that work ran between two observations.
+    let mut timer = match previous_timer {
+        Some(timer) if observed_at - idle_for <= timer.since => timer,
+        _ => Idle { since: now, warned_at: None },
+    };
+    let since = timer.since;
+    if now + settings.warning >= since + settings.after {
+        timer.warned_at.get_or_insert(now);
+    } else {
+        timer.warned_at = None;
+    }
+    draft.memory.ray.idle = Some(timer);
+
+    // Users get the full warning period, even if Ostler was not running when the warning was due.
+    let Some(warned_at) = timer.warned_at else { return };
+    let stop_at = (warned_at + settings.warning).max(since + settings.after);
+    let reason = if observed_at < stop_at {
+        Reason::IdleWarning { since, at: stop_at }
+    } else {
+        Reason::IdleStop { since }
+    };
+    draft.warn(Subject::Workload, reason);
 }
 
-/// For how long no node has worked. `None` if anything runs, waits or cannot be read.
-fn idle_for(state: &WorkloadState) -> Option<Millis> {
+/// How long all nodes have been idle. `None` if any work is running or pending, or if part of the state was unreadable.
+fn cluster_idle_time(state: &WorkloadState) -> Option<Millis> {
     let demand = &state.demand;
     let mut requests = demand.tasks.iter().chain(demand.floors.iter().flat_map(|floor| &floor.tasks));
-    if requests.any(|task| task.count > 0) || !demand.gangs.is_empty() || !state.skipped.is_empty() {
+    let has_demand = requests.any(|task| task.count > 0) || !demand.gangs.is_empty();
+    if has_demand || !state.skipped.is_empty() || !state.nodes.iter().all(is_unused) {
         return None;
     }
-    let is_unused = |node: &Node| match node.status {
+    state.nodes.iter().filter(|node| node.status == NodeStatus::Idle).map(|node| node.idle).min()
+}
+
+/// Whether nothing on the node stands in the way of stopping the cluster.
+fn is_unused(node: &Node) -> bool {
+    match node.status {
         NodeStatus::Idle => !node.is_marked_keep(),
+        // The status of a draining node does not show whether it is busy, but its free resources do.
         NodeStatus::Draining => node.total.iter().all(|(name, amount)| node.available.get(name) >= amount),
-        status => matches!(status, NodeStatus::Drained | NodeStatus::Dead),
-    };
-    let idle = state.nodes.iter().filter(|node| node.status == NodeStatus::Idle);
-    idle.map(|node| node.idle).min().filter(|_| state.nodes.iter().all(is_unused))
+        NodeStatus::Drained | NodeStatus::Dead => true,
+        _ => false,
+    }
 }

@@ -1,4 +1,6 @@
-//! Machines that Ostler has to set up.
+//! Starts the setup of machines that do not join their cluster by themselves.
+//!
+//! Once such a machine runs, its record moves to `Installing`, and Ostler runs the setup and start commands on it.
 
 use crate::draft::Draft;
 use crate::reason::Reason;
@@ -6,24 +8,25 @@ use alloc::collections::BTreeSet;
 use ostler_lifecycle::{Event, StateName};
 use ostler_model::{CloudId, CloudPhase, NodeKind};
 
-/// Allocated → Installing once the provider says that the machine runs.
-pub(crate) fn install(draft: &mut Draft<'_>) {
-    if !draft.snapshot.policy.install {
+/// Moves a worker's record from `Allocated` to `Installing` once its provider lists the machine as running.
+pub(crate) fn start_installs(draft: &mut Draft<'_>) {
+    let snapshot = draft.snapshot;
+    if !snapshot.policy.install {
         return;
     }
-    let listings = draft.snapshot.listings.values().filter_map(|observed| observed.result.as_ref().ok());
-    let running: BTreeSet<&CloudId> = listings
-        .flatten()
+
+    let running_machines: BTreeSet<&CloudId> = snapshot
+        .listed_machines()
         .filter(|machine| machine.phase == CloudPhase::Running)
         .map(|machine| &machine.id)
         .collect();
-    let waiting = draft.serials(|i| {
-        let up = i.state().cloud().is_some_and(|cloud| running.contains(cloud));
-        up && draft.snapshot.policy.sets_up(i.offering())
-            && i.kind() == NodeKind::Worker
-            && i.state().name() == StateName::Allocated
+    let ready_for_setup = draft.serials(|record| {
+        record.state().cloud().is_some_and(|cloud| running_machines.contains(cloud))
+            && snapshot.policy.sets_up(record.offering())
+            && record.kind() == NodeKind::Worker
+            && record.state().name() == StateName::Allocated
     });
-    for serial in waiting {
+    for serial in ready_for_setup {
         draft.apply(serial, Event::InstallStarted, Reason::InstallBegins);
     }
 }

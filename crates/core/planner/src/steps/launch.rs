@@ -1,4 +1,8 @@
-//! Requests queued launches from their providers, oldest first and within all limits.
+//! Sends queued launches to their providers, oldest first.
+//!
+//! The scaling policy decides what to launch, and only queues it. This step decides when: a launch stays in the queue
+//! while its offering is in back-off, or while it would exceed a limit on machines, concurrency or upscaling speed.
+//! Launches in flight count toward these limits, so planning again launches no more.
 
 use super::scale::carry_out;
 use crate::attempts::machines::is_probe;
@@ -12,46 +16,39 @@ use ostler_model::{LaunchCause, Offering, OfferingId, OfferingIx, Policy, Timest
 use ostler_scaling::decision::{Launch, Unfit};
 use ostler_scaling::supply::Supply;
 
-/// Queued → Requested. Machines count toward the limits until they are gone. Launches in progress count toward speed
-/// and concurrency, so planning again launches no more.
-pub(crate) fn launch(draft: &mut Draft<'_>) {
-    let queued = draft.serials(|i| i.state().name() == StateName::Queued);
+/// Moves each queued record to `Requested`, or reports what it is waiting for.
+pub(crate) fn request_launches(draft: &mut Draft<'_>) {
+    let queued = draft.serials(|record| record.state().name() == StateName::Queued);
     if queued.is_empty() || draft.report.hold.is_some() || draft.memory.overrides.paused {
         return;
     }
-    let mut counts = Counts::of(draft);
+
+    let mut usage = LaunchUsage::new(draft);
     for serial in queued {
-        let Some(&offering) = counts.places.get(draft.instances[&serial].offering()) else {
+        let Some(&offering) = usage.offering_indexes.get(draft.instances[&serial].offering()) else {
             continue;
         };
-        match held(draft, &counts, serial, offering) {
-            Some(why) => draft.explain(serial, None, Some(Reason::LaunchHeld { why })),
-            None => {
-                counts.add(Some(offering), StateName::Requested);
-                counts.supply.take(offering, 1);
-                let launch_hash = draft.snapshot.offerings[offering].launch_hash.clone();
-                draft.apply(serial, Event::LaunchRequested { launch_hash }, Reason::LaunchTurn);
-                counts.note_probe(draft, &draft.instances[&serial]);
-            }
+        if let Some(why) = launch_blocker(draft, &usage, serial, offering) {
+            draft.explain(serial, None, Some(Reason::LaunchHeld { why }));
+            continue;
         }
+
+        request_launch(draft, serial, offering);
+        usage.count_machine(Some(offering), StateName::Requested);
+        usage.limits.take(offering, 1);
+        usage.count_probe(draft, &draft.instances[&serial]);
     }
-    // Without a timeout, this timer is only about queued launches.
-    if draft.snapshot.policy.ray().is_some_and(|ray| ray.pending_idle_timeout.is_none()) {
-        let queued = draft.instances.values().filter(|i| i.state().name() == StateName::Queued);
-        let queued: BTreeSet<&OfferingId> = queued.map(Instance::offering).collect();
-        let others = draft.memory.offerings.iter_mut().filter(|(offering, _)| !queued.contains(offering));
-        others.for_each(|(_, memory)| memory.pending_unneeded_since = None);
-    }
+    reset_pending_unneeded_timers(draft);
 }
 
-/// Requests one machine whatever its offering's back-off, if the limits allow that now.
+/// Creates and requests one launch even if its offering is in back-off. `None` if a hold or a limit forbids it.
 pub(crate) fn launch_at_once(draft: &mut Draft<'_>, id: &OfferingId) -> Option<Serial> {
-    let counts = Counts::of(draft);
-    let offering = *counts.places.get(id)?;
+    let usage = LaunchUsage::new(draft);
+    let offering = *usage.offering_indexes.get(id)?;
     let is_held = draft.report.hold.is_some() || draft.memory.overrides.paused || !draft.is_seen(id);
     if is_held
         || draft.is_suspended(id)
-        || counts.requested >= draft.snapshot.policy.max_concurrent_launches
+        || usage.in_flight >= draft.snapshot.policy.max_concurrent_launches
         || draft.supply(|_| true).left(offering) == 0
     {
         return None;
@@ -59,104 +56,150 @@ pub(crate) fn launch_at_once(draft: &mut Draft<'_>, id: &OfferingId) -> Option<S
 
     let serial =
         carry_out::launch(draft, &Launch { offering, count: 1, cause: LaunchCause::Demand }).pop()?;
-    let launch_hash = draft.snapshot.offerings[offering].launch_hash.clone();
-    draft.apply(serial, Event::LaunchRequested { launch_hash }, Reason::LaunchTurn);
+    request_launch(draft, serial, offering);
     Some(serial)
 }
 
-/// What limits launches.
-struct Counts<'a> {
-    supply: Supply,
-    places: BTreeMap<&'a OfferingId, OfferingIx>,
-    offerings: Vec<OfferingCounts>,
-    requested: u32,
-    /// The positions of the suspects that wait for the outcome of a launch.
-    probed: BTreeSet<usize>,
+fn request_launch(draft: &mut Draft<'_>, serial: Serial, offering: OfferingIx) {
+    let launch_hash = draft.snapshot.offerings[offering].launch_hash.clone();
+    draft.apply(serial, Event::LaunchRequested { launch_hash }, Reason::LaunchTurn);
 }
 
+/// Stops the timer for unneeded starting machines in each offering whose queue is now empty. Without Ray's
+/// `pending_idle_timeout`, that timer covers only queued launches.
+fn reset_pending_unneeded_timers(draft: &mut Draft<'_>) {
+    if draft.snapshot.policy.ray().is_none_or(|ray| ray.pending_idle_timeout.is_some()) {
+        return;
+    }
+
+    let queued = draft.instances.values().filter(|record| record.state().name() == StateName::Queued);
+    let with_queued_launches: BTreeSet<&OfferingId> = queued.map(Instance::offering).collect();
+    for (offering, memory) in &mut draft.memory.offerings {
+        if !with_queued_launches.contains(offering) {
+            memory.pending_unneeded_since = None;
+        }
+    }
+}
+
+/// How much of each limit is used by the machines that exist or have been requested.
+struct LaunchUsage<'a> {
+    /// What the maximums and the `limits` setting still allow.
+    limits: Supply,
+    offering_indexes: BTreeMap<&'a OfferingId, OfferingIx>,
+    by_offering: Vec<OfferingUsage>,
+    /// The launches of all offerings that have been requested, and have no machine yet.
+    in_flight: u32,
+    /// The indexes of the suspects (groups of failed launches) that have a probe launch in progress.
+    probed_suspects: BTreeSet<usize>,
+}
+
+/// The part of [`LaunchUsage`] that concerns one offering.
 #[derive(Default, Clone, Copy)]
-struct OfferingCounts {
-    requested: u64,
+struct OfferingUsage {
+    in_flight: u64,
     running: u64,
     backing_off_until: Option<Timestamp>,
 }
 
-impl<'a> Counts<'a> {
-    /// Counts machines that exist or were requested.
-    fn of(draft: &Draft<'a>) -> Self {
-        let offerings = &draft.snapshot.offerings;
-        let backing_off = |offering: &Offering| OfferingCounts {
-            backing_off_until: draft.unavailable(&offering.id).map(|one| one.until),
-            ..OfferingCounts::default()
+impl<'a> LaunchUsage<'a> {
+    fn new(draft: &Draft<'a>) -> Self {
+        let initial_usage = |offering: &Offering| OfferingUsage {
+            backing_off_until: draft.unavailable(&offering.id).map(|backoff| backoff.until),
+            ..OfferingUsage::default()
         };
-        let mut counts = Self {
-            supply: draft.supply(exists),
-            places: draft.offering_places(),
-            offerings: offerings.iter().map(backing_off).collect(),
-            requested: 0,
-            probed: BTreeSet::new(),
+        let mut usage = Self {
+            limits: draft.supply(exists),
+            offering_indexes: draft.offering_places(),
+            by_offering: draft.snapshot.offerings.iter().map(initial_usage).collect(),
+            in_flight: 0,
+            probed_suspects: BTreeSet::new(),
         };
-        for instance in draft.instances.values().filter(|instance| exists(instance)) {
-            counts.add(counts.places.get(instance.offering()).copied(), instance.state().name());
-            counts.note_probe(draft, instance);
+        for record in draft.instances.values().filter(|record| exists(record)) {
+            usage
+                .count_machine(usage.offering_indexes.get(record.offering()).copied(), record.state().name());
+            usage.count_probe(draft, record);
         }
-        counts
+        usage
     }
 
-    fn note_probe(&mut self, draft: &Draft<'_>, record: &Instance) {
-        let suspects = draft.memory.attempts.suspects.iter().enumerate();
-        self.probed.extend(suspects.filter(|(_, suspect)| is_probe(draft, suspect, record)).map(|(n, _)| n));
+    /// Marks the suspects for which the record's launch serves as a probe.
+    fn count_probe(&mut self, draft: &Draft<'_>, record: &Instance) {
+        for (index, suspect) in draft.memory.attempts.suspects.iter().enumerate() {
+            if is_probe(draft, suspect, record) {
+                self.probed_suspects.insert(index);
+            }
+        }
     }
 
-    fn add(&mut self, offering: Option<OfferingIx>, state: StateName) {
-        self.requested += u32::from(state == StateName::Requested);
-        if let Some(offering) = offering {
-            self.offerings[offering].requested += u64::from(state == StateName::Requested);
-            self.offerings[offering].running += u64::from(state == StateName::Running);
+    /// Counts one machine. `offering` is `None` if it has been removed from the configuration.
+    fn count_machine(&mut self, offering: Option<OfferingIx>, state: StateName) {
+        if state == StateName::Requested {
+            self.in_flight += 1;
+        }
+        let Some(offering) = offering else { return };
+        match state {
+            StateName::Requested => self.by_offering[offering].in_flight += 1,
+            StateName::Running => self.by_offering[offering].running += 1,
+            _ => {}
         }
     }
 }
 
-/// What a queued launch waits for, `None` if it may go.
-fn held(draft: &Draft<'_>, counts: &Counts<'_>, serial: Serial, offering: OfferingIx) -> Option<HoldReason> {
+/// Why a queued launch must wait. `None` if it can be sent now.
+fn launch_blocker(
+    draft: &Draft<'_>,
+    usage: &LaunchUsage<'_>,
+    serial: Serial,
+    index: OfferingIx,
+) -> Option<HoldReason> {
     let policy = &draft.snapshot.policy;
-    let of_offering = counts.offerings[offering];
-    if !draft.is_seen(&draft.snapshot.offerings[offering].id) {
+    let offering = &draft.snapshot.offerings[index];
+    let offering_usage = usage.by_offering[index];
+
+    if !draft.is_seen(&offering.id) {
         return Some(HoldReason::ProviderUnseen);
     }
-    if let Some(until) = of_offering.backing_off_until {
+    if let Some(until) = offering_usage.backing_off_until {
         return Some(HoldReason::BackingOff { until });
     }
-    match counts.supply.blocker(offering) {
+
+    // Machines count toward the limits until they are gone, so a launch may have to wait for a termination.
+    match usage.limits.blocker(index) {
         Some(Unfit::AtLimit { limit }) => return Some(HoldReason::AtLimit { limit }),
         Some(_) => return Some(HoldReason::RoomTaken),
         None => {}
     }
-    if counts.requested >= policy.max_concurrent_launches {
+    if usage.in_flight >= policy.max_concurrent_launches {
         return Some(HoldReason::ConcurrentLaunches { limit: policy.max_concurrent_launches });
     }
-    // A suspect is asked for one machine, and for more only after that has come.
-    let implicates =
-        |&n: &usize| draft.memory.attempts.suspects[n].implicates(&draft.snapshot.offerings[offering]);
-    let is_probed = !policy.is_ray_exact() && counts.probed.iter().any(implicates);
-    if is_probed || draft.behind_a_probe.contains(&serial) {
+
+    // After failures, a single launch probes the suspected offerings, and the others wait for its result.
+    let suspects = &draft.memory.attempts.suspects;
+    let awaits_probe = !policy.is_ray_exact()
+        && usage.probed_suspects.iter().any(|&probed| suspects[probed].implicates(offering));
+    if awaits_probe || draft.behind_a_probe.contains(&serial) {
         return Some(HoldReason::Probing);
     }
-    // Capacity that was requested as a whole comes at once. Only observed demand grows step by step.
-    let asked_for = match draft.instances[&serial].launched_for() {
+
+    // Capacity that was requested as a whole is launched at once. The upscaling speed limits only the rest.
+    let is_exempt_from_speed = match draft.instances[&serial].launched_for() {
         Some(LaunchCause::Min | LaunchCause::Floor | LaunchCause::Target) => true,
         Some(LaunchCause::Gang) => !policy.is_ray_exact(),
         _ => false,
     };
-    let speed = match policy.upscaling_speed_percent {
-        Policy::NO_SPEED_LIMIT if policy.is_ray_exact() => 100,
-        speed => speed,
-    };
-    let allowed = allowed_by_speed(speed, of_offering.running);
-    (!asked_for && of_offering.requested >= allowed).then_some(HoldReason::UpscalingSpeed { allowed })
+    if is_exempt_from_speed {
+        return None;
+    }
+    let allowed = launches_allowed_by_speed(policy, offering_usage.running);
+    (offering_usage.in_flight >= allowed).then_some(HoldReason::UpscalingSpeed { allowed })
 }
 
-/// `max(1, ceil(speed × max(running, 1)))`, as Ray.
-fn allowed_by_speed(speed_percent: u32, running: u64) -> u64 {
+/// How many launches of one offering may be in flight, by Ray's formula `max(1, ceil(speed × max(running, 1)))`.
+fn launches_allowed_by_speed(policy: &Policy, running: u64) -> u64 {
+    let speed_percent = match policy.upscaling_speed_percent {
+        // `ray-exact` uses Ray's default of 1.0 if no speed is set.
+        Policy::NO_SPEED_LIMIT if policy.is_ray_exact() => 100,
+        percent => percent,
+    };
     (u64::from(speed_percent) * running.max(1)).div_ceil(100).max(1)
 }

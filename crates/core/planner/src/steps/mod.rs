@@ -1,41 +1,44 @@
-//! The steps of a plan, one file each. [`plan`](crate::plan()) runs them, and shows their order.
+//! The steps of a plan. Each step is a function that reads the snapshot and changes the
+//! [`Draft`](crate::draft::Draft). `plan.rs` calls them, and so defines their order.
+//!
+//! [`start_timeout`] and [`stragglers`] are not steps themselves, but rules that [`timeouts`] applies.
 
-mod forget;
+mod effect_outcomes;
 mod holds;
 mod idle_stop;
 mod install;
 mod launch;
-mod machines;
+mod monthly_spend;
 pub(crate) mod nodes;
-mod outcomes;
-mod overdue;
 pub(crate) mod overrides;
+mod prune_records;
 mod reclaim;
-mod say;
+mod report_problems;
 pub(crate) mod scale;
-mod session;
 mod shadow;
 mod shutdown;
-mod spend;
 mod start_timeout;
 mod stragglers;
+mod sync_machines;
+mod sync_session;
 mod terminate;
+mod timeouts;
 
-pub(crate) use forget::forget;
-pub(crate) use holds::{confirm, dispute, report_holds};
-pub(crate) use idle_stop::idle_stop;
-pub(crate) use install::install;
-pub(crate) use launch::{launch, launch_at_once};
-pub(crate) use machines::machines;
-pub(crate) use nodes::nodes;
-pub(crate) use outcomes::outcomes;
-pub(crate) use overdue::overdue;
-pub(crate) use overrides::{drain, review_overrides};
-pub(crate) use reclaim::reclaim;
-pub(crate) use say::say;
+pub(crate) use effect_outcomes::apply_effect_outcomes;
+pub(crate) use holds::{confirm_membership, hold_disputed_workload, report_holds};
+pub(crate) use idle_stop::report_idle_cluster;
+pub(crate) use install::start_installs;
+pub(crate) use launch::{launch_at_once, request_launches};
+pub(crate) use monthly_spend::update_monthly_spend;
+pub(crate) use nodes::sync_nodes;
+pub(crate) use overrides::{review_overrides, start_requested_drains};
+pub(crate) use prune_records::prune_records;
+pub(crate) use reclaim::drain_reclaimed_machines;
+pub(crate) use report_problems::report_problems;
 pub(crate) use scale::{carry_out::remove, scale};
-pub(crate) use session::session;
-pub(crate) use shadow::{only_say, shadow};
-pub(crate) use shutdown::shutdown;
-pub(crate) use spend::spend;
-pub(crate) use terminate::{take_back, terminate};
+pub(crate) use shadow::{discard_changes, report_shadow_decisions};
+pub(crate) use shutdown::remove_all_machines;
+pub(crate) use sync_machines::sync_machines;
+pub(crate) use sync_session::sync_session;
+pub(crate) use terminate::{cancel_failed_terminations, terminate_machines};
+pub(crate) use timeouts::handle_timeouts;

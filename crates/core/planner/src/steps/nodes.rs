@@ -1,8 +1,15 @@
-//! Compares records with the nodes that the workload lists: new, draining, dead and missing ones.
+//! Reconciles the instance records with the nodes that the workload lists.
+//!
+//! 1. A record whose node is draining, drained or dead moves to the matching state.
+//! 2. A node that no record refers to is matched to a record by its machine id. Usually it is the node that a starting
+//!    machine was waiting for. If the workload was restarted on a machine, the new node gets a new record.
+//! 3. A record whose node has been missing for too long gives the node up, or has its machine set up again.
+//!
+//! Nodes on machines without a record are capacity that Ostler does not manage, and are left alone.
 
 use crate::draft::{Draft, Serial};
 use crate::evidence::{Hold, Intent, partition};
-use crate::fleet;
+use crate::fleet::{self, is_booting};
 use crate::kubernetes::Promises;
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
@@ -10,100 +17,115 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::ToString;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, State, StateName};
-use ostler_model::{CloudId, EndCause, Node, NodeId, NodeKind, NodeStatus, Timestamp, WorkloadState};
+use ostler_model::{CloudId, EndCause, Millis, Node, NodeId, NodeKind, NodeStatus, Timestamp, WorkloadState};
 
-/// Updates each record from its node. Nodes without a record are capacity that Ostler does not manage, and are left
-/// alone.
-pub(crate) fn nodes(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp) {
-    let is_odd = |node: &&Node| !node.head && matches!(node.status, NodeStatus::Unknown(_));
-    let mut odd: Vec<&Node> = state.nodes.iter().filter(is_odd).collect();
-    odd.sort_by_key(|node| &node.id);
-    for node in odd {
+/// Updates each record from the observed state of its node.
+pub(crate) fn sync_nodes(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Timestamp) {
+    report_unknown_statuses(draft, state);
+    let not_up = draft.serials(|record| {
+        record.state().node().is_some() && draft.node_of(record).is_none_or(|node| !node.status.is_up())
+    });
+
+    // Stop vetoed drains first, because a veto also keeps a node that has just become empty.
+    crate::kubernetes::stop_vetoed_drains(draft);
+    sync_draining_and_dead_nodes(draft, &not_up);
+    crate::kubernetes::follow_drains(draft, state, observed_at);
+    match_new_nodes(draft, state);
+    partition::update(draft);
+    handle_missing_nodes(draft, &not_up, observed_at);
+}
+
+/// Warns about workers whose status this version of Ostler does not know, and marks them so that they are left alone.
+fn report_unknown_statuses(draft: &mut Draft<'_>, state: &WorkloadState) {
+    let mut nodes: Vec<&Node> = state
+        .nodes
+        .iter()
+        .filter(|node| !node.head && matches!(node.status, NodeStatus::Unknown(_)))
+        .collect();
+    nodes.sort_by_key(|node| &node.id);
+    for node in nodes {
         if let NodeStatus::Unknown(status) = node.status {
             let reason = Reason::UnknownNodeStatus { node: node.id.to_string(), status };
             draft.note(Subject::Node(node.id.clone()), Severity::Warning, reason);
             draft.odd.insert(node.id.clone());
         }
     }
-    let not_up = draft
-        .serials(|i| i.state().node().is_some() && draft.node_of(i).is_none_or(|node| !node.status.is_up()));
-    // A veto also keeps a node that has just become empty.
-    crate::kubernetes::stop_vetoed_drains(draft);
-    follow_known(draft, &not_up);
-    crate::kubernetes::follow_drains(draft, state, seen_at);
-    join_new(draft, state);
-    partition::watch(draft);
-    lose_missing(draft, &not_up, seen_at);
 }
 
-/// Records that know their node.
-fn follow_known(draft: &mut Draft<'_>, not_up: &[Serial]) {
-    // A node of a Kubernetes cluster drains because we asked for it.
-    let drains_on_order_only = draft.snapshot.policy.kubernetes().is_some();
-    for &serial in not_up {
-        let instance = &draft.instances[&serial];
-        let Some(node) = draft.node_of(instance) else { continue };
-        match (node.status, instance.state().name()) {
-            (NodeStatus::Draining, StateName::Running) if drains_on_order_only => {}
+/// Advances those of the given records whose node is draining, drained or dead.
+fn sync_draining_and_dead_nodes(draft: &mut Draft<'_>, serials: &[Serial]) {
+    let is_kubernetes = draft.snapshot.policy.kubernetes().is_some();
+    for &serial in serials {
+        let record = &draft.instances[&serial];
+        let Some(node) = draft.node_of(record) else { continue };
+        match (node.status, record.state().name()) {
+            // A Kubernetes node drains only at Ostler's request, so its status does not start a drain.
+            (NodeStatus::Draining, StateName::Running) if is_kubernetes => {}
             (NodeStatus::Draining, StateName::Running | StateName::DrainRequested) => {
                 draft.apply(serial, Event::NodeDraining, Reason::NodeDraining);
             }
             (NodeStatus::Drained, StateName::DrainRequested | StateName::Draining) => {
                 draft.apply(serial, Event::NodeGone { cause: EndCause::NodeDraining }, Reason::NodeDrained);
             }
-            (NodeStatus::Dead, name) => {
-                // Ray lists a node as dead once it has drained.
-                let drained = matches!(name, StateName::DrainRequested | StateName::Draining);
-                let reason = if drained { Reason::NodeDrained } else { Reason::NodeDead };
-                draft.apply(serial, Event::NodeGone { cause: EndCause::NodeDead }, reason);
+            // Ray lists a node as dead once it has drained.
+            (NodeStatus::Dead, StateName::DrainRequested | StateName::Draining) => {
+                draft.apply(serial, Event::NodeGone { cause: EndCause::NodeDead }, Reason::NodeDrained);
+            }
+            (NodeStatus::Dead, _) => {
+                draft.apply(serial, Event::NodeGone { cause: EndCause::NodeDead }, Reason::NodeDead);
             }
             _ => {}
         }
     }
 }
 
-/// Records that wait for a node, and machines on which another node has come up.
-fn join_new(draft: &mut Draft<'_>, state: &WorkloadState) {
-    let mut new = draft.unknown_nodes();
-    new.retain(|node| !node.head);
-    if new.is_empty() {
+/// Matches each worker node that no record refers to with the record of its machine.
+fn match_new_nodes(draft: &mut Draft<'_>, state: &WorkloadState) {
+    let mut new_nodes = draft.unknown_nodes();
+    new_nodes.retain(|node| !node.head);
+    if new_nodes.is_empty() {
         return;
     }
-    let nodes: Vec<&Node> = state.nodes.iter().filter(|node| !node.head).collect();
-    let (owners, promises) = (draft.owners(), Promises::of(state));
-    let up: BTreeSet<&NodeId> =
-        nodes.iter().filter(|node| node.status.is_up()).map(|node| &node.id).collect();
-    let machines = Machines::of(draft, &nodes);
-    let mut found_in_a_drain = Vec::new();
-    for node in new {
+
+    let workers: Vec<&Node> = state.nodes.iter().filter(|node| !node.head).collect();
+    let up_nodes: BTreeSet<&NodeId> =
+        workers.iter().filter(|node| node.status.is_up()).map(|node| &node.id).collect();
+    let owners = draft.owners();
+    let initialization = Promises::of(state);
+    let node_history = NodeHistory::new(draft, &workers);
+
+    let mut found_draining = Vec::new();
+    for node in new_nodes {
         let Some(serial) = owners.under(node) else { continue };
-        let is_up = matches!(node.status, NodeStatus::Running | NodeStatus::Idle);
-        if is_up && !promises.are_kept(draft, serial, node) {
-            continue; // it counts as on its way, until it is overdue
-        }
-        // An earlier node of this loop may have moved the record on.
-        let name = draft.instances[&serial].state().name();
-        match (node.status, name) {
-            (NodeStatus::Running | NodeStatus::Idle, StateName::Allocated | StateName::Installing) => {
-                joined(draft, serial, node);
+        // Read the state here, because an earlier node of this loop may have changed the record.
+        let is_booting = is_booting(&draft.instances[&serial]);
+        match node.status {
+            NodeStatus::Running | NodeStatus::Idle => {
+                // Until a node has all that its offering declares, its machine counts as starting, and can time out.
+                if !initialization.are_kept(draft, serial, node) {
+                    continue;
+                }
+                if is_booting {
+                    mark_joined(draft, serial, node);
+                } else if should_replace_node(draft, serial, node, &up_nodes) {
+                    replace_node(draft, serial, node);
+                }
             }
-            // Its record is new, the node is not.
-            (NodeStatus::NotReady, StateName::Allocated | StateName::Installing)
-                if promises.is_lost(node) =>
-            {
-                joined(draft, serial, node);
-            }
-            (NodeStatus::Running | NodeStatus::Idle, _) if is_left_by_its_node(draft, serial, node, &up) => {
-                replaced(draft, serial, node);
+            // The record is new, but the node joined earlier and has since become unready.
+            NodeStatus::NotReady if is_booting && initialization.is_lost(node) => {
+                mark_joined(draft, serial, node)
             }
             // The drain began under a record that has been lost, and may already have finished.
-            (NodeStatus::Draining | NodeStatus::Drained, StateName::Allocated | StateName::Installing) => {
-                joined(draft, serial, node);
+            NodeStatus::Draining | NodeStatus::Drained if is_booting => {
+                mark_joined(draft, serial, node);
                 draft.apply(serial, Event::NodeDraining, Reason::NodeDraining);
-                found_in_a_drain.push(serial);
+                found_draining.push(serial);
             }
-            (NodeStatus::Dead, StateName::Allocated | StateName::Installing)
-                if machines.died_here(node.cloud.as_ref()) && !is_set_up_again(draft, serial) =>
+            // The node joined and died between two observations.
+            NodeStatus::Dead
+                if is_booting
+                    && node_history.has_new_dead_node(node)
+                    && !is_repeated_setup(draft, serial) =>
             {
                 draft.apply(serial, Event::NodeGone { cause: EndCause::NodeDead }, Reason::NodeDead);
             }
@@ -111,176 +133,204 @@ fn join_new(draft: &mut Draft<'_>, state: &WorkloadState) {
         }
     }
 
-    if !found_in_a_drain.is_empty() {
+    // These records had no node when `sync_nodes` handled the drains, so catch up on them.
+    if !found_draining.is_empty() {
         crate::kubernetes::stop_vetoed_drains(draft);
-        follow_known(draft, &found_in_a_drain);
+        sync_draining_and_dead_nodes(draft, &found_draining);
     }
 }
 
-/// Has the machine been set up before, for an earlier record or an earlier head? Its setup then stops the node that the
-/// earlier one has started, so a dead node says nothing about the machine.
-fn is_set_up_again(draft: &Draft<'_>, serial: Serial) -> bool {
-    let instance = &draft.instances[&serial];
-    let was_found = instance.launched_for().is_none() && draft.snapshot.policy.sets_up(instance.offering());
-    was_found
-        || instance.state().name() == StateName::Installing && serial <= draft.memory.identity.session_since
+/// Whether the machine was set up before, for an earlier record or an earlier head. The new setup then stops the old
+/// node, so a dead node does not mean that the machine has failed.
+fn is_repeated_setup(draft: &Draft<'_>, serial: Serial) -> bool {
+    let record = &draft.instances[&serial];
+    let was_adopted = record.launched_for().is_none() && draft.snapshot.policy.sets_up(record.offering());
+    let predates_head = serial <= draft.memory.identity.session_since;
+    was_adopted || (record.state().name() == StateName::Installing && predates_head)
 }
 
-/// Is the record's own node gone, and must the machine stay for this new one?
-fn is_left_by_its_node(draft: &Draft<'_>, serial: Serial, node: &Node, up: &BTreeSet<&NodeId>) -> bool {
-    let instance = &draft.instances[&serial];
-    let state = instance.state();
-    let wanted = match state.end_cause() {
+/// Whether the record's own node is no longer up, and the machine must be kept for `new_node`.
+fn should_replace_node(
+    draft: &Draft<'_>,
+    serial: Serial,
+    new_node: &Node,
+    up_nodes: &BTreeSet<&NodeId>,
+) -> bool {
+    let record = &draft.instances[&serial];
+    let state = record.state();
+    let keeps_machine = match state.end_cause() {
         None => state.name() == StateName::Running,
         // Several nodes ran on the machine, and only one of them was drained.
-        Some(_) if state.name() == StateName::Drained && was_there_before(draft, instance, node) => true,
-        // A control plane that was replaced during the drain knows neither the old node nor the drain; what
-        // started on the machine under it may be at work.
+        Some(_) if state.name() == StateName::Drained && predates_drain(draft, record, new_node) => true,
+        // A control plane that was replaced during the drain knows neither the old node nor the drain, so it may have
+        // given work to the new node.
         Some(cause) if cause.is_idle() || matches!(cause, EndCause::Reclaimed | EndCause::Consolidated) => {
             matches!(state.name(), StateName::DrainRequested | StateName::Draining)
         }
-        // Other machines that we want to end go, whatever starts on them again.
+        // Only the old node ended. Ostler had not decided to remove the machine.
         Some(EndCause::NodeDead | EndCause::NodeLost | EndCause::NodeDraining) => {
             matches!(state.name(), StateName::Draining | StateName::Drained)
         }
-        // Its termination was held, and the node has shown up after all.
-        Some(_) if matches!(state.name(), StateName::InstallFailed | StateName::AllocationTimedOut) => true,
-        Some(_) => false,
+        // The termination after a failed start was held back, and the node has joined after all. In all other cases,
+        // the machine is terminated even if a new node starts on it.
+        Some(_) => matches!(state.name(), StateName::InstallFailed | StateName::AllocationTimedOut),
     };
-    wanted && state.node().is_none_or(|node| !up.contains(node))
+    keeps_machine && state.node().is_none_or(|old_node| !up_nodes.contains(old_node))
 }
 
-/// Is the node busy, or has it been idle since before the other one was drained? If not, it was restarted after the
-/// drain.
-fn was_there_before(draft: &Draft<'_>, instance: &Instance, node: &Node) -> bool {
-    let mut history = instance.history().iter().rev();
-    let drain = history.find(|entered| entered.state == StateName::DrainRequested);
-    let drained_for = draft.snapshot.now.since(drain.map_or(instance.since(), |entered| entered.at));
-    node.status == NodeStatus::Running || node.idle > drained_for
+/// Whether `node` is busy, or has been idle since before the record's drain began. Otherwise it is taken to be the
+/// drained node after a restart.
+fn predates_drain(draft: &Draft<'_>, record: &Instance, node: &Node) -> bool {
+    let drain = record.history().iter().rfind(|entered| entered.state == StateName::DrainRequested);
+    let drain_began_at = drain.map_or(record.since(), |entered| entered.at);
+    node.status == NodeStatus::Running || node.idle > draft.snapshot.now.since(drain_began_at)
 }
 
-/// What the nodes say of the machines under them.
-struct Machines {
-    up: BTreeSet<CloudId>,
-    dead: BTreeMap<CloudId, usize>,
-    /// How many records that have ended had a node on the machine.
-    ended: BTreeMap<CloudId, usize>,
+/// Counts the nodes that each machine has had. Ray keeps listing dead nodes, so a machine that was stopped and started
+/// again still has the dead node of its earlier record.
+#[derive(Default)]
+struct NodeHistory {
+    /// The machines that have a node that is up.
+    with_live_node: BTreeSet<CloudId>,
+    dead_nodes: BTreeMap<CloudId, usize>,
+    /// How many terminated records had a node on the machine. Each accounts for one dead node.
+    terminated_records: BTreeMap<CloudId, usize>,
 }
 
-impl Machines {
-    fn of(draft: &Draft<'_>, nodes: &[&Node]) -> Self {
-        let (mut up, mut dead, mut ended) = (BTreeSet::new(), BTreeMap::new(), BTreeMap::new());
-        for node in nodes {
-            match (&node.cloud, node.status) {
-                (Some(cloud), NodeStatus::Dead) => *dead.entry(cloud.clone()).or_insert(0) += 1,
-                (Some(cloud), status) if status.is_up() => drop(up.insert(cloud.clone())),
-                _ => {}
+impl NodeHistory {
+    fn new(draft: &Draft<'_>, workers: &[&Node]) -> Self {
+        let mut history = Self::default();
+        for node in workers {
+            let Some(cloud) = &node.cloud else { continue };
+            if node.status == NodeStatus::Dead {
+                *history.dead_nodes.entry(cloud.clone()).or_insert(0) += 1;
+            } else if node.status.is_up() {
+                history.with_live_node.insert(cloud.clone());
             }
         }
-        for instance in draft.instances.values() {
-            let ran = instance.history().iter().any(|entered| entered.state == StateName::Running);
-            if let (State::Terminated { cloud: Some(cloud), .. }, true) = (instance.state(), ran) {
-                *ended.entry(cloud.clone()).or_insert(0) += 1;
+        for record in draft.instances.values() {
+            if let State::Terminated { cloud: Some(cloud), .. } = record.state()
+                && record.history().iter().any(|entered| entered.state == StateName::Running)
+            {
+                *history.terminated_records.entry(cloud.clone()).or_insert(0) += 1;
             }
         }
-        Self { up, dead, ended }
+        history
     }
 
-    /// Did a node die here that was not an earlier record's? A machine that was started again still has the dead
-    /// node of its life before in the workload's list.
-    fn died_here(&self, cloud: Option<&CloudId>) -> bool {
-        let count =
-            |of: &BTreeMap<CloudId, usize>| cloud.and_then(|cloud| of.get(cloud)).copied().unwrap_or(0);
-        let alive = cloud.is_some_and(|cloud| self.up.contains(cloud));
-        !alive && count(&self.dead) > count(&self.ended)
+    /// Whether the machine of `node` has no live node, and more dead ones than its earlier records account for.
+    fn has_new_dead_node(&self, node: &Node) -> bool {
+        let Some(cloud) = &node.cloud else { return false };
+        let dead = self.dead_nodes.get(cloud).copied().unwrap_or(0);
+        let accounted_for = self.terminated_records.get(cloud).copied().unwrap_or(0);
+        !self.with_live_node.contains(cloud) && dead > accounted_for
     }
 }
 
-/// The node counts as up.
-pub(super) fn joined(draft: &mut Draft<'_>, serial: Serial, node: &Node) {
-    super::start_timeout::note_join(draft, serial);
+/// Records that the machine's node has joined the cluster, which moves the record to `Running`.
+pub(super) fn mark_joined(draft: &mut Draft<'_>, serial: Serial, node: &Node) {
+    super::start_timeout::record_join(draft, serial);
+    // A machine that was counted as late is no longer overdue.
     draft.memory.attempts.machines.remove(draft.instances[&serial].id());
     draft.apply(serial, Event::NodeUp { node: node.id.clone() }, Reason::NodeJoined);
 }
 
-/// The workload was restarted on the same machine. As in Ray, the new node gets a new record, and the old record ends
-/// without terminating the machine.
-fn replaced(draft: &mut Draft<'_>, old: Serial, node: &Node) {
-    let Some(serial) = successor(draft, old, Reason::MachineAdopted) else { return };
-    draft.apply(serial, Event::NodeUp { node: node.id.clone() }, Reason::NodeJoined);
-    let state = draft.instances[&old].state();
-    if state.node().is_some() && state.name() != StateName::Drained {
-        draft.apply(old, Event::NodeGone { cause: EndCause::Replaced }, Reason::NodeReplaced);
+/// Handles a restart of the workload on the same machine. As in Ray's autoscaler, the new node gets a new record, and
+/// the old record ends without terminating the machine.
+fn replace_node(draft: &mut Draft<'_>, old_serial: Serial, new_node: &Node) {
+    let Some(new_serial) = create_successor(draft, old_serial, Reason::MachineAdopted) else { return };
+    draft.apply(new_serial, Event::NodeUp { node: new_node.id.clone() }, Reason::NodeJoined);
+
+    let old_state = draft.instances[&old_serial].state();
+    if old_state.node().is_some() && old_state.name() != StateName::Drained {
+        draft.apply(old_serial, Event::NodeGone { cause: EndCause::Replaced }, Reason::NodeReplaced);
     }
-    draft.apply(old, Event::MachineGone { cause: EndCause::Replaced }, Reason::MachineOwnedByOther);
+    draft.apply(old_serial, Event::MachineGone { cause: EndCause::Replaced }, Reason::MachineOwnedByOther);
 }
 
-/// A new record for the machine of this one. The lifecycle has no way back, so that is how a machine begins again.
-pub(super) fn successor(draft: &mut Draft<'_>, old: Serial, reason: Reason) -> Option<Serial> {
-    let old = draft.instances[&old].clone();
+/// Creates a new record for the machine of an existing one, because a record cannot go back to the start of its
+/// lifecycle. The caller must end the old record. Returns `None` if that record has no machine.
+pub(super) fn create_successor(draft: &mut Draft<'_>, old_serial: Serial, reason: Reason) -> Option<Serial> {
+    let old = draft.instances[&old_serial].clone();
     let cloud = old.state().cloud()?.clone();
     let (serial, id) = draft.memory.next_id();
-    let new =
-        Instance::adopted(id, serial, old.offering().clone(), NodeKind::Worker, cloud, draft.snapshot.now);
-    draft.create(new.named(Some(old.name())).launched_with(old.launch_hash()), reason);
+    let successor =
+        Instance::adopted(id, serial, old.offering().clone(), NodeKind::Worker, cloud, draft.snapshot.now)
+            .named(Some(old.name()))
+            .launched_with(old.launch_hash());
+    draft.create(successor, reason);
     Some(serial)
 }
 
-/// Records whose node has been missing from the workload's list for too long.
-fn lose_missing(draft: &mut Draft<'_>, not_up: &[Serial], seen_at: Timestamp) {
-    let wait = draft.snapshot.policy.timeouts.node_missing;
-    let mut missing = BTreeMap::new();
+/// Keeps a timer for each record whose node the workload no longer lists, and acts once `node_missing` has passed.
+fn handle_missing_nodes(draft: &mut Draft<'_>, not_up: &[Serial], observed_at: Timestamp) {
+    let timeout = draft.snapshot.policy.timeouts.node_missing;
+    let mut still_missing = BTreeMap::new();
     for &serial in not_up {
-        let instance = &draft.instances[&serial];
-        let is_missing = instance.state().node().is_some() && draft.node_of(instance).is_none();
-        if !is_missing || instance.kind() != NodeKind::Worker || !draft.is_observed(instance) {
+        let record = &draft.instances[&serial];
+        let is_missing = record.state().node().is_some() && draft.node_of(record).is_none();
+        if !is_missing || record.kind() != NodeKind::Worker || !draft.is_observed(record) {
             continue;
         }
-        let id = instance.id().clone();
-        let since = draft.memory.missing_since.get(&id).copied().unwrap_or(draft.snapshot.now);
-        let after = seen_at.since(since);
-        match draft.evidence(serial, Intent::End(EndCause::NodeLost)) {
-            // Whatever that node is, the machine's own is not missing.
-            Err(Hold::UnknownStatus) => {}
-            _ if after < wait => drop(missing.insert(id, since)),
-            Ok(_) if can_be_set_up_again(draft, serial) => set_up_again(draft, serial),
-            Ok(_) => {
-                draft.apply(serial, Event::NodeGone { cause: EndCause::NodeLost }, Reason::NodeLost { after })
-            }
-            Err(_) if draft.snapshot.policy.kubernetes().is_some() => {
-                let node = draft.instances[&serial].state().node().cloned();
-                draft.warn(node.map_or(Subject::Instance(id.clone()), Subject::Node), Reason::NodeDeleted);
-                missing.insert(id, since);
-            }
-            Err(_) => {
-                draft.note(Subject::Instance(id.clone()), Severity::Warning, Reason::KeptUnready { after });
-                missing.insert(id, since);
-            }
+
+        let id = record.id().clone();
+        let missing_since = draft.memory.missing_since.get(&id).copied().unwrap_or(draft.snapshot.now);
+        let missing_for = observed_at.since(missing_since);
+        let safety = draft.check_safety(serial, Intent::End(EndCause::NodeLost));
+        if safety == Err(Hold::UnknownStatus) {
+            // The machine has a node, although its status is unknown, so no timer runs.
+            continue;
+        }
+
+        if missing_for < timeout {
+            still_missing.insert(id, missing_since);
+        } else if safety.is_err() {
+            report_kept_without_node(draft, serial, missing_for);
+            still_missing.insert(id, missing_since);
+        } else if can_be_set_up_again(draft, serial) {
+            set_up_again(draft, serial);
+        } else {
+            let event = Event::NodeGone { cause: EndCause::NodeLost };
+            draft.apply(serial, event, Reason::NodeLost { after: missing_for });
         }
     }
-    *draft.memory.missing_since = missing;
+    *draft.memory.missing_since = still_missing;
 }
 
-/// Will the machine be set up again unless its node comes back by itself?
-pub(crate) fn awaits_setup(draft: &Draft<'_>, instance: &Instance) -> bool {
-    draft.memory.missing_since.contains_key(instance.id()) && can_be_set_up_again(draft, instance.serial())
+/// Warns that a machine is kept although its node is missing, because work may still run on it.
+fn report_kept_without_node(draft: &mut Draft<'_>, serial: Serial, missing_for: Millis) {
+    let record = &draft.instances[&serial];
+    let instance = Subject::Instance(record.id().clone());
+    if draft.snapshot.policy.kubernetes().is_some() {
+        let subject = record.state().node().cloned().map_or(instance, Subject::Node);
+        draft.warn(subject, Reason::NodeDeleted);
+    } else {
+        draft.note(instance, Severity::Warning, Reason::KeptUnready { after: missing_for });
+    }
 }
 
-/// Did the node go with a restart of its head, and does its pool still want such a machine?
+/// Whether the machine's node is missing, and the machine will be set up again unless the node returns by itself.
+pub(crate) fn awaits_setup(draft: &Draft<'_>, record: &Instance) -> bool {
+    draft.memory.missing_since.contains_key(record.id()) && can_be_set_up_again(draft, record.serial())
+}
+
+/// Whether the node may have been lost in a restart of the head, and the machine is worth setting up for the new head.
 fn can_be_set_up_again(draft: &Draft<'_>, serial: Serial) -> bool {
-    let (policy, instance) = (&draft.snapshot.policy, &draft.instances[&serial]);
-    let is_current =
-        draft.offering(instance.offering()).is_some_and(|offering| !fleet::is_outdated(instance, offering));
-    serial <= draft.memory.identity.session_since
-        && instance.state().name() == StateName::Running
-        && policy.sets_up(instance.offering())
+    let policy = &draft.snapshot.policy;
+    let record = &draft.instances[&serial];
+    let predates_head = serial <= draft.memory.identity.session_since;
+    let is_up_to_date =
+        draft.offering(record.offering()).is_some_and(|offering| !fleet::is_outdated(record, offering));
+    predates_head
+        && record.state().name() == StateName::Running
+        && policy.sets_up(record.offering())
         && policy.shutdown.is_none()
-        && is_current
-        && draft.notices.get(instance).is_none()
+        && is_up_to_date
+        && draft.notices.get(record).is_none()
 }
 
-/// The step `install` does the rest.
-fn set_up_again(draft: &mut Draft<'_>, old: Serial) {
-    successor(draft, old, Reason::SetUpAgain);
-    draft.apply(old, Event::MachineGone { cause: EndCause::Replaced }, Reason::MachineOwnedByOther);
+/// Hands the machine to a new record, which [`start_installs`](super::start_installs) then sets up.
+fn set_up_again(draft: &mut Draft<'_>, old_serial: Serial) {
+    create_successor(draft, old_serial, Reason::SetUpAgain);
+    draft.apply(old_serial, Event::MachineGone { cause: EndCause::Replaced }, Reason::MachineOwnedByOther);
 }

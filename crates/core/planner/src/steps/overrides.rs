@@ -1,4 +1,5 @@
-//! What operators asked for by hand.
+//! Applies the [`Overrides`](crate::Overrides) that operators have set with `ostler drain`, `pause`, `protect` and
+//! `cap`, and drops those that are obsolete.
 
 use super::scale::carry_out;
 use crate::draft::Draft;
@@ -8,18 +9,23 @@ use alloc::collections::BTreeSet;
 use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{EndCause, Timestamp};
 
-/// Begins the drains that were asked for, also while scaling is paused. Each is tried once.
-pub(crate) fn drain(draft: &mut Draft<'_>, seen_at: Timestamp) {
-    let wanted = &draft.memory.overrides.to_drain;
-    if wanted.is_empty() || super::shutdown::hold(draft).is_some() {
+/// Starts the drains that operators have requested, even while scaling is paused.
+///
+/// Each drain is tried only once, because [`review_overrides`] drops the request when the record leaves `Running`.
+pub(crate) fn start_requested_drains(draft: &mut Draft<'_>, observed_at: Timestamp) {
+    let requested = &draft.memory.overrides.to_drain;
+    if requested.is_empty() || super::shutdown::drain_blocker(draft).is_some() {
         return;
     }
-    for serial in draft.serials(|i| wanted.contains(i.id()) && is_running(i) && draft.is_seen(i.offering())) {
-        carry_out::remove(draft, serial, EndCause::Asked, seen_at);
+    let drainable = draft.serials(|record| {
+        requested.contains(record.id()) && is_running(record) && draft.is_seen(record.offering())
+    });
+    for serial in drainable {
+        carry_out::remove(draft, serial, EndCause::Asked, observed_at);
     }
 }
 
-/// Holds the workload if it is paused, and says whether it is.
+/// Reports that the workload is on hold if an operator has paused it. Returns whether it is paused.
 pub(crate) fn hold_if_paused(draft: &mut Draft<'_>) -> bool {
     if draft.memory.overrides.paused {
         draft.report.hold = Some(HoldReason::Paused);
@@ -28,20 +34,15 @@ pub(crate) fn hold_if_paused(draft: &mut Draft<'_>) -> bool {
     draft.memory.overrides.paused
 }
 
-/// Says which nodes are protected, and forgets the overrides of nodes and offerings that are gone.
+/// Drops the obsolete overrides, and shows the effect of the others in the report.
 pub(crate) fn review_overrides(draft: &mut Draft<'_>) {
-    let overrides = &mut draft.memory.overrides;
-    if overrides.is_empty() {
+    if draft.memory.overrides.is_empty() {
         return;
     }
-    let ids = |wanted: fn(&Instance) -> bool| -> BTreeSet<_> {
-        draft.instances.values().filter(|i| wanted(i)).map(Instance::id).collect()
-    };
-    let (running, existing) = (ids(is_running), ids(|i| !i.state().name().is_final()));
-    overrides.to_drain.retain(|id| running.contains(id));
-    overrides.protected.retain(|id| existing.contains(id));
-    overrides.caps.retain(|id, _| draft.snapshot.offerings.iter().any(|offering| id.selects(offering)));
-    // Release 0.5 stored no time with a pause.
+    prune_overrides(draft);
+
+    // Release 0.5 stored a pause without its start time.
+    let overrides = &mut draft.memory.overrides;
     if overrides.has_a_pause() {
         overrides.paused_at.get_or_insert(draft.snapshot.now);
     }
@@ -49,20 +50,37 @@ pub(crate) fn review_overrides(draft: &mut Draft<'_>) {
     if overrides.disruption_paused {
         draft.warn(Subject::Workload, Reason::DisruptionPaused);
         if draft.snapshot.policy.kubernetes().is_none() {
-            for serial in draft.serials(|i| is_running(i) && draft.notices.get(i).is_none()) {
+            for serial in draft.serials(|record| can_be_kept(draft, record)) {
                 draft.explain(serial, None, Some(Reason::DisruptionPaused));
             }
         }
     }
 
     let protected = &draft.memory.overrides.protected;
-    for serial in
-        draft.serials(|i| protected.contains(i.id()) && is_running(i) && draft.notices.get(i).is_none())
-    {
+    for serial in draft.serials(|record| protected.contains(record.id()) && can_be_kept(draft, record)) {
         draft.explain(serial, None, Some(Reason::Protected));
     }
 }
 
-fn is_running(instance: &Instance) -> bool {
-    instance.state().name() == StateName::Running
+/// Drops the drain requests of nodes that no longer run, and the overrides of machines and pools that are gone.
+fn prune_overrides(draft: &mut Draft<'_>) {
+    let records = draft.instances.values();
+    let running: BTreeSet<_> =
+        records.clone().filter(|record| is_running(record)).map(Instance::id).collect();
+    let existing: BTreeSet<_> =
+        records.filter(|record| !record.state().name().is_final()).map(Instance::id).collect();
+
+    let overrides = &mut draft.memory.overrides;
+    overrides.to_drain.retain(|id| running.contains(id));
+    overrides.protected.retain(|id| existing.contains(id));
+    overrides.caps.retain(|pool, _| draft.snapshot.offerings.iter().any(|offering| pool.selects(offering)));
+}
+
+/// Whether an override can keep the machine, which it cannot if the provider is about to take the machine away.
+fn can_be_kept(draft: &Draft<'_>, record: &Instance) -> bool {
+    is_running(record) && draft.notices.get(record).is_none()
+}
+
+fn is_running(record: &Instance) -> bool {
+    record.state().name() == StateName::Running
 }

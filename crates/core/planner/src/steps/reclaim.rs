@@ -1,91 +1,117 @@
-//! Machines that their provider will take away. The step `scale` has launched what replaces them; here they are drained, as
-//! soon as that is up, and early enough before the end in any case.
+//! Drains the machines that their provider is about to take away, such as spot instances with an interruption notice.
+//!
+//! The scaling policy sees such a machine as draining, so it has already launched a replacement if one is needed. This
+//! step only picks the moment of the drain: when the replacement is up, or else when there is just enough time left
+//! before the deadline. Polars workers cannot be drained, and are terminated instead.
 
 use super::scale::carry_out;
 use crate::draft::{Draft, Serial};
 use crate::fleet;
 use crate::kubernetes::could_take_pods_of;
+use crate::memory::Timers;
 use crate::plan::{Severity, Subject};
 use crate::polars::target_status::Names;
 use crate::reason::Reason;
 use ostler_lifecycle::{Event, Instance, State};
 use ostler_model::kube::Pod;
-use ostler_model::{EndCause, Millis, Motive, NodeId, Timestamp};
+use ostler_model::{EndCause, InstanceId, Millis, Motive, Timestamp};
 
-/// A busy Polars worker runs at least this long after the announcement, in case our clock is ahead of the provider's.
-const NOTICE_MIN: Millis = Millis::secs(120);
+/// The least time that a busy Polars worker keeps running after a notice, in case Ostler's clock is ahead of the
+/// provider's.
+const POLARS_NOTICE_MIN: Millis = Millis::secs(120);
 
-/// From the decision to drain a node to the eviction of its pods, with some time to spare.
-const UNTIL_EVICTED: Millis = Millis::secs(15);
+/// The time from the decision to drain a node to the eviction of its pods, including a margin.
+const EVICTION_DELAY: Millis = Millis::secs(15);
 
-/// Running → DrainRequested for announced ends. Polars workers are terminated.
-pub(crate) fn reclaim(draft: &mut Draft<'_>, seen_at: Timestamp) {
-    let before = core::mem::take(&mut draft.memory.announced);
-    if !before.is_empty() {
-        // A listing that fails, or lacks the machine, does not take the notice back.
-        let names = Names::of_listings(&draft.snapshot.listings, &draft.snapshot.workload);
-        let unlisted = draft.instances.values().filter(|i| i.state().cloud().is_some() && !names.lists(i));
-        *draft.memory.announced =
-            unlisted.filter_map(|i| Some((i.id().clone(), *before.get(i.id())?))).collect();
-    }
-    for serial in draft.serials(|i| draft.notices.get(i).is_some()) {
-        let (instance, now) = (&draft.instances[&serial], draft.snapshot.now);
-        let (id, Some(notice)) = (instance.id().clone(), draft.notices.get(instance)) else { continue };
-        let since = before.get(&id).copied().unwrap_or(now);
-        draft.memory.announced.insert(id.clone(), since);
+/// Reports each machine with a termination notice, and starts its removal when that is due.
+pub(crate) fn drain_reclaimed_machines(draft: &mut Draft<'_>, observed_at: Timestamp) {
+    let known_notices = core::mem::take(&mut draft.memory.announced);
+    keep_notices_of_unlisted_machines(draft, &known_notices);
+
+    for serial in draft.serials(|record| draft.notices.get(record).is_some()) {
+        let record = &draft.instances[&serial];
+        let Some(notice) = draft.notices.get(record) else { continue };
+        let id = record.id().clone();
+        let noticed_at = known_notices.get(&id).copied().unwrap_or(draft.snapshot.now);
+        draft.memory.announced.insert(id.clone(), noticed_at);
+
         let reason = Reason::EndAnnounced { at: notice.at, why: notice.reason.clone() };
         draft.note(Subject::Instance(id), Severity::Warning, reason.clone());
-        if draft.instances[&serial].state().end_cause().is_some() {
-            let may_drain = draft.report.hold.is_none() && is_urgent(draft, serial, notice.at, since);
-            if may_drain && is_drained_by_choice(draft, serial) {
+
+        let is_held = draft.report.hold.is_some();
+        let state = draft.instances[&serial].state();
+        if state.end_cause().is_some() {
+            // A voluntary drain may wait for replicas until after the machine is gone. Cancel it, so that a later plan
+            // starts a drain that respects the deadline.
+            if !is_held
+                && is_urgent(draft, serial, notice.at, noticed_at)
+                && has_unfinished_voluntary_drain(draft, serial)
+            {
                 draft.apply(serial, Event::UndrainRequested, Reason::DrainTakenBack);
             }
             continue;
         }
-        let may_go = draft.report.hold.is_none() && !may_come_up(draft, serial);
-        let is_due = || {
-            is_urgent(draft, serial, notice.at, since)
-                || has_only_workers(draft, serial)
-                || is_replaced(draft, serial, since)
-        };
-        if may_go && is_due() {
-            carry_out::remove(draft, serial, EndCause::Reclaimed, seen_at);
+
+        // The node of a starting machine may join and get work at any moment, so wait until it can be drained.
+        let is_starting = fleet::stage(state.name()).is_coming();
+        let should_remove = !is_held
+            && !is_starting
+            && (is_urgent(draft, serial, notice.at, noticed_at)
+                || runs_only_ray_workers(draft, serial)
+                || is_replacement_ready(draft, serial, noticed_at));
+        if should_remove {
+            carry_out::remove(draft, serial, EndCause::Reclaimed, observed_at);
         } else {
             draft.explain(serial, None, Some(reason));
         }
     }
 }
 
-/// Does a drain that Ostler chose still have pods to evict? It may wait for replicas beyond the machine's end, so it gives way
-/// to one that knows the deadline.
-fn is_drained_by_choice(draft: &Draft<'_>, serial: Serial) -> bool {
+/// Carries over the notices of machines that are not listed now. A listing that fails or omits a machine does not
+/// withdraw its notice.
+fn keep_notices_of_unlisted_machines(draft: &mut Draft<'_>, known_notices: &Timers<InstanceId>) {
+    if known_notices.is_empty() {
+        return;
+    }
+    let listed = Names::of_listings(&draft.snapshot.listings, &draft.snapshot.workload);
+    for record in draft.instances.values() {
+        if record.state().cloud().is_some()
+            && !listed.lists(record)
+            && let Some(&noticed_at) = known_notices.get(record.id())
+        {
+            draft.memory.announced.insert(record.id().clone(), noticed_at);
+        }
+    }
+}
+
+/// Whether the Kubernetes node is in a voluntary drain that still has pods to evict.
+fn has_unfinished_voluntary_drain(draft: &Draft<'_>, serial: Serial) -> bool {
     let Some((_, cluster)) = draft.snapshot.kubernetes() else { return false };
     let State::Draining { node: Some(node), cause, .. } = draft.instances[&serial].state() else {
         return false;
     };
 
-    let is_left = |pod: &Pod| pod.node.as_ref() == Some(node) && pod.is_movable();
-    Motive::of(*cause).is_choice() && cluster.pods.iter().any(is_left)
+    let needs_eviction = |pod: &Pod| pod.node.as_ref() == Some(node) && pod.is_movable();
+    Motive::of(*cause).is_choice() && cluster.pods.iter().any(needs_eviction)
 }
 
-/// A node may join and take work at any moment, and can be drained then.
-fn may_come_up(draft: &Draft<'_>, serial: Serial) -> bool {
-    fleet::stage(draft.instances[&serial].state().name()).is_coming()
+/// Whether the removal cannot wait any longer. A notice without a `deadline` is never urgent.
+fn is_urgent(draft: &Draft<'_>, serial: Serial, deadline: Option<Timestamp>, noticed_at: Timestamp) -> bool {
+    let Some(deadline) = deadline else { return false };
+    let now = draft.snapshot.now;
+    if draft.snapshot.policy.polars().is_some() {
+        // Polars workers are not drained, so they may run until the deadline.
+        return deadline.max(noticed_at + POLARS_NOTICE_MIN) <= now;
+    }
+    deadline <= now + drain_lead_time(draft, serial, deadline.since(noticed_at))
 }
 
-/// Is there just enough time left to drain the node? Workers are not drained, and keep running to the end.
-fn is_urgent(draft: &Draft<'_>, serial: Serial, at: Option<Timestamp>, since: Timestamp) -> bool {
-    let (now, policy) = (draft.snapshot.now, &draft.snapshot.policy);
-    at.is_some_and(|at| match policy.polars() {
-        Some(_) => at.max(since + NOTICE_MIN) <= now,
-        None => at <= now + time_to_drain(draft, serial, at.since(since)),
-    })
-}
-
+/// Whether all pods to be moved off the Kubernetes node are Ray workers, and no drain of it has failed recently.
+///
 /// A drain only asks Ray workers to leave, and the sooner they stop taking work, the less of it is lost.
-fn has_only_workers(draft: &Draft<'_>, serial: Serial) -> bool {
-    let node = draft.instances[&serial].state().node();
-    let Some(((_, cluster), node)) = draft.snapshot.kubernetes().zip(node) else { return false };
+fn runs_only_ray_workers(draft: &Draft<'_>, serial: Serial) -> bool {
+    let Some((_, cluster)) = draft.snapshot.kubernetes() else { return false };
+    let Some(node) = draft.instances[&serial].state().node() else { return false };
     let mut pods =
         cluster.pods.iter().filter(|pod| pod.is_movable() && pod.node.as_ref() == Some(node)).peekable();
     pods.peek().is_some()
@@ -93,43 +119,57 @@ fn has_only_workers(draft: &Draft<'_>, serial: Serial) -> bool {
         && draft.memory.kube.nodes.get(node).drain_failed_at.is_none()
 }
 
-/// Evicted pods have nowhere to run until the replacement is up, so a short notice is spent on waiting for it.
-fn time_to_drain(draft: &Draft<'_>, serial: Serial, notice: Millis) -> Millis {
-    let longest = draft.snapshot.policy.drain_grace;
+/// How long before the deadline the drain must begin.
+fn drain_lead_time(draft: &Draft<'_>, serial: Serial, notice_period: Millis) -> Millis {
+    let drain_grace = draft.snapshot.policy.drain_grace;
     if draft.snapshot.kubernetes().is_none() {
-        return longest;
+        return drain_grace;
     }
-    longest.min(Millis(notice.0 / 4)).max(time_to_stop(draft, serial))
+
+    // Evicted pods have nowhere to run until the replacement is up, so most of a short notice is spent waiting for it.
+    // With a notice of 120 s, the drain begins 30 s before the deadline, or earlier if the pods need longer to stop.
+    let quarter_of_notice = Millis(notice_period.0 / 4);
+    drain_grace.min(quarter_of_notice).max(time_to_stop_pods(draft, serial))
 }
 
-/// How long before the end the pods of a node must be evicted to get their grace periods, whatever the drain's timeout is.
-pub(super) fn time_to_stop(draft: &Draft<'_>, serial: Serial) -> Millis {
+/// The time that it takes to evict the node's pods and give each its termination grace period. Zero outside Kubernetes.
+pub(super) fn time_to_stop_pods(draft: &Draft<'_>, serial: Serial) -> Millis {
     let Some((_, cluster)) = draft.snapshot.kubernetes() else { return Millis(0) };
     let node = draft.instances[&serial].state().node();
     let pods = cluster.pods.iter().filter(|pod| pod.is_movable() && pod.node.as_ref() == node);
-    let grace = pods.map(|pod| pod.eviction.grace).max().unwrap_or_default();
-    Millis(grace.0.saturating_add(UNTIL_EVICTED.0))
+    let longest_grace = pods.map(|pod| pod.eviction.grace).max().unwrap_or_default();
+    Millis(longest_grace.0.saturating_add(EVICTION_DELAY.0))
 }
 
-/// Is everything up that was launched since the end was announced and could take its work, and does nothing else speak for waiting?
-fn is_replaced(draft: &Draft<'_>, serial: Serial, since: Timestamp) -> bool {
-    let instance = &draft.instances[&serial];
-    let offerings = draft.snapshot.kubernetes().zip(instance.state().node());
-    let offerings =
-        offerings.map(|((policy, cluster), node)| could_take_pods_of(draft, policy, cluster, node));
-    let is_coming = |i: &Instance| {
-        fleet::stage(i.state().name()).is_coming()
-            && offerings.as_ref().is_none_or(|offerings| {
-                offerings.contains(i.offering()) || i.offering() == instance.offering()
-            })
-            && draft.notices.get(i).is_none()
-            && i.history().first().is_some_and(|born| born.at >= since)
-            && !draft.waits_for_room(i.serial())
+/// Whether the machine's work can move now, so that there is no reason to wait for the deadline.
+fn is_replacement_ready(draft: &Draft<'_>, serial: Serial, noticed_at: Timestamp) -> bool {
+    let record = &draft.instances[&serial];
+    let node = record.state().node();
+
+    // Keep the machine if a Polars query may run on it, or if a replacement may be impossible to get.
+    if draft.may_be_busy(serial, noticed_at)
+        || draft.displaced
+        || draft.unavailable(record.offering()).is_some()
+    {
+        return false;
+    }
+    if node.is_some_and(|node| draft.memory.kube.nodes.get(node).drain_failed_at.is_some()) {
+        return false;
+    }
+
+    // Wait for each machine that was launched since the notice and could take the work. `None` means any offering.
+    let suitable_offerings = match (draft.snapshot.kubernetes(), node) {
+        (Some((policy, cluster)), Some(node)) => Some(could_take_pods_of(draft, policy, cluster, node)),
+        _ => None,
     };
-    let failed = |node: &NodeId| draft.memory.kube.nodes.get(node).drain_failed_at.is_some();
-    !draft.may_be_busy(serial, since)
-        && !draft.displaced
-        && draft.unavailable(instance.offering()).is_none()
-        && !instance.state().node().is_some_and(failed)
-        && !draft.instances.values().any(is_coming)
+    let is_starting_replacement = |other: &Instance| {
+        fleet::stage(other.state().name()).is_coming()
+            && suitable_offerings.as_ref().is_none_or(|suitable| {
+                suitable.contains(other.offering()) || other.offering() == record.offering()
+            })
+            && draft.notices.get(other).is_none()
+            && other.history().first().is_some_and(|created| created.at >= noticed_at)
+            && !draft.waits_for_room(other.serial())
+    };
+    !draft.instances.values().any(is_starting_replacement)
 }

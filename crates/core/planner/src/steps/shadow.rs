@@ -1,4 +1,7 @@
-//! Shadow mode: reports what the other steps have decided, and keeps it out of the plan.
+//! Shadow mode, a dry run beside another autoscaler.
+//!
+//! The other steps plan as usual. [`report_shadow_decisions`] then describes their launches and removals in the report,
+//! and [`discard_changes`] removes them from the plan.
 
 use crate::draft::Draft;
 use crate::memory::Memory;
@@ -12,30 +15,31 @@ use alloc::vec::Vec;
 use ostler_lifecycle::Event;
 use ostler_model::{EndCause, InstanceId, LaunchCause, OfferingId};
 
-/// Turns launches and removals into words.
-pub(crate) fn shadow(draft: &mut Draft<'_>) {
+/// In shadow mode, reports what Ostler would launch and remove.
+pub(crate) fn report_shadow_decisions(draft: &mut Draft<'_>) {
     if !draft.snapshot.policy.is_shadow() {
         return;
     }
 
     if let Some(pods) = &draft.report.pods {
-        // The step that scales Kubernetes has said it itself, because a replacement takes several plans.
+        // The Kubernetes code has reported its decisions itself, because a replacement spans several plans.
         draft.report.would_change =
             WouldChange { launch: pods.would_launch.clone(), remove: pods.would_remove.clone() };
     } else {
-        let steps = draft.take_back_steps();
-        say_launches(draft, &steps);
-        say_removals(draft, &steps);
+        let steps = draft.revert_steps();
+        report_launches(draft, &steps);
+        report_removals(draft, &steps);
     }
 
-    // Another hold explains why there is nothing to say.
+    // Keep any other hold, because it explains why Ostler would do nothing.
     if draft.report.hold.is_none() {
         draft.report.hold = Some(HoldReason::Shadow);
         draft.note(Subject::Workload, Severity::Info, Reason::WorkloadHeld { why: HoldReason::Shadow });
     }
 }
 
-fn say_launches(draft: &mut Draft<'_>, steps: &[Step]) {
+/// Reports the launches among the steps, with one message for each offering and cause.
+fn report_launches(draft: &mut Draft<'_>, steps: &[Step]) {
     let mut launches: BTreeMap<(&OfferingId, LaunchCause), u64> = BTreeMap::new();
     for step in steps {
         if let (None, Reason::Wanted { cause }) = (&step.event, &step.reason) {
@@ -43,34 +47,36 @@ fn say_launches(draft: &mut Draft<'_>, steps: &[Step]) {
         }
     }
 
-    let words = Vocabulary::of(&draft.snapshot.policy);
+    let vocabulary = Vocabulary::of(&draft.snapshot.policy);
     for ((offering, cause), count) in launches {
         *draft.report.would_change.launch.entry(offering.clone()).or_default() += count;
-        let what = format!("would launch {} {}", words.nodes(count), words.launch_cause(cause));
+        let what = format!("would launch {} {}", vocabulary.nodes(count), vocabulary.launch_cause(cause));
         draft.would(Subject::Pool(offering.as_str().into()), &format!("pool {offering}"), what);
     }
 }
 
-fn say_removals(draft: &mut Draft<'_>, steps: &[Step]) {
-    let causes: BTreeMap<&InstanceId, EndCause> = steps.iter().filter_map(removal).collect();
+/// Reports each machine that the steps would drain or terminate.
+fn report_removals(draft: &mut Draft<'_>, steps: &[Step]) {
+    let causes: BTreeMap<&InstanceId, EndCause> = steps.iter().filter_map(as_removal).collect();
     let snapshot = draft.snapshot;
-    let words = Vocabulary::of(&snapshot.policy);
+    let vocabulary = Vocabulary::of(&snapshot.policy);
     for serial in draft.serials(|record| causes.contains_key(record.id())) {
         let record = draft.instances[&serial].clone();
         if let Some(node) = record.state().node() {
             draft.report.would_change.remove.insert(node.clone(), record.offering().clone());
         }
-        let what = format!("would be removed: {}", words.end_cause(causes[record.id()]));
+        let what = format!("would be removed: {}", vocabulary.end_cause(causes[record.id()]));
         draft.explain(serial, None, Some(Reason::Would { what: what.clone() }));
         draft.would(
             Subject::Instance(record.id().clone()),
-            &format!("{} {}", words.node(), record.id()),
+            &format!("{} {}", vocabulary.node(), record.id()),
             what,
         );
     }
 }
 
-fn removal(step: &Step) -> Option<(&InstanceId, EndCause)> {
+/// The instance that the step drains or terminates, and the cause. `None` for other steps.
+fn as_removal(step: &Step) -> Option<(&InstanceId, EndCause)> {
     match step.event {
         Some(Event::DrainRequested { cause, .. } | Event::TerminationRequested { cause }) => {
             Some((&step.instance, cause))
@@ -79,20 +85,22 @@ fn removal(step: &Step) -> Option<(&InstanceId, EndCause)> {
     }
 }
 
-/// The plan without any change to a record. Of the memory it changes only what later plans need for their words: what
-/// was observed, and what was reported.
-pub(crate) fn only_say(plan: Plan, before: &Memory) -> Plan {
-    let observed = |after: Memory| Memory {
+/// Removes all changes to records from the plan. `before` is the memory of the snapshot.
+pub(crate) fn discard_changes(plan: Plan, before: &Memory) -> Plan {
+    let memory =
+        plan.memory.map(|after| keep_only_observations(before, after)).filter(|memory| memory != before);
+    Plan { steps: Vec::new(), changed: Vec::new(), forgotten: Vec::new(), memory, ..plan }
+}
+
+/// Returns `before`, updated only with what later reports need: what was observed, and which notes have been logged.
+fn keep_only_observations(before: &Memory, after: Memory) -> Memory {
+    let ray =
+        RayMemory { unneeded_since: before.ray.unneeded_since.clone(), idle: before.ray.idle, ..after.ray };
+    Memory {
         known_offerings: after.known_offerings,
-        ray: RayMemory {
-            unneeded_since: before.ray.unneeded_since.clone(),
-            idle: before.ray.idle,
-            ..after.ray
-        },
+        ray,
         reported: after.reported,
         kube: after.kube,
         ..before.clone()
-    };
-    let memory = plan.memory.map(observed).filter(|memory| memory != before);
-    Plan { steps: Vec::new(), changed: Vec::new(), forgotten: Vec::new(), memory, ..plan }
+    }
 }

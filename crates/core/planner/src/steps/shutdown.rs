@@ -1,4 +1,8 @@
-//! `ostler down`: every machine that Ostler launched ends, whatever asks for it.
+//! Implements `ostler down`, which removes every machine that Ostler launched, regardless of demand and minimums.
+//!
+//! Launches without a machine are withdrawn, and machines without a node are terminated. Nodes are drained until the
+//! deadline of the shutdown, and terminated after it. Machines that somebody else launched are kept, unless an operator
+//! has adopted them.
 
 use crate::draft::{Draft, Serial};
 use crate::evidence::cluster::may_be_another;
@@ -13,118 +17,143 @@ use ostler_scaling::ray::problem::Keep;
 
 const CAUSE: EndCause = EndCause::Shutdown;
 
-/// Drains nodes, and terminates what has no node or has had its time. Machines that somebody else launched stay,
-/// unless an operator has adopted them.
-pub(crate) fn shutdown(draft: &mut Draft<'_>, due: bool) {
-    let hold = hold(draft).filter(|_| !due);
+/// Takes the next step toward removing each machine. `is_past_deadline` means that the time for draining is over.
+pub(crate) fn remove_all_machines(draft: &mut Draft<'_>, is_past_deadline: bool) {
+    // Until the deadline, wait for the cluster to be reachable, so that its nodes can be drained.
+    let hold = if is_past_deadline { None } else { drain_blocker(draft) };
     if let Some(why) = &hold {
         draft.note(Subject::Workload, Severity::Warning, Reason::WorkloadHeld { why: why.clone() });
     }
-    let launched = launched(draft);
-    for serial in draft.serials(|instance| !instance.state().name().is_final()) {
-        let instance = &draft.instances[&serial];
-        if !is_ours(instance, &launched) {
+
+    let owned = owned_machines(draft);
+    for serial in draft.serials(|record| !record.state().name().is_final()) {
+        let record = &draft.instances[&serial];
+        if !is_owned(record, &owned) {
             draft.explain(serial, Some(Keep::Protected), None);
-        } else if instance.state().cloud().is_none() {
-            withdraw(draft, serial);
-        } else if hold.is_none() && draft.is_seen(instance.offering()) {
-            end(draft, serial, due);
+        } else if record.state().cloud().is_none() {
+            withdraw_launch(draft, serial);
+        } else if hold.is_none() && draft.is_seen(record.offering()) {
+            remove_machine(draft, serial, is_past_deadline);
         }
     }
+
     draft.report.hold = hold;
-    if due {
-        // No machine waits for its node any longer.
+    if is_past_deadline {
+        // No machine waits for a missing node any longer.
         draft.memory.missing_since.clear();
     }
-    // A later start must not bring the Polars workers back. While some are left, the request names the busy ones.
-    let is_left =
-        |one: &Instance| !one.state().name().is_final() && one.state().name() != StateName::Terminating;
-    if !draft.instances.values().any(|one| is_left(one) && is_ours(one, &launched)) {
+
+    // Drop the Polars scheduler's last request, or the next start of Ostler would launch its workers again. It is
+    // needed while workers remain, because it lists the busy ones.
+    let has_remaining_machines = draft.instances.values().any(|record| {
+        let state = record.state().name();
+        !state.is_final() && state != StateName::Terminating && is_owned(record, &owned)
+    });
+    if !has_remaining_machines {
         draft.memory.polars = PolarsMemory::default();
     }
 }
 
-/// Why nodes cannot be drained at the moment, if they cannot.
-pub(super) fn hold(draft: &Draft<'_>) -> Option<HoldReason> {
+/// Why no node can be drained at the moment. `None` if drains are possible.
+pub(super) fn drain_blocker(draft: &Draft<'_>) -> Option<HoldReason> {
     if draft.memory.identity.disputed && draft.report.hold.is_some() {
         return draft.report.hold.clone();
     }
     let Some((state, _)) = draft.snapshot.seen() else {
-        let look = draft.snapshot.state.as_ref();
-        return Some(HoldReason::Unobserved {
-            failure: look.and_then(|look| look.result.as_ref().err().cloned()),
-        });
+        return Some(HoldReason::Unobserved { failure: draft.snapshot.observation_failure().cloned() });
     };
-    let head_up = state.nodes.iter().any(|node| node.head && node.status.is_up());
-    (draft.snapshot.policy.head_pool().is_some() && !head_up).then_some(HoldReason::NoHead)
+    let is_head_up = state.nodes.iter().any(|node| node.head && node.status.is_up());
+    (draft.snapshot.policy.head_pool().is_some() && !is_head_up).then_some(HoldReason::NoHead)
 }
 
-/// Machines that carry the token of a launch, and those that an operator has adopted. In what may be another cluster,
-/// the token must be this store's.
-fn launched(draft: &Draft<'_>) -> BTreeSet<(CloudId, OfferingId)> {
+/// The listed machines that the shutdown may remove: those with a launch token, and those that an operator has adopted.
+fn owned_machines(draft: &Draft<'_>) -> BTreeSet<(CloudId, OfferingId)> {
     let memory = &draft.memory;
-    let records = draft.instances.values().filter(|one| has_served_here(one));
-    let served: BTreeSet<&CloudId> = records.filter_map(|one| one.state().cloud()).collect();
-    let has_our_token = |machine: &CloudInstance| {
-        machine.launched_for.as_ref().is_some_and(|(name, _)| {
-            !may_be_another(draft) || memory.serial_of(name).is_some() || served.contains(&machine.id)
-        })
+    let used_in_own_cluster: BTreeSet<&CloudId> = draft
+        .instances
+        .values()
+        .filter(|record| was_used_in_own_cluster(record))
+        .filter_map(|record| record.state().cloud())
+        .collect();
+    let has_valid_token = |machine: &CloudInstance| {
+        let Some((name, _)) = &machine.launched_for else { return false };
+        // If the listings may show a different cluster, a token from any Ostler is not enough.
+        !may_be_another(draft)
+            || memory.serial_of(name).is_some()
+            || used_in_own_cluster.contains(&machine.id)
     };
 
-    let listed = draft.snapshot.listings.values().filter_map(|look| look.result.as_ref().ok()).flatten();
-    let launched = listed.filter(|machine| has_our_token(machine) || memory.is_adopted(&machine.id));
-    launched.map(|machine| (machine.id.clone(), machine.pool.clone())).collect()
+    draft
+        .snapshot
+        .listed_machines()
+        .filter(|machine| has_valid_token(machine) || memory.is_adopted(&machine.id))
+        .map(|machine| (machine.id.clone(), machine.pool.clone()))
+        .collect()
 }
 
-/// A record is set up, gets a node or begins to end only in the store's own cluster.
-fn has_served_here(instance: &Instance) -> bool {
-    let state = instance.state();
+/// Whether the record is being set up, has a node or is being removed. Each of these happens only while Ostler observes
+/// the cluster that the store belongs to.
+fn was_used_in_own_cluster(record: &Instance) -> bool {
+    let state = record.state();
     state.name() == StateName::Installing || state.node().is_some() || state.end_cause().is_some()
 }
 
-fn is_ours(instance: &Instance, launched: &BTreeSet<(CloudId, OfferingId)>) -> bool {
-    let is_listed = |cloud: &CloudId| launched.contains(&(cloud.clone(), instance.offering().clone()));
-    instance.launched_for().is_some() || instance.state().cloud().is_some_and(is_listed)
+/// Whether this store launched the record's machine, or the machine is among the `owned` ones.
+fn is_owned(record: &Instance, owned: &BTreeSet<(CloudId, OfferingId)>) -> bool {
+    record.launched_for().is_some()
+        || record
+            .state()
+            .cloud()
+            .is_some_and(|cloud| owned.contains(&(cloud.clone(), record.offering().clone())))
 }
 
-/// Closes the record of a launch. If its machine comes after all, it is adopted and ends like any other.
-fn withdraw(draft: &mut Draft<'_>, serial: Serial) {
+/// Closes the record of a launch that has no machine yet. If the machine still appears, it is adopted and removed.
+fn withdraw_launch(draft: &mut Draft<'_>, serial: Serial) {
     let reason = Reason::Removed { cause: CAUSE };
+    // A launch in flight goes back to the queue first, and is withdrawn from there.
     if draft.instances[&serial].state().name() == StateName::Requested {
         draft.apply(serial, Event::LaunchRequeued, reason.clone());
     }
     draft.apply(serial, Event::Withdrawn { cause: CAUSE }, reason);
 }
 
-fn end(draft: &mut Draft<'_>, serial: Serial, due: bool) {
-    use StateName::{Allocated, DrainRequested, Draining, Installing, Running, UndrainRequested};
-    let (snapshot, reason) = (draft.snapshot, Reason::Removed { cause: CAUSE });
-    let (instance, terminate) = (&draft.instances[&serial], Event::TerminationRequested { cause: CAUSE });
-    // Polars has no drains: its scheduler names the workers that are busy.
-    let drains = snapshot.policy.polars().is_none();
-    match instance.state().name() {
-        Running | Draining if due || !drains => draft.apply(serial, terminate, reason),
-        DrainRequested | UndrainRequested if due => {
+/// Drains the machine's node if that is possible and there is time left, and terminates the machine otherwise.
+fn remove_machine(draft: &mut Draft<'_>, serial: Serial, is_past_deadline: bool) {
+    let snapshot = draft.snapshot;
+    let record = &draft.instances[&serial];
+    let reason = Reason::Removed { cause: CAUSE };
+    let terminate = Event::TerminationRequested { cause: CAUSE };
+    // Polars has no drains. Its scheduler lists the busy workers instead, and `Draft::apply` protects those.
+    let should_drain = !is_past_deadline && snapshot.policy.polars().is_none();
+
+    match record.state().name() {
+        StateName::Running | StateName::Draining if !should_drain => draft.apply(serial, terminate, reason),
+        StateName::DrainRequested | StateName::UndrainRequested if is_past_deadline => {
             draft.apply(serial, Event::DrainCancelled, reason.clone());
             draft.apply(serial, terminate, reason);
         }
-        // What was seen before the node came up, or came back from a drain, says nothing about it.
-        Running if snapshot.seen().is_some_and(|(_, seen_at)| seen_at > instance.since()) => {
-            let event =
+        // The drain needs an observation from after the node came up, or returned from an earlier drain.
+        StateName::Running if draft.is_observed(record) => {
+            let drain =
                 Event::DrainRequested { cause: CAUSE, deadline: snapshot.policy.shutdown, starting: None };
-            draft.apply(serial, event, reason);
+            draft.apply(serial, drain, reason);
         }
-        Allocated | Installing => match working_node(snapshot, instance).filter(|_| drains && !due) {
-            Some(node) => super::nodes::joined(draft, serial, node),
-            None => draft.apply(serial, terminate, reason),
-        },
+        StateName::Allocated | StateName::Installing => {
+            // A node that is not fully initialized may already have work. Accept it, so that a later plan drains it.
+            if should_drain && let Some(node) = ready_node_on(snapshot, record) {
+                super::nodes::mark_joined(draft, serial, node);
+            } else {
+                draft.apply(serial, terminate, reason);
+            }
+        }
         _ => {}
     }
 }
 
-/// A node that did not count as up, because it lacks something that its offering promises, may have work all the same.
-fn working_node<'a>(snapshot: &'a Snapshot, instance: &Instance) -> Option<&'a Node> {
-    let (state, _) = snapshot.seen()?;
-    let works = |node: &&Node| matches!(node.status, NodeStatus::Running | NodeStatus::Idle);
-    state.nodes.iter().filter(works).find(|node| node.cloud.as_ref() == instance.state().cloud())
+/// A node on the record's machine that can run work.
+fn ready_node_on<'a>(snapshot: &'a Snapshot, record: &Instance) -> Option<&'a Node> {
+    snapshot.observed_nodes().iter().find(|node| {
+        matches!(node.status, NodeStatus::Running | NodeStatus::Idle)
+            && node.cloud.as_ref() == record.state().cloud()
+    })
 }

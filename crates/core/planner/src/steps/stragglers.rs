@@ -1,10 +1,14 @@
-//! A machine that takes far longer to start than those before it stops counting as capacity, so its work gets another.
-//! It still counts toward the maximums, and has until its timeout to come up, unless a later launch shows that it is stuck.
+//! Detects machines that take far longer to start than earlier ones, well before their start timeout.
+//!
+//! Such a machine is *overdue*. It stops counting as upcoming capacity, so its work gets another machine, but it still
+//! counts toward the maximums. It may come up until its timeout, unless a later launch of the same offering joins first
+//! and so shows that it is stuck.
 
 use crate::attempts::LaunchFault;
 use crate::attempts::attributes::Attributes;
 use crate::attempts::machines::{came_up, entered, note_failure, planned_at};
 use crate::draft::{Draft, Serial};
+use crate::fleet::is_booting;
 use crate::plan::{Severity, Subject};
 use crate::reason::Reason;
 use alloc::collections::BTreeMap;
@@ -12,34 +16,38 @@ use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{Millis, NodeStatus, Offering, OfferingId};
 use ostler_scaling::ray::problem::Keep;
 
-/// The slowest of so many machines gives the boot time.
-const BOOTS: usize = 5;
-/// A machine is overdue after so many boot times.
-const OVERDUE_BOOTS: u64 = 3;
-/// Boots of a few seconds vary by more than that, for example when an image must be pulled.
-const MARGIN: Millis = Millis::secs(120);
+/// How many recent machines are measured. The slowest of them defines the boot time.
+const MEASURED_BOOTS: usize = 5;
+/// A machine is overdue after this multiple of the boot time.
+const OVERDUE_FACTOR: u64 = 3;
+/// The least extra time beyond the boot time. Short boots vary by more than [`OVERDUE_FACTOR`], for example when an
+/// image must be pulled.
+const MARGIN_MIN: Millis = Millis::secs(120);
 
-/// After how long the machines of each offering are overdue. `None` if no boot was measured.
+/// Finds overdue machines. It caches each offering's [`overdue_threshold`] for the duration of one plan.
 #[derive(Default)]
-pub(super) struct Stragglers<'a>(BTreeMap<&'a OfferingId, Option<Millis>>);
+pub(super) struct Stragglers<'a> {
+    thresholds: BTreeMap<&'a OfferingId, Option<Millis>>,
+}
 
 impl<'a> Stragglers<'a> {
-    /// The machine has been starting for so long.
-    pub(super) fn check(&mut self, draft: &mut Draft<'a>, serial: Serial, after: Millis) {
+    /// Records a failed launch if a machine that has been starting for `waited` is overdue.
+    pub(super) fn record_if_overdue(&mut self, draft: &mut Draft<'a>, serial: Serial, waited: Millis) {
         let record = &draft.instances[&serial];
         let Some(offering) = draft.offering(record.offering()) else { return };
-        if !is_starting(record) || record.launched_for().is_none() || draft.snapshot.policy.is_ray_exact() {
+        let is_adopted = record.launched_for().is_none();
+        if !is_booting(record) || is_adopted || draft.snapshot.policy.is_ray_exact() {
             return;
         }
 
-        if self.limit(draft, offering).is_some_and(|limit| after > limit) && !has_work(draft, record) {
+        if self.exceeds_threshold(draft, offering, waited) && !has_work(draft, record) {
             note_failure(draft, serial, LaunchFault::Late, draft.snapshot.now);
         }
     }
 
     /// Whether the machine is overdue although a later launch of its offering has joined. Then the offering is not slow,
     /// so there is no reason to pay for this machine until its timeout.
-    pub(super) fn is_stuck(&mut self, draft: &Draft<'a>, serial: Serial, after: Millis) -> bool {
+    pub(super) fn is_stuck(&mut self, draft: &Draft<'a>, serial: Serial, waited: Millis) -> bool {
         let record = &draft.instances[&serial];
         let Some(offering) = draft.offering(record.offering()) else { return false };
         // An operator may have paused scaling to find out why the machine does not join.
@@ -47,79 +55,87 @@ impl<'a> Stragglers<'a> {
             return false;
         }
 
-        let is_later_node = |other: &Instance| {
+        let has_overtaken = |other: &Instance| {
             other.offering() == record.offering()
                 && other.launched_for().is_some()
                 && planned_at(other) > planned_at(record)
                 && came_up(other).is_some()
         };
         // The later node may have been slow too, so the machine must also be overdue by the newest boot times.
-        self.limit(draft, offering).is_some_and(|limit| after > limit)
-            && draft.instances.range(serial..).any(|(_, other)| is_later_node(other))
+        self.exceeds_threshold(draft, offering, waited)
+            && draft.instances.range(serial..).any(|(_, other)| has_overtaken(other))
     }
 
-    fn limit(&mut self, draft: &Draft<'a>, offering: &'a Offering) -> Option<Millis> {
-        *self.0.entry(&offering.id).or_insert_with(|| limit(draft, offering))
+    fn exceeds_threshold(&mut self, draft: &Draft<'a>, offering: &'a Offering, waited: Millis) -> bool {
+        let threshold =
+            *self.thresholds.entry(&offering.id).or_insert_with(|| overdue_threshold(draft, offering));
+        threshold.is_some_and(|threshold| waited > threshold)
     }
 }
 
-/// Hides the overdue machines from the policies.
-pub(super) fn write_off(draft: &mut Draft<'_>) {
+/// Makes the scaling policies ignore the overdue machines as capacity.
+pub(super) fn write_off_overdue(draft: &mut Draft<'_>) {
     let overdue = draft.serials(|record| is_overdue(draft, record));
     draft.written_off.extend(overdue);
 }
 
-/// The policies have taken them for machines on their way out, so this runs after them.
-pub(super) fn explain(draft: &mut Draft<'_>) {
+/// Reports the overdue machines. This must run after the scaling policy, which describes them as being terminated.
+pub(super) fn report_overdue(draft: &mut Draft<'_>) {
     for serial in draft.written_off.clone() {
         let id = draft.instances[&serial].id().clone();
-        if draft.memory.attempts.is_overdue(&id) && is_starting(&draft.instances[&serial]) {
+        if draft.memory.attempts.is_overdue(&id) && is_booting(&draft.instances[&serial]) {
             draft.explain(serial, Some(Keep::Coming), Some(Reason::StartOverdue));
             draft.note(Subject::Instance(id), Severity::Warning, Reason::StartOverdue);
         }
     }
 }
 
-/// Whether the machine is still starting, and no work waits for it any longer.
+/// Whether the machine is still booting, has been counted as late, and runs no work.
 pub(super) fn is_overdue(draft: &Draft<'_>, record: &Instance) -> bool {
-    is_starting(record) && draft.memory.attempts.is_overdue(record.id()) && !has_work(draft, record)
+    is_booting(record) && draft.memory.attempts.is_overdue(record.id()) && !has_work(draft, record)
 }
 
-fn is_starting(record: &Instance) -> bool {
-    matches!(record.state().name(), StateName::Allocated | StateName::Installing)
-}
-
-/// A Kubernetes node can run pods while it still lacks a device.
+/// Whether work runs on the machine. A Kubernetes node can run pods before it is initialized, as when it lacks a device.
 fn has_work(draft: &Draft<'_>, record: &Instance) -> bool {
     draft.members().node_on(record).is_some_and(|node| node.status == NodeStatus::Running)
 }
 
-/// The newest machines that boot like the offering and have come up, each with the time that it took.
+/// The newest machines that boot like those of the offering, each with the time from its request until its node joined.
 pub(super) fn recent_boots<'d>(
     draft: &'d Draft<'_>,
     offering: &'d Offering,
 ) -> impl Iterator<Item = (&'d Instance, Millis)> {
-    let boot = move |record: &'d Instance| {
-        let took = came_up(record)?.since(entered(record, StateName::Requested)?);
-        boots_alike(draft.offering(record.offering())?, offering).then_some((record, took))
+    let measure = move |record: &'d Instance| {
+        let boot_time = came_up(record)?.since(entered(record, StateName::Requested)?);
+        have_similar_boot_times(draft.offering(record.offering())?, offering).then_some((record, boot_time))
     };
-    draft.instances.values().rev().filter_map(boot).take(BOOTS)
+    draft.instances.values().rev().filter_map(measure).take(MEASURED_BOOTS)
 }
 
-fn limit(draft: &Draft<'_>, offering: &Offering) -> Option<Millis> {
-    let measured = recent_boots(draft, offering).map(|(_, took)| took).max().filter(|boot| boot.0 > 0)?;
+/// How long a machine of the offering may boot before it is overdue. `None` if no boot has been measured.
+///
+/// For example, a boot time of 90 s gives 270 s by the factor, and one of 30 s gives 150 s by the margin.
+fn overdue_threshold(draft: &Draft<'_>, offering: &Offering) -> Option<Millis> {
+    let slowest = recent_boots(draft, offering).map(|(_, boot_time)| boot_time).max()?;
+    if slowest.0 == 0 {
+        return None;
+    }
     let declared = offering.node.as_ref().map(|node| node.terms.boot_time).unwrap_or_default();
-    let Millis(boot) = measured.max(declared);
+    let Millis(boot_time) = slowest.max(declared);
 
-    let margin = MARGIN.0.min(draft.snapshot.policy.start_timeout(&offering.id).0 / OVERDUE_BOOTS);
-    Some(Millis(boot.saturating_mul(OVERDUE_BOOTS).max(boot.saturating_add(margin))))
+    // With a short start timeout, the full margin would end only after the timeout.
+    let margin = MARGIN_MIN.0.min(draft.snapshot.policy.start_timeout(&offering.id).0 / OVERDUE_FACTOR);
+    Some(Millis(boot_time.saturating_mul(OVERDUE_FACTOR).max(boot_time.saturating_add(margin))))
 }
 
-/// Bare metal and the drivers of accelerators take minutes longer than the rest of a pool.
-fn boots_alike(one: &Offering, other: &Offering) -> bool {
-    let kind = |offering| {
-        let attributes = Attributes::of(offering);
-        (attributes.has_accelerators, attributes.instance_type.contains("metal"))
-    };
-    one.pool.name == other.pool.name && kind(one) == kind(other)
+/// Whether two offerings can be measured together. Bare-metal machines, and those that load drivers for accelerators,
+/// take minutes longer than the rest of a pool.
+fn have_similar_boot_times(left: &Offering, right: &Offering) -> bool {
+    if left.pool.name != right.pool.name {
+        return false;
+    }
+    let left = Attributes::of(left);
+    let right = Attributes::of(right);
+    let is_bare_metal = |attributes: &Attributes| attributes.instance_type.contains("metal");
+    left.has_accelerators == right.has_accelerators && is_bare_metal(&left) == is_bare_metal(&right)
 }

@@ -1,7 +1,11 @@
-//! Terminates machines whose node is gone or never came up.
+//! Terminates the machines whose node has been drained or never came up, and handles failed terminations.
+//!
+//! A failed termination is normally retried. If the machine has become useful again in the meantime, the termination is
+//! cancelled instead, and the machine continues under a new record.
 
-use super::nodes::successor;
-use crate::draft::Draft;
+use super::nodes::create_successor;
+use crate::draft::{Draft, Serial};
+use crate::fleet::machine_key;
 use crate::kubernetes::Promises;
 use crate::plan::Subject;
 use crate::reason::Reason;
@@ -9,106 +13,136 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use ostler_lifecycle::{Event, Instance, StateName, due_effect};
 use ostler_model::{CloudId, CloudPhase, EndCause, Node, NodeStatus, OfferingId};
 
-/// Drained, AllocationTimedOut, InstallFailed and TerminationFailed → Terminating.
-pub(crate) fn terminate(draft: &mut Draft<'_>) {
-    end_leftovers(draft);
-    report_failures(draft);
+/// Requests the terminations that are due, and reports those that keep failing.
+pub(crate) fn terminate_machines(draft: &mut Draft<'_>) {
+    request_terminations(draft);
+    report_failed_terminations(draft);
 }
 
-/// Puts machines back to work that their provider did not terminate. The evidence for that termination no longer holds
-/// if the node has work again, or if a Polars worker answers or is wanted again. A drained Kubernetes node would only
-/// stand empty.
-pub(crate) fn take_back(draft: &mut Draft<'_>) {
-    let policy = &draft.snapshot.policy;
-    if policy.shutdown.is_some() {
+/// Puts machines back into service if their termination has failed and the reason for it no longer holds.
+pub(crate) fn cancel_failed_terminations(draft: &mut Draft<'_>) {
+    if draft.snapshot.policy.shutdown.is_some() {
         return;
     }
-    let has_failed = |i: &Instance| {
-        (i.state().name() == StateName::TerminationFailed || awaits_a_retry(draft, i))
-            && i.state().end_cause() != Some(EndCause::Reclaimed)
-    };
-    let failed = draft.serials(has_failed);
+    let failed = draft.serials(|record| {
+        let has_failed = record.state().name() == StateName::TerminationFailed || awaits_retry(draft, record);
+        // A reclaimed machine is about to disappear in any case.
+        has_failed && record.state().end_cause() != Some(EndCause::Reclaimed)
+    });
     if failed.is_empty() {
         return;
     }
 
-    let promises = draft.snapshot.seen().map(|(state, _)| Promises::of(state)).unwrap_or_default();
-    for old in failed {
-        let (instance, members) = (&draft.instances[&old], draft.members());
-        let runs = members.machine(instance).is_some_and(|machine| machine.phase == CloudPhase::Running);
-        let was_silent =
-            matches!(instance.state().end_cause(), Some(EndCause::NeverJoined | EndCause::NodeLost));
-        let is_of_use = |node: &&Node| match node.status {
-            status if policy.polars().is_some() => {
-                status.is_up() && (was_silent || draft.is_wanted_again(old))
-            }
-            NodeStatus::Running => true,
-            // A node that has never worked would count toward the minimum, and take the place of one that does.
-            NodeStatus::Drained => draft.notices.cannot_end(instance) && promises.is_usable(draft, old, node),
-            _ => false,
+    let initialization = draft.snapshot.seen().map(|(state, _)| Promises::of(state)).unwrap_or_default();
+    for old_serial in failed {
+        let record = &draft.instances[&old_serial];
+        let is_running =
+            draft.members().machine(record).is_some_and(|machine| machine.phase == CloudPhase::Running);
+        let Some(node) = draft.members().node_on(record) else { continue };
+        if !is_running || !is_worth_keeping(draft, old_serial, node, &initialization) {
+            continue;
+        }
+
+        let Some(new_serial) = create_successor(draft, old_serial, Reason::TerminationTakenBack) else {
+            continue;
         };
-        let Some(node) = members.node_on(instance).filter(|_| runs).filter(is_of_use) else { continue };
-        let Some(serial) = successor(draft, old, Reason::TerminationTakenBack) else { continue };
-        draft.apply(serial, Event::NodeUp { node: node.id.clone() }, Reason::NodeJoined);
-        draft.apply(old, Event::MachineGone { cause: EndCause::Replaced }, Reason::MachineOwnedByOther);
+        draft.apply(new_serial, Event::NodeUp { node: node.id.clone() }, Reason::NodeJoined);
+        draft.apply(
+            old_serial,
+            Event::MachineGone { cause: EndCause::Replaced },
+            Reason::MachineOwnedByOther,
+        );
     }
 }
 
-/// Up to a minute passes between two attempts, in which the node may recover and get work.
-fn awaits_a_retry(draft: &Draft<'_>, record: &Instance) -> bool {
+/// Whether the node of a machine that could not be terminated should be used again.
+fn is_worth_keeping(draft: &Draft<'_>, serial: Serial, node: &Node, initialization: &Promises<'_>) -> bool {
+    let record = &draft.instances[&serial];
+    if draft.snapshot.policy.polars().is_some() {
+        // Keep a Polars worker that has started to respond, or that the scheduler has asked for again.
+        let was_unresponsive =
+            matches!(record.state().end_cause(), Some(EndCause::NeverJoined | EndCause::NodeLost));
+        return node.status.is_up() && (was_unresponsive || draft.is_wanted_again(serial));
+    }
+
+    match node.status {
+        // The node has work again.
+        NodeStatus::Running => true,
+        // A drained Kubernetes node that the provider cannot remove would only stand empty. It must be usable, though,
+        // or it would count toward the minimum in place of a node that works.
+        NodeStatus::Drained => {
+            draft.notices.cannot_end(record) && initialization.is_usable(draft, serial, node)
+        }
+        _ => false,
+    }
+}
+
+/// Whether the record is between two termination attempts. That takes up to a minute, in which the node may recover and
+/// get work.
+fn awaits_retry(draft: &Draft<'_>, record: &Instance) -> bool {
     record.state().name() == StateName::Terminating
         && record.failed_termination().is_some()
         && due_effect(record).is_some_and(|effect| draft.snapshot.now < effect.not_before)
 }
 
-/// Shows the failure at each machine that its provider does not terminate, and once for each offering.
-fn report_failures(draft: &mut Draft<'_>) {
-    let mut offerings = BTreeMap::new();
-    for serial in draft.serials(|i| i.failed_termination().is_some() && !i.state().name().is_final()) {
-        let instance = &draft.instances[&serial];
-        let Some(failed) = instance.failed_termination() else { continue };
+/// Shows the provider's error at each machine that could not be terminated, and warns once for each offering.
+fn report_failed_terminations(draft: &mut Draft<'_>) {
+    let mut reason_by_offering = BTreeMap::new();
+    for serial in
+        draft.serials(|record| record.failed_termination().is_some() && !record.state().name().is_final())
+    {
+        let record = &draft.instances[&serial];
+        let Some(failed) = record.failed_termination() else { continue };
         let reason = Reason::TerminationRefused { failure: failed.failure.clone() };
-        offerings.insert(instance.offering().clone(), reason.clone());
+        reason_by_offering.insert(record.offering().clone(), reason.clone());
         draft.explain(serial, None, Some(reason));
     }
-    for (offering, reason) in offerings {
-        if let Some(report) = draft.report.pools.iter_mut().find(|report| report.pool == offering) {
-            report.reasons.push(reason.clone());
+
+    for (offering, reason) in reason_by_offering {
+        if let Some(row) = draft.report.pools.iter_mut().find(|row| row.pool == offering) {
+            row.reasons.push(reason.clone());
         }
         draft.warn(Subject::Pool((&offering).into()), reason);
     }
 }
 
-fn end_leftovers(draft: &mut Draft<'_>) {
-    let leftover = |i: &Instance| {
-        use StateName::{AllocationTimedOut, Drained, InstallFailed, TerminationFailed};
-        matches!(i.state().name(), Drained | AllocationTimedOut | InstallFailed | TerminationFailed)
-    };
-    let leftovers = draft.serials(leftover);
-    if leftovers.is_empty() {
+/// Moves the records that have nothing left but their machine to `Terminating`.
+fn request_terminations(draft: &mut Draft<'_>) {
+    use StateName::{AllocationTimedOut, Drained, InstallFailed, TerminationFailed};
+    let finished = draft.serials(|record| {
+        matches!(record.state().name(), Drained | AllocationTimedOut | InstallFailed | TerminationFailed)
+    });
+    if finished.is_empty() {
         return;
     }
-    let in_use = in_use(draft);
-    for serial in leftovers {
-        let instance = &draft.instances[&serial];
-        let machine = instance.state().cloud().map(|cloud| (cloud.clone(), instance.offering().clone()));
-        if machine.is_some_and(|machine| in_use.contains(&machine)) {
+
+    let in_use = machines_in_use(draft);
+    for serial in finished {
+        let record = &draft.instances[&serial];
+        if machine_key(record).is_some_and(|machine| in_use.contains(&machine)) {
+            // A restarted node on the same machine has a record of its own. Close only the old record, because
+            // terminating the machine would kill that node.
             let event = Event::MachineGone { cause: EndCause::Replaced };
             draft.apply(serial, event, Reason::MachineOwnedByOther);
         } else {
-            let cause = instance.state().end_cause().unwrap_or(EndCause::NodeDead);
+            let cause = record.state().end_cause().unwrap_or(EndCause::NodeDead);
             draft.apply(serial, Event::TerminationRequested { cause }, Reason::MachineLeftOver);
         }
     }
 }
 
-/// Machines that other records use. A node that was restarted on the same machine has its own record, and terminating
-/// the machine for the old record would kill it.
-fn in_use(draft: &Draft<'_>) -> BTreeSet<(CloudId, OfferingId)> {
+/// The machines of the records that have a working node, or are waiting for one.
+fn machines_in_use(draft: &Draft<'_>) -> BTreeSet<(CloudId, OfferingId)> {
     use StateName::{Allocated, DrainRequested, Installing, Running, UndrainRequested};
-    let live = |i: &&Instance| {
-        matches!(i.state().name(), Allocated | Installing | Running | DrainRequested | UndrainRequested)
-    };
-    let machine = |i: &Instance| Some((i.state().cloud()?.clone(), i.offering().clone()));
-    draft.instances.values().filter(live).filter_map(machine).collect()
+    draft
+        .instances
+        .values()
+        .filter(|record| {
+            matches!(
+                record.state().name(),
+                Allocated | Installing | Running | DrainRequested | UndrainRequested
+            )
+        })
+        .filter_map(machine_key)
+        .collect()
 }

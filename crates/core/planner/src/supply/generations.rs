@@ -1,4 +1,5 @@
-//! Of two instance types with the same size and nearly the same price, the newer one has the faster cores.
+//! Prefers newer generations of an instance type, such as `m7a` over `m6a`. Of two types with the same size and nearly
+//! the same price, the newer one has the faster cores.
 
 use crate::draft::Draft;
 use alloc::vec::Vec;
@@ -6,19 +7,20 @@ use ostler_model::kube::{ARCH, ZONE};
 use ostler_model::{Offering, OfferingIx, Price};
 use ostler_scaling::decision::Launch;
 
-/// A newer generation may cost so many percent more.
+/// A newer generation is preferred if it costs at most this many percent more.
 const PREMIUM_PERCENT: u64 = 1;
 
-/// The prices that plans compare. An older type counts as a trifle more expensive than its successor.
+/// The price of each offering for the purpose of ranking. An older type is made slightly more expensive than its
+/// successor, so that the successor wins.
 pub(crate) fn prices(offerings: &[Offering]) -> Vec<Price> {
     let mut prices: Vec<Price> = offerings.iter().map(|offering| offering.price).collect();
-    for Succession { older, newer, generations } in successions(offerings) {
+    for Upgrade { older, newer, generations } in find_upgrades(offerings) {
         prices[older] = prices[older].max(offerings[newer].price + Price(generations));
     }
     prices
 }
 
-/// Exchanges older types for their successors, for a policy that does not compare prices.
+/// Replaces each launch of an older type by its newest available successor, for a policy that does not compare prices.
 pub(crate) fn newest(draft: &Draft<'_>, launches: &[Launch]) -> Vec<Launch> {
     let mut launches = launches.to_vec();
     if launches.is_empty() {
@@ -26,48 +28,76 @@ pub(crate) fn newest(draft: &Draft<'_>, launches: &[Launch]) -> Vec<Launch> {
     }
 
     let offerings = &draft.snapshot.offerings;
-    let mut all = successions(offerings);
-    all.retain(|one| draft.is_open(&offerings[one.newer]) && draft.health(&offerings[one.newer]).is_sound());
+    let mut upgrades = find_upgrades(offerings);
+    upgrades.retain(|upgrade| {
+        let newer = &offerings[upgrade.newer];
+        draft.is_open(newer) && draft.health(newer).is_sound()
+    });
 
-    let mut supply = draft.supply(|_| true);
-    launches.iter().for_each(|launch| supply.take(launch.offering, launch.count));
+    let mut limits = draft.supply(|_| true);
+    for launch in &launches {
+        limits.take(launch.offering, launch.count);
+    }
     for launch in &mut launches {
-        supply.give_back(launch.offering, launch.count);
-        let possible =
-            all.iter().filter(|one| one.older == launch.offering && supply.left(one.newer) >= launch.count);
-        launch.offering = possible.max_by_key(|one| one.generations).map_or(launch.offering, |one| one.newer);
-        supply.take(launch.offering, launch.count);
+        // The successor may use the part of the limits that the older type would have used.
+        limits.give_back(launch.offering, launch.count);
+        let newest = upgrades
+            .iter()
+            .filter(|upgrade| upgrade.older == launch.offering && limits.left(upgrade.newer) >= launch.count)
+            .max_by_key(|upgrade| upgrade.generations);
+        if let Some(upgrade) = newest {
+            launch.offering = upgrade.newer;
+        }
+        limits.take(launch.offering, launch.count);
     }
     launches
 }
 
-struct Succession {
+/// Two offerings that are equivalent, except that one is of a newer generation.
+struct Upgrade {
     older: OfferingIx,
     newer: OfferingIx,
-    /// How many generations lie between them.
+    /// The difference between their generation numbers.
     generations: u64,
 }
 
-/// The pairs in which the newer type is not the cheaper one anyway.
-fn successions(offerings: &[Offering]) -> Vec<Succession> {
-    let mut by_price: Vec<(Price, u64, OfferingIx)> = OfferingIx::enumerate(offerings)
-        .filter(|(_, offering)| offering.is_from_catalogue() && !offering.price.is_zero())
-        .filter_map(|(index, offering)| Some((offering.price, generation(&offering.instance_type)?, index)))
-        .collect();
+/// An offering whose generation is known. The order of the fields sorts by price.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct PricedGeneration {
+    price: Price,
+    generation: u64,
+    offering: OfferingIx,
+}
+
+/// Finds the upgrades that cost the same or up to [`PREMIUM_PERCENT`] more. A cheaper successor wins without help.
+fn find_upgrades(offerings: &[Offering]) -> Vec<Upgrade> {
+    let mut by_price = Vec::new();
+    for (index, offering) in OfferingIx::enumerate(offerings) {
+        if offering.is_from_catalogue()
+            && !offering.price.is_zero()
+            && let Some(generation) = generation(&offering.instance_type)
+        {
+            by_price.push(PricedGeneration { price: offering.price, generation, offering: index });
+        }
+    }
     by_price.sort_unstable();
 
-    let mut found = Vec::new();
-    for (at, &(price, own, older)) in by_price.iter().enumerate() {
-        let highest = price + Price(price.0 / 100).times(PREMIUM_PERCENT);
-        for &(_, generation, newer) in by_price[at..].iter().take_while(|&&(other, ..)| other <= highest) {
-            if generation > own && differ_only_in_type(&offerings[older], &offerings[newer]) {
-                found.push(Succession { older, newer, generations: generation - own });
+    let mut upgrades = Vec::new();
+    for (position, older) in by_price.iter().enumerate() {
+        let highest_price = older.price + Price(older.price.0 / 100).times(PREMIUM_PERCENT);
+        for newer in by_price[position..].iter().take_while(|other| other.price <= highest_price) {
+            if newer.generation > older.generation
+                && differ_only_in_type(&offerings[older.offering], &offerings[newer.offering])
+            {
+                let generations = newer.generation - older.generation;
+                upgrades.push(Upgrade { older: older.offering, newer: newer.offering, generations });
             }
         }
     }
-    found
+    upgrades
 }
 
+/// Whether `newer` can replace `older`. The first letter of an instance type is its category, such as `m` or `c`.
 fn differ_only_in_type(older: &Offering, newer: &Offering) -> bool {
     older.instance_type.chars().next() == newer.instance_type.chars().next()
         && older.capacity_type == newer.capacity_type
@@ -77,7 +107,8 @@ fn differ_only_in_type(older: &Offering, newer: &Offering) -> bool {
         && older.capacity("memory") <= newer.capacity("memory")
 }
 
-/// This is 6 for `m6a.large`, 2 for `n2d-standard-8`, and 5 for `Standard_D4s_v5`.
+/// Parses the generation from the name of an instance type: 6 for `m6a.large`, 2 for `n2d-standard-8`, and 5 for
+/// `Standard_D4s_v5`.
 fn generation(instance_type: &str) -> Option<u64> {
     let family = match instance_type.rsplit_once('_') {
         Some((_, version)) => version.strip_prefix('v')?,

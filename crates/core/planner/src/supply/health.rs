@@ -1,44 +1,48 @@
-//! What the [failed attempts](crate::attempts) mean for one offering: it is closed, a last resort, or sound.
+//! Summarizes the [failed launches](crate::attempts) for one offering. It is either in back-off and not launched at all,
+//! a last resort that is launched only if no other offering suits the work, or healthy.
 
 use crate::attempts::{LONG_WAIT, LaunchFault, Suspect};
 use crate::draft::Draft;
 use crate::memory::{Memory, OfferingMemory};
 use ostler_model::{Backoff, Failure, Millis, Offering, Policy, Timestamp};
-use ostler_scaling::ray::problem::Shortage as ForGroups;
+use ostler_scaling::ray::problem::Shortage as PlacementGroupAdvice;
 
-/// The most machines that a pool could be had of. Placement groups that need more are not begun anew for a while.
+/// Remembers that a provider refused to give an offering more than a certain number of machines. Ray placement groups
+/// that need more are not launched again for a while.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shortage {
-    /// Machines that it had when it was refused more.
+    /// How many machines the offering had when a further one was refused.
     pub had: u32,
-    /// When that was the last time.
+    /// When the last refusal occurred.
     pub at: Timestamp,
-    /// How many attempts in a row ended so.
+    /// How many attempts in a row were refused without getting more machines.
     pub attempts: u32,
-    /// How often machines were launched anew during the shortage, only to be refused the rest again.
+    /// How often new machines were launched during the shortage, only for the rest to be refused again.
     pub relaunches: u32,
 }
 
 impl Shortage {
-    /// For so many attempts, 10 to 15 minutes by default, a placement group keeps the nodes that it has.
-    const HELD: u32 = 5;
+    /// For how many refused attempts a placement group keeps the nodes that it has. That is 10 to 15 minutes by default.
+    const ATTEMPTS_WITH_NODES_KEPT: u32 = 5;
 
-    /// After another refusal. Those that come together are one attempt. `has_new_machines` says whether some of the
-    /// offering's machines were launched after the previous refusal.
+    /// The shortage after another refusal, at which the offering has `machine_count` machines. `has_new_machines` says
+    /// whether some of those were launched after the previous refusal.
     pub(crate) fn after(
-        before: Option<&Self>,
-        had: u32,
+        previous: Option<&Self>,
+        machine_count: u32,
         has_new_machines: bool,
         policy: &Policy,
         now: Timestamp,
     ) -> Self {
-        let attempts = match before {
-            Some(before) if now.since(before.at) < policy.launch_backoff => before.attempts,
-            Some(before) if had <= before.had => before.attempts + 1,
+        let attempts = match previous {
+            // Refusals that arrive together count as one attempt.
+            Some(previous) if now.since(previous.at) < policy.launch_backoff => previous.attempts,
+            Some(previous) if machine_count <= previous.had => previous.attempts + 1,
             _ => 1,
         };
-        let relaunches = before.map_or(0, |before| before.relaunches.saturating_add(has_new_machines.into()));
-        Self { had, at: now, attempts, relaunches }
+        let relaunches =
+            previous.map_or(0, |previous| previous.relaunches.saturating_add(has_new_machines.into()));
+        Self { had: machine_count, at: now, attempts, relaunches }
     }
 
     /// When a placement group that has lost its nodes may launch them again.
@@ -51,14 +55,14 @@ impl Shortage {
     }
 }
 
-/// An offering that is not asked for machines.
+/// A back-off during which an offering is not launched.
 pub(crate) struct Unavailable<'m> {
     pub(crate) until: Timestamp,
-    /// What the provider said; `None`: it launches machines, but they fail during startup.
+    /// The provider's error. `None` if the provider launches machines, but they fail during startup.
     pub(crate) refusal: Option<&'m Failure>,
 }
 
-/// What is known about the failures of one offering at one moment.
+/// A view of the launch history for one offering at one moment.
 #[derive(Clone, Copy)]
 pub(crate) struct OfferingHealth<'m> {
     pub(crate) memory: &'m Memory,
@@ -79,47 +83,50 @@ impl Draft<'_> {
 }
 
 impl<'m> OfferingHealth<'m> {
-    fn own(self) -> Option<&'m OfferingMemory> {
+    fn offering_memory(self) -> Option<&'m OfferingMemory> {
         self.memory.offerings.get(&self.offering.id)
     }
 
-    /// Is the offering not to be asked for machines just now?
+    /// The offering's current back-off, if it has one. Of several, the one that ends last.
     pub(crate) fn closed(self) -> Option<Unavailable<'m>> {
         let suspects = self.memory.attempts.suspects.iter();
-        let closing = suspects.filter(|suspect| suspect.closes(self.offering, self.policy, self.now));
-        let last = closing.max_by_key(|suspect| suspect.retry_at(self.policy))?;
-        Some(Unavailable { until: last.retry_at(self.policy), refusal: last.refusal.as_ref() })
+        let blocking = suspects.filter(|suspect| suspect.closes(self.offering, self.policy, self.now));
+        let longest = blocking.max_by_key(|suspect| suspect.retry_at(self.policy))?;
+        Some(Unavailable { until: longest.retry_at(self.policy), refusal: longest.refusal.as_ref() })
     }
 
-    /// What was refused to the offering, and to others if that concerns it, until a machine came.
+    /// The groups of refused launches that implicate the offering, and that no success has cleared yet.
     pub(crate) fn refusals(self) -> impl Iterator<Item = &'m Suspect> {
-        self.memory.attempts.with_fault(LaunchFault::Refused).filter(move |one| one.implicates(self.offering))
+        self.memory
+            .attempts
+            .with_fault(LaunchFault::Refused)
+            .filter(move |suspect| suspect.implicates(self.offering))
     }
 
-    /// How long ago a machine last took too long to start, if no node has come up since.
+    /// How long ago a machine of the offering timed out during startup. `None` if a node has joined since.
     pub(crate) fn since_timeout(self) -> Option<Millis> {
-        Some(self.now.since(self.own()?.timed_out_at?))
+        Some(self.now.since(self.offering_memory()?.timed_out_at?))
     }
 
-    /// Until when other offerings come first because its machines keep being taken away.
+    /// Until when the offering is a last resort because its machines keep being taken away. `None` if it is not.
     pub(crate) fn loses_machines(self) -> Option<Timestamp> {
-        let losses =
-            self.memory.attempts.with_fault(LaunchFault::Lost).find(|one| one.has_failed(self.offering))?;
-        Some(losses.avoided_until(self.policy)).filter(|&until| self.now < until)
+        let losses = self
+            .memory
+            .attempts
+            .with_fault(LaunchFault::Lost)
+            .find(|suspect| suspect.has_failed(self.offering))?;
+        let until = losses.avoided_until(self.policy);
+        (self.now < until).then_some(until)
     }
 
-    /// Is the offering used only if no other will do?
+    /// Whether the offering is launched only if no other suits the work.
     pub(crate) fn is_last_resort(self) -> bool {
+        let suspects = &self.memory.attempts.suspects;
         self.offering.is_sold_out
-            || self
-                .memory
-                .attempts
-                .suspects
-                .iter()
-                .any(|one| one.defers(self.offering, self.policy, self.now))
+            || suspects.iter().any(|suspect| suspect.defers(self.offering, self.policy, self.now))
     }
 
-    /// Does nothing speak against it?
+    /// Whether the offering is no last resort, and has had no refusal within `availability_recovery`.
     pub(crate) fn is_sound(self) -> bool {
         let is_recent = |refusal: &Suspect| self.now.since(refusal.at) < self.policy.availability_recovery;
         !self.is_last_resort() && !self.refusals().any(is_recent)
@@ -127,24 +134,34 @@ impl<'m> OfferingHealth<'m> {
 
     /// Whether the offering has been refused so often in a row that no placement group keeps idle nodes for it.
     pub(crate) fn is_refused_again_and_again(self) -> bool {
-        // A provider that gives a few machines in between ends the suspect, but not the shortage. And in a pool of many
-        // offerings, the suspect is refused far more often than each of them.
-        let attempts =
-            self.own().and_then(|own| own.shortage.as_ref()).map_or(0, |shortage| shortage.attempts);
-        self.refusals().any(|suspect| suspect.in_a_row.max(attempts) > Shortage::HELD)
+        // Neither count is enough alone. A provider that gives a few machines in between clears the suspect, but not the
+        // shortage. In a pool of many offerings, the suspect is refused far more often than any one of them.
+        let attempts = self.recorded_shortage().map_or(0, |shortage| shortage.attempts);
+        self.refusals().any(|suspect| suspect.in_a_row.max(attempts) > Shortage::ATTEMPTS_WITH_NODES_KEPT)
     }
 
-    /// What placement groups may expect of the offering, given how many of its machines stay.
-    pub(crate) fn shortage(self, staying: impl FnOnce() -> usize) -> Option<ForGroups> {
-        let shortage = self.own()?.shortage.as_ref()?;
-        let Shortage { had, at, .. } = *shortage;
-        if staying() < had as usize {
-            return (self.now < shortage.relaunch_at(self.policy)).then_some(ForGroups::Only(had.into()));
+    fn recorded_shortage(self) -> Option<&'m Shortage> {
+        self.offering_memory()?.shortage.as_ref()
+    }
+
+    /// How Ray placement groups should treat the offering during a shortage. `None` if no special rule applies.
+    /// `active_machines` counts the offering's machines that are not being removed.
+    pub(crate) fn shortage(self, active_machines: impl FnOnce() -> usize) -> Option<PlacementGroupAdvice> {
+        let shortage = self.recorded_shortage()?;
+        if active_machines() < shortage.had as usize {
+            // The group has lost nodes. Launching them again would probably run into the same refusal.
+            let must_wait = self.now < shortage.relaunch_at(self.policy);
+            return if must_wait { Some(PlacementGroupAdvice::Only(shortage.had.into())) } else { None };
         }
-        let retry =
-            self.refusals().map(|one| one.retry_at(self.policy)).max().filter(|&retry| self.now < retry);
-        let is_soon =
-            |retry| !self.is_refused_again_and_again() && retry <= at + self.policy.launch_backoff_max;
-        retry.map_or(Some(ForGroups::Probe), |retry| is_soon(retry).then_some(ForGroups::Hold))
+
+        let retry_at = self.refusals().map(|suspect| suspect.retry_at(self.policy)).max();
+        let Some(retry_at) = retry_at.filter(|&retry_at| self.now < retry_at) else {
+            return Some(PlacementGroupAdvice::Probe);
+        };
+
+        // During the back-off, the group keeps its nodes only if the next attempt is near and may still succeed.
+        let is_worth_waiting =
+            !self.is_refused_again_and_again() && retry_at <= shortage.at + self.policy.launch_backoff_max;
+        is_worth_waiting.then_some(PlacementGroupAdvice::Hold)
     }
 }

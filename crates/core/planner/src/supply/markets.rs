@@ -1,89 +1,115 @@
-//! Spreads launches of a given size over [spot markets](ostler_scaling::markets). Nodes for pods are spread while they are
-//! packed instead, so that their size can change too.
+//! Spreads spot launches over several [spot markets](ostler_scaling::markets), so that one reclaim does not take them all.
+//!
+//! This works on launches whose size has already been chosen. Nodes for pending pods are spread during bin packing
+//! instead, where their size can still change.
 
 use crate::draft::Draft;
 use alloc::vec::Vec;
 use ostler_model::{Offering, OfferingIx, Price, Resources};
 use ostler_scaling::decision::Launch;
-use ostler_scaling::markets::Markets;
+use ostler_scaling::markets::{Cores, Markets};
 
-/// Markets that cost at most so many percent more than the planned one take turns, even within their shares.
-const NEAR_PERCENT: u128 = 5;
+/// Markets that cost at most this many percent more than the planned one are used in turn with it, even before the
+/// planned one has reached its share.
+const SIMILAR_PRICE_PERCENT: u128 = 5;
 
-fn is_near(price: Price, lowest: Price) -> bool {
-    u128::from(price.0) * 100 <= u128::from(lowest.0) * (100 + NEAR_PERCENT)
+fn is_similar_price(price: Price, planned: Price) -> bool {
+    u128::from(price.0) * 100 <= u128::from(planned.0) * (100 + SIMILAR_PRICE_PERCENT)
 }
 
-/// The markets, with so many machines of each offering.
-pub(super) fn with_machines(draft: &Draft<'_>, machines: &[u64]) -> Markets {
+/// The usage of each market, given the number of machines of each offering.
+pub(super) fn market_usage(draft: &Draft<'_>, machine_counts: &[u64]) -> Markets {
     let mut markets = Markets::of(&draft.snapshot.offerings, draft.snapshot.policy.max_spot_share);
-    OfferingIx::enumerate(machines).for_each(|(offering, &count)| markets.add(offering, count));
+    for (offering, &count) in OfferingIx::enumerate(machine_counts) {
+        markets.add(offering, count);
+    }
     markets
 }
 
-/// Moves each spot launch to the cheapest market of its size that has room. If work selects labels, these stay the same.
-/// `size` is what a new machine is expected to have, which may be less than its offering declares.
+/// Moves each spot machine to the cheapest equivalent market that is within its share. Other launches are unchanged.
+///
+/// `keeps_labels` restricts the choice to offerings with the same labels, for work with label selectors.
+/// `expected_resources` gives what a new machine will really have, which may be less than its offering declares.
 pub(crate) fn spread<'r>(
     draft: &Draft<'_>,
     launches: &[Launch],
     keeps_labels: bool,
-    size: impl Fn(OfferingIx) -> &'r Resources,
+    expected_resources: impl Fn(OfferingIx) -> &'r Resources,
 ) -> Vec<Launch> {
     let offerings = &draft.snapshot.offerings;
-    let (spot, mut spread): (Vec<Launch>, Vec<Launch>) = launches
+    let (spot_launches, mut result): (Vec<Launch>, Vec<Launch>) = launches
         .iter()
         .cloned()
         .partition(|launch| offerings.get(launch.offering.0).is_some_and(Offering::is_spot));
-    if spot.is_empty() {
-        return spread;
+    if spot_launches.is_empty() {
+        return result;
     }
 
-    let mut supply = draft.supply(|_| true);
-    let mut machines = draft.staying_by_offering();
-    let mut markets = with_machines(draft, &machines);
-    let mut planned = markets.clone();
+    // `usage` grows as machines are assigned. The shares come from `final_usage`, which includes all launches.
+    let mut limits = draft.supply(|_| true);
+    let mut machine_counts = draft.active_machines_by_offering();
+    let mut usage = market_usage(draft, &machine_counts);
+    let mut final_usage = usage.clone();
     for launch in launches {
-        supply.take(launch.offering, launch.count);
-        planned.add(launch.offering, launch.count);
+        limits.take(launch.offering, launch.count);
+        final_usage.add(launch.offering, launch.count);
     }
 
-    for launch in spot {
-        let own = &offerings[launch.offering];
-        let is_alike = |other: &Offering| {
-            other.is_spot()
-                && other.pool.name == own.pool.name
-                && other.resources == own.resources
-                && (!keeps_labels || other.labels == own.labels)
-                && draft.is_open(other)
-                && draft.health(other).is_sound()
-        };
-        let is_as_large =
-            |other| size(launch.offering).iter().all(|(name, amount)| size(other).get(name) >= amount);
-        let is_affordable = |other: OfferingIx| {
-            is_near(offerings[other].price, own.price) || planned.may_spread(launch.offering, other)
+    for launch in spot_launches {
+        let planned = &offerings[launch.offering];
+        let is_alternative = |other: OfferingIx| {
+            let is_affordable = is_similar_price(offerings[other].price, planned.price)
+                || final_usage.may_spread(launch.offering, other);
+            is_affordable
+                && is_equivalent_market(draft, planned, &offerings[other], keeps_labels)
+                && expected_resources(launch.offering)
+                    .iter()
+                    .all(|(name, amount)| expected_resources(other).get(name) >= amount)
         };
         let choices: Vec<OfferingIx> = OfferingIx::all(offerings.len())
-            .filter(|&n| {
-                n == launch.offering || is_affordable(n) && is_alike(&offerings[n]) && is_as_large(n)
-            })
+            .filter(|&other| other == launch.offering || is_alternative(other))
             .collect();
 
+        // Assign the machines one at a time, because each changes the ranking.
         for _ in 0..launch.count {
-            supply.give_back(launch.offering, 1);
-            let rank = |&other: &OfferingIx| {
-                let overfilled =
-                    (markets.room(other, planned.share(other)) == 0).then(|| markets.used(other));
-                let higher_price = Some(offerings[other].price).filter(|&price| !is_near(price, own.price));
-                (overfilled, higher_price, machines[other])
+            limits.give_back(launch.offering, 1);
+            let rank = |&choice: &OfferingIx| {
+                let is_full = usage.room(choice, final_usage.share(choice)) == 0;
+                let price = offerings[choice].price;
+                MarketRank {
+                    cores_if_full: if is_full { Some(usage.used(choice)) } else { None },
+                    price_if_higher: if is_similar_price(price, planned.price) { None } else { Some(price) },
+                    machines: machine_counts[choice],
+                }
             };
-            let open = choices.iter().copied().filter(|&n| supply.left(n) > 0);
-            let offering = open.min_by_key(rank).unwrap_or(launch.offering);
+            let within_limits = choices.iter().copied().filter(|&choice| limits.left(choice) > 0);
+            let offering = within_limits.min_by_key(rank).unwrap_or(launch.offering);
 
-            markets.add(offering, 1);
-            supply.take(offering, 1);
-            machines[offering] += 1;
-            spread.push(Launch { offering, count: 1, cause: launch.cause });
+            usage.add(offering, 1);
+            limits.take(offering, 1);
+            machine_counts[offering] += 1;
+            result.push(Launch { offering, count: 1, cause: launch.cause });
         }
     }
-    spread
+    result
+}
+
+/// Orders the markets for one machine. The lowest rank wins, and `None` is lower than any `Some`.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct MarketRank {
+    /// The cores in the market, if it has reached its share.
+    cores_if_full: Option<Cores>,
+    /// The price, if it is noticeably higher than the planned one.
+    price_if_higher: Option<Price>,
+    machines: u64,
+}
+
+/// Whether `other` is a healthy spot offering of the same pool and size as `planned`.
+fn is_equivalent_market(draft: &Draft<'_>, planned: &Offering, other: &Offering, keeps_labels: bool) -> bool {
+    other.is_spot()
+        && other.pool.name == planned.pool.name
+        && other.resources == planned.resources
+        && (!keeps_labels || other.labels == planned.labels)
+        && draft.is_open(other)
+        && draft.health(other).is_sound()
 }

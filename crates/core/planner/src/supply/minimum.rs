@@ -1,5 +1,7 @@
-//! Any offering serves the minimum of a pool with `requirements`. Machines for work count first, and the cheapest offering that
-//! can be had gives the rest.
+//! Keeps a pool with `requirements` at its minimum number of machines.
+//!
+//! Such a pool has many offerings, and a machine of any of them counts toward the minimum. The machines that work needs
+//! count first, and the cheapest available offering supplies the rest.
 
 use super::{generations, markets};
 use crate::draft::{Draft, Serial};
@@ -8,49 +10,54 @@ use ostler_lifecycle::{Instance, StateName};
 use ostler_model::{LaunchCause, NodeStatus, Offering, OfferingIx};
 use ostler_scaling::decision::Launch;
 
-/// An idle machine is exchanged for one that costs at most this percentage of it.
-const EXCHANGE_PERCENT: u128 = 75;
+/// An idle machine that only a minimum keeps is replaced by one that costs less than this percentage of its price.
+const REPLACEMENT_PRICE_PERCENT: u128 = 75;
 
-/// What the minimums lack beside the records and the `planned` launches. `kept` are the machines that only a minimum keeps.
+/// The launches that the pools' minimums need in addition to the existing machines and the `planned` launches. `kept`
+/// are the machines that would be removed if there were no minimum.
 pub(crate) fn lacking(draft: &Draft<'_>, planned: &[Launch], kept: &[Serial]) -> Vec<Launch> {
     let offerings = &draft.snapshot.offerings;
     if draft.pools.iter().all(|(pool, _)| pool.min == 0) {
         return Vec::new();
     }
 
-    let mut supply = draft.supply(|_| true);
-    let mut machines = draft.staying_by_offering();
+    let mut limits = draft.supply(|_| true);
+    let mut machine_counts = draft.active_machines_by_offering();
     for launch in planned {
-        supply.take(launch.offering, launch.count);
-        machines[launch.offering] += launch.count;
+        limits.take(launch.offering, launch.count);
+        machine_counts[launch.offering] += launch.count;
     }
+    let usage = markets::market_usage(draft, &machine_counts);
+    let prices = generations::prices(offerings);
 
-    let (markets, prices) = (markets::with_machines(draft, &machines), generations::prices(offerings));
     let mut launches = Vec::new();
     for (pool, members) in draft.pools.iter().filter(|(pool, _)| pool.min > 0) {
+        // Skip a pool that would be at its minimum even without all the kept machines.
         let min = u64::from(pool.min);
-        let mut staying: u64 = members.iter().map(|&n| machines[n]).sum();
-        if staying >= min + kept.len() as u64 {
+        let mut pool_size: u64 = members.iter().map(|&index| machine_counts[index]).sum();
+        if pool_size >= min + kept.len() as u64 {
             continue;
         }
 
         let mut cheapest_first = members.to_vec();
-        cheapest_first
-            .sort_by_cached_key(|&n| (draft.health(&offerings[n]).is_last_resort(), prices[n], machines[n]));
+        cheapest_first.sort_by_cached_key(|&index| {
+            (draft.health(&offerings[index]).is_last_resort(), prices[index], machine_counts[index])
+        });
         for offering in cheapest_first {
-            // The dear machine goes like any other idle one, once the cheap one is up.
-            let too_dear = kept
+            // Launch beyond the minimum to replace overpriced machines. Once the cheaper ones are up, the overpriced ones
+            // are removed like any other idle machine.
+            let overpriced = kept
                 .iter()
-                .filter(|serial| is_too_dear(draft, &draft.instances[serial], &offerings[offering]));
-            let exchanges = (too_dear.count() as u64).min(markets.room(offering, markets.share(offering)));
-            let lacks = (min + exchanges).saturating_sub(staying);
-            if lacks == 0 {
+                .filter(|serial| is_overpriced(draft, &draft.instances[serial], &offerings[offering]));
+            let replacements = (overpriced.count() as u64).min(usage.room(offering, usage.share(offering)));
+            let missing = (min + replacements).saturating_sub(pool_size);
+            if missing == 0 {
                 break;
             }
 
-            if supply.left(offering) > 0 && draft.is_open(&offerings[offering]) {
-                let count = supply.take_up_to(offering, lacks.min(min));
-                staying += count;
+            if limits.left(offering) > 0 && draft.is_open(&offerings[offering]) {
+                let count = limits.take_up_to(offering, missing.min(min));
+                pool_size += count;
                 launches.push(Launch { offering, count, cause: LaunchCause::Min });
             }
         }
@@ -58,16 +65,17 @@ pub(crate) fn lacking(draft: &Draft<'_>, planned: &[Launch], kept: &[Serial]) ->
     markets::spread(draft, &launches, false, |offering| &offerings[offering].resources)
 }
 
-fn is_too_dear(draft: &Draft<'_>, record: &Instance, cheap: &Offering) -> bool {
-    let Some(own) = draft.offering(record.offering()).filter(|own| own.pool.name == cheap.pool.name) else {
-        return false;
-    };
-    u128::from(cheap.price.0) * 100 < u128::from(own.price.0) * EXCHANGE_PERCENT
+/// Whether the record's machine is idle, and `cheaper` is an offering of its pool that would save enough to replace it.
+fn is_overpriced(draft: &Draft<'_>, record: &Instance, cheaper: &Offering) -> bool {
+    let Some(current) = draft.offering(record.offering()) else { return false };
+    current.pool.name == cheaper.pool.name
+        && u128::from(cheaper.price.0) * 100 < u128::from(current.price.0) * REPLACEMENT_PRICE_PERCENT
         && draft.node_of(record).is_some_and(|node| node.status == NodeStatus::Idle)
-        && !draft.health(cheap).is_last_resort()
+        && !draft.health(cheaper).is_last_resort()
 }
 
-/// Is the machine on its way for such a minimum? No work is planned for it, but it must not be withdrawn while it has room.
+/// Whether the machine is starting in order to fill a pool's minimum. No work is planned for it, but it must not be
+/// withdrawn, unless it is still queued and no longer fits within the limits.
 pub(crate) fn is_coming_for(draft: &Draft<'_>, record: &Instance) -> bool {
     if record.launched_for() != Some(LaunchCause::Min) || !draft.stage(record).is_coming() {
         return false;

@@ -1,4 +1,7 @@
-//! What may be launched, for all three workloads and for the launch step. [`health`] says which offerings give machines.
+//! Works out what may be launched, for the scaling policies of all three workloads and for the launch step.
+//!
+//! This file turns the configured maximums and `limits` into the amounts that the existing machines leave of them.
+//! [`health`] says which offerings are in back-off. The other submodules refine the choice of offerings.
 
 pub(crate) mod generations;
 pub(crate) mod health;
@@ -19,7 +22,9 @@ use ostler_model::{
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::supply::{Allowance, Supply};
 
-/// What these records leave of each of the `limits`. A new kind of limit is added here and in [`share`].
+/// How much of each shared limit the given records leave, and how much a machine of each offering would use.
+///
+/// A new kind of limit is added in [`configured_limits`] and [`usage_per_machine`].
 pub(crate) fn allowances<'i>(
     policy: &Policy,
     offerings: &[Offering],
@@ -28,45 +33,71 @@ pub(crate) fn allowances<'i>(
     now: Timestamp,
     instances: impl Iterator<Item = &'i Instance>,
 ) -> Vec<Allowance> {
-    let mut all: Vec<(Total, i128)> = Vec::new();
-    if let Some(limits) = &policy.limits {
-        let resources = limits.resources.iter();
-        all.extend(resources.map(|(name, most)| (Total::Resource(name.clone()), most.as_ten_thousandths())));
-        let prices =
-            [(Total::PerHour, limits.per_hour), (Total::PerMonth, limits.monthly_rate(memory.spending, now))];
-        all.extend(prices.into_iter().filter_map(|(limit, most)| Some((limit, most?.0.into()))));
+    let limits = configured_limits(policy, offerings, memory, now);
+    if limits.is_empty() {
+        return Vec::new();
     }
+
+    let machine_counts = by_offering(offerings, former, instances);
+    let mut allowances = Vec::with_capacity(limits.len());
+    for (limit, maximum) in limits {
+        let mut left = maximum;
+        for &(offering, count) in &machine_counts {
+            left = left.saturating_sub(usage_per_machine(&limit, offering).saturating_mul(count.into()));
+        }
+        let each =
+            with_former(offerings, former).map(|offering| usage_per_machine(&limit, offering)).collect();
+        allowances.push(Allowance { left, each, limit });
+    }
+    allowances
+}
+
+/// The limits that several offerings share, each with its maximum in the unit of [`usage_per_machine`].
+fn configured_limits(
+    policy: &Policy,
+    offerings: &[Offering],
+    memory: &Memory,
+    now: Timestamp,
+) -> Vec<(Total, i128)> {
+    let mut all = Vec::new();
+    if let Some(limits) = &policy.limits {
+        for (resource, maximum) in limits.resources.iter() {
+            all.push((Total::Resource(resource.clone()), maximum.as_ten_thousandths()));
+        }
+        if let Some(price) = limits.per_hour {
+            all.push((Total::PerHour, price.0.into()));
+        }
+        if let Some(price) = limits.monthly_rate(memory.spending, now) {
+            all.push((Total::PerMonth, price.0.into()));
+        }
+    }
+
     let pools = Pools::of(offerings.iter().map(|offering| &offering.pool));
     let by_name: BTreeMap<&PoolName, &Pool> = pools.iter().map(|(pool, _)| (&pool.name, pool)).collect();
     for (name, pool) in by_name {
-        let limit = |resource: &str| Total::OfPool { pool: name.as_str().into(), resource: resource.into() };
-        all.extend(pool.limits.iter().map(|(resource, most)| (limit(resource), most.as_ten_thousandths())));
+        let pool_limit =
+            |resource: &str| Total::OfPool { pool: name.as_str().into(), resource: resource.into() };
+        for (resource, maximum) in pool.limits.iter() {
+            all.push((pool_limit(resource), maximum.as_ten_thousandths()));
+        }
 
         // The policies for Ray and Polars treat the maximum of a pool like any other limit that offerings share.
-        if let Some(max) = pool.max.filter(|_| policy.kubernetes().is_none()) {
-            all.push((limit(MACHINES), Quantity::units(max.into()).as_ten_thousandths()));
+        if let Some(max) = pool.max
+            && policy.kubernetes().is_none()
+        {
+            all.push((pool_limit(MACHINES), Quantity::units(max.into()).as_ten_thousandths()));
         }
     }
-    if all.is_empty() {
-        return Vec::new();
-    }
-    let machines = by_offering(offerings, former, instances);
-    let allowance = |(limit, most): (Total, i128)| Allowance {
-        left: machines.iter().fold(most, |left, &(offering, count)| {
-            left.saturating_sub(share(&limit, offering).saturating_mul(count.into()))
-        }),
-        each: with_former(offerings, former).map(|offering| share(&limit, offering)).collect(),
-        limit,
-    };
-    all.into_iter().map(allowance).collect()
+    all
 }
 
-/// What one machine of the offering takes of a limit.
-fn share(limit: &Total, offering: &Offering) -> i128 {
+/// How much of a limit one machine of the offering uses: ten-thousandths of a resource, or the hourly price.
+fn usage_per_machine(limit: &Total, offering: &Offering) -> i128 {
     match limit {
         Total::Resource(name) => offering.resources.get(name).as_ten_thousandths().max(0),
         Total::PerHour | Total::PerMonth => offering.price.0.into(),
         Total::OfPool { pool, .. } if **pool != *offering.pool.name.as_str() => 0,
+        // A plain pool has one offering, whose own maximum already limits its machines.
         Total::OfPool { resource, .. } if &**resource == MACHINES && offering.node.is_none() => {
             if offering.pool.is_plain() { 0 } else { Quantity::ONE.as_ten_thousandths() }
         }
@@ -74,100 +105,116 @@ fn share(limit: &Total, offering: &Offering) -> i128 {
     }
 }
 
-/// The maximum of an offering that has `there` machines, for those who understand only numbers of machines: a Polars scheduler
-/// and Ray's own policy. Limits never take it below the machines that exist.
+/// Converts the shared limits into a maximum number of machines for one offering, for the Polars scheduler and for Ray's
+/// own policy, which understand only counts. The limits never lower the maximum below the `existing` machines.
 pub(crate) fn max_within(
     allowances: &[Allowance],
-    n: OfferingIx,
+    index: OfferingIx,
     offering: &Offering,
-    there: impl Fn() -> usize,
+    existing: impl Fn() -> usize,
 ) -> u32 {
-    let most = allowances.iter().map(|one| one.room(n)).min().map(|room| room.saturating_add(there() as u64));
-    most.map_or(offering.max, |most| most.min(offering.max.into()) as u32)
+    let Some(additional) = allowances.iter().map(|allowance| allowance.room(index)).min() else {
+        return offering.max;
+    };
+    additional.saturating_add(existing() as u64).min(offering.max.into()) as u32
 }
 
 impl<'a> Draft<'a> {
-    /// What the `limits` allow beside the records that count.
-    pub(crate) fn allowances(&self, counts: impl Fn(&Instance) -> bool) -> Vec<Allowance> {
-        let (snapshot, instances) = (self.snapshot, self.instances.values().filter(|i| counts(i)));
+    /// What remains of each shared limit, counting only the records for which `is_counted` is true.
+    pub(crate) fn allowances(&self, is_counted: impl Fn(&Instance) -> bool) -> Vec<Allowance> {
+        let snapshot = self.snapshot;
+        let counted = self.instances.values().filter(|record| is_counted(record));
         allowances(
             &snapshot.policy,
             &snapshot.offerings,
             &self.former_offerings(),
             &self.memory,
             snapshot.now,
-            instances,
+            counted,
         )
     }
 
-    /// What may be launched beside the records that count. Its offerings are those of the configuration, then the former ones.
-    pub(crate) fn supply(&self, counts: impl Fn(&Instance) -> bool) -> Supply {
+    /// What all maximums and limits still allow to launch, counting only the records for which `is_counted` is true. The
+    /// result indexes the configured offerings first, and then the removed ones that still have machines.
+    pub(crate) fn supply(&self, is_counted: impl Fn(&Instance) -> bool) -> Supply {
+        let offerings = &self.snapshot.offerings;
         let former = self.former_offerings();
-        let maximums = self.snapshot.offerings.iter().map(|offering| offering.max.into());
-        // A former offering launches nothing, but its machines still fill its pool.
-        let pools = Pools::of(with_former(&self.snapshot.offerings, &former).map(|offering| &offering.pool));
-        let total = self.snapshot.policy.max_workers.map(u64::from);
-        let mut supply = Supply::new(maximums.chain(former.iter().map(|_| 0)), total).in_pools(&pools);
-        let mut places: BTreeMap<&OfferingId, OfferingIx> = self.offering_places();
-        places.extend(
-            former.iter().map(|one| &one.offering.id).zip((self.snapshot.offerings.len()..).map(OfferingIx)),
-        );
-        for instance in self.instances.values().filter(|i| !i.state().name().is_final() && counts(i)) {
-            supply.take(places.get(instance.offering()).copied(), 1);
+
+        // A removed offering launches nothing, but its machines still count toward the maximum of its pool.
+        let maximums = offerings.iter().map(|offering| offering.max.into()).chain(former.iter().map(|_| 0));
+        let pools = Pools::of(with_former(offerings, &former).map(|offering| &offering.pool));
+        let max_workers = self.snapshot.policy.max_workers.map(u64::from);
+        let mut limits = Supply::new(maximums, max_workers).in_pools(&pools);
+
+        let mut indexes: BTreeMap<&OfferingId, OfferingIx> = self.offering_places();
+        for (position, removed) in former.iter().enumerate() {
+            indexes.insert(&removed.offering.id, OfferingIx(offerings.len() + position));
         }
-        supply.within(&self.allowances(counts))
+        for record in self.instances.values() {
+            if !record.state().name().is_final() && is_counted(record) {
+                limits.take(indexes.get(record.offering()).copied(), 1);
+            }
+        }
+        limits.within(&self.allowances(is_counted))
     }
 
-    /// May the offering be asked for a machine?
+    /// Whether the offering can be launched now: its provider is listed, and it is neither suspended nor in back-off.
     pub(crate) fn is_open(&self, offering: &Offering) -> bool {
         self.is_seen(&offering.id)
             && !self.is_suspended(&offering.id)
             && self.health(offering).closed().is_none()
     }
 
-    /// Is the machine up or on its way, with no end in sight?
-    fn stays(&self, record: &Instance) -> bool {
+    /// Whether the machine is running or starting, and is neither written off nor about to be removed.
+    fn counts_as_capacity(&self, record: &Instance) -> bool {
         let stage = self.stage(record);
         stage == Stage::Up || stage.is_coming()
     }
 
-    /// How many such machines each offering of the snapshot has.
-    fn staying_by_offering(&self) -> Vec<u64> {
-        let places = self.offering_places();
+    /// How many machines of each configured offering count as capacity.
+    fn active_machines_by_offering(&self) -> Vec<u64> {
+        let indexes = self.offering_places();
         let mut counts = alloc::vec![0; self.snapshot.offerings.len()];
-        for record in self.instances.values().filter(|record| self.stays(record)) {
-            if let Some(&place) = places.get(record.offering()) {
-                counts[place] += 1;
+        for record in self.instances.values().filter(|record| self.counts_as_capacity(record)) {
+            if let Some(&index) = indexes.get(record.offering()) {
+                counts[index] += 1;
             }
         }
         counts
     }
 
-    /// The place of each offering in the configuration. Of two offerings with one name the first counts.
+    /// The index of each offering in the snapshot. If two offerings have the same id, the first one wins.
     pub(crate) fn offering_places(&self) -> BTreeMap<&'a OfferingId, OfferingIx> {
         let offerings = &self.snapshot.offerings;
-        OfferingIx::all(offerings.len()).rev().map(|n| (&offerings[n].id, n)).collect()
+        OfferingIx::all(offerings.len()).rev().map(|index| (&offerings[index].id, index)).collect()
     }
 }
 
-/// How many of the records of each offering are not final.
+/// Counts the records that are not final, by offering. Offerings without any are left out.
 pub(crate) fn by_offering<'p, 'i>(
     offerings: &'p [Offering],
     former: &'p [FormerOffering],
     instances: impl Iterator<Item = &'i Instance>,
 ) -> Vec<(&'p Offering, u64)> {
     let mut counts: BTreeMap<&OfferingId, u64> = BTreeMap::new();
-    for instance in instances.filter(|i| !i.state().name().is_final()) {
-        *counts.entry(instance.offering()).or_default() += 1;
+    for record in instances.filter(|record| !record.state().name().is_final()) {
+        *counts.entry(record.offering()).or_default() += 1;
     }
-    with_former(offerings, former)
-        .filter_map(|offering| Some((offering, counts.remove(&offering.id)?)))
-        .collect()
+
+    let mut result = Vec::new();
+    for offering in with_former(offerings, former) {
+        // Removing the entry keeps a second offering with the same id from counting again.
+        if let Some(count) = counts.remove(&offering.id) {
+            result.push((offering, count));
+        }
+    }
+    result
 }
 
+/// The configured offerings, followed by the removed ones that still have machines.
 fn with_former<'p>(
     offerings: &'p [Offering],
     former: &'p [FormerOffering],
 ) -> impl Iterator<Item = &'p Offering> {
-    offerings.iter().chain(former.iter().map(|one| &one.offering))
+    offerings.iter().chain(former.iter().map(|removed| &removed.offering))
 }

@@ -1,4 +1,4 @@
-//! What operators do by hand.
+//! Manual operator commands, such as pause, drain, protect and cap.
 
 use super::scenario::after;
 use ostler_planner::Action::{self, Cap, Drain, Pause, PauseDisruption, Protect, Resume, Uncap, Unprotect};

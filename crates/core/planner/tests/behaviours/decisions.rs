@@ -1,4 +1,5 @@
-//! Lines 67 to 80: decisions, adoption, and nodes that start again.
+//! Scaling decisions, the adoption of machines, and restarted nodes (rows 67 to 80 of
+//! `docs/internals/ray-behaviours.md`).
 
 use super::{check, rounds};
 use expect_test::expect;

@@ -1,4 +1,4 @@
-//! The pages that speak of this crate are in step with it.
+//! Checks that the documentation pages about the planner match the code.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Lines 19 to 23: gangs, packing, and the score.
+//! Placement groups, bin packing and node scores (rows 19 to 23 of `docs/internals/ray-behaviours.md`).
 
 use super::{check, check_both};
 use expect_test::expect;

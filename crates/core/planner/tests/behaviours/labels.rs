@@ -1,4 +1,4 @@
-//! Lines 27 to 32: labels, fallbacks, and pools that failed.
+//! Label selectors, fallbacks and failed pools (rows 27 to 32 of `docs/internals/ray-behaviours.md`).
 
 use super::{check, check_both};
 use expect_test::expect;

@@ -1,4 +1,5 @@
-//! Lines 57, 70 and 89 to 98: what is let through, asked for, and told.
+//! Which launches are sent, and what is reported about them (rows 57, 70 and 89 to 98 of
+//! `docs/internals/ray-behaviours.md`).
 
 use super::{acts, check, launched};
 use expect_test::expect;

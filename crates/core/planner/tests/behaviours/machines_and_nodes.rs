@@ -1,4 +1,4 @@
-//! Lines 45 to 56: what providers and the workload list, against the records.
+//! Reconciling records with the listed machines and nodes (rows 45 to 56 of `docs/internals/ray-behaviours.md`).
 
 use super::{acts, check};
 use expect_test::expect;

@@ -1,41 +1,41 @@
-//! What the planner does in each of the situations that Ray's own autoscaler is tested in, and in those that go
-//! wrong there. `docs/internals/ray-behaviours.md` says which test shows which line.
+//! Scenario tests of the planner. They cover the situations in which Ray's own autoscaler is tested, and those in which
+//! it fails. `docs/internals/ray-behaviours.md` maps each row of its table to the tests.
 
 #[path = "../scenario/mod.rs"]
 mod scenario;
 
 mod actions;
 mod addresses;
+mod cluster_identity;
+mod decision_restarts;
 mod decisions;
-mod departed;
 mod docs;
-mod evidence;
-mod faults;
+mod fault_isolation;
 mod gangs;
 mod labels;
 mod launches;
 mod machines_and_nodes;
-mod mixtures;
-mod nodes_and_bounds;
-mod odd_looks;
-mod on_their_way;
-mod overdue;
+mod mixed_demand;
+mod nodes_and_limits;
+mod orphaned_nodes;
 mod ownership;
 mod pods;
+mod polars_targets;
 mod priority;
+mod ray_differences;
 mod reclaimed;
 mod records;
 mod refusals;
 mod requests;
-mod revisions;
 mod shadow;
 mod shutdown;
 mod sizes;
 mod slices;
-mod standing;
-mod surprises;
-mod targets;
-mod waste;
+mod stale_observations;
+mod standing_requests;
+mod starting_nodes;
+mod timeouts;
+mod wasted_launches;
 mod zones;
 
 use scenario::{acts, asks, check, check_both, impossible, launched, rounds, then, warnings};

@@ -1,4 +1,4 @@
-//! Machines with our tags at a provider that other clusters may use too.
+//! Machines with Ostler's tags at a provider that other clusters may use too.
 
 use crate::scenario::after;
 use ostler_model::ClusterMark;

@@ -1,4 +1,4 @@
-//! Lines 38 to 44: which pool is taken when several could do.
+//! The choice between several pools that fit the demand (rows 38 to 44 of `docs/internals/ray-behaviours.md`).
 
 use super::{check, check_both};
 use expect_test::expect;

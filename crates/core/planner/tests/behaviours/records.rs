@@ -1,4 +1,4 @@
-//! Lines 84 to 87: the record of one instance.
+//! The life of one instance record (rows 84 to 87 of `docs/internals/ray-behaviours.md`).
 
 use ostler_lifecycle::{Event, Instance, State, StateName};
 use ostler_model::{LaunchCause, NodeKind, Timestamp};

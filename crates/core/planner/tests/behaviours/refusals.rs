@@ -1,4 +1,4 @@
-//! Refusals that cover more than the pool that was asked for, and how a pool comes back.
+//! Refused launches that affect more than the requested pool, and how a pool recovers from its back-off.
 
 use super::{check, warnings};
 use expect_test::expect;

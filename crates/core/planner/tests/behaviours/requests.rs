@@ -1,4 +1,4 @@
-//! Lines 8 to 13: single requests.
+//! Single resource requests (rows 8 to 13 of `docs/internals/ray-behaviours.md`).
 
 use super::{check, check_both, impossible};
 use expect_test::expect;

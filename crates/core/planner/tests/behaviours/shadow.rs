@@ -1,4 +1,5 @@
-//! A shadow of Ray or Polars has no records of the workers, and still says what would come and go.
+//! In shadow mode, Ostler has no records of the Ray or Polars workers, and still reports what it would launch and
+//! remove.
 
 use super::scenario::changed;
 use ostler_planner::{HoldReason, Plan, Snapshot};

@@ -1,4 +1,4 @@
-//! `ostler down`: everything that Ostler launched ends.
+//! `ostler down` removes every machine that Ostler launched.
 
 use super::{acts, check, rounds};
 use expect_test::expect;

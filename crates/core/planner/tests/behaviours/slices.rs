@@ -1,4 +1,4 @@
-//! Machines that can only end together, such as the hosts of a TPU slice.
+//! Machines that can only be terminated together, such as the hosts of a TPU slice.
 
 use super::check;
 use expect_test::expect;

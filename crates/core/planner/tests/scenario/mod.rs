@@ -1,12 +1,13 @@
-//! A snapshot as text in, its plan as text out, and three laws after every scenario.
+//! The harness for scenario tests, which give a snapshot as text and compare its plan as text.
 //!
-//! The languages of both are in `read` and `print`. The laws: the audit finds nothing; the same snapshot in any
-//! order of its lists gives the same bytes; a plan that was applied leaves nothing to plan.
+//! `read` and `print` define the two formats. Three properties are checked after every scenario: the audit finds no
+//! violation, the order of the snapshot's lists does not change the plan, and planning again after the plan was applied
+//! changes nothing.
 
 mod kube;
 mod print;
 mod read;
-mod world;
+mod simulate;
 
 use expect_test::Expect;
 use ostler_model::{Millis, ScaleRequest};
@@ -58,7 +59,7 @@ pub(crate) fn cluster(snapshot: &mut Snapshot) -> &mut ostler_model::kube::Clust
 pub(crate) fn acts(text: &str, expect: Expect) {
     let mut snapshot = read::snapshot(text);
     let plan = planned(&snapshot);
-    world::apply(&mut snapshot, &plan);
+    simulate::apply(&mut snapshot, &plan);
     expect.assert_eq(&print::acts(&snapshot.instances));
 }
 
@@ -85,7 +86,7 @@ pub(crate) fn after(text: &str, actions: &[Action]) -> Result<Plan, &'static str
     let mut snapshot = read::snapshot(text);
     for action in actions {
         let plan = status(&snapshot).act(action)?;
-        world::apply(&mut snapshot, &plan);
+        simulate::apply(&mut snapshot, &plan);
     }
     snapshot.offerings =
         snapshot.offerings.iter().map(|offering| snapshot.memory.overrides.capped(offering)).collect();
@@ -96,10 +97,10 @@ pub(crate) fn after(text: &str, actions: &[Action]) -> Result<Plan, &'static str
 pub(crate) fn later(text: &str, seconds: u64, actions: &[Action]) -> Plan {
     let mut snapshot = read::snapshot(text);
     let first = planned(&snapshot);
-    world::apply(&mut snapshot, &first);
+    simulate::apply(&mut snapshot, &first);
     for action in actions {
         let plan = status(&snapshot).act(action).expect("the action is possible");
-        world::apply(&mut snapshot, &plan);
+        simulate::apply(&mut snapshot, &plan);
     }
     let now = snapshot.now + Millis::secs(seconds);
     snapshot.now = now;
@@ -145,7 +146,7 @@ pub(crate) fn rounds(text: &str, rounds: usize, expect: Expect) {
         let plan = planned(&snapshot);
         let plan_in_words = print::plan(&snapshot, &plan).replace('\n', "\n  ");
         found += &format!("round {round}\n  {}\n", plan_in_words.trim_end());
-        world::go_on(&mut snapshot, &plan);
+        simulate::go_on(&mut snapshot, &plan);
     }
     expect.assert_eq(&found);
 }
@@ -161,7 +162,7 @@ fn planned(snapshot: &Snapshot) -> Plan {
         assert_eq!(bytes, self::bytes(&shuffled), "another order gave\n{}", print::plan(snapshot, &shuffled));
     }
     let mut applied = snapshot.clone();
-    world::apply(&mut applied, &plan);
+    simulate::apply(&mut applied, &plan);
     let again = ostler_planner::plan(&applied);
     // Ray gives demand to machines that it ends in the same breath, so its way may find more unplaced afterwards.
     let exact = snapshot.policy.is_ray_exact();

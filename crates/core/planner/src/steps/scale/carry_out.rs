@@ -1,56 +1,66 @@
-//! Carries out what a policy decided: launches and removals, the same way for every kind of workload.
+//! Turns the decisions of a scaling policy into changes of instance records, for all kinds of workload.
+//!
+//! A launch creates queued records. A removal picks the lifecycle event that suits the machine's state: a queued launch
+//! is withdrawn, a machine without a node is terminated, and a node is drained.
 
 use crate::draft::{Draft, Serial};
 use crate::memory::LastLaunch;
 use crate::reason::Reason;
-use crate::steps::reclaim::time_to_stop;
+use crate::steps::reclaim::time_to_stop_pods;
 use alloc::vec::Vec;
 use ostler_lifecycle::{Event, Instance, StateName};
 use ostler_model::{EndCause, NodeStatus, Timestamp};
 use ostler_scaling::decision::Launch;
 use ostler_scaling::quote::Quote;
 
-/// Queues launches, and returns their records. In every question the offerings of the configuration come first.
+/// Creates a queued record for each machine of the launch, and returns their serial numbers.
 pub(crate) fn launch(draft: &mut Draft<'_>, launch: &Launch) -> Vec<Serial> {
+    // A policy's offerings begin with those of the snapshot. Later indexes are offerings that can no longer be launched.
     let Some(offering) = draft.snapshot.offerings.get(launch.offering.0) else { return Vec::new() };
-    let (mut queued, cause) = (Vec::new(), launch.cause);
+
+    let mut queued = Vec::new();
     for _ in 0..launch.count {
         let (serial, id) = draft.memory.next_id();
+        let record = Instance::queued(id, serial, offering.id.clone(), launch.cause, draft.snapshot.now);
+        draft.create(record, Reason::Wanted { cause: launch.cause });
         queued.push(serial);
-        let instance = Instance::queued(id, serial, offering.id.clone(), cause, draft.snapshot.now);
-        draft.create(instance, Reason::Wanted { cause });
     }
     queued
 }
 
-/// Reports what the launches of this plan cost, until there are others.
+/// Reports what the planned launches cost. If the plan has created records, the cost is also remembered, so that
+/// reports show it until the next launch.
 pub(crate) fn quote(draft: &mut Draft<'_>, quote: Option<Quote>) {
     let Some(quote) = quote else { return };
     draft.report.last_launch = Some(LastLaunch { at: draft.snapshot.now, quote });
-    if draft.memory.serial != draft.snapshot.memory.serial {
+
+    let has_created_records = draft.memory.serial != draft.snapshot.memory.serial;
+    if has_created_records {
         draft.memory.last_launch = draft.report.last_launch;
     }
 }
 
-/// Removes a machine in the way that its state allows. `seen_at`: when the workload was observed.
-pub(crate) fn remove(draft: &mut Draft<'_>, serial: Serial, cause: EndCause, seen_at: Timestamp) {
-    let instance = &draft.instances[&serial];
+/// Starts to remove a machine in the way that its state allows. Does nothing if the machine cannot be removed now.
+/// `observed_at` is when the workload was observed.
+pub(crate) fn remove(draft: &mut Draft<'_>, serial: Serial, cause: EndCause, observed_at: Timestamp) {
+    let record = &draft.instances[&serial];
     let overrides = &draft.memory.overrides;
-    let is_ordered = cause == EndCause::Asked && overrides.to_drain.contains(instance.id());
-    let must_stay = overrides.keeps(instance) && !is_ordered || draft.notices.cannot_end(instance);
-    // Neither stops a provider from taking a machine away.
+    let is_requested_drain = cause == EndCause::Asked && overrides.to_drain.contains(record.id());
+    let must_stay = (overrides.keeps(record) && !is_requested_drain) || draft.notices.cannot_end(record);
+    // A provider reclaims a machine even if it is protected, so its node should still be drained.
     if must_stay && cause != EndCause::Reclaimed {
         return;
     }
-    let event = match draft.instances[&serial].state().name() {
+
+    let event = match record.state().name() {
         StateName::Queued => Some(Event::Withdrawn { cause }),
-        // A launch in flight cannot be cancelled. Its record stays, and counts toward the limits, until the machine
-        // appears; then the machine is terminated. If the record closed now, its successor would be one too many.
+        // A launch in flight cannot be cancelled. Its record counts toward the limits until the machine appears and can
+        // be terminated. If the record were closed now, the next launch could exceed a limit.
         StateName::Requested => None,
         StateName::Allocated | StateName::Installing => {
             drain_of_starting_node(draft, serial, cause).or(Some(Event::TerminationRequested { cause }))
         }
-        StateName::Running => release(draft, serial, cause, seen_at),
+        StateName::Running => removal_of_running_node(draft, serial, cause, observed_at),
         _ => None,
     };
     if let Some(event) = event {
@@ -58,43 +68,61 @@ pub(crate) fn remove(draft: &mut Draft<'_>, serial: Serial, cause: EndCause, see
     }
 }
 
-/// A Kubernetes node that has registered can get a pod at any moment, so it is drained although it does not count as up.
-/// `None` if the machine has no such node, if it is drained already, or if a drain would leave it standing.
+/// The event that drains a Kubernetes node which has registered but is not initialized. Such a node can get a pod at
+/// any moment, so its machine is not simply terminated.
+///
+/// `None` if there is no such node, if it is already drained, during a shutdown, or if the provider could not terminate
+/// the machine after the drain.
 pub(crate) fn drain_of_starting_node(draft: &Draft<'_>, serial: Serial, cause: EndCause) -> Option<Event> {
-    let (snapshot, instance) = (draft.snapshot, &draft.instances[&serial]);
-    let drains = snapshot.policy.kubernetes().is_some() && snapshot.policy.shutdown.is_none();
-    if !drains || draft.notices.cannot_end(instance) {
+    let policy = &draft.snapshot.policy;
+    let record = &draft.instances[&serial];
+    if policy.kubernetes().is_none() || policy.shutdown.is_some() || draft.notices.cannot_end(record) {
         return None;
     }
 
-    let node = draft.members().node_on(instance).filter(|node| node.status != NodeStatus::Drained)?;
-    let deadline = Some(snapshot.now + snapshot.policy.drain_grace);
+    let node = draft.members().node_on(record).filter(|node| node.status != NodeStatus::Drained)?;
+    let deadline = Some(draft.snapshot.now + policy.drain_grace);
     Some(Event::DrainRequested { cause, deadline, starting: Some(node.id.clone()) })
 }
 
-/// How a machine goes whose node is up.
-fn release(draft: &Draft<'_>, serial: Serial, cause: EndCause, seen_at: Timestamp) -> Option<Event> {
-    let policy = &draft.snapshot.policy;
-    if policy.polars().is_some() {
-        // The scheduler has already said which workers may go.
+/// The event that starts the removal of a running machine. `None` if the removal must wait for a newer observation.
+fn removal_of_running_node(
+    draft: &Draft<'_>,
+    serial: Serial,
+    cause: EndCause,
+    observed_at: Timestamp,
+) -> Option<Event> {
+    if draft.snapshot.policy.polars().is_some() {
+        // Polars has no drains. Its scheduler has already said which workers are spare.
         return Some(Event::TerminationRequested { cause });
     }
-    if seen_at <= draft.instances[&serial].since() {
-        // The observation is older than the node, or than the drain that it came back from.
+    if observed_at <= draft.instances[&serial].since() {
+        // The observation is from before the node joined, or returned from a cancelled drain.
         return None;
     }
     if cause == EndCause::Unready {
-        // Nothing on the node would answer a drain.
+        // An unready node would not respond to a drain.
         return Some(Event::NodeGone { cause });
     }
-    let waits_for_all_work =
-        (cause.is_idle() || cause == EndCause::Consolidated) && policy.kubernetes().is_none();
-    let end = draft.notices.get(&draft.instances[&serial]).and_then(|notice| notice.at);
-    let end = end.filter(|at| *at > draft.snapshot.now).unwrap_or(Timestamp(u64::MAX));
-    let lasts = match cause {
-        EndCause::Reclaimed => policy.drain_grace.max(time_to_stop(draft, serial)),
+    Some(Event::DrainRequested { cause, deadline: drain_deadline(draft, serial, cause), starting: None })
+}
+
+/// When a drain that begins now must be finished. `None` if it waits for all work on the node.
+fn drain_deadline(draft: &Draft<'_>, serial: Serial, cause: EndCause) -> Option<Timestamp> {
+    let policy = &draft.snapshot.policy;
+    let now = draft.snapshot.now;
+    // Saving money is no reason to interrupt a Ray task.
+    if (cause.is_idle() || cause == EndCause::Consolidated) && policy.kubernetes().is_none() {
+        return None;
+    }
+
+    let duration = match cause {
+        EndCause::Reclaimed => policy.drain_grace.max(time_to_stop_pods(draft, serial)),
         _ => policy.drain_grace,
     };
-    let deadline = (!waits_for_all_work).then(|| end.min(draft.snapshot.now + lasts));
-    Some(Event::DrainRequested { cause, deadline, starting: None })
+    // The drain cannot last beyond the time at which the provider takes the machine away.
+    match draft.notices.get(&draft.instances[&serial]).and_then(|notice| notice.at) {
+        Some(reclaimed_at) if reclaimed_at > now => Some(reclaimed_at.min(now + duration)),
+        _ => Some(now + duration),
+    }
 }

@@ -1,6 +1,8 @@
-//! The step that decides which machines should exist. It passes the plan on to [`kubernetes`], [`ray`] or [`polars`].
+//! The step that decides which machines to launch and remove.
 //!
-//! The modules here serve more than one kind of workload.
+//! It first updates the history of failed launches, and withdraws the queued launches that can no longer be sent. It
+//! then calls the scaling code for the kind of workload: [`kubernetes`], [`ray`] or [`polars`]. The submodules hold
+//! what those three share.
 
 pub(crate) mod carry_out;
 pub(crate) mod samples;
@@ -12,65 +14,78 @@ use crate::fleet::stays;
 use crate::reason::Reason;
 use crate::{kubernetes, polars, ray};
 use alloc::vec::Vec;
-use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::{EndCause, Offering, OfferingId, Scoring, Timestamp, WorkloadPolicy, WorkloadState};
+use ostler_lifecycle::{Event, StateName};
+use ostler_model::{EndCause, OfferingId, Scoring, Timestamp, WorkloadPolicy, WorkloadState};
 use ostler_scaling::decision::Unfit;
 
-/// Launches and removes machines as the workload's policy decides. The policy knows every limit, and is asked once.
-pub(crate) fn scale(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp) {
+/// Queues launches and starts removals as the workload's scaling policy decides. The policy is given all limits, so its
+/// decision needs no correction afterwards.
+pub(crate) fn scale(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Timestamp) {
     machines::review(draft);
-    withdraw_hopeless(draft);
+    withdraw_blocked_launches(draft);
     trials::review(draft);
+
     let snapshot = draft.snapshot;
     match (&snapshot.policy.workload, &state.cluster) {
-        (WorkloadPolicy::Ray(policy), _) => ray::scale(draft, policy, state, seen_at),
-        (WorkloadPolicy::Polars(_), _) => polars::scale(draft, seen_at),
+        (WorkloadPolicy::Ray(policy), _) => ray::scale(draft, policy, state, observed_at),
+        (WorkloadPolicy::Polars(_), _) => polars::scale(draft, observed_at),
         (WorkloadPolicy::Kubernetes(policy), Some(cluster)) => {
-            kubernetes::scale(draft, policy, cluster, seen_at)
+            kubernetes::scale(draft, policy, cluster, observed_at)
         }
-        // Its pods were not observed.
+        // Nothing can be decided without an observation of the pods.
         (WorkloadPolicy::Kubernetes(_), None) => {}
     }
-    machines::count_useful_nodes(draft);
+
+    // This comes last, because it needs to know which demand the policy could not place.
+    machines::record_usable_nodes(draft);
 }
 
-/// A queued launch that cannot be sent would only hide its demand from other offerings. The newest go first.
-fn withdraw_hopeless(draft: &mut Draft<'_>) {
-    let queued = draft.serials(|i| i.state().name() == StateName::Queued);
+/// Withdraws the queued launches that cannot be sent. They would count as upcoming capacity, and so keep the scaling
+/// policy from trying other offerings.
+fn withdraw_blocked_launches(draft: &mut Draft<'_>) {
+    let queued = draft.serials(|record| record.state().name() == StateName::Queued);
     if queued.is_empty() {
         return;
     }
-    let places = draft.offering_places();
-    // Our policy for Ray launches into the room of machines that it removes, so it withdraws such launches itself.
-    let withdraws_itself = draft.snapshot.policy.ray().is_some_and(|ray| ray.scoring == Scoring::Ray);
-    let is_of_former_offering = |i: &Instance| !places.contains_key(i.offering());
-    let mut supply = draft.supply(|i: &Instance| match i.state().name() {
-        StateName::Queued if is_of_former_offering(i) => false,
-        state => stays(state) && draft.notices.get(i).is_none(),
+
+    let snapshot = draft.snapshot;
+    let offering_indexes = draft.offering_places();
+    let mut limits = draft.supply(|record| {
+        let state = record.state().name();
+        let is_orphaned = state == StateName::Queued && !offering_indexes.contains_key(record.offering());
+        !is_orphaned && stays(state) && draft.notices.get(record).is_none()
     });
-    let is_closed = |offering: &Offering| {
-        draft.snapshot.policy.kubernetes().is_some() && draft.unavailable(&offering.id).is_some()
-    };
-    let closed: Vec<bool> = draft.snapshot.offerings.iter().map(is_closed).collect();
+    let is_kubernetes = snapshot.policy.kubernetes().is_some();
+    let is_backing_off: Vec<bool> = snapshot
+        .offerings
+        .iter()
+        .map(|offering| is_kubernetes && draft.unavailable(&offering.id).is_some())
+        .collect();
+    // Ostler's policy for Ray queues launches that fit only once it has removed other machines. It withdraws those
+    // itself if necessary.
+    let may_exceed_limits = snapshot.policy.ray().is_some_and(|ray| ray.scoring == Scoring::Ray);
+
+    // Go from the newest launch to the oldest, so that the oldest ones remain within a limit.
     for serial in queued.into_iter().rev() {
-        let offering = places.get(draft.instances[&serial].offering()).copied();
+        let offering = offering_indexes.get(draft.instances[&serial].offering()).copied();
         let cause = match offering {
             None => EndCause::PoolGone,
             // A suspension lowers the maximum of the pool to the machines that it has.
-            Some(offering) if draft.is_suspended(&draft.snapshot.offerings[offering].id) => {
-                EndCause::MaxPerPool
-            }
-            Some(offering) if closed[offering] => EndCause::PoolRefused,
-            Some(offering) if supply.is_overdrawn(offering) && !withdraws_itself => EndCause::MaxTotal,
+            Some(offering) if draft.is_suspended(&snapshot.offerings[offering].id) => EndCause::MaxPerPool,
+            Some(offering) if is_backing_off[offering] => EndCause::PoolRefused,
+            Some(offering) if limits.is_overdrawn(offering) && !may_exceed_limits => EndCause::MaxTotal,
             Some(_) => continue,
         };
-        offering.into_iter().for_each(|offering| supply.give_back(offering, 1));
+        if let Some(offering) = offering {
+            limits.give_back(offering, 1);
+        }
         draft.apply(serial, Event::Withdrawn { cause }, Reason::Removed { cause });
     }
 }
 
-/// Adds the declared amount to the reason why demand is too large, if nodes as declared would have had enough.
-pub(crate) fn add_declared_amount(draft: &Draft<'_>, (id, why): &mut (OfferingId, Unfit)) {
+/// Completes the reason why demand is too large for an offering. If the offering declares enough of the resource, and
+/// only its real nodes have less, the reason also names the declared amount.
+pub(crate) fn add_declared_amount(draft: &Draft<'_>, (offering, why): &mut (OfferingId, Unfit)) {
     let (resource, needed, declared) = match why {
         Unfit::TooLarge { resource, asked, declared, .. } => (resource, *asked, declared),
         Unfit::TakenByDaemons { resource, asked, taken, declared, .. } => {
@@ -79,7 +94,7 @@ pub(crate) fn add_declared_amount(draft: &Draft<'_>, (id, why): &mut (OfferingId
         _ => return,
     };
     *declared = draft
-        .offering(id)
+        .offering(offering)
         .map(|offering| offering.resources.get(resource))
         .filter(|&amount| amount >= needed)
         .map(Into::into);

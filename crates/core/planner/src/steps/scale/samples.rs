@@ -1,14 +1,17 @@
-//! What the nodes of some offerings say about those of the other offerings in their pool.
+//! Predicts the nodes of an offering that has had none yet, from the nodes of other offerings in its pool.
 //!
-//! One node speaks for its instance type in all zones. It takes nodes of two types to speak for more, and only in what
-//! they agree on. The closest relatives count, and of those the newest, so one sound node ends a suspicion.
+//! Real nodes can differ from what their offering declares, for example by reserved memory or an extra taint. One node
+//! is evidence for its instance type in all zones. A prediction for another type needs nodes of two different types,
+//! and covers only what they agree on. The most similar offerings are used, and of those the newest observations, so a
+//! single good node is enough to correct a pessimistic prediction.
 
 use crate::attempts::attributes::{Attribute, Attributes};
 use alloc::vec::Vec;
 use ostler_model::{Offering, Quantity, Resources};
 
-/// Ever wider circles around an offering, each by the attributes that its members share. The last is the whole pool.
-const CIRCLES: [&[Attribute]; 3] =
+/// The attributes that a sample must share with an offering, from the closest match to the loosest. The last level
+/// accepts any offering of the pool.
+const SIMILARITY_LEVELS: [&[Attribute]; 3] =
     [&[Attribute::Family, Attribute::Accelerators], &[Attribute::Platform, Attribute::Accelerators], &[]];
 
 /// What has been observed on the nodes of one offering.
@@ -18,66 +21,77 @@ struct Sample<'a, T> {
     observed: T,
 }
 
-/// The newest first.
+/// Observations of nodes, one for each offering, the newest first. `T` is the observed data, such as the resources.
 pub(crate) struct Samples<'a, T>(Vec<Sample<'a, T>>);
+
+/// How much of an offering has been observed on other nodes. A trial prefers the lowest value: it teaches the most, and
+/// avoids the price of accelerators.
+#[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Familiarity {
+    has_accelerators: bool,
+    is_platform_sampled: bool,
+    is_family_sampled: bool,
+}
 
 impl<'a, T> Samples<'a, T> {
     pub(crate) fn new(newest_first: impl Iterator<Item = (&'a Offering, T)>) -> Self {
-        let with_siblings = newest_first.filter(|(offering, _)| !offering.pool.is_plain());
-        Self(
-            with_siblings
-                .map(|(offering, observed)| Sample {
-                    offering,
-                    attributes: Attributes::of(offering),
-                    observed,
-                })
-                .collect(),
-        )
+        // A plain pool has only one offering, so there is nothing to predict.
+        let samples = newest_first
+            .filter(|(offering, _)| !offering.pool.is_plain())
+            .map(|(offering, observed)| Sample { offering, attributes: Attributes::of(offering), observed });
+        Self(samples.collect())
     }
 
-    /// The observations that speak for an offering without nodes of its own: none, one or two.
+    /// Up to two observations from which the nodes of `offering` can be predicted.
     pub(crate) fn speaking_for(&self, offering: &Offering) -> Vec<&T> {
-        self.witnesses(offering).into_iter().map(|sample| &sample.observed).collect()
+        self.closest_samples(offering).into_iter().map(|sample| &sample.observed).collect()
     }
 
-    /// All observations in the offering's pool: those of its own type, and then the newest first.
+    /// The observations of the offering's own instance type, followed by all of its pool, each the newest first.
     pub(crate) fn closest_first(&self, offering: &Offering) -> impl Iterator<Item = &T> {
-        self.of_type(offering).chain(self.of_pool(offering)).map(|sample| &sample.observed)
+        self.of_same_type(offering).chain(self.of_same_pool(offering)).map(|sample| &sample.observed)
     }
 
-    /// How little a node of this offering would add to what is known. Accelerators come last, for their price.
-    pub(crate) fn familiarity(&self, offering: &Offering) -> [bool; 3] {
+    pub(crate) fn familiarity(&self, offering: &Offering) -> Familiarity {
         if offering.pool.is_plain() {
-            return [false; 3];
+            return Familiarity::default();
         }
 
-        let own = Attributes::of(offering);
-        let is_known = |attribute| self.of_pool(offering).any(|one| own.shares(attribute, &one.attributes));
-        [own.has_accelerators, is_known(Attribute::Platform), is_known(Attribute::Family)]
+        let attributes = Attributes::of(offering);
+        let is_sampled = |attribute| {
+            self.of_same_pool(offering).any(|sample| attributes.shares(attribute, &sample.attributes))
+        };
+        Familiarity {
+            has_accelerators: attributes.has_accelerators,
+            is_platform_sampled: is_sampled(Attribute::Platform),
+            is_family_sampled: is_sampled(Attribute::Family),
+        }
     }
 
-    fn of_pool(&self, offering: &Offering) -> impl Iterator<Item = &Sample<'a, T>> {
-        self.0.iter().filter(|one| one.offering.pool.name == offering.pool.name)
+    fn of_same_pool(&self, offering: &Offering) -> impl Iterator<Item = &Sample<'a, T>> {
+        self.0.iter().filter(|sample| sample.offering.pool.name == offering.pool.name)
     }
 
-    fn of_type(&self, offering: &Offering) -> impl Iterator<Item = &Sample<'a, T>> {
-        self.of_pool(offering).filter(|one| is_same_type(one.offering, offering))
+    fn of_same_type(&self, offering: &Offering) -> impl Iterator<Item = &Sample<'a, T>> {
+        self.of_same_pool(offering).filter(|sample| is_same_type(sample.offering, offering))
     }
 
-    fn witnesses(&self, offering: &Offering) -> Vec<&Sample<'a, T>> {
-        let of_its_type: Vec<_> = self.of_type(offering).take(2).collect();
-        if !of_its_type.is_empty() || self.of_pool(offering).nth(1).is_none() {
-            return of_its_type;
+    /// One or two samples of the offering's own instance type, or else two of different types that resemble it. Empty
+    /// if neither exists.
+    fn closest_samples(&self, offering: &Offering) -> Vec<&Sample<'a, T>> {
+        let same_type: Vec<_> = self.of_same_type(offering).take(2).collect();
+        if !same_type.is_empty() || self.of_same_pool(offering).nth(1).is_none() {
+            return same_type;
         }
 
-        let own = Attributes::of(offering);
-        for circle in CIRCLES {
-            let mut members = self
-                .of_pool(offering)
-                .filter(|one| circle.iter().all(|&attribute| own.shares(attribute, &one.attributes)));
-            if let Some(first) = members.next()
-                && let Some(second) = members.find(|one| !is_same_type(one.offering, first.offering))
-                && !are_special([&first.attributes, &second.attributes], &own)
+        let attributes = Attributes::of(offering);
+        for required in SIMILARITY_LEVELS {
+            let mut similar = self.of_same_pool(offering).filter(|sample| {
+                required.iter().all(|&attribute| attributes.shares(attribute, &sample.attributes))
+            });
+            if let Some(first) = similar.next()
+                && let Some(second) = similar.find(|sample| !is_same_type(sample.offering, first.offering))
+                && !are_unrepresentative(&first.attributes, &second.attributes, &attributes)
             {
                 return alloc::vec![first, second];
             }
@@ -87,66 +101,75 @@ impl<'a, T> Samples<'a, T> {
 }
 
 impl Samples<'_, Resources> {
-    /// The amounts that a node of the offering is expected to have in place of the declared ones.
+    /// The resources that a node of the offering is expected to have. For a resource that is absent from the result,
+    /// the declared amount applies.
     pub(crate) fn expected_amounts(&self, offering: &Offering) -> Resources {
-        let witnesses = self.witnesses(offering);
-        let Some(first) = witnesses.first() else { return Resources::default() };
-        if is_same_type(first.offering, offering) {
-            let most = |name| witnesses.iter().map(|one| one.has(name)).max().unwrap_or_default();
-            return first.observed.iter().map(|(name, _)| (name.clone(), most(name))).collect();
-        }
+        let samples = self.closest_samples(offering);
+        let Some(first) = samples.first() else { return Resources::default() };
 
-        // Too high a guess costs one launch, but too low a one is never corrected. So the better witness counts.
-        let expected = offering.resources.iter().filter_map(|(name, declared)| {
-            let amount = witnesses.iter().map(|one| self.extrapolate(one, name, declared)).max()?;
-            (amount < declared).then(|| (name.clone(), amount))
+        // An estimate that is too high costs one launch, but one that is too low is never corrected. So the larger
+        // amount of the two samples counts.
+        if is_same_type(first.offering, offering) {
+            let largest = |name| samples.iter().map(|sample| sample.amount(name)).max().unwrap_or_default();
+            return first.observed.iter().map(|(name, _)| (name.clone(), largest(name))).collect();
+        }
+        let below_declared = offering.resources.iter().filter_map(|(name, declared)| {
+            let expected = samples.iter().map(|sample| self.extrapolate(sample, name, declared)).max()?;
+            (expected < declared).then(|| (name.clone(), expected))
         });
-        expected.collect()
+        below_declared.collect()
     }
 
-    /// What a type that declares this amount has of a resource, if it falls short for the same reason as the witness.
-    fn extrapolate(&self, witness: &Sample<'_, Resources>, name: &str, declared: Quantity) -> Quantity {
-        let has = witness.has(name);
-        let should_have = witness.offering.resources.get(name);
-        if has >= should_have {
+    /// Estimates the real amount of a resource on a type that declares `declared`, assuming that the type falls short
+    /// for the same reason as the sample.
+    fn extrapolate(&self, sample: &Sample<'_, Resources>, name: &str, declared: Quantity) -> Quantity {
+        let sample_amount = sample.amount(name);
+        let sample_declared = sample.offering.resources.get(name);
+        if sample_amount >= sample_declared {
             return declared;
         }
 
-        // Types of different sizes with the same amount show that it is fixed, as by `maxPods`.
-        let is_fixed = self.of_pool(witness.offering).any(|other| {
-            let other_should_have = other.offering.resources.get(name);
-            other.has(name) == has && other_should_have > has && other_should_have != should_have
+        // If types of different sizes end up with the same amount, a fixed limit applies, such as kubelet's `maxPods`.
+        let is_fixed_limit = self.of_same_pool(sample.offering).any(|other| {
+            let other_declared = other.offering.resources.get(name);
+            other.amount(name) == sample_amount
+                && other_declared > sample_amount
+                && other_declared != sample_declared
         });
-        if is_fixed {
-            return declared.min(has);
+        if is_fixed_limit {
+            return declared.min(sample_amount);
         }
 
-        // Otherwise a part is reserved. A larger type lacks at least as much, and a smaller one as large a share.
-        if declared >= should_have {
-            return declared - (should_have - has);
+        // Otherwise, a part is reserved. A larger type loses at least the same amount, and a smaller one at least the
+        // same share. If the sample has 14 of 16 GiB, a type with 32 GiB gets 30, and one with 8 GiB about 7.
+        if declared >= sample_declared {
+            return declared - (sample_declared - sample_amount);
         }
-        let thousandths =
-            has.as_ten_thousandths().saturating_mul(1000) / should_have.as_ten_thousandths().max(1) + 1;
-        Quantity::ten_thousandths(declared.as_ten_thousandths().saturating_mul(thousandths) / 1000)
+        let share_in_thousandths = sample_amount.as_ten_thousandths().saturating_mul(1000)
+            / sample_declared.as_ten_thousandths().max(1)
+            + 1;
+        Quantity::ten_thousandths(declared.as_ten_thousandths().saturating_mul(share_in_thousandths) / 1000)
     }
 }
 
 impl Sample<'_, Resources> {
-    fn has(&self, name: &str) -> Quantity {
+    /// The observed amount of a resource, or the declared amount if none was observed.
+    fn amount(&self, name: &str) -> Quantity {
         self.observed.0.get(name).copied().unwrap_or_else(|| self.offering.resources.get(name))
     }
 }
 
-fn is_same_type(one: &Offering, other: &Offering) -> bool {
-    !one.instance_type.is_empty()
-        && one.instance_type == other.instance_type
-        && one.resources == other.resources
+fn is_same_type(left: &Offering, right: &Offering) -> bool {
+    !left.instance_type.is_empty()
+        && left.instance_type == right.instance_type
+        && left.resources == right.resources
 }
 
-/// Nodes with accelerators, Arm nodes and spot nodes often have an image or a taint of their own. What only such
-/// nodes have shown says nothing about an ordinary one.
-fn are_special(witnesses: [&Attributes; 2], other: &Attributes) -> bool {
-    let kinds: [fn(&Attributes) -> bool; 3] =
-        [|one| one.has_accelerators, |one| one.is_arm, |one| one.capacity_type == "spot"];
-    kinds.into_iter().any(|is_special| witnesses.into_iter().all(is_special) && !is_special(other))
+/// Whether both samples are of a special kind that `target` is not. Nodes with accelerators, Arm nodes and spot nodes
+/// often have an image or a taint of their own, so they are no evidence for an ordinary node.
+fn are_unrepresentative(first: &Attributes, second: &Attributes, target: &Attributes) -> bool {
+    let is_spot = |attributes: &Attributes| attributes.capacity_type == "spot";
+    (first.has_accelerators && second.has_accelerators && !target.has_accelerators)
+        || (first.is_arm && second.is_arm && !target.is_arm)
+        || (is_spot(first) && is_spot(second) && !is_spot(target))
 }

@@ -1,8 +1,8 @@
-//! Tries an offering again whose nodes were worse than it declares.
+//! Trial launches give an offering another chance after its nodes turned out worse than it declares.
 //!
-//! Ostler plans with what it has seen of an offering's nodes. One odd node would thus prevent the very launch that could
-//! correct the picture. So work that fits an offering only as declared, and has no other place, gets one new machine. If that
-//! is no better, the next one comes after a wait that grows.
+//! Ostler plans with what it has observed on an offering's nodes. One faulty node could therefore prevent the very
+//! launch that would correct the observation. So if work fits an offering only as declared, and fits nowhere else, one
+//! machine is launched as a trial. If its node is no better, the next trial follows after an exponential back-off.
 
 use super::carry_out;
 use super::samples::Samples;
@@ -16,40 +16,46 @@ use ostler_lifecycle::Instance;
 use ostler_model::{LaunchCause, Offering, OfferingIx, Resources, Timestamp};
 use ostler_scaling::decision::Launch;
 
-/// Counts the trial whose node has come up.
+/// Ends the current trial if its node has come up, or if it can no longer succeed.
 pub(crate) fn review(draft: &mut Draft<'_>) {
+    // The trial is taken out of the memory, and put back below only if it continues.
     let Some(id) = draft.memory.on_trial.take() else { return };
     let Some(record) = draft.instances.values().find(|record| *record.id() == id) else { return };
-    let Some(&place) = draft.offering_places().get(record.offering()) else { return };
+    let Some(&offering) = draft.offering_places().get(record.offering()) else { return };
 
-    // A machine that never comes up says nothing about the offering's nodes.
+    // The trial counts as failed until its node takes work. A machine that never comes up does not count at all.
     if machines::came_up(record).is_some()
         && let Some(launch) = FailedLaunch::of_record(draft, record.serial(), LaunchFault::Unusable)
     {
         note_trial(draft, launch);
-    } else if fleet::stage(record.state().name()).is_coming()
-        && draft.supply(|other| *other.id() != id).left(place) > 0
-    {
+        return;
+    }
+
+    let is_starting = fleet::stage(record.state().name()).is_coming();
+    if is_starting && draft.supply(|other| *other.id() != id).left(offering) > 0 {
         draft.memory.on_trial = Some(id);
     }
 }
 
-fn in_a_row(draft: &Draft<'_>, offering: &Offering) -> u32 {
+/// How many trials in a row have failed in the offering's pool.
+fn failed_trials(draft: &Draft<'_>, offering: &Offering) -> u32 {
     draft.memory.attempts.on_trial(&offering.pool.name).map_or(0, |suspect| suspect.in_a_row)
 }
 
-/// Is this the machine that is being tried? No work is planned for it, but it must not be withdrawn.
+/// Whether the record is the current trial. No work is planned for its machine, but it must not be withdrawn.
 pub(crate) fn is_on_trial(draft: &Draft<'_>, record: &Instance) -> bool {
     draft.memory.on_trial.as_ref() == Some(record.id())
 }
 
-/// Is it time to believe the declaration of an offering again that has had no node since then? Work that finds a place in
-/// another offering causes no trial. The wait is one step longer than that of a trial, so waiting work gets only one machine.
+/// Whether the observations of an offering that has had no node since `vacant_since` are too old to be trusted.
+///
+/// Work that fits another offering causes no trial, so observations must also expire by themselves. They last one
+/// back-off step longer than the wait for a trial, so that pending work gets one trial machine instead of many.
 pub(crate) fn is_stale(draft: &Draft<'_>, offering: &Offering, vacant_since: Timestamp) -> bool {
-    draft.snapshot.now.since(vacant_since) >= TRIALS.after(in_a_row(draft, offering).saturating_add(1))
+    draft.snapshot.now.since(vacant_since) >= TRIALS.after(failed_trials(draft, offering).saturating_add(1))
 }
 
-/// Launches a machine of the most promising offering for which `could_help` holds, unless one is being tried.
+/// Launches one machine of the most promising offering for which `could_help` is true, unless a trial is in progress.
 pub(crate) fn launch_one(
     draft: &mut Draft<'_>,
     cause: LaunchCause,
@@ -59,34 +65,45 @@ pub(crate) fn launch_one(
     if draft.memory.on_trial.is_some() {
         return;
     }
+    let Some(index) = most_promising_offering(draft, samples, could_help) else { return };
 
-    let offerings = OfferingIx::enumerate(&draft.snapshot.offerings);
-    let supply = core::cell::LazyCell::new(|| draft.supply(|_| true));
-    let best = offerings
-        .filter(|(_, offering)| is_due(draft, offering) && could_help(draft, offering))
-        .filter(|(place, offering)| draft.is_open(offering) && supply.left(*place) > 0)
+    let launched = carry_out::launch(draft, &Launch { offering: index, count: 1, cause });
+    draft.memory.on_trial = launched.first().map(|serial| draft.instances[serial].id().clone());
+
+    let offering = &draft.snapshot.offerings[index];
+    draft.announce(Subject::Pool((&offering.id).into()), Severity::Info, Reason::PoolTried);
+}
+
+/// Picks the offering for a trial. It prefers offerings that differ from those that have failed, and then cheap ones.
+fn most_promising_offering(
+    draft: &Draft<'_>,
+    samples: &Samples<'_, Resources>,
+    could_help: impl Fn(&Draft<'_>, &Offering) -> bool,
+) -> Option<OfferingIx> {
+    // Most plans have no candidate, and do not need the limits.
+    let limits = core::cell::LazyCell::new(|| draft.supply(|_| true));
+    let (index, _) = OfferingIx::enumerate(&draft.snapshot.offerings)
+        .filter(|(_, offering)| is_trial_due(draft, offering) && could_help(draft, offering))
+        .filter(|(index, offering)| draft.is_open(offering) && limits.left(*index) > 0)
         .min_by_key(|(_, offering)| {
             (
                 draft.health(offering).is_last_resort(),
-                in_a_row(draft, offering),
+                failed_trials(draft, offering),
                 samples.familiarity(offering),
                 has_failed_in_its_zone(draft, offering),
                 offering.price,
             )
-        });
-    drop(supply);
-    let Some((place, offering)) = best else { return };
-
-    let launched = carry_out::launch(draft, &Launch { offering: place, count: 1, cause });
-    draft.memory.on_trial = launched.first().map(|serial| draft.instances[serial].id().clone());
-    draft.announce(Subject::Pool((&offering.id).into()), Severity::Info, Reason::PoolTried);
+        })?;
+    Some(index)
 }
 
-fn is_due(draft: &Draft<'_>, offering: &Offering) -> bool {
+/// Whether the back-off after the last trial in the offering's pool is over.
+fn is_trial_due(draft: &Draft<'_>, offering: &Offering) -> bool {
     let suspect = draft.memory.attempts.on_trial(&offering.pool.name);
     suspect.is_none_or(|suspect| draft.snapshot.now >= suspect.retry_at(&draft.snapshot.policy))
 }
 
+/// Whether one of the unusable nodes of the offering's pool was in the offering's zone.
 fn has_failed_in_its_zone(draft: &Draft<'_>, offering: &Offering) -> bool {
     let zone = Attributes::of(offering).zone;
     let suspect = draft.memory.attempts.on_trial(&offering.pool.name);

@@ -1,4 +1,4 @@
-//! Tasks and placement groups, from their words.
+//! Parses the scenario lines that describe tasks and placement groups.
 
 use super::*;
 

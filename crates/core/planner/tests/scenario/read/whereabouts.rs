@@ -1,4 +1,4 @@
-//! The lines that say where Ostler and the head are, and were.
+//! Parses the scenario lines that give the current and former locations of Ostler and of the Ray head.
 
 use super::Words;
 use ostler_model::whereabouts::{FormerHead, Head, Port, Vantage};

@@ -1,4 +1,4 @@
-//! So many workers as somebody asked for (Polars).
+//! Scaling to the number of workers that a Polars scheduler has requested.
 
 use super::{acts, asks, check, rounds};
 use expect_test::expect;

@@ -1,5 +1,5 @@
-//! Lines 1 to 7: what a node is, and how many of them there may be. `policy ray-exact` decides as Ray 2.60.0, the
-//! default as documented.
+//! Node types, minimums and maximums (rows 1 to 7 of `docs/internals/ray-behaviours.md`). With `policy ray-exact`, the
+//! planner decides as Ray 2.60.0 does. By default, it decides as documented.
 
 use super::{check, check_both};
 use expect_test::expect;

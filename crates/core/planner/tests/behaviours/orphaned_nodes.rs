@@ -1,4 +1,4 @@
-//! Node objects that outlive their machines, in a cluster without a cloud controller.
+//! Node objects that outlive their machines, in a cluster without a cloud controller manager.
 
 use crate::scenario::{changed, cluster};
 use ostler_model::Millis;

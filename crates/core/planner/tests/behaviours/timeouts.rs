@@ -1,4 +1,4 @@
-//! Lines 58 to 66: records that do not move on, and nodes that are gone.
+//! Records that time out, and nodes that are gone (rows 58 to 66 of `docs/internals/ray-behaviours.md`).
 
 use super::{acts, check, rounds};
 use expect_test::expect;

@@ -1,4 +1,4 @@
-//! What is seen may be old, incomplete, or about things that are not ours.
+//! Observations that are out of date or incomplete, or that show machines and nodes which Ostler does not manage.
 
 use super::{check, rounds};
 use expect_test::expect;

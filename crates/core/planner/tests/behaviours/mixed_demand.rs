@@ -1,4 +1,4 @@
-//! Lines 24 to 26: many things at once.
+//! Several kinds of demand at once (rows 24 to 26 of `docs/internals/ray-behaviours.md`).
 
 use super::{check, check_both};
 use expect_test::expect;

@@ -1,4 +1,4 @@
-//! Lines 33 to 37: many of one kind, and nodes on their way.
+//! Many identical requests, and nodes that are still starting (rows 33 to 37 of `docs/internals/ray-behaviours.md`).
 
 use super::{check, check_both};
 use expect_test::expect;

@@ -1,4 +1,5 @@
-//! A fault costs the thing that it is about, is said once, and everything else goes on in the same plan.
+//! A fault affects only the record, pool or provider that has it. It is reported once, and the rest of the plan goes
+//! on.
 
 use super::{acts, check, rounds};
 use expect_test::expect;

@@ -1,4 +1,5 @@
-//! Lines 14 to 18: standing requests, older launch configurations, idle nodes.
+//! `request_resources`, outdated launch configurations and idle nodes (rows 14 to 18 of
+//! `docs/internals/ray-behaviours.md`).
 
 use super::check;
 use expect_test::expect;

@@ -1,4 +1,4 @@
-//! What happens after a plan.
+//! Applies a plan to its snapshot, and simulates what follows from it, so that a scenario can run several rounds.
 
 use ostler_lifecycle::{Act, Instance, due_effect};
 use ostler_model::{CloudInstance, CloudPhase, Millis, Node, NodeKind, NodeStatus, Timestamp, WorkloadState};

@@ -1,4 +1,4 @@
-//! Rounds in which Ray 2.60.0 fails or surprises, with what happens here in that round and the next ones.
+//! Situations in which the autoscaler of Ray 2.60.0 fails or behaves unexpectedly, and what Ostler does in them.
 
 use super::rounds;
 use expect_test::expect;

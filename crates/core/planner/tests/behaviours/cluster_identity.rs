@@ -1,4 +1,4 @@
-//! That a node is missing counts against its machine only in the right cluster.
+//! A missing node leads to the termination of its machine only if Ostler observes the right cluster.
 
 use crate::scenario::{after, later};
 use ostler_planner::{Action, HoldReason, Plan, Reason};

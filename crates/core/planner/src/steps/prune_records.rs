@@ -1,0 +1,23 @@
+//! Deletes old instance records. A record in a final state is kept for a while, because it shows how its machine ended.
+
+use crate::draft::Draft;
+use ostler_model::Millis;
+
+/// How long a final record is kept. This gives an operator who was paged the time to inspect it.
+const RETENTION: Millis = Millis::secs(30 * 60);
+/// The most final records that are kept, so that thousands of refused launches cannot fill the store.
+const FINAL_RECORDS_MAX: usize = 200;
+
+/// Deletes the final records that are past their retention, and the oldest ones if there are too many.
+pub(crate) fn prune_records(draft: &mut Draft<'_>) {
+    let mut oldest_first = draft.serials(|record| record.state().name().is_final());
+    oldest_first.sort_by_key(|serial| draft.instances[serial].since());
+
+    let surplus = oldest_first.len().saturating_sub(FINAL_RECORDS_MAX);
+    for (position, serial) in oldest_first.into_iter().enumerate() {
+        let age = draft.snapshot.now.since(draft.instances[&serial].since());
+        if position < surplus || age > RETENTION {
+            draft.delete(serial);
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! Keeps the planner's memory of the cluster's identity up to date.
+//!
+//! A *session* identifies one life of the workload's control plane, so it changes when a Ray head restarts, for example.
+//! The step remembers the session, where the cluster was reached, and where its machines are. Later plans use these to
+//! tell a restart from a different cluster.
+
+use crate::draft::Draft;
+use crate::evidence::cluster::View;
+use crate::evidence::ownership;
+use crate::memory::PolarsMemory;
+use crate::plan::{Severity, Subject};
+use crate::reason::{HoldReason, Reason};
+use ostler_model::WorkloadState;
+
+/// Accepts the observed session, unless it may be that of another cluster. Also warns about the parts of the
+/// observation that could not be read.
+pub(crate) fn sync_session(draft: &mut Draft<'_>, state: &WorkloadState, cluster_match: &View) {
+    let was_disputed = draft.memory.identity.disputed;
+    draft.memory.identity.disputed = matches!(cluster_match, View::Disputed(_));
+    if let View::Disputed(dispute) = cluster_match {
+        // The Polars request in a copied store came from the original's scheduler.
+        if dispute.why == HoldReason::StoreCopied && !was_disputed {
+            draft.memory.polars = PolarsMemory::default();
+        }
+        // Missing nodes cannot reappear in another cluster, so their timeouts start again after the dispute.
+        draft.memory.missing_since.clear();
+        return;
+    }
+
+    if draft.memory.session != state.session {
+        begin_session(draft, state);
+    }
+    remember_cluster_location(draft, state);
+    draft.memory.mark = ownership::cluster_mark(&draft.snapshot.policy, &draft.memory, Some(state));
+    remember_sites(draft);
+
+    for record in &state.skipped {
+        let reason = Reason::Unreadable { record: record.clone() };
+        draft.note(Subject::Record(record.clone()), Severity::Warning, reason);
+    }
+}
+
+/// Switches the memory to the observed session.
+fn begin_session(draft: &mut Draft<'_>, state: &WorkloadState) {
+    let is_first_session = draft.memory.session.is_empty();
+    if !is_first_session {
+        let reason = Reason::SessionChanged { session: state.session.clone() };
+        draft.announce(Subject::Workload, Severity::Warning, reason);
+        // Give the existing nodes their full time to register with the new control plane.
+        draft.memory.missing_since.clear();
+        draft.memory.identity.session_since = draft.memory.serial;
+    }
+    draft.memory.session = state.session.clone();
+    draft.memory.identity.head = None;
+}
+
+/// Remembers from where Ostler reaches the cluster, and where its Ray head is.
+fn remember_cluster_location(draft: &mut Draft<'_>, state: &WorkloadState) {
+    let policy = &draft.snapshot.policy;
+    // `ostler down` may run on another host than the daemon that is started after it.
+    if policy.shutdown.is_some() {
+        return;
+    }
+
+    let identity = &mut draft.memory.identity;
+    identity.vantage.clone_from(&policy.ownership.vantage);
+    if state.head.is_some() {
+        identity.head = state.head.clone();
+    }
+}
+
+/// Remembers each pool's site, which is where its provider keeps the machines. The site of a pool that has been removed
+/// from the configuration is kept for as long as the pool has machines.
+fn remember_sites(draft: &mut Draft<'_>) {
+    let configured = &draft.snapshot.policy.ownership.sites;
+    if draft.memory.sites == *configured {
+        return;
+    }
+
+    let mut sites = core::mem::take(&mut draft.memory.sites);
+    sites.retain(|pool, _| {
+        draft.instances.values().any(|record| {
+            record.state().cloud().is_some()
+                && pool.is_either(record.offering(), &draft.pool_name(record.offering()).into())
+        })
+    });
+    sites.extend(configured.clone());
+    draft.memory.sites = sites;
+}
