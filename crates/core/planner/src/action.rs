@@ -54,7 +54,7 @@ pub struct Overrides {
     pub protected: BTreeSet<InstanceId>,
     /// The lowered maximums of pools and offerings.
     pub caps: BTreeMap<PoolRef, u32>,
-    /// Adopted machines that have no record yet, or whose workload is still held.
+    /// Machines that an operator has adopted, and that have no record yet or whose workload is still on hold.
     pub adopted: BTreeSet<CloudId>,
 }
 
@@ -102,7 +102,7 @@ impl Action {
         Note { subject, severity: Severity::Info, reason: Reason::Acted { action: self.clone() } }
     }
 
-    /// The message of the journal entry. In it, "it" refers to the entry's subject.
+    /// The text of the action's journal entry, which is shown after the name of the node or pool.
     pub(crate) fn text(&self) -> String {
         match self {
             Self::Pause => "an operator paused scaling",

@@ -43,17 +43,19 @@ pub(crate) struct Draft<'a> {
     /// The planner state that will be committed with the plan.
     pub(crate) memory: Memory,
     pub(crate) report: Report,
+    /// When each offering's machines were last listed by their provider.
     pub(crate) looks: Looks<'a>,
     /// The snapshot's offerings, grouped by pool.
     pub(crate) pools: Pools,
     /// The nodes that the workload lists. Empty if the workload could not be observed.
     pub(crate) nodes: BTreeMap<&'a NodeId, &'a Node>,
-    /// Built on first use, because few plans need it.
+    /// An index of the machines and their nodes. It is built on first use, because few plans need it.
     members: OnceCell<Members<'a>>,
     /// The machines that are left alone until an operator intervenes, each with the reason.
     pub(crate) held: BTreeMap<Serial, Reason>,
     /// Records that do not count as upcoming capacity, such as those of held or overdue machines.
     pub(crate) written_off: BTreeSet<Serial>,
+    /// The providers' notices about machines, such as spot interruptions.
     pub(crate) notices: Notices<'a>,
     /// Whether some work on machines that are being removed fits nowhere else.
     pub(crate) displaced: bool,
@@ -83,13 +85,15 @@ pub(crate) struct Explained {
     pub(crate) reason: Option<Box<Reason>>,
     /// Why new pods should avoid the node.
     pub(crate) closed: Option<Closed>,
+    /// What the machine costs while it is unneeded.
     pub(crate) waste: Option<Waste>,
+    /// How much more the node has cost than its pods need.
     pub(crate) overspend: Option<Overspend>,
 }
 
 impl<'a> Draft<'a> {
     pub(crate) fn new(snapshot: &'a Snapshot) -> Self {
-        let nodes = snapshot.seen().map(|(state, _)| state.nodes.as_slice()).unwrap_or_default();
+        let nodes = snapshot.observed_nodes();
         Self {
             snapshot,
             nodes: nodes.iter().map(|node| (&node.id, node)).collect(),

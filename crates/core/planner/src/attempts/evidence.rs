@@ -1,7 +1,7 @@
 //! Infers the cause of failed launches: the attributes that the failed offerings share, and that the working ones lack.
 //!
-//! If `c6g.large` and `m6g.large` fail in zone a, the Arm types of that zone are suspected. If `c6g.large` then works in
-//! zone b, the architecture is cleared, and all of zone a is suspected.
+//! If `c6g.large` and `m6g.large` fail in zone a, the Arm types of that zone are suspected. If `c6g.large` then works
+//! in zone b, the architecture is cleared, and all of zone a is suspected.
 
 use crate::attempts::attributes::{Attribute, Attributes};
 use crate::draft::Serial;
@@ -23,8 +23,8 @@ pub(crate) struct Attempt {
     pub(crate) at: Timestamp,
     /// The retry round in which the attempt was made.
     pub(crate) round: u32,
-    /// The serial number of the first record that was planned together with the attempt. Records with lower numbers were
-    /// launched earlier, so their success does not disprove the failure.
+    /// The serial number of the first record that was planned together with the attempt. Records with lower numbers
+    /// were launched earlier, so their success does not disprove the failure.
     pub(crate) batch: Serial,
     /// The offerings that the refusal covers, if the provider said so.
     pub(crate) scope: Option<Box<Scope>>,
@@ -67,7 +67,8 @@ impl Evidence<'_> {
             .filter(|&attribute| self.is_common_to_failures(attribute))
             .collect();
 
-        // Prefer the attributes that no working offering has. If there is none, only their combination can be the cause.
+        // Prefer the attributes that no working offering has. If there is none, only their combination can be the
+        // cause.
         let is_unique_to_failures = |&attribute: &Attribute| {
             self.working.iter().all(|success| !self.any_failure_shares(attribute, &success.attributes))
         };

@@ -1,7 +1,7 @@
 //! The ways in which a launch can fail, and the length of the back-off after each of them.
 //!
-//! A group of failures (a [`Suspect`]) goes through three periods. Its offerings are blocked until `retry_at`, are a last
-//! resort until `avoided_until`, and the failures are remembered until `expires_at`.
+//! A group of failures (a [`Suspect`]) goes through three periods. Its offerings are blocked until `retry_at`, are a
+//! last resort until `avoided_until`, and the failures are remembered until `expires_at`.
 
 use super::Suspect;
 use ostler_model::{Backoff, FailureClass, Millis, Policy, Timestamp};

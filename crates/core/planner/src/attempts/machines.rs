@@ -1,7 +1,7 @@
 //! Derives failed and successful launches from what became of the machines: crashes, early losses and spot reclaims.
 //!
-//! A machine has crashed if it ended by itself before its node had been up for `launch_backoff`. A node that was up only
-//! for a moment does not count as a success, or a crash loop would reset its own back-off.
+//! A machine has crashed if it ended by itself before its node had been up for `launch_backoff`. A node that was up
+//! only for a moment does not count as a success, or a crash loop would reset its own back-off.
 
 use super::fault::SHORT_LIFE;
 use super::{FailedLaunch, LaunchFault, Suspect};

@@ -1,9 +1,9 @@
 //! The history of failed launches, from which the back-off of every offering is derived.
 //!
 //! Failures that probably have one cause, such as a zone without capacity, are grouped into a [`Suspect`]. [`evidence`]
-//! works out which other offerings the cause would affect, and [`rounds`] when they are tried again. Refused launches are
-//! recorded when the provider responds, and [`machines`] records the machines that fail later. The rules are described
-//! for users in `docs/providers/failures.md`.
+//! works out which other offerings the cause would affect, and [`rounds`] when they are tried again. Refused launches
+//! are recorded when the provider responds, and [`machines`] records the machines that fail later. The rules are
+//! described for users in `docs/providers/failures.md`.
 
 pub(crate) mod attributes;
 mod evidence;
@@ -141,8 +141,8 @@ impl FailedAttempts {
         self.machines.get(id) == Some(&LaunchFault::Late)
     }
 
-    /// Whether several nodes that were launched after the record `serial` have been unusable, so that its node no longer
-    /// predicts the offering's next one. Until a new node works, this holds for the whole pool.
+    /// Whether several nodes that were launched after the record `serial` have been unusable, so that its node no
+    /// longer predicts the offering's next one. Until a new node works, this holds for the whole pool.
     pub(crate) fn supersedes(&self, offering: &Offering, serial: Serial) -> bool {
         self.with_fault(LaunchFault::Unusable).any(|suspect| {
             let covers_whole_pool = suspect.working.is_empty() && suspect.pool == offering.pool.name;

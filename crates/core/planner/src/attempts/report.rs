@@ -10,11 +10,13 @@ use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use ostler_model::Scope;
 
 /// The most failed offerings that a warning lists by name.
 const EXAMPLES_MAX: usize = 3;
 
-/// Adds a warning for each suspect that has failed repeatedly, and still restricts launches.
+/// Adds a warning for each [`Suspect`] (a group of related failures) that has failed repeatedly, and still restricts
+/// launches.
 pub(crate) fn warn_about_suspects(draft: &mut Draft<'_>) {
     let policy = &draft.snapshot.policy;
     let now = draft.snapshot.now;
@@ -31,17 +33,12 @@ pub(crate) fn warn_about_suspects(draft: &mut Draft<'_>) {
         }
 
         let is_backing_off = now < retry_at;
+        let newest_failures = suspect.failed.iter().rev().take(EXAMPLES_MAX);
         let reason = Reason::LaunchesFail {
             suspect: describe(draft, suspect),
             fault: suspect.fault,
             failures: suspect.failures,
-            latest: suspect
-                .failed
-                .iter()
-                .rev()
-                .take(EXAMPLES_MAX)
-                .map(|attempt| attempt.offering.clone())
-                .collect(),
+            latest: newest_failures.map(|attempt| attempt.offering.clone()).collect(),
             retry_at: if is_backing_off { Some(retry_at) } else { None },
             last_resort_until: if is_backing_off { None } else { Some(restricted_until) },
         };
@@ -80,25 +77,29 @@ fn describe(draft: &Draft<'_>, suspect: &Suspect) -> String {
 
 /// Formats the values that the failed offerings have for one attribute, such as `zone=a|b`.
 fn selector_term(attribute: Attribute, failed: &[&Attributes]) -> String {
-    let (name, value_of): (&str, fn(&Attributes) -> &str) = match attribute {
+    match attribute {
         Attribute::Size => {
-            return format!(
-                "cpu>={}",
-                failed.iter().map(|attributes| attributes.cpus).min().unwrap_or_default()
-            );
+            let fewest_cpus = failed.iter().map(|attributes| attributes.cpus).min().unwrap_or_default();
+            format!("cpu>={fewest_cpus}")
         }
-        Attribute::Accelerators => return "accelerators".into(),
+        Attribute::Accelerators => "accelerators".into(),
         Attribute::Architecture | Attribute::Platform => {
-            ("arch", |attributes| if attributes.is_arm { "arm64" } else { "amd64" })
+            format_values("arch", failed, |attributes| if attributes.is_arm { "arm64" } else { "amd64" })
         }
-        Attribute::CapacityType => ("capacity-type", |attributes| &attributes.capacity_type),
+        Attribute::CapacityType => {
+            format_values("capacity-type", failed, |attributes| &attributes.capacity_type)
+        }
         Attribute::Category => {
-            ("category", |attributes| ostler_model::Scope::category(&attributes.instance_type))
+            format_values("category", failed, |attributes| Scope::category(&attributes.instance_type))
         }
-        Attribute::Family => ("family", Attributes::family),
-        Attribute::InstanceType => ("type", |attributes| &attributes.instance_type),
-        Attribute::Zone => ("zone", |attributes| &attributes.zone),
-    };
+        Attribute::Family => format_values("family", failed, Attributes::family),
+        Attribute::InstanceType => format_values("type", failed, |attributes| &attributes.instance_type),
+        Attribute::Zone => format_values("zone", failed, |attributes| &attributes.zone),
+    }
+}
+
+/// Formats `name=a|b`, with the distinct values in sorted order.
+fn format_values(name: &str, failed: &[&Attributes], value_of: fn(&Attributes) -> &str) -> String {
     let values: BTreeSet<&str> = failed.iter().map(|attributes| value_of(attributes)).collect();
     format!("{name}={}", Vec::from_iter(values).join("|"))
 }

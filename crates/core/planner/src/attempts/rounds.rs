@@ -1,9 +1,10 @@
 //! The retry strategy for a group of failed launches (a [`Suspect`]): which offerings may be launched, and which first.
 //!
-//! Only the scaling policies know which offering suits the pending work. So a suspect does not pick one, but blocks some
-//! offerings, and makes others a last resort. Retries come in *rounds*. When a back-off ends, all offerings are unblocked
-//! together, and the work gets the one that suits it best. If that fails, a few others are tried, and then all offerings
-//! of the suspect are blocked until the next round. A *shortage* is a suspect whose provider is out of capacity.
+//! Only the scaling policies know which offering suits the pending work. So a suspect does not pick one, but blocks
+//! some offerings, and makes others a last resort. Retries come in *rounds*. When a back-off ends, all offerings are
+//! unblocked together, and the work gets the one that suits it best. If that fails, a few others are tried, and then
+//! all offerings of the suspect are blocked until the next round. A *shortage* is a suspect whose provider is out of
+//! capacity.
 
 use super::evidence::{Attempt, Evidence};
 use super::fault::SHORTAGE_PROBE;
@@ -70,8 +71,8 @@ impl Suspect {
         }
     }
 
-    /// Whether the failure ends a search for capacity early. A long search pays only while the provider responds quickly
-    /// and the prices are similar.
+    /// Whether the failure ends a search for capacity early. A long search pays only while the provider responds
+    /// quickly and the prices are similar.
     fn ends_capacity_search(&self, launch: &FailedLaunch<'_>) -> bool {
         if !self.is_shortage() {
             return false;
@@ -92,8 +93,8 @@ impl Suspect {
         had_backoff && retry_at <= attempted_at
     }
 
-    /// The number of the round that the launch begins. After a long wait in a shortage, the count skips ahead to the next
-    /// search for capacity, so that rounds which are far apart always search.
+    /// The number of the round that the launch begins. After a long wait in a shortage, the count skips ahead to the
+    /// next search for capacity, so that rounds which are far apart always search.
     fn next_round(&self, launch: &FailedLaunch<'_>) -> u32 {
         let next = self.round.saturating_add(1);
         let was_long_wait =
@@ -105,7 +106,8 @@ impl Suspect {
         }
     }
 
-    /// Whether the current round looks for offerings that have not been tried. Other rounds only retry the cheapest ones.
+    /// Whether the current round looks for offerings that have not been tried. Other rounds only retry the cheapest
+    /// ones.
     fn is_exploring_round(&self) -> bool {
         let interval = if self.is_shortage() { ROUNDS_PER_SEARCH } else { 2 };
         self.round <= 2 || self.round.is_multiple_of(interval)
@@ -160,8 +162,8 @@ impl Suspect {
 
     /// Whether the offering is the cheapest of the round, and may be retried because another one was refused after it.
     ///
-    /// It is then a last resort, as far more expensive offerings are. So it is retried just before any of those would be
-    /// launched.
+    /// It is then a last resort, as far more expensive offerings are. So it is retried just before any of those would
+    /// be launched.
     fn may_retry_cheapest(&self, offering: &Offering, policy: &Policy, now: Timestamp) -> bool {
         self.is_seeking_fallback(policy, now)
             && (self.is_shortage() || self.tries < self.tries_per_round())

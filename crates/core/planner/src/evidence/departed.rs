@@ -40,8 +40,8 @@ pub(super) fn find<'a>(draft: &Draft<'a>) -> Vec<&'a KubeNode> {
     orphaned
 }
 
-/// All machines that may exist. Besides the listed ones, these are the recorded ones, because a listing may have failed,
-/// and those without proof of ownership, which have been removed from the listings.
+/// All machines that may exist. Besides the listed ones, these are the recorded ones, because a listing may have
+/// failed, and those without proof of ownership, which have been removed from the listings.
 fn existing_machines<'d>(draft: &'d Draft<'_>) -> BTreeSet<&'d CloudId> {
     let listed = draft.snapshot.listed_machines().map(|machine| &machine.id);
     let open_records = draft.snapshot.instances.iter().filter(|record| !record.state().name().is_final());

@@ -1,8 +1,8 @@
-//! Decides whether a machine without a node belongs to the observed cluster. Only then does the lack of a node mean that
-//! the machine is unused.
+//! Decides whether a machine without a node belongs to the observed cluster. Only then does the lack of a node mean
+//! that the machine is unused.
 //!
-//! A machine that this store launched belongs to the cluster. A machine that Ostler only found is *unconfirmed* until it
-//! has a node in the cluster, or until another machine of the same [`Origin`] has one.
+//! A machine that this store launched belongs to the cluster. A machine that Ostler only found is *unconfirmed* until
+//! it has a node in the cluster, or until another machine of the same [`Origin`] has one.
 
 use super::Hold;
 use crate::draft::Draft;

@@ -1,7 +1,7 @@
 //! The safety check that precedes every action that could interrupt running work.
 //!
-//! A missing node does not prove that a machine is unused: Ostler may be observing the wrong cluster, or the machine may
-//! belong to another one. So before a machine is terminated or set up without a drain, [`Draft::apply`] calls
+//! A missing node does not prove that a machine is unused: Ostler may be observing the wrong cluster, or the machine
+//! may belong to another one. So before a machine is terminated or set up without a drain, [`Draft::apply`] calls
 //! [`find_evidence`], whichever step wants the action. Drains are checked too, because Ray cannot cancel one.
 //!
 //! - [`cluster`] decides whether the observed cluster is the one that the records belong to.

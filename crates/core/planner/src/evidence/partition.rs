@@ -49,8 +49,8 @@ pub(crate) fn update(draft: &mut Draft<'_>) {
     };
 }
 
-/// Whether there may be a partition. To be safe, nodes that went missing a moment ago count too, although their machines
-/// may simply have been terminated.
+/// Whether there may be a partition. To be safe, nodes that went missing a moment ago count too, although their
+/// machines may simply have been terminated.
 pub(super) fn is_suspected(draft: &Draft<'_>) -> bool {
     let Some((policy, cluster)) = draft.snapshot.kubernetes() else { return false };
     draft.memory.kube.partition.is_some() || detect(draft, policy, cluster, MissingNodes::All).is_some()

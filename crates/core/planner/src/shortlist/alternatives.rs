@@ -79,8 +79,8 @@ impl OpenClaims {
     }
 }
 
-/// Chooses the markets for one of several `launches`, and leaves as many to each of the others. `room` says how many more
-/// machines a market may get. The markets with the most room are chosen first, and of those the cheapest.
+/// Chooses the markets for one of several `launches`, and leaves as many to each of the others. `room` says how many
+/// more machines a market may get. The markets with the most room are chosen first, and of those the cheapest.
 fn choose_fair_share(
     cheapest_first: &[OfferingIx],
     launches: u64,
@@ -165,7 +165,8 @@ impl Snapshot {
             .sum()
     }
 
-    /// Whether the offering is healthy and has no cap, and its nodes have not been found to reject pods or lack anything.
+    /// Whether the offering is healthy and has no cap, and its nodes have not been found to reject pods or lack
+    /// anything.
     fn has_no_known_problems(&self, offering: &Offering) -> bool {
         let health = OfferingHealth { memory: &self.memory, offering, policy: &self.policy, now: self.now };
         let kube = &self.memory.kube;

@@ -1,10 +1,12 @@
-//! Narrows thousands of offerings down to those that a plan could launch, because each offering costs time in every plan.
+//! Narrows thousands of offerings down to those that a plan could launch, because each offering costs time in every
+//! plan.
 //!
 //! An offering is left out if another one *dominates* it: the other costs no more, looks the same to all selectors, has
 //! as much of every requested resource, and is available. [`Needs`] holds all that this comparison depends on.
 //!
 //! The engine narrows the offerings from the instance catalogue before it takes a snapshot, and only when the needs
-//! change. Offerings that are listed in the configuration are in every snapshot and report, so the planner narrows those.
+//! change. Offerings that are listed in the configuration are in every snapshot and report, so the planner narrows
+//! those.
 
 mod alternatives;
 mod needs;
@@ -111,7 +113,8 @@ fn is_worth_narrowing(offerings: &[Offering], is_droppable: fn(&Offering) -> boo
 
 /// Returns the offerings in their original order, without the droppable ones that are dominated.
 fn narrow(offerings: &[Offering], is_droppable: fn(&Offering) -> bool, needs: &Needs) -> Vec<Offering> {
-    // An offering that is in use is always kept. It also dominates no other, because the next plan may find that it fails.
+    // An offering that is in use is always kept. It also dominates no other, because the next plan may find that it
+    // fails.
     let mut cheapest_first: Vec<(OfferingIx, &Offering)> = OfferingIx::enumerate(offerings)
         .filter(|(_, offering)| {
             is_droppable(offering) && !needs.is_in_use(offering) && !offering.resources.0.is_empty()

@@ -163,7 +163,8 @@ fn add_requests<'a>(totals: &mut BTreeMap<&'a str, Quantity>, requests: &'a Reso
     }
 }
 
-/// The number of pods of each spec, including one for each DaemonSet, and those that headroom and requests stand for.
+/// The number of pods of each spec. Each DaemonSet counts as one pod, and headroom and ProvisioningRequests count as
+/// the pods that they reserve room for.
 fn pod_counts(cluster: &Cluster) -> Vec<u64> {
     let pods = cluster.pods.iter().map(|pod| (pod.spec, 1));
     let daemon_sets = cluster.daemons.iter().map(|daemon_set| (daemon_set.spec, 1));

@@ -1,7 +1,7 @@
 //! Finds the node labels by which the cluster's pods can tell two offerings apart.
 //!
-//! A label matters only if a node selector, an affinity, a topology spread constraint or a volume refers to it. Offerings
-//! that differ only in other labels are interchangeable, so the shortlist needs only the cheaper one.
+//! A label matters only if a node selector, an affinity, a topology spread constraint or a volume refers to it.
+//! Offerings that differ only in other labels are interchangeable, so the shortlist needs only the cheaper one.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -83,7 +83,8 @@ impl SelectedLabels {
         }
     }
 
-    /// The class of each selected label on the offering's nodes. Offerings with equal results look the same to all pods.
+    /// The class of each selected label on the offering's nodes. Offerings with equal results look the same to all
+    /// pods.
     pub(super) fn classify<'p>(&self, offering: &'p Offering) -> Vec<LabelClass<'p>> {
         self.0.iter().map(|(key, usage)| usage.classify(key, offering)).collect()
     }

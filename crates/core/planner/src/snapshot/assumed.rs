@@ -75,9 +75,10 @@ impl TargetStatus<'_> {
 
         // Backdate the records, because the planner applies an observation only to records that are older than it.
         let since = observed.at - Millis::secs(1);
-        let newest = self.instances.iter().map(|record| record.serial()).fold(self.memory.serial, u64::max);
+        let highest_serial =
+            self.instances.iter().map(|record| record.serial()).fold(self.memory.serial, u64::max);
         let mut records = Vec::new();
-        for (serial, machine) in (newest + 1..).zip(self.unrecorded_workers()) {
+        for (serial, machine) in (highest_serial + 1..).zip(self.unrecorded_workers()) {
             let id = InstanceId::new(machine.id.as_str());
             let name = machine.launched_for.as_ref().map(|(name, _)| name);
             let mut record =
@@ -92,7 +93,8 @@ impl TargetStatus<'_> {
         records
     }
 
-    /// The listed workers that have no record, are not stopping, and do not lack proof of ownership, oldest first.
+    /// The listed workers that have no record, oldest first. Machines that are stopping or lack proof of ownership are
+    /// left out.
     fn unrecorded_workers(&self) -> Vec<&CloudInstance> {
         let unowned = self.unowned();
         let mut excluded: BTreeSet<&CloudId> =

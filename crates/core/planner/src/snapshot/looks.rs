@@ -41,7 +41,8 @@ impl<'a> Looks<'a> {
     pub(crate) fn listed_at(&self, offering: &OfferingId) -> Option<Timestamp> {
         match self.offerings.get(offering) {
             Some(offering) => time_if_successful(self.snapshot.listings.get(&offering.pool.provider)?),
-            // The provider of a removed offering is unknown, so only all listings together show that it has no machines.
+            // The provider of a removed offering is unknown, so only all listings together show that it has no
+            // machines.
             None => self.removed.get(offering).copied().or(self.all_listed_at),
         }
     }

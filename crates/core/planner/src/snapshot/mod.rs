@@ -49,7 +49,8 @@ impl Snapshot {
         self.policy.kubernetes().zip(self.seen()?.0.cluster.as_deref())
     }
 
-    /// A borrowed view of the snapshot, for the code that also answers requests between plans.
+    /// A borrowed view of the snapshot, for the code that the planner shares with the handlers of operator commands and
+    /// Polars requests.
     pub(crate) fn target_status(&self) -> TargetStatus<'_> {
         TargetStatus {
             now: self.now,

@@ -1,4 +1,5 @@
-//! Applies the results of effects, which are the calls that Ostler makes for a record: launch, set up, drain, terminate.
+//! Applies the results of effects, which are the calls that Ostler makes for a record: launch, set up, drain,
+//! terminate.
 //!
 //! Mostly failures matter here, because a success shows in the next observation. A refused launch also puts its
 //! offering into back-off, so that the scaling policy sends the demand elsewhere in the same plan.
@@ -76,8 +77,8 @@ fn apply_outcome(draft: &mut Draft<'_>, serial: Serial, report: &EffectReport) {
 
 /// Handles an accepted launch whose machine the provider was to list by the time `listed_by`.
 ///
-/// If a listing had shown the machine, [`sync_machines`](super::sync_machines()) would already have moved the record on.
-/// So a listing that began after `listed_by` proves that the machine is gone.
+/// If a listing had shown the machine, [`sync_machines`](super::sync_machines()) would already have moved the record
+/// on. So a listing that began after `listed_by` proves that the machine is gone.
 fn retry_if_machine_never_appeared(draft: &mut Draft<'_>, serial: Serial, listed_by: Timestamp) {
     let record = &draft.instances[&serial];
     let policy = &draft.snapshot.policy;

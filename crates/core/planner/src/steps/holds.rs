@@ -1,8 +1,8 @@
 //! Tracks the machines that may belong to another cluster, and reports those that Ostler therefore leaves alone.
 //!
-//! A machine that Ostler found instead of launching it is *unconfirmed* until it, or a machine of the same origin, has a
-//! node in the observed cluster (see [`members`]). If that does not happen in time, the machine is *held*: Ostler does
-//! not terminate it, and asks an operator to adopt it.
+//! A machine that Ostler found instead of launching it is *unconfirmed* until it, or a machine of the same origin, has
+//! a node in the observed cluster (see [`members`]). If that does not happen in time, the machine is *held*: Ostler
+//! does not terminate it, and asks an operator to adopt it.
 
 use super::start_timeout;
 use crate::draft::{Draft, Serial};
@@ -58,7 +58,8 @@ fn leave_former_cluster(draft: &mut Draft<'_>) {
     let policy = &draft.snapshot.policy;
     let memory = &mut draft.memory;
 
-    // If this store is a copy, the original goes on launching machines with the old seed in their ids. Derive a new one.
+    // If this store is a copy, the original goes on launching machines with the old seed in their ids. Derive a new
+    // one.
     let location =
         policy.ownership.vantage.as_ref().map(|vantage| (vantage.host.to_string(), &vantage.endpoint));
     memory.identity.former_seed = Some(memory.seed as u32);
@@ -128,7 +129,8 @@ fn hold_overdue_machines(draft: &mut Draft<'_>) {
         }
         let Some(hold) = members::membership_hold(draft, record) else { continue };
 
-        // Let the policy launch a replacement, unless the whole offering is in doubt and the replacement would be held too.
+        // Let the policy launch a replacement, unless the whole offering is in doubt and the replacement would be held
+        // too.
         if hold == Hold::Unconfirmed && !doubtful_offerings.contains(record.offering()) {
             draft.written_off.insert(serial);
         }

@@ -65,7 +65,7 @@ fn request_launch(draft: &mut Draft<'_>, serial: Serial, offering: OfferingIx) {
     draft.apply(serial, Event::LaunchRequested { launch_hash }, Reason::LaunchTurn);
 }
 
-/// Stops the timer for unneeded starting machines in each offering whose queue is now empty. Without Ray's
+/// Stops the timer for unneeded starting machines in each offering whose queue is now empty. Without the setting
 /// `pending_idle_timeout`, that timer covers only queued launches.
 fn reset_pending_unneeded_timers(draft: &mut Draft<'_>) {
     if draft.snapshot.policy.ray().is_none_or(|ray| ray.pending_idle_timeout.is_some()) {

@@ -1,5 +1,5 @@
-//! Reports the problems that remain after the other steps have run: invalid or stuck records, machines that are overdue,
-//! offerings at a limit, and launches that keep failing. The step changes no record.
+//! Reports the problems that remain after the other steps have run: invalid or stuck records, machines that are
+//! overdue, offerings at a limit, and launches that keep failing. The step changes no record.
 
 use crate::draft::Draft;
 use crate::plan::{Severity, Subject};

@@ -4,8 +4,7 @@
 //! and [`discard_changes`] removes them from the plan.
 
 use crate::draft::Draft;
-use crate::memory::Memory;
-use crate::memory::RayMemory;
+use crate::memory::{Memory, RayMemory};
 use crate::plan::{Plan, Severity, Step, Subject};
 use crate::reason::{HoldReason, Reason, Vocabulary};
 use crate::report::WouldChange;
@@ -42,7 +41,10 @@ pub(crate) fn report_shadow_decisions(draft: &mut Draft<'_>) {
 fn report_launches(draft: &mut Draft<'_>, steps: &[Step]) {
     let mut launches: BTreeMap<(&OfferingId, LaunchCause), u64> = BTreeMap::new();
     for step in steps {
-        if let (None, Reason::Wanted { cause }) = (&step.event, &step.reason) {
+        // A step without an event creates a record.
+        if step.event.is_none()
+            && let Reason::Wanted { cause } = &step.reason
+        {
             *launches.entry((&step.pool, *cause)).or_default() += 1;
         }
     }
@@ -50,8 +52,8 @@ fn report_launches(draft: &mut Draft<'_>, steps: &[Step]) {
     let vocabulary = Vocabulary::of(&draft.snapshot.policy);
     for ((offering, cause), count) in launches {
         *draft.report.would_change.launch.entry(offering.clone()).or_default() += count;
-        let what = format!("would launch {} {}", vocabulary.nodes(count), vocabulary.launch_cause(cause));
-        draft.would(Subject::Pool(offering.as_str().into()), &format!("pool {offering}"), what);
+        let message = format!("would launch {} {}", vocabulary.nodes(count), vocabulary.launch_cause(cause));
+        draft.would(Subject::Pool(offering.as_str().into()), &format!("pool {offering}"), message);
     }
 }
 
@@ -65,13 +67,10 @@ fn report_removals(draft: &mut Draft<'_>, steps: &[Step]) {
         if let Some(node) = record.state().node() {
             draft.report.would_change.remove.insert(node.clone(), record.offering().clone());
         }
-        let what = format!("would be removed: {}", vocabulary.end_cause(causes[record.id()]));
-        draft.explain(serial, None, Some(Reason::Would { what: what.clone() }));
-        draft.would(
-            Subject::Instance(record.id().clone()),
-            &format!("{} {}", vocabulary.node(), record.id()),
-            what,
-        );
+        let message = format!("would be removed: {}", vocabulary.end_cause(causes[record.id()]));
+        draft.explain(serial, None, Some(Reason::Would { what: message.clone() }));
+        let name = format!("{} {}", vocabulary.node(), record.id());
+        draft.would(Subject::Instance(record.id().clone()), &name, message);
     }
 }
 

@@ -1,9 +1,9 @@
 //! Decides how long a machine may take to join its cluster.
 //!
 //! With a fixed timeout, a pool whose nodes need longer would replace its machines forever. So the timeout doubles each
-//! time that it expires. For example, nodes take 18 minutes and the timeout is 15. The first machine is terminated after
-//! 15 minutes. The second gets 30, even if it is of another offering, because both failures are grouped into one
-//! [`Suspect`].
+//! time that it expires. For example, nodes take 18 minutes and the timeout is 15. The first machine is terminated
+//! after 15 minutes. The second gets 30, even if it is of another offering, because both failures are grouped into one
+//! [`Suspect`]. The number of doublings is stored as `late` in each offering's memory.
 
 use super::stragglers::{is_overdue, recent_boots};
 use crate::attempts::machines::planned_at;

@@ -45,8 +45,8 @@ impl<'a> Stragglers<'a> {
         }
     }
 
-    /// Whether the machine is overdue although a later launch of its offering has joined. Then the offering is not slow,
-    /// so there is no reason to pay for this machine until its timeout.
+    /// Whether the machine is overdue although a later launch of its offering has joined. Then the offering is not
+    /// slow, so there is no reason to pay for this machine until its timeout.
     pub(super) fn is_stuck(&mut self, draft: &Draft<'a>, serial: Serial, waited: Millis) -> bool {
         let record = &draft.instances[&serial];
         let Some(offering) = draft.offering(record.offering()) else { return false };
@@ -95,7 +95,8 @@ pub(super) fn is_overdue(draft: &Draft<'_>, record: &Instance) -> bool {
     is_booting(record) && draft.memory.attempts.is_overdue(record.id()) && !has_work(draft, record)
 }
 
-/// Whether work runs on the machine. A Kubernetes node can run pods before it is initialized, as when it lacks a device.
+/// Whether work runs on the machine. A Kubernetes node can run pods before it is initialized, as when it lacks a
+/// device.
 fn has_work(draft: &Draft<'_>, record: &Instance) -> bool {
     draft.members().node_on(record).is_some_and(|node| node.status == NodeStatus::Running)
 }

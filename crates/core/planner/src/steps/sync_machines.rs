@@ -119,8 +119,8 @@ fn catch_up_outdated_store(draft: &mut Draft<'_>, machines: &[&CloudInstance]) -
 
     // Skip the serial numbers that are in use, so that no record id is issued twice.
     draft.memory.serial = highest_serial;
-    // The Polars scheduler may have asked for another number of workers since the copy was made. Keep its stored request
-    // only if that is newer than all of these machines, because then it arrived after the store was restored.
+    // The Polars scheduler may have asked for another number of workers since the copy was made. Keep its stored
+    // request only if that is newer than all of these machines, because then it arrived after the store was restored.
     if has_machine_newer_than_request || has_undated_machine {
         draft.memory.polars.target = None;
         draft.memory.polars.refused = None;

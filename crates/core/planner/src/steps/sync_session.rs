@@ -1,8 +1,8 @@
 //! Keeps the planner's memory of the cluster's identity up to date.
 //!
-//! A *session* identifies one life of the workload's control plane, so it changes when a Ray head restarts, for example.
-//! The step remembers the session, where the cluster was reached, and where its machines are. Later plans use these to
-//! tell a restart from a different cluster.
+//! A *session* identifies one life of the workload's control plane, so it changes when a Ray head restarts, for
+//! example. The step remembers the session, where the cluster was reached, and where its machines are. Later plans use
+//! these to tell a restart from a different cluster.
 
 use crate::draft::Draft;
 use crate::evidence::cluster::View;

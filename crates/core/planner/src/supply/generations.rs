@@ -41,11 +41,11 @@ pub(crate) fn newest(draft: &Draft<'_>, launches: &[Launch]) -> Vec<Launch> {
     for launch in &mut launches {
         // The successor may use the part of the limits that the older type would have used.
         limits.give_back(launch.offering, launch.count);
-        let newest = upgrades
+        let best_upgrade = upgrades
             .iter()
             .filter(|upgrade| upgrade.older == launch.offering && limits.left(upgrade.newer) >= launch.count)
             .max_by_key(|upgrade| upgrade.generations);
-        if let Some(upgrade) = newest {
+        if let Some(upgrade) = best_upgrade {
             launch.offering = upgrade.newer;
         }
         limits.take(launch.offering, launch.count);

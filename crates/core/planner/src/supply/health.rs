@@ -1,5 +1,5 @@
-//! Summarizes the [failed launches](crate::attempts) for one offering. It is either in back-off and not launched at all,
-//! a last resort that is launched only if no other offering suits the work, or healthy.
+//! Summarizes the [failed launches](crate::attempts) for one offering. It is either in back-off and not launched at
+//! all, a last resort that is launched only if no other offering suits the work, or healthy.
 
 use crate::attempts::{LONG_WAIT, LaunchFault, Suspect};
 use crate::draft::Draft;
@@ -22,7 +22,8 @@ pub struct Shortage {
 }
 
 impl Shortage {
-    /// For how many refused attempts a placement group keeps the nodes that it has. That is 10 to 15 minutes by default.
+    /// For how many refused attempts a placement group keeps the nodes that it has. That is 10 to 15 minutes by
+    /// default.
     const ATTEMPTS_WITH_NODES_KEPT: u32 = 5;
 
     /// The shortage after another refusal, at which the offering has `machine_count` machines. `has_new_machines` says
@@ -47,8 +48,8 @@ impl Shortage {
 
     /// When a placement group that has lost its nodes may launch them again.
     ///
-    /// The provider may have recovered, so the first wait is short. If it again gives only a part of the machines, those
-    /// were paid for in vain. By default, the waits are 4 minutes, 64 minutes, and then 2 hours.
+    /// The provider may have recovered, so the first wait is short. If it again gives only a part of the machines,
+    /// those were paid for in vain. By default, the waits are 4 minutes, 64 minutes, and then 2 hours.
     fn relaunch_at(&self, policy: &Policy) -> Timestamp {
         let doublings = self.relaunches.saturating_mul(4).saturating_add(3);
         self.at + Backoff { first: policy.launch_backoff, most: LONG_WAIT }.after(doublings.saturating_add(1))
@@ -134,8 +135,8 @@ impl<'m> OfferingHealth<'m> {
 
     /// Whether the offering has been refused so often in a row that no placement group keeps idle nodes for it.
     pub(crate) fn is_refused_again_and_again(self) -> bool {
-        // Neither count is enough alone. A provider that gives a few machines in between clears the suspect, but not the
-        // shortage. In a pool of many offerings, the suspect is refused far more often than any one of them.
+        // Neither count is enough alone. A provider that gives a few machines in between clears the suspect, but not
+        // the shortage. In a pool of many offerings, the suspect is refused far more often than any one of them.
         let attempts = self.recorded_shortage().map_or(0, |shortage| shortage.attempts);
         self.refusals().any(|suspect| suspect.in_a_row.max(attempts) > Shortage::ATTEMPTS_WITH_NODES_KEPT)
     }

@@ -1,4 +1,5 @@
-//! Spreads spot launches over several [spot markets](ostler_scaling::markets), so that one reclaim does not take them all.
+//! Spreads spot launches over several [spot markets](ostler_scaling::markets), so that one reclaim does not take them
+//! all.
 //!
 //! This works on launches whose size has already been chosen. Nodes for pending pods are spread during bin packing
 //! instead, where their size can still change.

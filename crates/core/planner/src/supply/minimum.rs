@@ -44,8 +44,8 @@ pub(crate) fn lacking(draft: &Draft<'_>, planned: &[Launch], kept: &[Serial]) ->
             (draft.health(&offerings[index]).is_last_resort(), prices[index], machine_counts[index])
         });
         for offering in cheapest_first {
-            // Launch beyond the minimum to replace overpriced machines. Once the cheaper ones are up, the overpriced ones
-            // are removed like any other idle machine.
+            // Launch beyond the minimum to replace overpriced machines. Once the cheaper ones are up, the overpriced
+            // ones are removed like any other idle machine.
             let overpriced = kept
                 .iter()
                 .filter(|serial| is_overpriced(draft, &draft.instances[serial], &offerings[offering]));

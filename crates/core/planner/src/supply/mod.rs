@@ -105,8 +105,8 @@ fn usage_per_machine(limit: &Total, offering: &Offering) -> i128 {
     }
 }
 
-/// Converts the shared limits into a maximum number of machines for one offering, for the Polars scheduler and for Ray's
-/// own policy, which understand only counts. The limits never lower the maximum below the `existing` machines.
+/// Converts the shared limits into a maximum number of machines for one offering, for the Polars scheduler and for
+/// Ray's own policy, which understand only counts. The limits never lower the maximum below the `existing` machines.
 pub(crate) fn max_within(
     allowances: &[Allowance],
     index: OfferingIx,
@@ -134,8 +134,8 @@ impl<'a> Draft<'a> {
         )
     }
 
-    /// What all maximums and limits still allow to launch, counting only the records for which `is_counted` is true. The
-    /// result indexes the configured offerings first, and then the removed ones that still have machines.
+    /// What all maximums and limits still allow to launch, counting only the records for which `is_counted` is true.
+    /// The result indexes the configured offerings first, and then the removed ones that still have machines.
     pub(crate) fn supply(&self, is_counted: impl Fn(&Instance) -> bool) -> Supply {
         let offerings = &self.snapshot.offerings;
         let former = self.former_offerings();

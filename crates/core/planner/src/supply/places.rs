@@ -18,17 +18,17 @@ const PRICE_PERCENT_MAX: i128 = 125;
 
 /// The offerings whose machines are too small for the slots that remain under some maximum.
 pub(crate) fn too_small(draft: &Draft<'_>) -> BTreeSet<OfferingIx> {
-    let mut too_small = BTreeSet::new();
+    let mut undersized = BTreeSet::new();
     for (pool, members) in draft.pools.iter() {
         if let Some(max) = pool.max {
-            too_small.extend(too_small_for_maximum(draft, members, max));
+            undersized.extend(too_small_for_maximum(draft, members, max));
         }
     }
     if let Some(max) = draft.snapshot.policy.max_workers {
         let all: Vec<OfferingIx> = OfferingIx::all(draft.snapshot.offerings.len()).collect();
-        too_small.extend(too_small_for_maximum(draft, &all, max));
+        undersized.extend(too_small_for_maximum(draft, &all, max));
     }
-    too_small
+    undersized
 }
 
 /// Of the offerings that share a maximum, those that are too small, and for which a larger one can be launched instead.
@@ -51,8 +51,8 @@ fn too_small_for_maximum(draft: &Draft<'_>, members: &[OfferingIx], max: u32) ->
 /// How many CPUs each further machine needs for the expected growth to fit under `max`. `None` if the slots are enough
 /// at the current pace.
 ///
-/// For example, 4 machines with 2 CPUs were added one by one in the last hour, and 3 slots are free. The expected growth
-/// is 24 CPUs, so each slot needs 8.
+/// For example, 4 machines with 2 CPUs were added one by one in the last hour, and 3 slots are free. The expected
+/// growth is 24 CPUs, so each slot needs 8.
 fn cpus_needed_per_slot<'o>(
     draft: &Draft<'_>,
     offerings: impl Iterator<Item = &'o Offering>,

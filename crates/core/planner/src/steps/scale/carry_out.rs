@@ -15,7 +15,8 @@ use ostler_scaling::quote::Quote;
 
 /// Creates a queued record for each machine of the launch, and returns their serial numbers.
 pub(crate) fn launch(draft: &mut Draft<'_>, launch: &Launch) -> Vec<Serial> {
-    // A policy's offerings begin with those of the snapshot. Later indexes are offerings that can no longer be launched.
+    // A policy's offerings begin with those of the snapshot. Later indexes are offerings that can no longer be
+    // launched.
     let Some(offering) = draft.snapshot.offerings.get(launch.offering.0) else { return Vec::new() };
 
     let mut queued = Vec::new();
