@@ -1,45 +1,57 @@
-//! Machines of kinds that are alike are spread over them evenly, those that exist counted.
+//! Spreads new machines evenly over interchangeable types, such as one instance type in several zones. Existing
+//! machines count too, so the types with the fewest machines get the new ones.
 
-use super::fill::Scene;
-use super::{Batch, Packed};
+use super::packer::Packer;
+use super::{Batch, Load, Packed};
 use crate::supply::Supply;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::OfferingIx;
 
-/// Moves machines between kinds that may stand for each other.
-pub(super) fn out(scene: &Scene<'_>, supply: &mut Supply, packed: &mut Packed) {
-    if scene.kinds.iter().all(|kind| kind.alike.len() < 2) {
+/// Reassigns the machines of `packing` among interchangeable types. The loads and the total price do not change.
+pub(super) fn spread_over_types(packer: &Packer<'_>, limits: &mut Supply, packing: &mut Packed) {
+    if packer.types.iter().all(|machine_type| machine_type.interchangeable.len() < 2) {
         return;
     }
-    let mut here: Vec<u64> = scene.ask.kinds.iter().map(|kind| kind.here).collect();
-    let mut batches: BTreeMap<(OfferingIx, Vec<(usize, u64)>), u64> = BTreeMap::new();
-    let (mut mixed, fixed): (Vec<Batch>, Vec<Batch>) = core::mem::take(&mut packed.batches)
+
+    // Count only the machines whose type is settled, and release the others from the limits.
+    let (mut movable, fixed): (Vec<Batch>, Vec<Batch>) = core::mem::take(&mut packing.batches)
         .into_iter()
-        .partition(|batch| scene.kinds[batch.kind].alike.len() > 1);
+        .partition(|batch| packer.types[batch.kind].interchangeable.len() > 1);
+    let mut machine_counts: Vec<u64> =
+        packer.input.kinds.iter().map(|machine_type| machine_type.here).collect();
     for batch in &fixed {
-        here[batch.kind] += batch.count;
+        machine_counts[batch.kind] += batch.count;
     }
-    mixed.sort_by(|a, b| (&a.holds, a.kind).cmp(&(&b.holds, b.kind)));
-    mixed.iter().for_each(|batch| supply.give_back(batch.kind, batch.count));
-    for batch in mixed {
-        let mut count = batch.count;
-        while count > 0 {
-            let alike = scene.kinds[batch.kind].alike.iter().copied();
-            let room = alike.filter(|&k| supply.left(k) > 0 && supply.weighs_no_more(k, batch.kind));
-            let mut order: Vec<OfferingIx> = room.collect();
-            order.sort_by_key(|&k| (here[k], k));
-            // The kind it was opened of has room at the least: it was given back.
-            let kind = order.first().copied().unwrap_or(batch.kind);
-            // Up to the next fuller one at once, then one at a time.
-            let gap = order.get(1).map_or(count, |&next| here[next] - here[kind]);
-            let taken = gap.clamp(1, count).min(supply.left(kind).max(1));
-            supply.take(kind, taken);
-            here[kind] += taken;
-            count -= taken;
-            *batches.entry((kind, batch.holds.clone())).or_default() += taken;
+    movable.sort_by(|a, b| (&a.holds, a.kind).cmp(&(&b.holds, b.kind)));
+    for batch in &movable {
+        limits.give_back(batch.kind, batch.count);
+    }
+
+    let mut reassigned: BTreeMap<(OfferingIx, Load), u64> = BTreeMap::new();
+    for batch in movable {
+        let mut remaining = batch.count;
+        while remaining > 0 {
+            let mut candidates = packer.types[batch.kind].interchangeable.clone();
+            candidates
+                .retain(|&type_ix| limits.left(type_ix) > 0 && limits.weighs_no_more(type_ix, batch.kind));
+            candidates.sort_by_key(|&type_ix| (machine_counts[type_ix], type_ix));
+            // The original type is the fallback, because the batch was within the limits with it.
+            let rarest = candidates.first().copied().unwrap_or(batch.kind);
+
+            // Catch up with the second rarest type in one step. After that, the types take turns.
+            let gap =
+                candidates.get(1).map_or(remaining, |&next| machine_counts[next] - machine_counts[rarest]);
+            let count = gap.clamp(1, remaining).min(limits.left(rarest).max(1));
+            limits.take(rarest, count);
+            machine_counts[rarest] += count;
+            remaining -= count;
+            *reassigned.entry((rarest, batch.holds.clone())).or_default() += count;
         }
     }
-    packed.batches = fixed;
-    packed.batches.extend(batches.into_iter().map(|((kind, holds), count)| Batch { kind, count, holds }));
+
+    packing.batches = fixed;
+    for ((type_ix, load), count) in reassigned {
+        packing.batches.push(Batch { kind: type_ix, count, holds: load });
+    }
 }

@@ -1,58 +1,65 @@
-//! Each machine the cheapest that holds what is on it.
+//! Switches each machine of a packing to the cheapest type that holds its load. This mostly helps the last machines,
+//! which the greedy step leaves partly empty.
 
 use super::Packed;
-use super::fill::Scene;
+use super::packer::Packer;
 use crate::supply::Supply;
 use alloc::vec::Vec;
 use ostler_model::OfferingIx;
 
-/// Exchanges machines for cheaper ones that hold the same.
-pub(super) fn each(scene: &Scene<'_>, supply: &mut Supply, packed: &mut Packed) {
-    let mut order: Vec<OfferingIx> =
-        OfferingIx::all(scene.kinds.len()).filter(|&k| scene.kinds[k].open).collect();
-    order.sort_by_key(|&k| (scene.kinds[k].price, k));
-    let mut at = 0;
-    while at < packed.batches.len() {
-        let batch = &packed.batches[at];
-        if !scene.kinds[batch.kind].open {
-            // Of a better tier: it was chosen whatever it costs.
-            at += 1;
+/// Replaces machines with cheaper ones of the active types, as far as the limits allow. The loads do not change.
+pub(super) fn use_cheapest_types(packer: &Packer<'_>, limits: &mut Supply, packing: &mut Packed) {
+    let by_price = packer.active_types_by_price();
+    let mut index = 0;
+    while index < packing.batches.len() {
+        let batch = &packing.batches[index];
+        let current = &packer.types[batch.kind];
+        // A machine of an inactive type belongs to a better tier, which is preferred at any price.
+        if !current.is_active {
+            index += 1;
             continue;
         }
-        let sum = sum(scene, &batch.holds);
-        let holds = |k: OfferingIx| {
-            sum.iter().zip(&scene.kinds[k].fills).all(|(sum, has)| sum <= has)
-                && batch.holds.iter().all(|(g, _)| scene.kinds[k].takers.binary_search(g).is_ok())
-        };
-        let dear = scene.kinds[batch.kind].price;
-        let cheaper = order.iter().copied().take_while(|&k| scene.kinds[k].price < dear);
-        let found = cheaper.filter(|&k| supply.left(k) > 0).find(|&k| holds(k));
-        let Some(kind) = found else {
-            at += 1;
+
+        let requested = total_request(packer, &batch.holds);
+        let cheaper =
+            by_price.iter().copied().take_while(|&type_ix| packer.types[type_ix].price < current.price).find(
+                |&type_ix| limits.left(type_ix) > 0 && holds_load(packer, type_ix, &batch.holds, &requested),
+            );
+        let Some(cheaper) = cheaper else {
+            index += 1;
             continue;
         };
-        let count = batch.count.min(supply.left(kind));
-        let mut moved = batch.clone();
-        supply.give_back(moved.kind, count);
-        supply.take(kind, count);
-        moved.kind = kind;
-        if count == batch.count {
-            packed.batches[at] = moved;
-            at += 1;
+
+        let mut switched = batch.clone();
+        switched.kind = cheaper;
+        switched.count = batch.count.min(limits.left(cheaper));
+        limits.give_back(batch.kind, switched.count);
+        limits.take(cheaper, switched.count);
+        if switched.count == batch.count {
+            packing.batches[index] = switched;
+            index += 1;
         } else {
-            // The cheaper ones have run out; the rest is looked at again.
-            packed.batches[at].count -= count;
-            moved.count = count;
-            packed.batches.push(moved);
+            // The cheaper type has reached its limit, so the rest of the batch is examined again.
+            packing.batches[index].count -= switched.count;
+            packing.batches.push(switched);
         }
     }
 }
 
-/// What a load asks for together.
-fn sum(scene: &Scene<'_>, holds: &[(usize, u64)]) -> Vec<i64> {
-    let mut sum = alloc::vec![0_i64; scene.width];
-    for &(g, count) in holds {
-        sum.iter_mut().zip(scene.ask_of(g)).for_each(|(sum, ask)| *sum += ask * count as i64);
+/// Whether a machine type accepts every group of a load, and has room for its total request.
+fn holds_load(packer: &Packer<'_>, type_ix: OfferingIx, load: &[(usize, u64)], requested: &[i64]) -> bool {
+    let machine_type = &packer.types[type_ix];
+    requested.iter().zip(&machine_type.capacity).all(|(requested, capacity)| requested <= capacity)
+        && load.iter().all(|&(group, _)| machine_type.accepts(group))
+}
+
+/// The sum of all requests in a load, by resource.
+fn total_request(packer: &Packer<'_>, load: &[(usize, u64)]) -> Vec<i64> {
+    let mut total = alloc::vec![0_i64; packer.resource_count];
+    for &(group, count) in load {
+        for (total, request) in total.iter_mut().zip(packer.request(group)) {
+            *total += request * count as i64;
+        }
     }
-    sum
+    total
 }

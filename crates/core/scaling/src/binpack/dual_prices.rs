@@ -1,154 +1,186 @@
-//! What a unit of each resource is worth, by the prices of the machines that could give it.
+//! Derives a price for each resource, such as CPU and memory, from the prices of whole machines.
 //!
-//! The dual of "cover this demand with fractions of machines at the lowest price": prices of the columns
-//! under which no machine is worth more than it costs, and the demand is worth as much as can be. Found by
-//! moving one column's share at a time: with two columns that matter this is exact, with more it is near
-//! enough for a score.
+//! This solves the dual of the linear program "cover the demand with fractions of machines at the lowest price": it
+//! finds resource prices that maximize the value of the demand, while no machine's resources are worth more than its
+//! price.
+//!
+//! The search is a coordinate ascent over the *weights* of the resources, which are their prices up to a common factor.
+//! It is exact if only two resources matter, and close enough for a score with more.
 
 use alloc::vec::Vec;
 use ostler_model::{Offering, Price, Quantity, Resources};
 
-/// Prices of the resources by what machines cost.
-struct Prices {
-    norm: Vec<i64>,
-    price: Vec<i64>,
+/// The fractional bits of a resource price, and of the value of a request.
+pub(super) const VALUE_FRACTION_BITS: u32 = 12;
+
+/// The initial weight of a resource.
+const FULL_WEIGHT: u64 = 1 << 16;
+/// The maximum number of passes over the resources. Most searches stop improving after six.
+const ROUNDS_MAX: usize = 24;
+/// The factors that are tried on each weight, in 64ths.
+const FACTORS: [u64; 10] = [0, 16, 32, 48, 60, 68, 80, 128, 256, 1024];
+
+/// A machine type. Its capacity is scaled so that `1 << 20` is the largest capacity of each resource.
+#[derive(Clone, Copy)]
+pub(super) struct Machine<'c> {
+    pub(super) capacity: &'c [i64],
+    /// Never zero.
+    pub(super) price: u64,
 }
 
-impl Prices {
-    /// By these machines, each with its columns and price, for this demand.
-    fn of(machines: &[(Vec<i64>, u64)], demand: &[i128]) -> Self {
-        let most = |c: usize| machines.iter().map(|(has, _)| has[c]).max().unwrap_or(0).max(1);
-        let norm: Vec<i64> = (0..demand.len()).map(most).collect();
-        let scaled: Vec<Vec<i64>> = machines.iter().map(|(has, _)| scale(has, &norm)).collect();
-        let rows: Vec<(&[i64], u64)> = scaled
-            .iter()
-            .zip(machines)
-            .map(|(has, (_, price))| (&**has, (*price).clamp(1, 1 << 36)))
-            .collect();
-        let demand: Vec<i128> =
-            demand.iter().zip(&norm).map(|(&d, &norm)| (d.max(0) << 20) / i128::from(norm)).collect();
-        Self { price: columns(&rows, &demand), norm }
-    }
-
-    /// What a machine gives for its price: a million is what the best one gives.
-    fn worth_per_price(&self, has: &[i64], price: u64) -> i64 {
-        let parts = scale(has, &self.norm);
-        let worth: i128 = parts.iter().zip(&self.price).map(|(&a, &b)| i128::from(a) * i128::from(b)).sum();
-        let rate = (worth >> 20) * 1_000_000 / i128::from(price.clamp(1, 1 << 36));
-        i64::try_from(rate >> FINE).unwrap_or(i64::MAX)
-    }
+/// The price of a machine, and its capacity summed with some weights.
+struct Offer {
+    price: u64,
+    weighted_capacity: u128,
 }
 
-/// The hourly price of the cheapest fractions of these offerings' nodes that have these resources together.
+/// The hourly price of the cheapest fractions of these offerings' nodes that together provide `requests`.
 pub fn floor<'p>(offerings: impl Iterator<Item = &'p Offering>, requests: &Resources) -> Price {
-    let columns = |amounts: &Resources| -> Vec<i64> {
-        let part = |(name, asked): (_, Quantity)| {
-            let part = (amounts.get(name).as_ten_thousandths() << 24) / asked.as_ten_thousandths().max(1);
-            i64::try_from(part).unwrap_or(i64::MAX)
-        };
-        requests.0.iter().map(|(name, asked)| part((&**name, *asked))).collect()
-    };
-    let machines: Vec<(Vec<i64>, u64)> =
-        offerings.map(|offering| (columns(&offering.resources), offering.price.0)).collect();
-    let demand = columns(requests);
-    let prices = Prices::of(&machines, &demand.iter().map(|&part| part.into()).collect::<Vec<_>>());
-    Price(prices.worth_per_price(&demand, 1_000_000).unsigned_abs())
+    let mut capacities = Vec::new();
+    let mut machine_prices = Vec::new();
+    for offering in offerings {
+        capacities.push(relative_to_requests(&offering.resources, requests));
+        machine_prices.push(offering.price.0.clamp(1, 1 << 36));
+    }
+    let demand = relative_to_requests(requests, requests);
+
+    let largest: Vec<i64> = (0..demand.len())
+        .map(|resource| capacities.iter().map(|capacity| capacity[resource]).max().unwrap_or(0).max(1))
+        .collect();
+    let scaled_capacities: Vec<Vec<i64>> =
+        capacities.iter().map(|capacity| scale(capacity, &largest)).collect();
+    let machines: Vec<Machine<'_>> = scaled_capacities
+        .iter()
+        .zip(machine_prices)
+        .map(|(capacity, price)| Machine { capacity, price })
+        .collect();
+    let scaled_demand: Vec<i128> = demand
+        .iter()
+        .zip(&largest)
+        .map(|(&amount, &largest)| (i128::from(amount.max(0)) << 20) / i128::from(largest))
+        .collect();
+    let prices = resource_prices(&machines, &scaled_demand);
+
+    let value: i128 = scale(&demand, &largest)
+        .iter()
+        .zip(&prices)
+        .map(|(&amount, &price)| i128::from(amount) * i128::from(price))
+        .sum();
+    Price(i64::try_from(value >> 20 >> VALUE_FRACTION_BITS).unwrap_or(i64::MAX).unsigned_abs())
 }
 
-/// In 2^-20 of the norm.
-fn scale(has: &[i64], norm: &[i64]) -> Vec<i64> {
-    let part = |(&has, &norm): (&i64, &i64)| {
-        i64::try_from((i128::from(has.max(0)) << 20) / i128::from(norm)).unwrap_or(i64::MAX >> 20)
-    };
-    has.iter().zip(norm).map(part).collect()
+/// The amount of each requested resource as a multiple of the request, with 24 fractional bits.
+fn relative_to_requests(amounts: &Resources, requests: &Resources) -> Vec<i64> {
+    requests.0.iter().map(|(name, &requested)| ratio(amounts.get(name), requested)).collect()
 }
 
-/// Full shares of a column.
-const WHOLE: u64 = 1 << 16;
-/// Fractional bits of a worth.
-pub(super) const FINE: u32 = 12;
-/// Rounds over the columns; each is kept only if it gains, and most gain nothing after six.
-const ROUNDS: usize = 24;
-/// A share is multiplied by these, over 64.
-const STEPS: [u64; 10] = [0, 16, 32, 48, 60, 68, 80, 128, 256, 1024];
+fn ratio(amount: Quantity, requested: Quantity) -> i64 {
+    i64::try_from((amount.as_ten_thousandths() << 24) / requested.as_ten_thousandths().max(1))
+        .unwrap_or(i64::MAX)
+}
 
-/// Prices of columns (in `2^-FINE` of the price of the whole norm). `machines`: scaled columns and price, not
-/// zero; `demand`: scaled.
-pub(super) fn columns(machines: &[(&[i64], u64)], demand: &[i128]) -> Vec<i64> {
-    let machines = &unbeaten(machines);
-    let mut best: Vec<u64> = demand.iter().map(|&d| if d > 0 { WHOLE } else { 0 }).collect();
-    let mut value = worth(machines, demand, &best);
-    for column in 0..best.len() {
-        // Begin from the better of one column alone and all alike.
-        let alone: Vec<u64> = (0..best.len()).map(|c| if c == column { WHOLE } else { 0 }).collect();
-        let found = worth(machines, demand, &alone);
-        if found > value {
-            (best, value) = (alone, found);
+/// Converts amounts to fractions of `largest`, with 20 fractional bits.
+fn scale(amounts: &[i64], largest: &[i64]) -> Vec<i64> {
+    let fractions = amounts
+        .iter()
+        .zip(largest)
+        .map(|(&amount, &largest)| (i128::from(amount.max(0)) << 20) / i128::from(largest));
+    fractions.map(|fraction| i64::try_from(fraction).unwrap_or(i64::MAX >> 20)).collect()
+}
+
+/// For each resource, the price of a scaled amount of `1 << 20`, with [`VALUE_FRACTION_BITS`]. `demand` is scaled like
+/// the capacities of the machines.
+pub(super) fn resource_prices(machines: &[Machine<'_>], demand: &[i128]) -> Vec<i64> {
+    let machines = &undominated(machines);
+
+    // Begin with equal weights for all requested resources, or with a single resource if that is better.
+    let mut weights: Vec<u64> =
+        demand.iter().map(|&amount| if amount > 0 { FULL_WEIGHT } else { 0 }).collect();
+    let mut best_value = demand_value(machines, demand, &weights);
+    for resource in 0..weights.len() {
+        let mut single = alloc::vec![0; weights.len()];
+        single[resource] = FULL_WEIGHT;
+        let value = demand_value(machines, demand, &single);
+        if value > best_value {
+            weights = single;
+            best_value = value;
         }
     }
-    for _ in 0..ROUNDS {
-        let before = value;
-        for column in 0..best.len() {
-            for step in STEPS {
-                let mut next = best.clone();
-                next[column] = (next[column].max(WHOLE / 256) * step / 64).min(WHOLE << 12);
-                let found = worth(machines, demand, &next);
-                if found > value {
-                    (best, value) = (next, found);
+
+    // Change one weight at a time, and keep each change that raises the value.
+    for _ in 0..ROUNDS_MAX {
+        let value_before = best_value;
+        for resource in 0..weights.len() {
+            for factor in FACTORS {
+                let previous = weights[resource];
+                weights[resource] = (previous.max(FULL_WEIGHT / 256) * factor / 64).min(FULL_WEIGHT << 12);
+                let value = demand_value(machines, demand, &weights);
+                if value > best_value {
+                    best_value = value;
+                } else {
+                    weights[resource] = previous;
                 }
             }
         }
-        if value == before {
+        if best_value == value_before {
             break;
         }
     }
-    scaled(machines, &best)
+    weights_to_prices(machines, &weights)
 }
 
-/// Leaves out each machine of which another gives as much of every column for its price. It is never the tightest.
-fn unbeaten<'m>(machines: &[(&'m [i64], u64)]) -> Vec<(&'m [i64], u64)> {
-    let beats = |(has, price): (&[i64], u64), (other, its_price): (&[i64], u64)| {
-        let times = |amount: i64, price: u64| i128::from(amount) * i128::from(price);
-        has.iter().zip(other).all(|(&has, &other)| times(has, its_price) >= times(other, price))
-    };
+/// Drops each machine for which another gives at least as much of every resource per price. It is never the best offer.
+fn undominated<'c>(machines: &[Machine<'c>]) -> Vec<Machine<'c>> {
     let mut kept = Vec::new();
     for &machine in machines {
-        if !kept.iter().any(|&rival| beats(rival, machine)) {
-            kept.retain(|&rival| !beats(machine, rival));
+        if !kept.iter().any(|&other| dominates(other, machine)) {
+            kept.retain(|&other| !dominates(machine, other));
             kept.push(machine);
         }
     }
     kept
 }
 
-/// What the demand is worth at these shares, brought down to where no machine is worth more than it costs.
-fn worth(machines: &[(&[i64], u64)], demand: &[i128], shares: &[u64]) -> u128 {
-    let (price, has) = tightest(machines, shares);
-    let wanted: u128 = demand
+/// Whether `a` gives at least as much of every resource per price as `b`.
+fn dominates(a: Machine<'_>, b: Machine<'_>) -> bool {
+    let mut capacities = a.capacity.iter().zip(b.capacity);
+    capacities.all(|(&of_a, &of_b)| {
+        i128::from(of_a) * i128::from(b.price) >= i128::from(of_b) * i128::from(a.price)
+    })
+}
+
+/// The value of the demand, if the weights are scaled so that the best machine's resources are worth exactly its price.
+fn demand_value(machines: &[Machine<'_>], demand: &[i128], weights: &[u64]) -> u128 {
+    let offer = best_offer(machines, weights);
+    let weighted_demand: u128 = demand
         .iter()
-        .zip(shares)
-        .map(|(&d, &s)| u128::try_from(d).unwrap_or(0).saturating_mul(s.into()))
+        .zip(weights)
+        .map(|(&amount, &weight)| u128::try_from(amount).unwrap_or(0).saturating_mul(weight.into()))
         .sum();
-    wanted.saturating_mul(price.into()) / has.max(1)
+    weighted_demand.saturating_mul(offer.price.into()) / offer.weighted_capacity.max(1)
 }
 
-fn scaled(machines: &[(&[i64], u64)], shares: &[u64]) -> Vec<i64> {
-    let (price, has) = tightest(machines, shares);
-    let one = |&share: &u64| {
-        let worth = (u128::from(share) << (FINE + 20)).saturating_mul(price.into()) / has.max(1);
-        i64::try_from(worth).unwrap_or(i64::MAX >> 16).min(i64::MAX >> 16)
-    };
-    shares.iter().map(one).collect()
+/// Scales the weights so that the best machine's resources are worth exactly its price.
+fn weights_to_prices(machines: &[Machine<'_>], weights: &[u64]) -> Vec<i64> {
+    let offer = best_offer(machines, weights);
+    let mut prices = Vec::with_capacity(weights.len());
+    for &weight in weights {
+        let price = (u128::from(weight) << (VALUE_FRACTION_BITS + 20)).saturating_mul(offer.price.into())
+            / offer.weighted_capacity.max(1);
+        prices.push(i64::try_from(price).unwrap_or(i64::MAX >> 16).min(i64::MAX >> 16));
+    }
+    prices
 }
 
-/// The machine that gives the most for its price: its price, and what it has at these shares.
-fn tightest(machines: &[(&[i64], u64)], shares: &[u64]) -> (u64, u128) {
-    let mut best = (1, 0);
-    for (columns, price) in machines {
-        let has: u128 =
-            columns.iter().zip(shares).map(|(&c, &s)| u128::from(c.unsigned_abs()) * u128::from(s)).sum();
-        if has * u128::from(best.0) > best.1 * u128::from(*price) {
-            best = (*price, has);
+/// The machine with the most weighted capacity per price.
+fn best_offer(machines: &[Machine<'_>], weights: &[u64]) -> Offer {
+    let mut best = Offer { price: 1, weighted_capacity: 0 };
+    for machine in machines {
+        let amounts = machine.capacity.iter().zip(weights);
+        let weighted_capacity: u128 =
+            amounts.map(|(&amount, &weight)| u128::from(amount.unsigned_abs()) * u128::from(weight)).sum();
+        if weighted_capacity * u128::from(best.price) > best.weighted_capacity * u128::from(machine.price) {
+            best = Offer { price: machine.price, weighted_capacity };
         }
     }
     best

@@ -1,130 +1,173 @@
-//! A handful of requests: every way of placing them is tried, so that the everyday case is planned at the
-//! lowest price.
+//! Finds the cheapest packing of a few requests by branch and bound. Most scale-ups are this small, so they get the
+//! lowest possible price.
+//!
+//! Each request in turn is tried on every machine that is already in use, then on a new machine of each type, and
+//! finally left unplaced. A branch ends as soon as it cannot beat the best packing so far.
 
-use super::fill::Scene;
-use super::{Batch, Packed};
+use super::packer::Packer;
+use super::{Batch, Load, Packed};
 use crate::supply::Supply;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 use ostler_model::OfferingIx;
 
-/// Requests at most.
-pub(crate) const HANDFUL: u64 = 8;
-/// Steps at most: some milliseconds. What was found by then is the answer.
-const STEPS: u32 = 60_000;
+/// The exact search runs for at most this many requests.
+pub(crate) const EXACT_REQUESTS_MAX: u64 = 8;
+/// After this many steps, which take a few milliseconds, the best packing so far is returned.
+const STEPS_MAX: u32 = 60_000;
 
-/// One machine while it is filled.
+/// The best packing that the search found.
+pub(super) struct Solution {
+    pub(super) packing: Packed,
+    /// The limits with the additional machines counted.
+    pub(super) limits: Supply,
+    /// Whether the search finished within [`STEPS_MAX`], so that no better packing exists.
+    pub(super) is_optimal: bool,
+}
+
+/// A machine of the current branch.
 #[derive(Clone)]
-struct OpenMachine {
-    kind: OfferingIx,
+struct Machine {
+    type_ix: OfferingIx,
     free: Vec<i64>,
-    holds: Vec<usize>,
+    /// The group of each request on the machine.
+    groups: Vec<usize>,
+}
+
+/// Compares branches field by field. The lowest is the best.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Cost {
+    unplaced: usize,
+    price: u128,
 }
 
 struct Search<'s, 'a> {
-    scene: &'s Scene<'a>,
-    /// The group of each request, the one that is worth the most first.
+    packer: &'s Packer<'a>,
+    /// The group of each request, the most valuable first. Requests of one group are adjacent.
     requests: Vec<usize>,
-    /// By request: the kinds that take part and would take it, the cheapest first.
-    kinds: Vec<Vec<OfferingIx>>,
-    open: Vec<OpenMachine>,
-    steps: u32,
-    /// How many are left over, the price, and the machines.
-    best: Option<(usize, u128, Vec<OpenMachine>)>,
+    /// For each request, the active types that accept it, the cheapest first.
+    types_by_request: Vec<Vec<OfferingIx>>,
+    machines: Vec<Machine>,
+    steps_left: u32,
+    best: Option<(Cost, Vec<Machine>)>,
 }
 
-/// The best packing of what is left, and whether every way was tried; nothing if that is more than a handful.
-pub(super) fn best(scene: &Scene<'_>, supply: &Supply, packed: &Packed) -> Option<(Packed, Supply, bool)> {
-    let served = |g: &usize| scene.kinds.iter().any(|kind| kind.open && kind.takers.binary_search(g).is_ok());
-    let groups: Vec<usize> = (0..packed.left.len()).filter(served).collect();
-    let count: u64 = groups.iter().map(|&g| packed.left[g]).sum();
-    if count == 0 || count > HANDFUL {
+/// Adds the best machines for the unplaced requests to a copy of `packing`. Only requests that an active type accepts
+/// are considered. Returns `None` if there are none, or more than [`EXACT_REQUESTS_MAX`].
+pub(super) fn search(packer: &Packer<'_>, limits: &Supply, packing: &Packed) -> Option<Solution> {
+    let groups: Vec<usize> =
+        (0..packing.left.len()).filter(|&group| packer.has_active_type_for(group)).collect();
+    let count: u64 = groups.iter().map(|&group| packing.left[group]).sum();
+    if count == 0 || count > EXACT_REQUESTS_MAX {
         return None;
     }
-    let mut requests: Vec<usize> = groups.iter().flat_map(|&g| (0..packed.left[g]).map(move |_| g)).collect();
-    requests.sort_by_key(|&g| (core::cmp::Reverse(scene.worth[g]), g));
-    let mut kinds: Vec<OfferingIx> =
-        OfferingIx::all(scene.kinds.len()).filter(|&k| scene.kinds[k].open).collect();
-    kinds.sort_by_key(|&k| (scene.kinds[k].price, k));
-    let taking = |g: &usize| {
-        kinds.iter().copied().filter(|&k| scene.kinds[k].takers.binary_search(g).is_ok()).collect()
-    };
-    let kinds = requests.iter().map(taking).collect();
 
-    let mut search = Search { scene, requests, kinds, open: Vec::new(), steps: STEPS, best: None };
-    search.place(0, &mut supply.clone(), 0, 0, 0);
-    let (_, _, machines) = search.best?;
-    let (mut packed, mut supply) = (packed.clone(), supply.clone());
+    let mut requests: Vec<usize> =
+        groups.iter().flat_map(|&group| core::iter::repeat_n(group, packing.left[group] as usize)).collect();
+    requests.sort_by_key(|&group| (Reverse(packer.values[group]), group));
+    let by_price = packer.active_types_by_price();
+    let types_by_request = requests
+        .iter()
+        .map(|&group| {
+            by_price.iter().copied().filter(|&type_ix| packer.types[type_ix].accepts(group)).collect()
+        })
+        .collect();
+
+    let mut search = Search {
+        packer,
+        requests,
+        types_by_request,
+        machines: Vec::new(),
+        steps_left: STEPS_MAX,
+        best: None,
+    };
+    search.place_from(0, &mut limits.clone(), Cost::default(), 0);
+    let (_, machines) = search.best?;
+
+    let mut solution =
+        Solution { packing: packing.clone(), limits: limits.clone(), is_optimal: search.steps_left > 0 };
     for machine in machines {
-        let mut holds: BTreeMap<usize, u64> = BTreeMap::new();
-        machine.holds.iter().for_each(|&g| *holds.entry(g).or_default() += 1);
-        holds.iter().for_each(|(&g, &count)| packed.left[g] -= count);
-        supply.take(machine.kind, 1);
-        packed.batches.push(Batch { kind: machine.kind, count: 1, holds: holds.into_iter().collect() });
+        let load = machine.load();
+        solution.packing.mark_placed(&load, 1);
+        solution.limits.take(machine.type_ix, 1);
+        solution.packing.batches.push(Batch { kind: machine.type_ix, count: 1, holds: load });
     }
-    Some((packed, supply, search.steps > 0))
+    Some(solution)
+}
+
+impl Machine {
+    fn load(&self) -> Load {
+        let mut counts: BTreeMap<usize, u64> = BTreeMap::new();
+        for &group in &self.groups {
+            *counts.entry(group).or_default() += 1;
+        }
+        counts.into_iter().collect()
+    }
 }
 
 impl Search<'_, '_> {
-    /// Places the requests from `at` on. `from`: the first machine that may take the next one, if it is equal
-    /// to the one before.
-    fn place(&mut self, at: usize, supply: &mut Supply, left: usize, price: u128, from: usize) {
-        if !self.could_improve(left, price) {
+    /// Tries every way to place the requests from index `request` on. That request skips the machines before
+    /// `first_machine`.
+    fn place_from(&mut self, request: usize, limits: &mut Supply, cost: Cost, first_machine: usize) {
+        if !self.could_improve(cost) {
             return;
         }
-        self.steps -= 1;
-        let Some(&g) = self.requests.get(at) else {
-            self.best = Some((left, price, self.open.clone()));
+        self.steps_left -= 1;
+        let Some(&group) = self.requests.get(request) else {
+            self.best = Some((cost, self.machines.clone()));
             return;
         };
-        let again = self.requests.get(at + 1) == Some(&g);
-        for n in from..self.open.len() {
-            let takes = self.scene.kinds[self.open[n].kind].takers.binary_search(&g).is_ok();
-            if takes && self.fits(g, &self.open[n].free) {
-                self.put(g, n, -1);
-                self.place(at + 1, supply, left, price, if again { n } else { 0 });
-                self.put(g, n, 1);
+
+        // Swapping two equal requests gives the same packing, so an equal next request never goes to an earlier
+        // machine.
+        let next_is_equal = self.requests.get(request + 1) == Some(&group);
+        let first_for_next = |machine: usize| if next_is_equal { machine } else { 0 };
+
+        // Try each machine that is already in use.
+        for index in first_machine..self.machines.len() {
+            let machine = &mut self.machines[index];
+            if self.packer.types[machine.type_ix].accepts(group) && self.packer.fits(group, &machine.free) {
+                self.packer.subtract_requests(group, 1, &mut machine.free);
+                machine.groups.push(group);
+                self.place_from(request + 1, limits, cost, first_for_next(index));
+
+                let machine = &mut self.machines[index];
+                self.packer.subtract_requests(group, -1, &mut machine.free);
+                machine.groups.pop();
             }
         }
-        for k in 0..self.kinds[at].len() {
-            let kind = self.kinds[at][k];
-            let sort = &self.scene.kinds[kind];
-            let costs = u128::from(sort.price);
-            // There may be hundreds of dearer kinds, and trying them would count as no step.
-            if !self.could_improve(left, price + costs) {
+
+        // Try a new machine of each type.
+        for position in 0..self.types_by_request[request].len() {
+            let type_ix = self.types_by_request[request][position];
+            let machine_type = &self.packer.types[type_ix];
+            let cost = Cost { price: cost.price + u128::from(machine_type.price), ..cost };
+            // Hundreds of more expensive types may follow, and trying them would not count against the steps.
+            if !self.could_improve(cost) {
                 break;
             }
-            if supply.left(kind) == 0 {
+            if limits.left(type_ix) == 0 {
                 continue;
             }
 
-            self.open.push(OpenMachine { kind, free: sort.fills.clone(), holds: Vec::new() });
-            let n = self.open.len() - 1;
-            supply.take(kind, 1);
-            self.put(g, n, -1);
-            self.place(at + 1, supply, left, price + costs, if again { n } else { 0 });
-            supply.give_back(kind, 1);
-            self.open.pop();
+            let mut machine = Machine { type_ix, free: machine_type.capacity.clone(), groups: Vec::new() };
+            self.packer.subtract_requests(group, 1, &mut machine.free);
+            machine.groups.push(group);
+            self.machines.push(machine);
+            limits.take(type_ix, 1);
+            self.place_from(request + 1, limits, cost, first_for_next(self.machines.len() - 1));
+            limits.give_back(type_ix, 1);
+            self.machines.pop();
         }
-        self.place(at + 1, supply, left + 1, price, if again { self.open.len() } else { 0 });
+
+        // Leave the request unplaced.
+        let cost = Cost { unplaced: cost.unplaced + 1, ..cost };
+        self.place_from(request + 1, limits, cost, first_for_next(self.machines.len()));
     }
 
-    fn could_improve(&self, left: usize, price: u128) -> bool {
-        self.steps > 0 && self.best.as_ref().is_none_or(|(least, costs, _)| (left, price) < (*least, *costs))
-    }
-
-    fn fits(&self, g: usize, free: &[i64]) -> bool {
-        self.scene.ask_of(g).iter().zip(free).all(|(ask, free)| ask <= free)
-    }
-
-    /// Takes one of the group from the room of a machine, or gives it back.
-    fn put(&mut self, g: usize, n: usize, by: i64) {
-        let machine = &mut self.open[n];
-        machine.free.iter_mut().zip(self.scene.ask_of(g)).for_each(|(free, ask)| *free += by * ask);
-        if by < 0 {
-            machine.holds.push(g);
-        } else {
-            machine.holds.pop();
-        }
+    /// Whether steps are left, and a branch of this cost is still better than the best packing.
+    fn could_improve(&self, cost: Cost) -> bool {
+        self.steps_left > 0 && self.best.as_ref().is_none_or(|(best, _)| cost < *best)
     }
 }

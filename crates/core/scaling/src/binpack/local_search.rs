@@ -1,169 +1,196 @@
-//! Several ways of opening machines, and the worst of what came out done again; the cheapest is kept.
+//! Improves on a single greedy packing. Several greedy heuristics compete, and then the least efficient machines of the
+//! winner are removed and their requests packed again. A change is kept only if it is better.
 
-use super::fill::{Rule, Scene, Scratch};
-use super::open::{self, Way};
-use super::{Batch, Choice, Packed, downsize, exact};
+use super::fill::{FillRule, Scratch};
+use super::greedy::{self, Heuristic};
+use super::packer::Packer;
+use super::{Batch, Choice, Packed, add_to_load, downsize, exact};
 use crate::supply::Supply;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 
-/// Ways of opening: which rules fill the machines that compete.
-pub(super) const WAYS: [Way; 5] = [
-    Way { rules: &[Rule::Level], coarse: 14, large: true },
-    Way { rules: &[Rule::Dearest, Rule::Level], coarse: 14, large: true },
-    Way { rules: &[Rule::Dearest, Rule::Level], coarse: 0, large: false },
-    Way { rules: &[Rule::Alike], coarse: 0, large: false },
-    Way { rules: &[Rule::Alike, Rule::Dearest], coarse: 12, large: true },
+/// The competing heuristics. An estimate uses only the first.
+pub(super) const HEURISTICS: [Heuristic; 5] = [
+    Heuristic { rules: &[FillRule::Balanced], ignored_bits: 14, prefers_large: true },
+    Heuristic { rules: &[FillRule::MostValuable, FillRule::Balanced], ignored_bits: 14, prefers_large: true },
+    Heuristic { rules: &[FillRule::MostValuable, FillRule::Balanced], ignored_bits: 0, prefers_large: false },
+    Heuristic { rules: &[FillRule::DotProduct], ignored_bits: 0, prefers_large: false },
+    Heuristic {
+        rules: &[FillRule::DotProduct, FillRule::MostValuable],
+        ignored_bits: 12,
+        prefers_large: true,
+    },
 ];
-/// For when not all can have a place.
-const MANY: Way = Way { rules: &[Rule::Least], coarse: 40, large: false };
-/// Of a hundred machines, how many are done again in each round.
+/// Places as many requests as possible when the limits do not allow all of them.
+const SMALLEST_FIRST: Heuristic =
+    Heuristic { rules: &[FillRule::LeastValuable], ignored_bits: 40, prefers_large: false };
+/// The percentage of the machines that each round repacks.
 const REPACKED_PERCENT: [u64; 6] = [50, 30, 20, 10, 5, 2];
 
-/// Adds machines to `packed` for what it has left.
-pub(super) fn best(scene: &Scene<'_>, supply: &mut Supply, packed: Packed) -> Packed {
-    let mut found: Option<(Packed, Supply, &Way)> = None;
-    for way in &WAYS {
-        let (mut next, mut room) = (packed.clone(), supply.clone());
-        open::all(scene, &mut room, &mut next, way);
-        if !matches!(scene.ask.choice, Choice::Cost | Choice::Priority) {
-            // The other expanders say how each machine is chosen: the first way is the answer.
-            *supply = room;
-            return next;
+/// A packing, the limits with its machines counted, and the heuristic that produced it.
+#[derive(Clone)]
+struct Candidate {
+    packing: Packed,
+    limits: Supply,
+    heuristic: &'static Heuristic,
+}
+
+impl Candidate {
+    /// Runs one greedy heuristic on copies of `packing` and `limits`.
+    fn from_greedy(
+        packer: &Packer<'_>,
+        limits: &Supply,
+        packing: &Packed,
+        heuristic: &'static Heuristic,
+    ) -> Self {
+        let mut candidate = Self { packing: packing.clone(), limits: limits.clone(), heuristic };
+        greedy::add_machines(packer, &mut candidate.limits, &mut candidate.packing, heuristic);
+        // The objectives that ignore prices prescribe how each machine is chosen.
+        if matches!(packer.input.choice, Choice::Cost | Choice::Priority) {
+            downsize::use_cheapest_types(packer, &mut candidate.limits, &mut candidate.packing);
         }
-        downsize::each(scene, &mut room, &mut next);
-        if scene.ask.search.is_none() {
-            *supply = room;
-            return next;
-        }
-        if found.as_ref().is_none_or(|(best, ..)| cheaper(scene, &next, best)) {
-            found = Some((next, room, way));
+        candidate
+    }
+
+    fn replace_if_better(&mut self, packer: &Packer<'_>, other: Self) {
+        if is_better(packer, &other.packing, &self.packing) {
+            *self = other;
         }
     }
-    if found.as_ref().is_some_and(|(best, ..)| best.unplaced() > packed_away(scene, &packed)) {
-        // Not all can have a place: as many as can be, the small ones first.
-        let (mut next, mut room) = (packed.clone(), supply.clone());
-        open::all(scene, &mut room, &mut next, &MANY);
-        downsize::each(scene, &mut room, &mut next);
-        if found.as_ref().is_none_or(|(best, ..)| cheaper(scene, &next, best)) {
-            found = Some((next, room, &MANY));
-        }
+}
+
+/// Adds machines of the active types for the unplaced requests of `packing`, and counts them in `limits`.
+pub(super) fn add_machines(packer: &Packer<'_>, limits: &mut Supply, packing: Packed) -> Packed {
+    let mut best = Candidate::from_greedy(packer, limits, &packing, &HEURISTICS[0]);
+    if packer.input.search.is_none() || !matches!(packer.input.choice, Choice::Cost | Choice::Priority) {
+        *limits = best.limits;
+        return best.packing;
     }
-    if let Some(next) = exact::best(scene, supply, &packed)
-        && found.as_ref().is_none_or(|(best, ..)| cheaper(scene, &next.0, best))
+
+    for heuristic in &HEURISTICS[1..] {
+        best.replace_if_better(packer, Candidate::from_greedy(packer, limits, &packing, heuristic));
+    }
+    if best.packing.unplaced() > count_without_active_type(packer, &packing) {
+        best.replace_if_better(packer, Candidate::from_greedy(packer, limits, &packing, &SMALLEST_FIRST));
+    }
+
+    if let Some(exact) = exact::search(packer, limits, &packing)
+        && is_better(packer, &exact.packing, &best.packing)
     {
-        *supply = next.1;
-        return next.0;
+        *limits = exact.limits;
+        return exact.packing;
     }
-    let Some((mut best, mut room, way)) = found else { return packed };
-    for part in REPACKED_PERCENT {
-        let (mut next, mut free) = (best.clone(), room.clone());
-        give_up(scene, &scene.worth, &mut free, &mut next, part);
-        complete(scene, &mut free, &mut next, way);
-        if cheaper(scene, &next, &best) {
-            (best, room) = (next, free);
-        }
+
+    for percent in REPACKED_PERCENT {
+        let mut repacked = best.clone();
+        remove_worst_machines(packer, &packer.values, &mut repacked.limits, &mut repacked.packing, percent);
+        complete(packer, &mut repacked.limits, &mut repacked.packing, repacked.heuristic);
+        best.replace_if_better(packer, repacked);
     }
-    *supply = room;
-    best
+    *limits = best.limits;
+    best.packing
 }
 
-/// Fewer left over, then cheaper; of what costs the same to the thousandth the fewer machines, of so many the
-/// cheaper.
-pub(super) fn cheaper(scene: &Scene<'_>, a: &Packed, b: &Packed) -> bool {
-    let (one, other) = (a.price(scene.ask.kinds), b.price(scene.ask.kinds));
-    let order = if one.abs_diff(other) * 1000 <= one.max(other) {
-        (a.machines(), one).cmp(&(b.machines(), other))
+/// Whether `a` leaves fewer requests unplaced than `b`, or else is cheaper. If the prices are within 0.1 % of each
+/// other, the number of machines decides before the price.
+fn is_better(packer: &Packer<'_>, a: &Packed, b: &Packed) -> bool {
+    let price_a = a.price(packer.input.kinds);
+    let price_b = b.price(packer.input.kinds);
+    let by_cost = if price_a.abs_diff(price_b) * 1000 <= price_a.max(price_b) {
+        (a.machine_count(), price_a).cmp(&(b.machine_count(), price_b))
     } else {
-        one.cmp(&other)
+        price_a.cmp(&price_b)
     };
-    a.unplaced().cmp(&b.unplaced()).then(order) == Ordering::Less
+    a.unplaced().cmp(&b.unplaced()).then(by_cost) == Ordering::Less
 }
 
-/// How many requests have no machine in this turn.
-fn packed_away(scene: &Scene<'_>, packed: &Packed) -> u64 {
-    let served = |g: usize| scene.kinds.iter().any(|kind| kind.open && kind.takers.binary_search(&g).is_ok());
-    packed.left.iter().enumerate().filter(|(g, _)| !served(*g)).map(|(_, left)| left).sum()
+/// The number of unplaced requests that no active type accepts. They stay unplaced whatever the limits are.
+fn count_without_active_type(packer: &Packer<'_>, packing: &Packed) -> u64 {
+    let groups = (0..packing.left.len()).filter(|&group| !packer.has_active_type_for(group));
+    groups.map(|group| packing.left[group]).sum()
 }
 
-/// Gives up the worst machines, and returns them.
-pub(super) fn give_up(
-    scene: &Scene<'_>,
-    worth: &[i64],
-    supply: &mut Supply,
-    packed: &mut Packed,
+/// Removes `percent` of the machines, those with the least value per price, and returns them. Their requests become
+/// unplaced. `values` has the value of one request of each group. Machines of inactive types stay.
+pub(super) fn remove_worst_machines(
+    packer: &Packer<'_>,
+    values: &[i64],
+    limits: &mut Supply,
+    packing: &mut Packed,
     percent: u64,
 ) -> Vec<Batch> {
-    let give_up = (packed.machines() * percent).div_ceil(100);
-    packed.batches.sort_by(|a, b| badness(scene, worth, a, b));
-    let mut count = 0;
-    let (mut kept, mut given_up) = (Vec::new(), Vec::new());
-    for mut batch in core::mem::take(&mut packed.batches) {
-        let gone = batch.count.min(give_up - count);
-        if scene.kinds[batch.kind].open && gone > 0 {
-            count += gone;
-            supply.give_back(batch.kind, gone);
-            batch.holds.iter().for_each(|&(g, held)| packed.left[g] += held * gone);
-            batch.count -= gone;
-            given_up.push(Batch { count: gone, ..batch.clone() });
+    let mut to_remove = (packing.machine_count() * percent).div_ceil(100);
+    packing.batches.sort_by(|a, b| compare_efficiency(packer, values, a, b));
+
+    let mut removed = Vec::new();
+    for mut batch in core::mem::take(&mut packing.batches) {
+        let count = batch.count.min(to_remove);
+        if packer.types[batch.kind].is_active && count > 0 {
+            to_remove -= count;
+            limits.give_back(batch.kind, count);
+            for &(group, per_machine) in &batch.holds {
+                packing.left[group] += per_machine * count;
+            }
+            batch.count -= count;
+            removed.push(Batch { count, ..batch.clone() });
         }
         if batch.count > 0 {
-            kept.push(batch);
+            packing.batches.push(batch);
         }
     }
-    packed.batches = kept;
-    given_up
+    removed
 }
 
-/// Fills the room of the machines, and opens new ones for the rest.
-pub(super) fn complete(scene: &Scene<'_>, supply: &mut Supply, packed: &mut Packed, way: &Way) {
-    top_up(scene, packed);
-    open::all(scene, supply, packed, way);
-    downsize::each(scene, supply, packed);
+/// Places the unplaced requests in the free room of the packing's machines, and then on additional machines.
+pub(super) fn complete(
+    packer: &Packer<'_>,
+    limits: &mut Supply,
+    packing: &mut Packed,
+    heuristic: &Heuristic,
+) {
+    fill_free_room(packer, packing);
+    greedy::add_machines(packer, limits, packing, heuristic);
+    downsize::use_cheapest_types(packer, limits, packing);
 }
 
-/// The least worth for the price first.
-fn badness(scene: &Scene<'_>, worth: &[i64], a: &Batch, b: &Batch) -> Ordering {
-    let worth = |batch: &Batch| -> i128 {
-        batch.holds.iter().map(|&(g, count)| i128::from(worth[g]) * i128::from(count)).sum()
+/// Orders batches by the value of their load per price, the lowest first.
+fn compare_efficiency(packer: &Packer<'_>, values: &[i64], a: &Batch, b: &Batch) -> Ordering {
+    let value = |batch: &Batch| -> i128 {
+        batch.holds.iter().map(|&(group, count)| i128::from(values[group]) * i128::from(count)).sum()
     };
-    let price = |batch: &Batch| i128::from(scene.kinds[batch.kind].price);
-    (worth(a) * price(b))
-        .cmp(&(worth(b) * price(a)))
+    let price = |batch: &Batch| i128::from(packer.types[batch.kind].price);
+    (value(a) * price(b))
+        .cmp(&(value(b) * price(a)))
         .then_with(|| (a.kind, &a.holds).cmp(&(b.kind, &b.holds)))
 }
 
-/// Puts what is left into the room of machines that are there anyway.
-fn top_up(scene: &Scene<'_>, packed: &mut Packed) {
+/// Adds unplaced requests to the machines that the packing already has.
+fn fill_free_room(packer: &Packer<'_>, packing: &mut Packed) {
     let mut scratch = Scratch::default();
-    let mut at = 0;
-    while at < packed.batches.len() {
-        let batch = &packed.batches[at];
-        let sort = &scene.kinds[batch.kind];
-        let free = scene.free_after(&sort.fills, &batch.holds);
-        let load = scene.top_up(&free, &sort.takers, &packed.left, Rule::Alike, &mut scratch, batch.kind);
-        if load.pods == 0 {
-            at += 1;
+    let mut index = 0;
+    while index < packing.batches.len() {
+        let batch = &packing.batches[index];
+        let extra = packer.fill_rest_of_machine(batch, &packing.left, FillRule::DotProduct, &mut scratch);
+        if extra.request_count == 0 {
+            index += 1;
             continue;
         }
-        let times = load.holds.iter().map(|&(g, count)| packed.left[g] / count).min().unwrap_or(1);
-        let count = times.clamp(1, batch.count);
-        load.holds.iter().for_each(|&(g, held)| packed.left[g] -= held * count);
+
         let mut fuller = batch.clone();
-        fuller.count = count;
-        for &(g, held) in &load.holds {
-            match fuller.holds.iter_mut().find(|(other, _)| *other == g) {
-                Some((_, count)) => *count += held,
-                None => fuller.holds.push((g, held)),
-            }
+        fuller.count = packing.copies_available(&extra.load).unwrap_or(1).clamp(1, batch.count);
+        for &(group, count) in &extra.load {
+            add_to_load(&mut fuller.holds, group, count);
         }
         fuller.holds.sort_unstable();
-        if count == batch.count {
-            packed.batches[at] = fuller;
-            at += 1;
+        packing.mark_placed(&extra.load, fuller.count);
+
+        // If the requests suffice for only some machines of the batch, split it, and examine the rest again.
+        if fuller.count == packing.batches[index].count {
+            packing.batches[index] = fuller;
+            index += 1;
         } else {
-            packed.batches[at].count -= count;
-            packed.batches.push(fuller);
+            packing.batches[index].count -= fuller.count;
+            packing.batches.push(fuller);
         }
     }
 }

@@ -1,112 +1,134 @@
-//! Finds the cheapest new machines for requests that do not depend on each other.
+//! Multi-dimensional bin packing: finds cheap new machines for requests that do not depend on each other.
 //!
-//! Equal requests form a [`Group`] and equal machines a [`Batch`], so only variety takes time. [`dual_prices`] gives each
-//! request a worth: a machine is good if its load is worth nearly its price. [`open`] adds the best machine until nothing is
-//! left, [`local_search`] repacks the worst ones, and [`exact`] tries all ways for a few requests. Then [`downsize`] picks the
-//! cheapest machine for each load, and [`balance`] spreads ties over similar offerings.
+//! Equal requests form a [`RequestGroup`] and equally loaded machines a [`Batch`], so the time depends on the variety
+//! of the requests and not on their number. [`pack`] works in these steps:
 //!
-//! That is the first plan. Given time, [`lp`] improves it, and proves how close to the cheapest a plan is.
+//! 1. [`dual_prices`] gives each request a *value*. A machine is well used if the value of its load is close to its
+//!    price.
+//! 2. [`greedy`] adds the best used machine until all requests are placed, and [`downsize`] switches each machine to
+//!    the cheapest type that holds its load.
+//! 3. [`local_search`] repacks the worst machines. For a few requests, [`exact`] tries every assignment.
+//! 4. If there is time, [`lp`] improves the packing by linear programming. It also computes lower bounds for [`quote`].
+//! 5. [`balance`] spreads the machines over interchangeable types, such as one instance type in several zones.
 
 mod balance;
 mod bits;
 mod downsize;
 mod dual_prices;
 mod exact;
+mod existing;
 mod fill;
+mod greedy;
 mod local_search;
 mod lp;
-mod open;
-mod spare;
+mod packer;
 
 pub(crate) use bits::Bits;
 pub use dual_prices::floor;
-pub(crate) use exact::HANDFUL;
-pub(crate) use fill::are_alike;
+pub(crate) use exact::EXACT_REQUESTS_MAX;
+pub(crate) use existing::{ExistingMachine, fill_existing};
 pub(crate) use lp::quote;
-pub(crate) use spare::{Spare, spare};
+pub(crate) use packer::are_interchangeable;
 
 use crate::supply::Supply;
 use alloc::vec::Vec;
 use ostler_model::kube::Expander;
 use ostler_model::{Millis, OfferingIx};
+use packer::Packer;
 
-/// Equal requests.
+/// A number of equal requests.
 #[derive(Debug, Clone)]
 pub(crate) struct Group {
-    /// What one asks for, column by column; not below zero.
+    /// The amount of each resource that one request needs. Never negative.
     pub(crate) ask: Vec<i64>,
     pub(crate) count: u64,
-    /// The kinds of machines that would take one if they were empty and large enough.
+    /// The machine types that may run these requests, whether or not they are large enough.
     pub(crate) kinds: Bits,
 }
 
-/// Machines that can be had.
+/// A type of machine that can be launched. Its index in [`PackingInput::machine_types`] is an [`OfferingIx`].
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Kind {
-    /// What is free on a new one.
+    /// The free amount of each resource on a new machine. The first two resources are usually CPU and memory.
     pub(crate) has: Vec<i64>,
-    /// What one costs.
     pub(crate) price: u64,
-    /// How many there may be beside those that exist.
+    /// How many machines of this type may be added.
     pub(crate) room: u64,
-    /// The higher, the sooner (expander `priority` alone).
+    /// With [`Objective::Priority`], higher priorities are used first. Types of different priority are never
+    /// interchangeable.
     pub(crate) priority: i32,
-    /// Only if no other would do.
+    /// Whether the type is used only for requests that no other type can take.
     pub(crate) is_last_resort: bool,
-    /// How many exist, for the balance of those that are alike.
+    /// How many machines of this type exist. [`balance`] adds new ones to the types with the fewest.
     pub(crate) here: u64,
 }
 
-/// The question.
+/// The requests to place, and the machines that may be launched for them.
 #[derive(Debug)]
 pub(crate) struct Ask<'a> {
     pub(crate) groups: &'a [Group],
     pub(crate) kinds: &'a [Kind],
-    /// Its offerings are the kinds.
+    /// The limits on new machines. Their offerings have the same indices as the machine types.
     pub(crate) supply: &'a Supply,
     pub(crate) choice: Choice,
-    /// How long to search beyond the first plan. `None` asks for an estimate, which takes a tenth of the time of that plan.
+    /// How long to search beyond the first packing. `None` asks for an estimate, which takes a tenth of the time of
+    /// that packing.
     pub(crate) search: Option<Millis>,
 }
 
-/// How the next machine is chosen.
+/// What makes one machine better than another. These correspond to the expanders of a Kubernetes policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Choice {
-    /// The cheapest for what it holds.
+    /// The lowest price for the value of the load.
     Cost,
-    /// The least left over.
+    /// The smallest unused share of CPU and memory.
     LeastWaste,
-    /// The most requests on one.
+    /// The most requests on one machine.
     MostPods,
-    /// The highest priority that takes anything, then as `Cost`.
+    /// The highest priority that can take a request, and then like `Cost`.
     Priority,
 }
 
-/// `count` machines that hold the same.
+/// The requests on one machine, as pairs of a group's index and a count, sorted by group.
+pub(crate) type Load = Vec<(usize, u64)>;
+
+/// `count` machines of one type with the same load.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Batch {
     pub(crate) kind: OfferingIx,
     pub(crate) count: u64,
-    /// Groups and how many of each, on one machine; in the order of the groups.
-    pub(crate) holds: Vec<(usize, u64)>,
+    pub(crate) holds: Load,
 }
 
-/// The answer.
+/// New machines with their loads, and the requests that have no machine.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Packed {
     pub(crate) batches: Vec<Batch>,
-    /// How many of each group found no place.
+    /// The number of unplaced requests of each group.
     pub(crate) left: Vec<u64>,
 }
 
+/// Ranks machine types ahead of the objective. A lower tier is used up before the next one.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Tier {
+    is_last_resort: bool,
+    negated_priority: i32,
+}
+
 impl Ask<'_> {
-    /// The supply within the room of each kind.
-    fn room(&self) -> Supply {
-        let mut supply = self.supply.clone();
-        for (n, kind) in OfferingIx::enumerate(self.kinds) {
-            supply.cap(n, kind.room);
+    /// The launch limits, with each type also capped at its [`MachineType::max_new`].
+    fn effective_limits(&self) -> Supply {
+        let mut limits = self.supply.clone();
+        for (index, machine_type) in OfferingIx::enumerate(self.kinds) {
+            limits.cap(index, machine_type.room);
         }
-        supply
+        limits
+    }
+
+    fn tier_of(&self, machine_type: &Kind) -> Tier {
+        let negated_priority =
+            if self.choice == Choice::Priority { machine_type.priority.saturating_neg() } else { 0 };
+        Tier { is_last_resort: machine_type.is_last_resort, negated_priority }
     }
 }
 
@@ -121,75 +143,108 @@ impl From<Expander> for Choice {
     }
 }
 
-/// Machines for these requests: as many of them as can be placed, cheaply.
-pub(crate) fn pack(ask: &Ask<'_>) -> Packed {
-    let mut packed =
-        Packed { batches: Vec::new(), left: ask.groups.iter().map(|group| group.count).collect() };
-    if packed.left.iter().all(|&left| left == 0) || ask.kinds.iter().all(|kind| kind.room == 0) {
-        return packed;
+/// Places as many requests as the limits allow, on the best machines that it finds for the objective.
+pub(crate) fn pack(input: &Ask<'_>) -> Packed {
+    let mut packing = Packed::without_machines(input);
+    if packing.is_complete() || input.kinds.iter().all(|machine_type| machine_type.room == 0) {
+        return packing;
     }
-    let mut scene = fill::Scene::of(ask, true);
-    let mut tiers: Vec<(bool, i32)> = ask.kinds.iter().map(|kind| tier(ask, kind)).collect();
+
+    let mut packer = Packer::new(input);
+    packer.find_interchangeable_types();
+    let mut limits = input.effective_limits();
+    let mut budget = lp::WorkBudget::new(input);
+    let uses_lp = input.search.is_some() && is_worth_searching(input.choice, packing.unplaced());
+
+    // Each tier gets only the requests that the better tiers could not take.
+    let mut tiers: Vec<Tier> = input.kinds.iter().map(|machine_type| input.tier_of(machine_type)).collect();
     tiers.sort_unstable();
     tiers.dedup();
-    let mut supply = ask.room();
-    let mut steps = lp::Steps::of(ask);
-    let improves = ask.search.is_some() && is_worth_searching(ask.choice, packed.unplaced());
-    for turn in tiers {
-        // What a better tier could not take goes to the next one, and only there.
-        scene.only(ask, |kind| tier(ask, kind) == turn);
-        packed = local_search::best(&scene, &mut supply, packed);
-        if improves {
-            lp::improve(&scene, &mut supply, &mut packed, &mut steps);
+    for tier in tiers {
+        packer.activate_types(|machine_type| input.tier_of(machine_type) == tier);
+        packing = local_search::add_machines(&packer, &mut limits, packing);
+        if uses_lp {
+            lp::improve(&packer, &mut limits, &mut packing, &mut budget);
         }
-        if packed.left.iter().all(|&left| left == 0) {
+        if packing.is_complete() {
             break;
         }
     }
-    balance::out(&scene, &mut supply, &mut packed);
-    packed.batches.sort_by(|a, b| (a.kind, &a.holds).cmp(&(b.kind, &b.holds)));
-    packed
+
+    balance::spread_over_types(&packer, &mut limits, &mut packing);
+    packing.batches.sort_by(|a, b| (a.kind, &a.holds).cmp(&(b.kind, &b.holds)));
+    packing
 }
 
-/// What one request of each group costs on the cheapest mix of machines; zero if none takes it.
-pub(crate) fn worth(ask: &Ask<'_>) -> Vec<u64> {
-    let mut scene = fill::Scene::of(ask, false);
-    scene.only(ask, |_| true);
-    // The scene has a currency of its own.
-    let rates = ask.kinds.iter().zip(&scene.kinds).map(|(kind, sort)| (kind.price, sort.price));
-    let (ours, its) = rates.max().unwrap_or((0, 1));
-    let price = |&worth: &i64| {
-        let price = (u128::from(worth.unsigned_abs()) * u128::from(ours) / u128::from(its))
-            .div_ceil(1 << dual_prices::FINE);
-        u64::try_from(price).unwrap_or(u64::MAX)
-    };
-    scene.worth.iter().map(price).collect()
+/// What one request of each group costs on the cheapest mix of machines, in the unit of [`MachineType::price`]. The
+/// cost is zero if no machine type takes the group.
+pub(crate) fn worth(input: &Ask<'_>) -> Vec<u64> {
+    let mut packer = Packer::new(input);
+    packer.activate_types(|_| true);
+
+    // The packer normalizes prices. The most expensive type gives the most precise rate for converting them back.
+    let prices =
+        input.kinds.iter().zip(&packer.types).map(|(original, prepared)| (original.price, prepared.price));
+    let (original_price, normalized_price) = prices.max().unwrap_or((0, 1));
+
+    let mut costs = Vec::with_capacity(packer.values.len());
+    for value in &packer.values {
+        let converted =
+            u128::from(value.unsigned_abs()) * u128::from(original_price) / u128::from(normalized_price);
+        costs.push(
+            u64::try_from(converted.div_ceil(1 << dual_prices::VALUE_FRACTION_BITS)).unwrap_or(u64::MAX),
+        );
+    }
+    costs
 }
 
-/// Could a search improve the first plan for this many requests?
-pub(crate) fn is_worth_searching(choice: Choice, requests: u64) -> bool {
-    matches!(choice, Choice::Cost | Choice::Priority) && requests > HANDFUL
+/// Whether more search time could improve the first packing. It cannot if the objective ignores prices, or if there are
+/// few enough requests for the exact search.
+pub(crate) fn is_worth_searching(objective: Choice, requests: u64) -> bool {
+    matches!(objective, Choice::Cost | Choice::Priority) && requests > EXACT_REQUESTS_MAX
 }
 
-/// Kinds of a lower tier come first.
-fn tier(ask: &Ask<'_>, kind: &Kind) -> (bool, i32) {
-    let priority = if ask.choice == Choice::Priority { kind.priority.saturating_neg() } else { 0 };
-    (kind.is_last_resort, priority)
+/// Adds `count` requests of a group to a load. The caller must sort the load afterwards.
+fn add_to_load(load: &mut Load, group: usize, count: u64) {
+    match load.iter_mut().find(|(other, _)| *other == group) {
+        Some((_, existing)) => *existing += count,
+        None => load.push((group, count)),
+    }
 }
 
 impl Packed {
-    /// What all of it costs.
-    pub(crate) fn price(&self, kinds: &[Kind]) -> u128 {
-        self.batches.iter().map(|batch| u128::from(kinds[batch.kind].price) * u128::from(batch.count)).sum()
+    /// A packing in which all requests are unplaced.
+    fn without_machines(input: &Ask<'_>) -> Self {
+        Self { batches: Vec::new(), left: input.groups.iter().map(|group| group.count).collect() }
     }
 
-    /// How many machines.
-    pub(crate) fn machines(&self) -> u64 {
+    /// The total price of all machines.
+    pub(crate) fn price(&self, types: &[Kind]) -> u128 {
+        self.batches.iter().map(|batch| u128::from(types[batch.kind].price) * u128::from(batch.count)).sum()
+    }
+
+    fn machine_count(&self) -> u64 {
         self.batches.iter().map(|batch| batch.count).sum()
     }
 
-    /// How many requests found no place.
+    /// The total number of requests without a machine.
     pub(crate) fn unplaced(&self) -> u64 {
         self.left.iter().sum()
+    }
+
+    fn is_complete(&self) -> bool {
+        self.left.iter().all(|&unplaced| unplaced == 0)
+    }
+
+    /// How many copies of a load the unplaced requests can supply. `None` for an empty load.
+    fn copies_available(&self, load: &[(usize, u64)]) -> Option<u64> {
+        load.iter().map(|&(group, count)| self.left[group] / count).min()
+    }
+
+    /// Counts the requests in `copies` copies of a load as placed.
+    fn mark_placed(&mut self, load: &[(usize, u64)], copies: u64) {
+        for &(group, count) in load {
+            self.left[group] -= count * copies;
+        }
     }
 }

@@ -1,7 +1,12 @@
-//! The most valuable load of one machine: a bounded knapsack problem with several resources, solved by branch and bound.
+//! Finds the most valuable load of one machine, which is the pricing step of column generation.
+//!
+//! This is a bounded knapsack problem with several resources, solved by branch and bound. Each branch gets an upper
+//! bound from its linear relaxation, and a real load from rounding that relaxation down. The search dives into the
+//! branch that takes more of an item, and then resumes at the open branch with the highest bound.
 
-use super::Steps;
-use crate::binpack::fill::Scene;
+use super::WorkBudget;
+use crate::binpack::packer::Packer;
+use crate::binpack::{Load, add_to_load};
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BinaryHeap};
 use alloc::vec::Vec;
@@ -9,154 +14,191 @@ use core::array::from_fn;
 use core::cmp::Reverse;
 use ostler_model::OfferingIx;
 
-/// Upper bounds look at this many resources, the scarcest. Loads respect all of them.
+/// The relaxation considers only this many resources, the scarcest ones. Loads respect all resources.
 const RESOURCES: usize = 4;
-/// Loads that would be worth less than this factor more are not looked for.
-const CLOSE: f64 = 1.0002;
-/// Pivots for one branch. Its bound is valid after any number of them.
-const PIVOTS: usize = 20;
+/// A branch is pruned unless it could beat the best load by more than this factor.
+const MIN_IMPROVEMENT: f64 = 1.0002;
+/// The maximum number of pivots for one branch. Its bound is valid after any number of them.
+const PIVOTS_MAX: usize = 20;
 const EPSILON: f64 = 1e-7;
 
 type Vector = [f64; RESOURCES];
 
-/// Equal requests. The first [`RESOURCES`] items stand for unused capacity.
+/// A variable of the relaxation: the requests of one group. The first [`RESOURCES`] items are slack variables instead.
 #[derive(Clone, Copy, Default)]
 struct Item {
     group: usize,
+    /// The value of one request.
     value: f64,
-    /// As a share of the machine.
+    /// One request, as a share of the machine's capacity.
     size: Vector,
-    /// How many more may be taken. It is signed, since processors convert such numbers to floats much faster.
-    most: i64,
-    /// How many the fractional solution takes.
+    /// How many more requests may be taken. The type is signed because processors convert that to floats much faster.
+    max_count: i64,
+    /// How many requests the fractional solution takes.
     count: f64,
-    /// Its value minus that of the resources that it uses.
-    gain: f64,
-    /// Its row in the basis.
+    /// The item's value minus the dual value of the resources that it uses.
+    reduced_value: f64,
+    /// The item's row in the basis, or `None` if it is nonbasic.
     row: Option<u8>,
 }
 
-/// A partial load, and what may be added to it.
+/// A node of the search tree: a partial load, and the relaxation for the rest of the machine.
 #[derive(Clone)]
 struct Branch {
-    holds: Vec<(usize, u64)>,
+    load: Load,
+    /// The value of `load`.
     value: f64,
+    /// The exact free amount of every resource.
     free: Vec<i64>,
-    room: Vector,
+    /// The free share of the resources that the relaxation considers.
+    free_share: Vector,
     items: Vec<Item>,
+    /// The inverse of the basis matrix, row by row.
     inverse: [Vector; RESOURCES],
     duals: Vector,
 }
 
-/// A load of whole requests. One serves all branches, which saves its allocations.
+/// The buffers for rounding a branch to whole requests. They are reused for all branches, to avoid allocations.
 #[derive(Default)]
 struct Rounded {
-    holds: Vec<(usize, u64)>,
+    load: Load,
     free: Vec<i64>,
 }
 
+/// The requests and their values, which are the same for all machine types.
 pub(super) struct Knapsack<'a> {
-    scene: &'a Scene<'a>,
+    packer: &'a Packer<'a>,
+    /// The number of available requests of each group.
     demand: &'a [u64],
-    /// By group.
+    /// The duals of the master problem. They begin with the value of one request of each group.
     pub(super) values: &'a [f64],
-    /// The groups that are in demand and worth something, the most valuable first.
+    /// The groups with a positive demand and value, the most valuable first.
     by_value: Vec<usize>,
 }
 
 impl<'a> Knapsack<'a> {
-    pub(super) fn new(scene: &'a Scene<'a>, demand: &'a [u64], values: &'a [f64]) -> Self {
+    pub(super) fn new(packer: &'a Packer<'a>, demand: &'a [u64], values: &'a [f64]) -> Self {
         let mut by_value: Vec<usize> = (0..demand.len()).collect();
         by_value.retain(|&group| demand[group] > 0 && values[group] > 0.0);
         by_value.sort_by_key(|&group| Reverse(values[group].to_bits()));
-        Self { scene, demand, values, by_value }
+        Self { packer, demand, values, by_value }
     }
-    /// The best load found that is worth more than `best`, or an empty one; and a value that no load exceeds.
-    /// No new dive begins after this many `branches`.
+
+    /// Searches for a load that is worth more than `min_value`. Returns the best one, which is empty if none was found,
+    /// and an upper bound on the value of any load. No new dive begins after `max_branches` branches.
     pub(super) fn solve(
         &self,
-        kind: OfferingIx,
-        mut best: f64,
-        mut branches: u32,
-        steps: &mut Steps,
-    ) -> (Vec<(usize, u64)>, f64) {
-        let mut load = Vec::new();
-        if branches == 0 {
-            return (load, self.root(kind).relax(best, steps).max(best));
+        type_ix: OfferingIx,
+        min_value: f64,
+        max_branches: u32,
+        budget: &mut WorkBudget,
+    ) -> (Load, f64) {
+        let mut best_load = Vec::new();
+        if max_branches == 0 {
+            return (best_load, self.root(type_ix).upper_bound(min_value, budget).max(min_value));
         }
-        // Positive floats are ordered like their bits.
+        let mut best_value = min_value;
+        let mut branches_left = max_branches;
+
+        // Open branches are keyed by their parent's bound, and by the steps spent, which makes keys unique. Positive
+        // floats have the same order as their bits.
         let mut open = BTreeMap::new();
-        let mut root = Some(((f64::MAX.to_bits(), 0), Box::new(self.root(kind))));
+        let mut root = Some(((f64::MAX.to_bits(), 0), Box::new(self.root(type_ix))));
         let mut rounded = Rounded::default();
-        while let Some(((upper, _), mut branch)) = root.take().or_else(|| open.pop_last()) {
-            if branches == 0 || f64::from_bits(upper) <= best * CLOSE {
-                return (load, f64::from_bits(upper).max(best * CLOSE));
+        while let Some(((bound_bits, _), mut branch)) = root.take().or_else(|| open.pop_last()) {
+            let highest_open_bound = f64::from_bits(bound_bits);
+            if branches_left == 0 || highest_open_bound <= best_value * MIN_IMPROVEMENT {
+                return (best_load, highest_open_bound.max(best_value * MIN_IMPROVEMENT));
             }
+
+            // Dive until the branch is pruned or has no item left to split on.
             loop {
-                let upper = branch.relax(best * CLOSE, steps);
-                branches = branches.saturating_sub(1);
-                if upper <= best * CLOSE {
+                let bound = branch.upper_bound(best_value * MIN_IMPROVEMENT, budget);
+                branches_left = branches_left.saturating_sub(1);
+                if bound <= best_value * MIN_IMPROVEMENT {
                     break;
                 }
-                if steps.left() == 0 {
-                    return (load, f64::INFINITY);
+                if budget.remaining() == 0 {
+                    return (best_load, f64::INFINITY);
                 }
 
                 let value = self.round(&branch, &mut rounded);
-                if value > best {
-                    best = value;
-                    load.clone_from(&rounded.holds);
-                    load.sort_unstable();
+                if value > best_value {
+                    best_value = value;
+                    best_load.clone_from(&rounded.load);
+                    best_load.sort_unstable();
                 }
-                let Some(fewer) = self.split(&mut branch, upper - best * CLOSE) else { break };
-                open.insert((upper.to_bits(), steps.used), fewer);
+                let Some(sibling) = self.split(&mut branch, bound - best_value * MIN_IMPROVEMENT) else {
+                    break;
+                };
+                open.insert((bound.to_bits(), budget.spent), sibling);
             }
         }
-        (load, best * CLOSE)
+        (best_load, best_value * MIN_IMPROVEMENT)
     }
 
-    fn root(&self, kind: OfferingIx) -> Branch {
-        let sort = &self.scene.kinds[kind];
-        let free = sort.fills.clone();
-        let wanted = || sort.takers.iter().copied().filter(|&g| self.demand[g] > 0 && self.values[g] > 0.0);
-        let share = |g: usize, c: usize| self.scene.ask_of(g)[c] as f64 / free[c].max(1) as f64;
-        let mut scarce: Vec<usize> = (0..free.len()).collect();
-        if scarce.len() > RESOURCES {
-            scarce.sort_by_cached_key(|&c| !wanted().fold(0.0, |sum, g| sum + share(g, c)).to_bits());
-        }
-        let inverse: [Vector; RESOURCES] = from_fn(|a| from_fn(|b| f64::from(a == b)));
-        let unused = |r: usize| Item { size: inverse[r], most: 1, row: Some(r as u8), ..Item::default() };
-        let request = |group: usize| Item {
-            group,
-            value: self.values[group],
-            size: from_fn(|r| scarce.get(r).map_or(0.0, |&c| share(group, c))),
-            most: self.scene.fitting(group, self.demand[group], &free) as i64,
-            ..Item::default()
+    /// The branch for an empty machine. Its basis consists of the slack variables.
+    fn root(&self, type_ix: OfferingIx) -> Branch {
+        let machine_type = &self.packer.types[type_ix];
+        let free = machine_type.capacity.clone();
+        let share = |group: usize, resource: usize| {
+            self.packer.request(group)[resource] as f64 / free[resource].max(1) as f64
         };
-        let mut items = Vec::with_capacity(RESOURCES + sort.takers.len());
-        items.extend((0..RESOURCES).map(unused));
-        let by_value = self.by_value.iter().copied().filter(|&group| self.scene.takes(kind, group));
-        items.extend(by_value.map(request));
-        let (room, duals) = ([1.0; RESOURCES], [0.0; RESOURCES]);
-        Branch { holds: Vec::new(), value: 0.0, free, room, items, inverse, duals }
+
+        // A resource is scarce if one request of each useful group together take a large share of it.
+        let mut scarcest: Vec<usize> = (0..free.len()).collect();
+        if scarcest.len() > RESOURCES {
+            let accepted = machine_type.accepted_groups.iter().copied();
+            let useful = accepted.filter(|&group| self.demand[group] > 0 && self.values[group] > 0.0);
+            scarcest.sort_by_cached_key(|&resource| {
+                Reverse(useful.clone().fold(0.0, |sum, group| sum + share(group, resource)).to_bits())
+            });
+        }
+
+        let identity: [Vector; RESOURCES] = from_fn(|row| from_fn(|column| f64::from(row == column)));
+        let mut items = Vec::with_capacity(RESOURCES + machine_type.accepted_groups.len());
+        for (row, &size) in identity.iter().enumerate() {
+            items.push(Item { size, max_count: 1, row: Some(row as u8), ..Item::default() });
+        }
+        for &group in self.by_value.iter().filter(|&&group| self.packer.type_accepts(type_ix, group)) {
+            items.push(Item {
+                group,
+                value: self.values[group],
+                size: from_fn(|row| scarcest.get(row).map_or(0.0, |&resource| share(group, resource))),
+                max_count: self.packer.how_many_fit(group, self.demand[group], &free) as i64,
+                ..Item::default()
+            });
+        }
+        Branch {
+            load: Vec::new(),
+            value: 0.0,
+            free,
+            free_share: [1.0; RESOURCES],
+            items,
+            inverse: identity,
+            duals: [0.0; RESOURCES],
+        }
     }
 
-    /// Rounds the fractional solution down and fills the gaps. Returns the value of that load.
-    fn round(&self, branch: &Branch, Rounded { holds, free }: &mut Rounded) -> f64 {
-        holds.clone_from(&branch.holds);
+    /// Rounds the branch's fractional solution down, and then fills the gaps with the most valuable requests that fit.
+    /// Writes the load to `rounded`, and returns its value.
+    fn round(&self, branch: &Branch, rounded: &mut Rounded) -> f64 {
+        let Rounded { load, free } = rounded;
+        load.clone_from(&branch.load);
         free.clone_from(&branch.free);
 
         let mut value = branch.value;
-        for gaps in [false, true] {
+        for is_filling_gaps in [false, true] {
             for item in &branch.items[RESOURCES..] {
-                if (!gaps && item.count == 0.0) || !self.scene.fits(item.group, free) {
+                if (!is_filling_gaps && item.count == 0.0) || !self.packer.fits(item.group, free) {
                     continue;
                 }
 
-                let whole = ((item.count + EPSILON) as i64).min(item.most);
-                let count = self.fitting(item.group, if gaps { item.most - whole } else { whole }, free);
+                let rounded_down = ((item.count + EPSILON) as i64).min(item.max_count);
+                let wanted = if is_filling_gaps { item.max_count - rounded_down } else { rounded_down };
+                let count = self.how_many_fit(item.group, wanted, free);
                 if count > 0 {
-                    self.take(item.group, count, free, holds);
+                    self.add_requests(item.group, count, free, load);
                     value += item.value * count as f64;
                 }
             }
@@ -164,108 +206,134 @@ impl<'a> Knapsack<'a> {
         value
     }
 
-    /// Makes `branch` take at least some number of one item, and returns the branch that takes fewer. Neither takes
-    /// what would lose more than `margin`.
+    /// Branches on one item. `branch` takes the item's count rounded up, and the returned sibling may only take fewer.
+    /// `margin` is how far the branch's bound is above the value to beat. Returns `None` if there is nothing to branch
+    /// on.
     fn split(&self, branch: &mut Branch, margin: f64) -> Option<Box<Branch>> {
-        for item in branch.items[RESOURCES..].iter_mut().filter(|item| item.gain < 0.0) {
-            item.most = item.most.min((margin / -item.gain) as i64).max(0);
+        // Each request with a negative reduced value lowers the bound by that much, so the margin limits their number.
+        for item in branch.items[RESOURCES..].iter_mut().filter(|item| item.reduced_value < 0.0) {
+            item.max_count = item.max_count.min((margin / -item.reduced_value) as i64).max(0);
         }
-        branch.items.retain(|item| item.most > 0 || item.row.is_some());
-        let is_whole = |count: f64| count - ((count + EPSILON) as i64 as f64) < EPSILON;
-        let items =
-            branch.items.iter().enumerate().skip(RESOURCES).filter(|(_, item)| item.most > 0 && margin > 0.0);
-        let taken = || items.clone().filter(|(_, item)| item.count >= EPSILON);
-        let fractional = taken().find(|(_, item)| !is_whole(item.count));
-        let (at, &item) = fractional.or_else(|| taken().next()).or_else(|| items.clone().next())?;
-        let count = ((item.count + 1.0 - EPSILON) as i64).clamp(1, item.most);
-        let mut fewer = Box::new(branch.clone());
-        fewer.items[at].most = count - 1;
-        branch.items[at].most -= count;
+        branch.items.retain(|item| item.max_count > 0 || item.row.is_some());
+
+        let index = if margin > 0.0 { branch.choose_item()? } else { return None };
+        let item = branch.items[index];
+        let count = ((item.count + 1.0 - EPSILON) as i64).clamp(1, item.max_count);
+        let mut sibling = Box::new(branch.clone());
+        sibling.items[index].max_count = count - 1;
+
+        branch.items[index].max_count -= count;
         branch.value += item.value * count as f64;
-        add(&mut branch.room, &item.size, -(count as f64));
-        self.take(item.group, count, &mut branch.free, &mut branch.holds);
+        add_multiple(&mut branch.free_share, &item.size, -(count as f64));
+        self.add_requests(item.group, count, &mut branch.free, &mut branch.load);
         for item in &mut branch.items[RESOURCES..] {
-            item.most = self.fitting(item.group, item.most, &branch.free);
+            item.max_count = self.how_many_fit(item.group, item.max_count, &branch.free);
         }
-        Some(fewer)
+        Some(sibling)
     }
 
-    fn fitting(&self, group: usize, count: i64, free: &[i64]) -> i64 {
-        self.scene.fitting(group, count as u64, free) as i64
+    /// [`Packer::how_many_fit`] for signed counts.
+    fn how_many_fit(&self, group: usize, count: i64, free: &[i64]) -> i64 {
+        self.packer.how_many_fit(group, count as u64, free) as i64
     }
 
-    fn take(&self, group: usize, count: i64, free: &mut [i64], holds: &mut Vec<(usize, u64)>) {
-        free.iter_mut().zip(self.scene.ask_of(group)).for_each(|(free, ask)| *free -= ask * count);
-        match holds.iter_mut().find(|(held, _)| *held == group) {
-            Some((_, held)) => *held += count as u64,
-            None => holds.push((group, count as u64)),
-        }
+    fn add_requests(&self, group: usize, count: i64, free: &mut [i64], load: &mut Load) {
+        self.packer.subtract_requests(group, count, free);
+        add_to_load(load, group, count as u64);
     }
 }
 
 impl Branch {
-    /// An upper bound, by the dual simplex method. It follows from the duals alone, so errors in the basis cannot
-    /// make it too low.
-    fn relax(&mut self, enough: f64, steps: &mut Steps) -> f64 {
+    /// The index of the item to branch on: the first with a fractional count, or else the first that the solution uses,
+    /// or else the first that may be taken at all.
+    fn choose_item(&self) -> Option<usize> {
+        let available = (RESOURCES..self.items.len()).filter(|&index| self.items[index].max_count > 0);
+        let used = available.clone().filter(|&index| self.items[index].count >= EPSILON);
+        let fractional = used.clone().filter(|&index| !is_whole(self.items[index].count));
+        fractional.chain(used).chain(available).next()
+    }
+
+    /// Solves the relaxation by the dual simplex method, and returns an upper bound on the value of the branch. Stops
+    /// early once the bound is at most `cutoff`. The bound follows from the duals alone, so rounding errors in the
+    /// basis cannot make it too low.
+    fn upper_bound(&mut self, cutoff: f64, budget: &mut WorkBudget) -> f64 {
         let mut pivots = 0;
         loop {
-            steps.spend(300 + 25 * self.items.len());
-            let (mut upper, mut rest) = (self.value + dot(&self.duals, &self.room), self.room);
+            budget.spend(300 + 25 * self.items.len());
+
+            // Set each nonbasic item to its maximum if its reduced value is positive, and otherwise to zero.
+            let mut bound = self.value + dot(&self.duals, &self.free_share);
+            let mut left_for_basis = self.free_share;
             let mut basis = [0; RESOURCES];
-            for (at, item) in self.items.iter_mut().enumerate() {
-                item.gain = item.value - dot(&self.duals, &item.size);
-                upper += item.gain.max(0.0) * item.most as f64;
+            for (index, item) in self.items.iter_mut().enumerate() {
+                item.reduced_value = item.value - dot(&self.duals, &item.size);
+                bound += item.reduced_value.max(0.0) * item.max_count as f64;
                 if let Some(row) = item.row {
-                    basis[usize::from(row)] = at;
-                } else if item.gain > 1e-13 || (item.gain > -1e-13 && item.count > 0.0) {
-                    item.count = item.most as f64;
-                    add(&mut rest, &item.size, -item.count);
+                    basis[usize::from(row)] = index;
+                } else if item.reduced_value > 1e-13 || (item.reduced_value > -1e-13 && item.count > 0.0) {
+                    item.count = item.max_count as f64;
+                    add_multiple(&mut left_for_basis, &item.size, -item.count);
                 } else {
                     item.count = 0.0;
                 }
             }
-            let (mut row, mut excess) = (0, 0.0_f64);
-            for (r, &at) in basis.iter().enumerate() {
-                let (item, count) = (&mut self.items[at], dot(&self.inverse[r], &rest));
-                item.count = count.clamp(0.0, item.most as f64);
-                if (count - item.count).abs() > excess.abs() {
-                    (row, excess) = (r, count - item.count);
+
+            // The basic items fill the rest. The one that violates its limits the most leaves the basis.
+            let mut leaving_row = 0;
+            let mut violation = 0.0_f64;
+            for (row, &index) in basis.iter().enumerate() {
+                let count = dot(&self.inverse[row], &left_for_basis);
+                let item = &mut self.items[index];
+                item.count = count.clamp(0.0, item.max_count as f64);
+                if (count - item.count).abs() > violation.abs() {
+                    leaving_row = row;
+                    violation = count - item.count;
                 }
             }
+
             pivots += 1;
-            if upper <= enough || excess.abs() < EPSILON || pivots > PIVOTS || !self.pivot(row, excess) {
-                return upper;
+            if bound <= cutoff
+                || violation.abs() < EPSILON
+                || pivots > PIVOTS_MAX
+                || !self.pivot(leaving_row, violation)
+            {
+                return bound;
             }
-            self.items[basis[row]].row = None;
+            self.items[basis[leaving_row]].row = None;
         }
     }
 
-    /// Finds another item for a row whose item is out of bounds by `excess`, flipping those that are passed over.
-    fn pivot(&mut self, row: usize, excess: f64) -> bool {
+    /// Finds the item that enters the basis in `row`, whose current item is outside its limits by `violation`. This is
+    /// the bound-flipping ratio test: items that cannot absorb the violation move to their other limit, and the next
+    /// one is tried. Returns `false` if no item is left.
+    fn pivot(&mut self, row: usize, violation: f64) -> bool {
         let direction = self.inverse[row];
-        let mut helpful = Vec::with_capacity(self.items.len());
-        for (at, item) in
-            self.items.iter().enumerate().filter(|(_, item)| item.row.is_none() && item.most > 0)
+        let mut candidates = Vec::with_capacity(self.items.len());
+        for (index, item) in
+            self.items.iter().enumerate().filter(|(_, item)| item.row.is_none() && item.max_count > 0)
         {
             let rate = dot(&direction, &item.size);
-            if rate.abs() > EPSILON && (rate * excess > 0.0) == (item.count == 0.0) {
-                // As one number, the pair is compared without a branch.
-                helpful.push(Reverse(u128::from((item.gain / rate).abs().to_bits()) << 64 | at as u128));
+            if rate.abs() > EPSILON && (rate * violation > 0.0) == (item.count == 0.0) {
+                // The ratio and the index are packed into one integer, which the heap compares without branching.
+                let ratio = (item.reduced_value / rate).abs();
+                candidates.push(Reverse(u128::from(ratio.to_bits()) << 64 | index as u128));
             }
         }
-        let (mut helpful, mut excess) = (BinaryHeap::from(helpful), excess.abs());
-        while let Some(Reverse(ratio_and_place)) = helpful.pop() {
-            let item = &mut self.items[ratio_and_place as usize];
+
+        let mut candidates = BinaryHeap::from(candidates);
+        let mut remaining = violation.abs();
+        while let Some(Reverse(ratio_and_index)) = candidates.pop() {
+            let item = &mut self.items[ratio_and_index as usize];
             let rate = dot(&direction, &item.size);
-            excess -= rate.abs() * item.most as f64;
-            item.count = item.most as f64 - item.count;
-            if excess < EPSILON {
+            remaining -= rate.abs() * item.max_count as f64;
+            item.count = item.max_count as f64 - item.count;
+            if remaining < EPSILON {
                 item.row = Some(row as u8);
-                add(&mut self.duals, &direction, item.gain / rate);
-                for other in &mut self.inverse {
-                    add(other, &direction, -dot(other, &item.size) / rate);
+                add_multiple(&mut self.duals, &direction, item.reduced_value / rate);
+                for inverse_row in &mut self.inverse {
+                    add_multiple(inverse_row, &direction, -dot(inverse_row, &item.size) / rate);
                 }
-                self.inverse[row] = direction.map(|part| part / rate);
+                self.inverse[row] = direction.map(|entry| entry / rate);
                 return true;
             }
         }
@@ -273,10 +341,16 @@ impl Branch {
     }
 }
 
+/// Whether a count is an integer, apart from rounding errors.
+fn is_whole(count: f64) -> bool {
+    count - ((count + EPSILON) as i64 as f64) < EPSILON
+}
+
 fn dot(a: &Vector, b: &Vector) -> f64 {
     (a[0] * b[0] + a[2] * b[2]) + (a[1] * b[1] + a[3] * b[3])
 }
 
-fn add(to: &mut Vector, other: &Vector, times: f64) {
-    *to = from_fn(|r| to[r] + other[r] * times);
+/// `target += source * factor`
+fn add_multiple(target: &mut Vector, source: &Vector, factor: f64) {
+    *target = from_fn(|row| target[row] + source[row] * factor);
 }

@@ -1,6 +1,7 @@
-//! Cheaper plans and lower bounds by linear programming. `docs/internals/adr/0011-column-generation.md` explains the method.
+//! Finds cheaper packings and lower bounds on their price, by linear programming with column generation.
+//! `docs/internals/adr/0011-column-generation.md` explains the method.
 //!
-//! Floats only propose loads: whether they fit, and which plan is cheaper, is decided with integers.
+//! Floats only propose loads. Whether a load fits, and whether a packing beats the first one, is decided with integers.
 
 mod knapsack;
 mod relaxation;
@@ -9,91 +10,111 @@ mod simplex;
 
 pub(super) use rounding::improve;
 
-use super::fill::{HIGHEST_PRICE, Scene, gcd};
+use super::packer::{PRICE_MAX, Packer, gcd};
 use super::{Ask, Batch, Packed, exact};
 use crate::quote::{Caveat, Quote};
 use alloc::vec::Vec;
 use ostler_model::{OfferingIx, Price};
 use relaxation::Relaxation;
 
-/// The simplex method needs the square of this in memory, and about the cube in time.
-const MOST_GROUPS: usize = 300;
-/// The search ends once it is this close to the bound.
+/// The linear program is skipped for more groups. The simplex method needs quadratic memory and about cubic time.
+const GROUPS_MAX: usize = 300;
+/// The search ends once the price is within this fraction of the lower bound.
 const GAP: f64 = 0.001;
-/// Measured on a slow virtual machine.
+/// Converts the search time to steps. Measured on a slow virtual machine.
 const STEPS_PER_MS: u64 = 500_000;
 
-/// Work, counted instead of timed so that plans are the same on every machine.
-pub(super) struct Steps {
-    used: u64,
-    most: u64,
+/// Limits the search by counting steps instead of time, so that its result is the same on every computer.
+pub(super) struct WorkBudget {
+    spent: u64,
+    limit: u64,
 }
 
-impl Steps {
-    /// Little can be saved on few requests, so each gets 2 ms at most.
-    pub(super) fn of(ask: &Ask<'_>) -> Self {
-        let requests = ask.groups.iter().map(|group| group.count).fold(0, u64::saturating_add);
-        Self {
-            used: 0,
-            most: ask
-                .search
-                .unwrap_or_default()
-                .0
-                .min(requests.saturating_mul(2))
-                .saturating_mul(STEPS_PER_MS),
-        }
+impl WorkBudget {
+    /// The input's search time, but at most 2 ms per request, because little can be saved on a few requests.
+    pub(super) fn new(input: &Ask<'_>) -> Self {
+        let requests = input.groups.iter().map(|group| group.count).fold(0, u64::saturating_add);
+        let millis = input.search.unwrap_or_default().0.min(requests.saturating_mul(2));
+        Self { spent: 0, limit: millis.saturating_mul(STEPS_PER_MS) }
     }
 
     fn spend(&mut self, steps: usize) {
-        self.used += steps as u64;
+        self.spent += steps as u64;
     }
 
-    const fn left(&self) -> u64 {
-        self.most.saturating_sub(self.used)
+    const fn remaining(&self) -> u64 {
+        self.limit.saturating_sub(self.spent)
     }
 }
 
-/// Why no cheaper plan is looked for.
-fn obstacle(scene: &Scene<'_>) -> Option<Caveat> {
-    let by_price = scene.usable().find_map(|kind| match scene.ask.kinds[kind].price {
-        0 => Some(Caveat::MissingPrice),
-        _ if scene.kinds[kind].price == HIGHEST_PRICE => Some(Caveat::AbsurdPrice),
-        _ => None,
-    });
-    by_price.or((scene.ask.groups.len() > MOST_GROUPS).then_some(Caveat::TooLarge))
+/// Why the linear program cannot be used for this input, or `None` if it can.
+fn reason_to_skip(packer: &Packer<'_>) -> Option<Caveat> {
+    for type_ix in packer.usable_types() {
+        if packer.input.kinds[type_ix].price == 0 {
+            return Some(Caveat::MissingPrice);
+        }
+        if packer.types[type_ix].price == PRICE_MAX {
+            return Some(Caveat::AbsurdPrice);
+        }
+    }
+    (packer.input.groups.len() > GROUPS_MAX).then_some(Caveat::TooLarge)
 }
 
-/// The cost of a plan that holds all of `ask`, with a lower bound. Also returns what proves the bound: a value for one
-/// request of each group, then the most value that each kind holds, in millionths of a price.
-pub(crate) fn quote(ask: &Ask<'_>, batches: Vec<Batch>) -> (Quote, Vec<u64>) {
-    let plan = Packed { batches, left: Vec::new() };
-    let mut scene = Scene::of(ask, false);
-    scene.only(ask, |_| true);
-    let cost = Price(u64::try_from(plan.price(ask.kinds)).unwrap_or(u64::MAX));
-    let mut quote = Quote { machines: plan.machines(), cost, bound: Price::ZERO, caveat: obstacle(&scene) };
+/// The price of `batches`, which must hold all requests of the input, and a lower bound on the price of any packing.
+///
+/// Also returns the dual prices with which the bound can be checked, in millionths of a [`Price`]: first the value of
+/// one request of each group, and then the highest value that a machine of each type can hold.
+pub(crate) fn quote(input: &Ask<'_>, batches: Vec<Batch>) -> (Quote, Vec<u64>) {
+    let packing = Packed { batches, left: Vec::new() };
+    let mut packer = Packer::new(input);
+    packer.activate_types(|_| true);
+    let cost = Price(u64::try_from(packing.price(input.kinds)).unwrap_or(u64::MAX));
+    let mut quote = Quote {
+        machines: packing.machine_count(),
+        cost,
+        bound: Price::ZERO,
+        caveat: reason_to_skip(&packer),
+    };
     if matches!(quote.caveat, Some(Caveat::MissingPrice | Caveat::AbsurdPrice)) {
         return (quote, Vec::new());
     }
-    let (supply, steps) = (ask.room(), &mut Steps::of(ask));
-    let all = Packed { batches: Vec::new(), left: ask.groups.iter().map(|group| group.count).collect() };
-    let mut lp = Relaxation::of(&scene, &supply, &plan.batches, 0.0, steps);
-    let rates = scene.usable().map(|k| ask.kinds[k].price as f64 / scene.kinds[k].price as f64);
-    let unit = lp.unit * rates.reduce(f64::min).unwrap_or(1.0);
+
+    let limits = input.effective_limits();
+    let mut budget = WorkBudget::new(input);
+    let all_unplaced = Packed::without_machines(input);
+    let mut lp = Relaxation::new(&packer, &limits, &packing.batches, 0.0, &mut budget);
+
+    // The real price that a cost of 1 in the linear program stands for.
+    let rates = packer
+        .usable_types()
+        .map(|type_ix| input.kinds[type_ix].price as f64 / packer.types[type_ix].price as f64);
+    let price_unit = lp.price_unit * rates.reduce(f64::min).unwrap_or(1.0);
+
+    // With too many groups, the weaker initial bound is used.
     if quote.caveat.is_none() {
-        lp.restrict(&all.left, &supply, &plan.batches);
-        let finished = lp.solve(cost.0 as f64 / unit * GAP / 2.0, u64::MAX, steps);
-        quote.caveat = (!finished).then_some(Caveat::OutOfTime);
+        lp.reset(&all_unplaced.left, &limits, &packing.batches);
+        let finished = lp.solve(cost.0 as f64 / price_unit * GAP / 2.0, u64::MAX, &mut budget);
+        if !finished {
+            quote.caveat = Some(Caveat::OutOfTime);
+        }
     }
-    // Every total is a multiple of what divides all prices.
-    let coin = scene.usable().map(|kind| ask.kinds[kind].price).fold(0, gcd).max(1);
-    quote.bound = Price(coin).times(((lp.bound() * unit * (1.0 - 1e-9)) as u64).div_ceil(coin));
+
+    // Every packing costs a multiple of the prices' greatest common divisor, so the bound can be rounded up to one.
+    let divisor = packer.usable_types().map(|type_ix| input.kinds[type_ix].price).fold(0, gcd).max(1);
+    let fractional_bound = (lp.lower_bound() * price_unit * (1.0 - 1e-9)) as u64;
+    quote.bound = Price(divisor).times(fractional_bound.div_ceil(divisor));
+
+    // For a few requests, the exact search gives the true minimum.
     if quote.bound < cost
-        && let Some((best, _, true)) = exact::best(&scene, &supply, &all)
+        && let Some(solution) = exact::search(&packer, &limits, &all_unplaced)
+        && solution.is_optimal
     {
-        (quote.bound, quote.caveat) = (Price(best.price(ask.kinds) as u64), None);
+        quote.bound = Price(solution.packing.price(input.kinds) as u64);
+        quote.caveat = None;
     }
-    let ceilings =
-        OfferingIx::all(ask.kinds.len()).map(|kind| lp.column((kind, Vec::new())).reduced_cost(&lp.proof));
-    let values = lp.proof.iter().copied().take(ask.groups.len());
-    (quote, values.chain(ceilings).map(|value| (value * unit * 1e6) as u64).collect())
+
+    let request_values = lp.feasible_duals.iter().copied().take(input.groups.len());
+    let machine_values =
+        OfferingIx::all(input.kinds.len()).map(|type_ix| lp.machine_cost(type_ix, &lp.feasible_duals));
+    (quote, request_values.chain(machine_values).map(|value| (value * price_unit * 1e6) as u64).collect())
 }

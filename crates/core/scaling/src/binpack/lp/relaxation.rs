@@ -1,229 +1,335 @@
-//! The cheapest mix of loaded machines if fractions of them could be bought, by column generation.
+//! The linear relaxation of bin packing: the cheapest mix of loaded machines, if fractions of machines could be
+//! launched.
+//!
+//! It is solved by column generation. The master problem chooses among the known [`Pattern`]s, and its duals give each
+//! request a value. [`Knapsack`] then looks for loads that are worth more than their machine costs, which become new
+//! patterns. Scaled down until no such load can exist, the duals give a lower bound at any time (Farley's bound).
 
-use super::Steps;
+use super::WorkBudget;
 use super::knapsack::Knapsack;
 use super::simplex::{Column, Simplex};
-use crate::binpack::fill::Scene;
-use crate::binpack::{Batch, Bits, dual_prices};
+use crate::binpack::packer::Packer;
+use crate::binpack::{Batch, Bits, Load, dual_prices};
 use crate::supply::Supply;
 use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 use ostler_model::OfferingIx;
 
-/// The effort for one load. It grows whenever the search stalls.
-const BRANCHES: core::ops::Range<u32> = 8..2000;
+/// The number of branches that one knapsack search may visit at first. It triples whenever column generation stalls.
+const INITIAL_BRANCHES: u32 = 8;
+/// Column generation gives up if it stalls with more branches than this.
+const BRANCHES_MAX: u32 = 2000;
 
-/// A kind of machine with a load.
-pub(super) type Pattern = (OfferingIx, Vec<(usize, u64)>);
+/// A machine type with a load. Each pattern is one column of the master problem.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Pattern {
+    pub(super) type_ix: OfferingIx,
+    pub(super) load: Load,
+}
+
+/// The result of a knapsack search for one machine type.
+struct Priced {
+    /// Its load is empty if none was found that is worth more than the machine costs.
+    pattern: Pattern,
+    /// An upper bound on the value of any load, divided by the cost of the machine.
+    max_value_per_cost: f64,
+}
 
 pub(super) struct Relaxation<'a> {
-    scene: &'a Scene<'a>,
-    /// Those that are worth considering.
-    kinds: Vec<OfferingIx>,
-    /// The price that counts as 1.
-    pub(super) unit: f64,
-    /// Added to every price.
+    packer: &'a Packer<'a>,
+    /// The machine types for which patterns are generated.
+    types: Vec<OfferingIx>,
+    /// The normalized price that counts as a cost of 1.
+    pub(super) price_unit: f64,
+    /// Added to the normalized price of every machine.
     fee: f64,
+    /// The number of requests of each group. These are the first rows of the master problem.
     demand: Vec<u64>,
-    /// Sets of kinds, and how many machines each may have.
-    limits: Vec<(Bits, u64)>,
-    /// The limits that a solution has exceeded. Their rows follow those of the groups.
-    binding: Vec<usize>,
+    /// Sets of machine types, each with the number of machines that they may have together.
+    maximums: Vec<(Bits, u64)>,
+    /// The indices of the `maximums` that a solution has exceeded. Only those get a row, after the rows of the groups.
+    enforced_maximums: Vec<usize>,
     pub(super) master: Simplex<Pattern>,
-    /// By row: the best values so far under which no machine holds more than it costs.
-    pub(super) proof: Vec<f64>,
+    /// For each row, the best duals so far under which no load is worth more than its machine costs. They prove the
+    /// bound.
+    pub(super) feasible_duals: Vec<f64>,
 }
 
 impl<'a> Relaxation<'a> {
-    /// For what the `plan` holds. `bounds` do not count its machines.
-    pub(super) fn of(
-        scene: &'a Scene<'a>,
-        supply: &Supply,
-        plan: &[Batch],
+    /// Computes a first bound for the requests that `batches` hold. `limits` must not count those machines. Call
+    /// [`Self::reset`] before [`Self::solve`].
+    pub(super) fn new(
+        packer: &'a Packer<'a>,
+        limits: &Supply,
+        batches: &[Batch],
         fee: f64,
-        steps: &mut Steps,
+        budget: &mut WorkBudget,
     ) -> Self {
-        let mut demand = vec![0; scene.worth.len()];
-        plan.iter().for_each(|batch| batch.holds.iter().for_each(|&(g, n)| demand[g] += n * batch.count));
-        let kinds = undominated(scene, supply, plan);
-        let unit = kinds.iter().map(|&k| scene.kinds[k].price).max().unwrap_or(1) as f64;
-        let (master, proof, limits) = (Simplex::new(&[]), vec![0.0; demand.len()], supply.maximums());
-        let mut this = Self { scene, kinds, unit, fee, demand, limits, binding: Vec::new(), master, proof };
-        let guess = scene.worth.iter().map(|&worth| worth as f64 / f64::from(1 << dual_prices::FINE) / unit);
-        this.price_all(guess.collect(), 0, steps);
-        this
+        let mut demand = vec![0; packer.values.len()];
+        for batch in batches {
+            for &(group, count) in &batch.holds {
+                demand[group] += count * batch.count;
+            }
+        }
+        let types = undominated_types(packer, limits, batches);
+        let price_unit = types.iter().map(|&type_ix| packer.types[type_ix].price).max().unwrap_or(1) as f64;
+        let mut relaxation = Self {
+            packer,
+            types,
+            price_unit,
+            fee,
+            feasible_duals: vec![0.0; demand.len()],
+            demand,
+            maximums: limits.maximums(),
+            enforced_maximums: Vec::new(),
+            master: Simplex::new(&[]),
+        };
+
+        // The values of the greedy algorithm are a good first guess for the duals.
+        let one = f64::from(1 << dual_prices::VALUE_FRACTION_BITS);
+        let initial_duals = packer.values.iter().map(|&value| value as f64 / one / price_unit).collect();
+        relaxation.price_all_types(initial_duals, 0, budget);
+        relaxation
     }
 
-    /// Starts again for the demand that is `left`, with the known patterns and those of a `plan`.
-    pub(super) fn restrict(&mut self, left: &[u64], supply: &Supply, plan: &[Batch]) {
-        (self.demand, self.limits) = (left.to_vec(), supply.maximums());
-        self.rebuild(plan);
+    /// Restarts the master problem for a new demand and new limits, with the known patterns and those of `batches`.
+    pub(super) fn reset(&mut self, demand: &[u64], limits: &Supply, batches: &[Batch]) {
+        self.demand = demand.to_vec();
+        self.maximums = limits.maximums();
+        self.rebuild_master(batches);
     }
 
-    fn rebuild(&mut self, plan: &[Batch]) {
-        let known = self.master.tags().map(|(kind, holds)| (*kind, holds));
-        let all = known.chain(plan.iter().map(|batch| (batch.kind, &batch.holds)));
-        let patterns: BTreeSet<Pattern> =
-            all.map(|(kind, holds)| (kind, clip(holds, &self.demand))).collect();
-        self.master = Simplex::new(&self.rows().collect::<Vec<f64>>());
-        for pattern in patterns.into_iter().filter(|(_, holds)| !holds.is_empty()) {
-            self.master.others.push(self.column(pattern));
+    /// Creates the master problem from the current rows. Loads are cut down to the demand, and duplicates are dropped.
+    fn rebuild_master(&mut self, batches: &[Batch]) {
+        let known = self.master.tags().map(|pattern| (pattern.type_ix, &pattern.load));
+        let patterns: BTreeSet<Pattern> = known
+            .chain(batches.iter().map(|batch| (batch.kind, &batch.holds)))
+            .map(|(type_ix, load)| Pattern { type_ix, load: clip_load(load, &self.demand) })
+            .collect();
+
+        self.master = Simplex::new(&self.right_hand_side().collect::<Vec<f64>>());
+        for pattern in patterns.into_iter().filter(|pattern| !pattern.load.is_empty()) {
+            self.master.nonbasic.push(self.column(pattern));
         }
     }
 
-    fn rows(&self) -> impl Iterator<Item = f64> {
-        let limits = self.binding.iter().map(|&limit| -(self.limits[limit].1 as f64));
-        self.demand.iter().map(|&count| count as f64).chain(limits)
+    /// The lower bound of each row. Maximums are negated, because all rows have the form `≥`.
+    fn right_hand_side(&self) -> impl Iterator<Item = f64> {
+        let maximums = self.enforced_maximums.iter().map(|&index| -(self.maximums[index].1 as f64));
+        self.demand.iter().map(|&count| count as f64).chain(maximums)
     }
 
-    pub(super) fn column(&self, (kind, holds): Pattern) -> Column<Pattern> {
-        let limits = (0..self.binding.len()).filter(|&n| self.limits[self.binding[n]].0.has(kind));
-        let groups = holds.iter().map(|&(g, count)| (g, count as f64));
-        let entries = groups.chain(limits.map(|n| (self.demand.len() + n, -1.0))).collect();
-        Column {
-            tag: Some((kind, holds)),
-            cost: (self.scene.kinds[kind].price as f64 + self.fee) / self.unit,
-            entries,
+    /// The column of a pattern: it covers the requests of its load, and counts toward each maximum of its type.
+    fn column(&self, pattern: Pattern) -> Column<Pattern> {
+        let mut entries: Vec<(usize, f64)> =
+            pattern.load.iter().map(|&(group, count)| (group, count as f64)).collect();
+        for (position, &index) in self.enforced_maximums.iter().enumerate() {
+            let (types, _) = &self.maximums[index];
+            if types.has(pattern.type_ix) {
+                entries.push((self.demand.len() + position, -1.0));
+            }
         }
+        let cost = (self.packer.types[pattern.type_ix].price as f64 + self.fee) / self.price_unit;
+        Column { tag: Some(pattern), cost, entries }
     }
 
-    /// No plan costs less.
-    pub(super) fn bound(&self) -> f64 {
-        self.worth(&self.proof)
+    /// The cost of an empty machine: its price, plus the duals of the maximums that it counts toward.
+    pub(super) fn machine_cost(&self, type_ix: OfferingIx, duals: &[f64]) -> f64 {
+        self.column(Pattern { type_ix, load: Vec::new() }).reduced_cost(duals)
     }
 
-    fn worth(&self, duals: &[f64]) -> f64 {
-        self.rows().zip(duals).map(|(row, dual)| row * dual).sum()
+    /// No packing of the demand costs less than this, in multiples of [`Self::price_unit`].
+    pub(super) fn lower_bound(&self) -> f64 {
+        self.dual_objective(&self.feasible_duals)
     }
 
-    /// Adds patterns until the solution is within `gap` of the bound. `false` if that takes more than `most` steps.
-    pub(super) fn solve(&mut self, gap: f64, most: u64, steps: &mut Steps) -> bool {
-        let (end, mut branches, mut damping) = (steps.left().saturating_sub(most), BRANCHES.start, 0.8);
-        self.solve_master(steps);
-        while self.master.cost() - self.bound() > gap {
-            if steps.left() <= end {
+    fn dual_objective(&self, duals: &[f64]) -> f64 {
+        self.right_hand_side().zip(duals).map(|(bound, dual)| bound * dual).sum()
+    }
+
+    /// How far the master's solution is above the lower bound.
+    fn gap(&self) -> f64 {
+        self.master.cost() - self.lower_bound()
+    }
+
+    /// Adds patterns until the solution is within `target_gap` of the lower bound, or no more progress is made. Returns
+    /// `false` if it ran out of steps, of which it may spend `max_steps`.
+    pub(super) fn solve(&mut self, target_gap: f64, max_steps: u64, budget: &mut WorkBudget) -> bool {
+        let reserved_steps = budget.remaining().saturating_sub(max_steps);
+        let mut branches = INITIAL_BRANCHES;
+        let mut damping = 0.8;
+        self.solve_master(budget);
+        while self.gap() > target_gap {
+            if budget.remaining() <= reserved_steps {
                 return false;
             }
-            let before = self.master.cost() - self.bound();
-            let patterns = self.price_all(self.damped(damping), branches, steps);
-            let mut kinds: Vec<OfferingIx> = patterns.iter().map(|(kind, _)| *kind).collect();
-            let stalled = !self.add(patterns, steps);
-            // Most progress comes from the few kinds that the solution uses.
+            let gap_before = self.gap();
+            let patterns = self.price_all_types(self.smoothed_duals(damping), branches, budget);
+            let mut promising_types: Vec<OfferingIx> =
+                patterns.iter().map(|pattern| pattern.type_ix).collect();
+            let has_improved = self.add_patterns(patterns, budget);
+
+            // Most progress comes from the few types that the solution uses, so those get further searches.
             for _ in 0..3 {
-                kinds.retain(|&kind| {
-                    self.master.solution().any(|((used, _), _)| *used == kind) && {
-                        let duals = self.damped(damping);
-                        let knapsack = Knapsack::new(self.scene, &self.demand, &duals);
-                        let (pattern, _) = self.price(kind, &knapsack, branches, steps);
-                        self.add(vec![pattern], steps)
+                for type_ix in core::mem::take(&mut promising_types) {
+                    if self.improve_used_type(type_ix, damping, branches, budget) {
+                        promising_types.push(type_ix);
                     }
-                });
+                }
             }
-            if stalled && self.master.cost() - self.bound() > before * 0.9 {
-                if branches > BRANCHES.end {
+
+            // If the search has stalled, look deeper, and stay closer to the master's own duals.
+            if !has_improved && self.gap() > gap_before * 0.9 {
+                if branches > BRANCHES_MAX {
                     break;
                 }
-                (branches, damping) = (branches * 3, damping * 0.8);
+                branches *= 3;
+                damping *= 0.8;
             }
         }
         true
     }
 
-    /// The duals of the master problem jump about, so they are pulled toward the proof.
-    fn damped(&self, damping: f64) -> Vec<f64> {
-        let both = self.proof.iter().zip(&self.master.duals);
-        both.map(|(proof, dual)| proof * damping + dual.max(0.0) * (1.0 - damping)).collect()
+    /// If the solution uses the type, searches for one more pattern for it. Returns whether an improving one was added.
+    fn improve_used_type(
+        &mut self,
+        type_ix: OfferingIx,
+        damping: f64,
+        branches: u32,
+        budget: &mut WorkBudget,
+    ) -> bool {
+        if !self.master.solution().any(|(pattern, _)| pattern.type_ix == type_ix) {
+            return false;
+        }
+        let duals = self.smoothed_duals(damping);
+        let knapsack = Knapsack::new(self.packer, &self.demand, &duals);
+        let priced = self.price_type(type_ix, &knapsack, branches, budget);
+        self.add_patterns(vec![priced.pattern], budget)
     }
 
-    /// Whether any of them is an improvement.
-    fn add(&mut self, patterns: Vec<Pattern>, steps: &mut Steps) -> bool {
+    /// The master's duals oscillate, so they are mixed with the feasible duals, which get the weight `damping`.
+    fn smoothed_duals(&self, damping: f64) -> Vec<f64> {
+        let pairs = self.feasible_duals.iter().zip(&self.master.duals);
+        pairs.map(|(feasible, current)| feasible * damping + current.max(0.0) * (1.0 - damping)).collect()
+    }
+
+    /// Adds the patterns that have a negative reduced cost, and solves the master problem. Returns whether there were
+    /// any.
+    fn add_patterns(&mut self, patterns: Vec<Pattern>, budget: &mut WorkBudget) -> bool {
         let mut columns: Vec<_> = patterns.into_iter().map(|pattern| self.column(pattern)).collect();
         columns.retain(|column| column.reduced_cost(&self.master.duals) < -1e-5 * column.cost - 1e-9);
         let improves = !columns.is_empty();
-        self.master.others.append(&mut columns);
-        self.solve_master(steps);
+        self.master.nonbasic.append(&mut columns);
+        self.solve_master(budget);
         improves
     }
 
-    fn solve_master(&mut self, steps: &mut Steps) {
+    /// Solves the master problem. If the solution exceeds a maximum, adds a row for that maximum and solves again.
+    fn solve_master(&mut self, budget: &mut WorkBudget) {
         loop {
-            self.master.solve(steps);
-            let all: f64 = self.master.solution().map(|(_, count)| count).sum();
-            let rows = self.binding.len();
-            for (n, (kinds, most)) in
-                self.limits.iter().enumerate().filter(|(_, (_, most))| all > *most as f64)
-            {
-                steps.spend(2 * self.demand.len());
-                let used = self.master.solution().filter(|((kind, _), _)| kinds.has(*kind));
-                if used.map(|(_, count)| count).sum::<f64>() > *most as f64 + 1e-4
-                    && !self.binding.contains(&n)
-                {
-                    self.binding.push(n);
-                    self.proof.push(0.0);
+            self.master.solve(budget);
+            let all_machines: f64 = self.master.solution().map(|(_, machines)| machines).sum();
+            let enforced_before = self.enforced_maximums.len();
+            for (index, (types, max)) in self.maximums.iter().enumerate() {
+                let may_be_exceeded = all_machines > *max as f64;
+                if !may_be_exceeded {
+                    continue;
+                }
+                budget.spend(2 * self.demand.len());
+                let counted = self.master.solution().filter(|(pattern, _)| types.has(pattern.type_ix));
+                let machines: f64 = counted.map(|(_, machines)| machines).sum();
+                if machines > *max as f64 + 1e-4 && !self.enforced_maximums.contains(&index) {
+                    self.enforced_maximums.push(index);
+                    self.feasible_duals.push(0.0);
                 }
             }
-            if self.binding.len() == rows {
+            if self.enforced_maximums.len() == enforced_before {
                 return;
             }
-            self.rebuild(&[]);
+            self.rebuild_master(&[]);
         }
     }
 
-    /// The best load of a kind, and by which factor a load may be worth more than it costs.
-    fn price(
+    /// Searches for the most valuable load of one machine type.
+    fn price_type(
         &self,
-        kind: OfferingIx,
+        type_ix: OfferingIx,
         knapsack: &Knapsack<'_>,
         branches: u32,
-        steps: &mut Steps,
-    ) -> (Pattern, f64) {
-        let cost = self.column((kind, Vec::new())).reduced_cost(knapsack.values);
-        let (holds, most) = knapsack.solve(kind, cost, branches, steps);
-        ((kind, holds), most / cost)
+        budget: &mut WorkBudget,
+    ) -> Priced {
+        let cost = self.machine_cost(type_ix, knapsack.values);
+        let (load, max_value) = knapsack.solve(type_ix, cost, branches, budget);
+        Priced { pattern: Pattern { type_ix, load }, max_value_per_cost: max_value / cost }
     }
 
-    /// The same for all kinds. Divided by these factors, the duals prove a bound.
-    fn price_all(&mut self, mut duals: Vec<f64>, branches: u32, steps: &mut Steps) -> Vec<Pattern> {
-        let (mut patterns, mut factors) = (Vec::new(), vec![1.0_f64; self.demand.len()]);
-        let knapsack = Knapsack::new(self.scene, &self.demand, &duals);
-        for &kind in &self.kinds {
-            if steps.left() == 0 {
+    /// Searches for the most valuable load of every type under these duals, and improves the lower bound if possible.
+    fn price_all_types(
+        &mut self,
+        mut duals: Vec<f64>,
+        branches: u32,
+        budget: &mut WorkBudget,
+    ) -> Vec<Pattern> {
+        let mut patterns = Vec::new();
+        let mut divisors = vec![1.0_f64; self.demand.len()];
+        let knapsack = Knapsack::new(self.packer, &self.demand, &duals);
+        for &type_ix in &self.types {
+            // A bound holds only if all types were searched.
+            if budget.remaining() == 0 {
                 return patterns;
             }
-            let (pattern, factor) = self.price(kind, &knapsack, branches, steps);
-            self.scene.kinds[kind].takers.iter().for_each(|&g| factors[g] = factors[g].max(factor));
-            patterns.extend((!pattern.1.is_empty()).then_some(pattern));
+            let priced = self.price_type(type_ix, &knapsack, branches, budget);
+            for &group in &self.packer.types[type_ix].accepted_groups {
+                divisors[group] = divisors[group].max(priced.max_value_per_cost);
+            }
+            if !priced.pattern.load.is_empty() {
+                patterns.push(priced.pattern);
+            }
         }
-        duals.iter_mut().zip(factors).for_each(|(dual, factor)| *dual /= factor);
-        if self.worth(&duals) > self.bound() {
-            self.proof = duals;
+
+        // If a load can be worth 1.1 times its machine, dividing the duals of its groups by 1.1 makes them feasible.
+        for (dual, divisor) in duals.iter_mut().zip(divisors) {
+            *dual /= divisor;
+        }
+        if self.dual_objective(&duals) > self.lower_bound() {
+            self.feasible_duals = duals;
         }
         patterns
     }
 }
 
-/// What is still wanted of a load.
-pub(super) fn clip(holds: &[(usize, u64)], left: &[u64]) -> Vec<(usize, u64)> {
-    holds.iter().map(|&(g, count)| (g, count.min(left[g]))).filter(|(_, count)| *count > 0).collect()
+/// Cuts each count of a load down to the available requests of its group, and drops counts of zero.
+pub(super) fn clip_load(load: &[(usize, u64)], available: &[u64]) -> Load {
+    load.iter()
+        .map(|&(group, count)| (group, count.min(available[group])))
+        .filter(|(_, count)| *count > 0)
+        .collect()
 }
 
-/// Leaves out each kind whose loads fit on one that costs no more and cannot run out.
-fn undominated(scene: &Scene<'_>, supply: &Supply, plan: &[Batch]) -> Vec<OfferingIx> {
-    let mut all: Vec<OfferingIx> = scene.usable().collect();
-    all.sort_by_key(|&k| scene.kinds[k].price);
-    let each = plan.iter().map(|batch| scene.kinds[batch.kind].price.saturating_mul(batch.count));
-    let (price, mut kinds) = (each.fold(0, u64::saturating_add), Vec::new());
-    for k in all {
-        let dominates = |&other: &OfferingIx| {
-            let (one, better) = (&scene.kinds[k], &scene.kinds[other]);
-            supply.can_replace(k, other, price / better.price)
-                && one.fills.iter().zip(&better.fills).all(|(one, better)| one <= better)
-                && one.takers.iter().all(|&g| scene.ask.groups[g].kinds.has(other))
-        };
-        if !kinds.iter().any(dominates) {
-            kinds.push(k);
+/// The usable types, without those whose loads all fit on another type that costs no more and cannot reach its limit.
+fn undominated_types(packer: &Packer<'_>, limits: &Supply, batches: &[Batch]) -> Vec<OfferingIx> {
+    let mut by_price: Vec<OfferingIx> = packer.usable_types().collect();
+    by_price.sort_by_key(|&type_ix| packer.types[type_ix].price);
+    let batch_prices = batches.iter().map(|batch| packer.types[batch.kind].price.saturating_mul(batch.count));
+    let total_price = batch_prices.fold(0, u64::saturating_add);
+
+    let mut kept: Vec<OfferingIx> = Vec::new();
+    for type_ix in by_price {
+        let candidate = &packer.types[type_ix];
+        let is_dominated = kept.iter().any(|&other_ix| {
+            let other = &packer.types[other_ix];
+            // A cheaper packing cannot have more machines of a type than the current total price pays for.
+            limits.can_replace(type_ix, other_ix, total_price / other.price)
+                && candidate.capacity.iter().zip(&other.capacity).all(|(candidate, other)| candidate <= other)
+                && candidate
+                    .accepted_groups
+                    .iter()
+                    .all(|&group| packer.input.groups[group].kinds.has(other_ix))
+        });
+        if !is_dominated {
+            kept.push(type_ix);
         }
     }
-    kinds
+    kept
 }

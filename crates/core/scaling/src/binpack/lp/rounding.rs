@@ -1,87 +1,136 @@
-//! Whole machines from a fractional solution: take what it is surest about, and solve again for the rest.
+//! Turns the fractional solution of the [`Relaxation`] into whole machines, by a diving heuristic.
+//!
+//! Each round removes the least efficient machines of the best packing, and solves the relaxation for their requests.
+//! The most certain part of the solution is fixed, and the relaxation is solved again for the rest. After each of those
+//! steps, the greedy algorithm completes the packing, which is kept if it is cheaper.
 
-use super::relaxation::{Relaxation, clip};
-use super::{GAP, Steps, obstacle};
-use crate::binpack::fill::Scene;
+use super::relaxation::{Relaxation, clip_load};
+use super::{GAP, WorkBudget, reason_to_skip};
+use crate::binpack::packer::Packer;
 use crate::binpack::{Batch, Packed, local_search};
 use crate::supply::Supply;
 use alloc::vec::Vec;
 
-/// The percentage of the plan that is given up in each round.
-const GIVEN_UP_PERCENT: [u64; 8] = [100, 10, 30, 5, 60, 20, 100, 10];
-/// Each machine counts this share of an average one more, so that a trifle is not saved with many small machines.
+/// The percentage of the machines that each round removes.
+const REMOVED_PERCENT: [u64; 8] = [100, 10, 30, 5, 60, 20, 100, 10];
+/// Each machine is charged this fraction of the average machine's price, so that many small machines are not chosen for
+/// a negligible saving.
 const FEE_PER_MACHINE: f64 = 0.002;
 
-/// Replaces the machines of this tier with cheaper ones, if it finds any.
+/// Replaces the machines of the active types in `best` with cheaper ones, if it finds any, and updates `limits` to
+/// match.
 pub(in crate::binpack) fn improve(
-    scene: &Scene<'_>,
-    supply: &mut Supply,
+    packer: &Packer<'_>,
+    limits: &mut Supply,
     best: &mut Packed,
-    steps: &mut Steps,
+    budget: &mut WorkBudget,
 ) {
-    if steps.left() == 0 || obstacle(scene).is_some() {
+    if budget.remaining() == 0 || reason_to_skip(packer).is_some() {
         return;
     }
-    let with_fee = |plan: &Packed, fee: f64| -> f64 {
-        let ours = plan.batches.iter().filter(|batch| scene.kinds[batch.kind].open);
-        ours.map(|batch| (scene.kinds[batch.kind].price as f64 + fee) * batch.count as f64).sum()
-    };
-    let first = best.price(scene.ask.kinds);
-    let fee = with_fee(best, 0.0) * FEE_PER_MACHINE / best.machines().max(1) as f64;
-    let price = |plan: &Packed| with_fee(plan, fee);
-    let (mut bound, mut worth) = (0.0, scene.worth.clone());
-    // In a small plan, further rounds would give up the same machines.
-    for part in GIVEN_UP_PERCENT.into_iter().take(best.batches.len()) {
-        if steps.left() == 0 || price(best) <= bound * (1.0 + 2.0 * GAP) {
+    let original_price = best.price(packer.input.kinds);
+    let fee = cost_with_fee(packer, best, 0.0) * FEE_PER_MACHINE / best.machine_count().max(1) as f64;
+    let cost = |packing: &Packed| cost_with_fee(packer, packing, fee);
+    let mut lower_bound = 0.0;
+    let mut values = packer.values.clone();
+
+    // A small packing gets fewer rounds, because further ones would remove the same machines.
+    for percent in REMOVED_PERCENT.into_iter().take(best.batches.len()) {
+        if budget.remaining() == 0 || cost(best) <= lower_bound * (1.0 + 2.0 * GAP) {
             return;
         }
-        // What has no place stays out of the linear program, which would have no solution.
-        let (mut plan, mut room, unplaced) = (best.clone(), supply.clone(), best.left.clone());
-        plan.left.fill(0);
-        let mut rest = local_search::give_up(scene, &worth, &mut room, &mut plan, part);
-        let mut lp = Relaxation::of(scene, &room, &rest, fee, steps);
-        let gap = price(best) / lp.unit * GAP;
-        lp.restrict(&plan.left, &room, &rest);
-        lp.solve(gap, steps.left() / 2, steps);
-        if bound == 0.0 {
-            bound = lp.bound() * lp.unit;
-            worth = lp.proof.iter().map(|value| (value * 1e12) as i64).collect();
+
+        // Requests that were already unplaced stay out of the linear program, which would have no solution with them.
+        let unplaceable = best.left.clone();
+        let mut partial = best.clone();
+        let mut partial_limits = limits.clone();
+        partial.left.fill(0);
+        let removed =
+            local_search::remove_worst_machines(packer, &values, &mut partial_limits, &mut partial, percent);
+
+        let mut lp = Relaxation::new(packer, &partial_limits, &removed, fee, budget);
+        let gap = cost(best) / lp.price_unit * GAP;
+        lp.reset(&partial.left, &partial_limits, &removed);
+        lp.solve(gap, budget.remaining() / 2, budget);
+
+        // The first round covers all machines, so its bound holds for the whole packing, and its duals are better
+        // values.
+        if lower_bound == 0.0 {
+            lower_bound = lp.lower_bound() * lp.price_unit;
+            values = lp.feasible_duals.iter().map(|dual| (dual * 1e12) as i64).collect();
         }
-        while price(best) > (price(&plan) + lp.bound() * lp.unit).max(bound * (1.0 + GAP))
-            && take(&lp, &mut room, &mut plan)
-        {
-            let (mut whole, mut free) = (plan.clone(), room.clone());
-            whole.left.iter_mut().zip(&unplaced).for_each(|(left, unplaced)| *left += unplaced);
-            local_search::complete(scene, &mut free, &mut whole, &local_search::WAYS[2]);
-            rest = whole.batches[plan.batches.len()..].to_vec();
-            steps.spend(20 * (whole.batches.len() + 10 * rest.len()) * (scene.kinds.len() + plan.left.len()));
-            let places_all = whole.left.iter().zip(&unplaced).all(|(left, before)| left <= before);
-            if places_all && whole.price(scene.ask.kinds) < first && price(&whole) < price(best) {
-                (*best, *supply) = (whole, free);
+
+        loop {
+            let reachable =
+                (cost(&partial) + lp.lower_bound() * lp.price_unit).max(lower_bound * (1.0 + GAP));
+            let can_improve = cost(best) > reachable;
+            if !can_improve || !fix_machines(&lp, &mut partial_limits, &mut partial) {
+                break;
             }
-            lp.restrict(&plan.left, &room, &rest);
-            lp.solve(gap, steps.left() / 8, steps);
+
+            let mut completed = partial.clone();
+            let mut completed_limits = partial_limits.clone();
+            for (unplaced, unplaceable) in completed.left.iter_mut().zip(&unplaceable) {
+                *unplaced += unplaceable;
+            }
+            local_search::complete(
+                packer,
+                &mut completed_limits,
+                &mut completed,
+                &local_search::HEURISTICS[2],
+            );
+            let greedy_batches = completed.batches[partial.batches.len()..].to_vec();
+            budget.spend(
+                20 * (completed.batches.len() + 10 * greedy_batches.len())
+                    * (packer.types.len() + partial.left.len()),
+            );
+
+            let places_as_many = completed.left.iter().zip(&unplaceable).all(|(now, before)| now <= before);
+            if places_as_many
+                && completed.price(packer.input.kinds) < original_price
+                && cost(&completed) < cost(best)
+            {
+                *best = completed;
+                *limits = completed_limits;
+            }
+
+            // The greedy machines give the next linear program a feasible start.
+            lp.reset(&partial.left, &partial_limits, &greedy_batches);
+            lp.solve(gap, budget.remaining() / 8, budget);
         }
     }
 }
 
-/// Moves the whole machines of the solution into the plan, or else about a quarter of its fractions, the largest
-/// first. `false` if there are none.
-fn take(lp: &Relaxation<'_>, supply: &mut Supply, plan: &mut Packed) -> bool {
+/// The normalized price of the machines of active types, with `fee` added for each.
+fn cost_with_fee(packer: &Packer<'_>, packing: &Packed, fee: f64) -> f64 {
+    let active = packing.batches.iter().filter(|batch| packer.types[batch.kind].is_active);
+    active.map(|batch| (packer.types[batch.kind].price as f64 + fee) * batch.count as f64).sum()
+}
+
+/// Adds the whole machines of the fractional solution to `packing`. If those are few, also rounds up the largest
+/// fractions, about a quarter of their sum. Returns whether any machine was added.
+fn fix_machines(lp: &Relaxation<'_>, limits: &mut Supply, packing: &mut Packed) -> bool {
     let mut solution: Vec<_> = lp.master.solution().collect();
     solution.sort_by(|a, b| b.1.total_cmp(&a.1));
-    let before = plan.batches.len();
-    let enough = before + 1 + (solution.iter().map(|(_, count)| count % 1.0).sum::<f64>() / 4.0) as usize;
-    for ((kind, holds), count) in solution {
-        let holds = if plan.batches.len() == before { clip(holds, &plan.left) } else { holds.clone() };
-        let wanted = holds.iter().map(|&(g, held)| plan.left[g] / held).min().unwrap_or(0);
-        let rounded = ((count + 1e-4) as u64).max(u64::from(plan.batches.len() < enough));
-        let count = rounded.min(wanted).min(supply.left(*kind));
+    let batches_before = packing.batches.len();
+    let sum_of_fractions: f64 = solution.iter().map(|(_, machines)| machines % 1.0).sum();
+    let batches_wanted = batches_before + 1 + (sum_of_fractions / 4.0) as usize;
+
+    for (pattern, machines) in solution {
+        // The first load is cut down to the unplaced requests, so that the dive makes progress.
+        let is_first = packing.batches.len() == batches_before;
+        let load = if is_first { clip_load(&pattern.load, &packing.left) } else { pattern.load.clone() };
+
+        let mut count = (machines + 1e-4) as u64;
+        if packing.batches.len() < batches_wanted {
+            count = count.max(1);
+        }
+        count = count.min(packing.copies_available(&load).unwrap_or(0)).min(limits.left(pattern.type_ix));
         if count > 0 {
-            supply.take(*kind, count);
-            holds.iter().for_each(|&(g, held)| plan.left[g] -= held * count);
-            plan.batches.push(Batch { kind: *kind, count, holds });
+            limits.take(pattern.type_ix, count);
+            packing.mark_placed(&load, count);
+            packing.batches.push(Batch { kind: pattern.type_ix, count, holds: load });
         }
     }
-    plan.batches.len() > before
+    packing.batches.len() > batches_before
 }

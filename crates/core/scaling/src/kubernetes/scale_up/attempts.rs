@@ -1,9 +1,11 @@
 //! Chooses the new machines for all pending pods. The first attempt packs them all at once. Further attempts begin at
 //! the same checkpoint, and the one with the best [`Score`] is kept.
 //!
-//! For example, eight pods of 2 CPUs wait, and their pool has `max: 2`. The first attempt opens two nodes of 4 CPUs,
-//! which are the cheapest per CPU, and leaves four pods over. `try_larger_machines` then rules out that size, and the
-//! next attempt places all eight pods on two nodes of 8 CPUs.
+//! For example, eight pods of 2 CPUs are pending, and their pool has `max: 2`. The first attempt adds two nodes of 4
+//! CPUs, which are the cheapest per CPU, and leaves four pods over. `try_larger_machines` then rules out that size, and
+//! the next attempt places all eight pods on two nodes of 8 CPUs.
+//!
+//! The simulation always holds the most recent attempt. To return to an earlier one, that attempt is run again.
 
 use super::pending::PendingGroup;
 use super::probe::Probes;
@@ -12,339 +14,446 @@ use crate::binpack;
 use crate::binpack::Bits;
 use crate::kubernetes::problem::Place;
 use crate::kubernetes::scheduler::ledger::NodeIx;
-use crate::kubernetes::simulation::{Checkpoint, Opened, Simulation};
+use crate::kubernetes::simulation::{Checkpoint, Simulation};
 use crate::kubernetes::{max_share, purchase};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, Millis, OfferingIx, Price, SpecIx};
 
-/// Times that pods are placed anew so that all of them lie evenly over the machines that are there in the end. Once is
+/// How often pods are placed again so that their topology spread constraints hold on the final set of nodes. Once is
 /// nearly always enough.
 const SPREAD_ROUNDS: usize = 4;
-/// Times that offerings are capped for `max_share`. Each time, the demand moves on to the next cheapest ones.
+/// How often offerings are capped for `max_share`. Each round moves demand to the next cheapest offerings.
 const SHARE_ROUNDS: usize = 24;
 
-/// Opens machines for these groups, given by priority. All at once is the cheapest; only if bounds do not let
-/// everybody in do the higher priorities choose first, or those that missed their place before others of their
-/// priority. Gives back what found no place.
+/// Adds machines for the pods, places the pods, and returns the groups that still have unplaced pods. `by_priority` has
+/// the groups of each priority, the highest first.
 pub(super) fn launch_for_pending(
     sim: &mut Simulation<'_>,
-    probes: &mut Probes,
-    levels: &[Vec<PendingGroup>],
+    templates: &mut Probes,
+    by_priority: &[Vec<PendingGroup>],
     cause: LaunchCause,
 ) -> Vec<PendingGroup> {
-    let levels: Vec<Vec<PendingGroup>> =
-        levels.iter().filter(|pending| !pending.is_empty()).cloned().collect();
-    if levels.is_empty() {
+    let by_priority: Vec<Vec<PendingGroup>> =
+        by_priority.iter().filter(|groups| !groups.is_empty()).cloned().collect();
+    if by_priority.is_empty() {
         return Vec::new();
     }
-    let mut attempts =
-        Attempts { start: sim.mark(), cause, levels, caps: BTreeMap::new(), among: None, search: Millis(0) };
-    let all = attempts.levels.iter().flatten().cloned().collect();
-    let mut best = attempts.run(sim, probes, alloc::vec![all]);
-    if attempts.is_contested(sim, probes, &best) {
-        let mut orders = Vec::new();
-        if attempts.levels.len() > 1 {
-            orders.push(attempts.levels.clone());
-        }
-        let missed_first = attempts.missed_first(&best);
-        if missed_first.len() > attempts.levels.len() {
-            orders.push(missed_first);
-        }
-        for steps in orders {
-            let found = attempts.run(sim, probes, steps);
-            best = if found.score < best.score { found } else { best };
-        }
-        best = attempts.run(sim, probes, best.steps);
+    let mut search = LaunchSearch {
+        start: sim.mark(),
+        cause,
+        by_priority,
+        caps: BTreeMap::new(),
+        preferred_offerings: None,
+        search_time: Millis(0),
+    };
+
+    // Packing all priorities together is the cheapest. The order matters only if limits leave some pods without a node.
+    let all_groups = search.by_priority.iter().flatten().cloned().collect();
+    let mut best = search.run(sim, templates, alloc::vec![all_groups]);
+    if search.lost_race_for_limit(sim, templates, &best) {
+        best = search.try_other_orders(sim, templates, best);
     }
-    best = attempts.settle_spreads(sim, probes, best);
-    if sim.opened.len() > attempts.start.opened {
-        best = attempts.try_larger_machines(sim, probes, best);
-        best = attempts.enforce_max_share(sim, probes, best);
-        best = attempts.search_cheaper(sim, probes, best);
+    best = search.repair_spreads(sim, templates, best);
+
+    if sim.opened.len() > search.start.opened {
+        best = search.try_larger_machines(sim, templates, best);
+        best = search.enforce_max_share(sim, templates, best);
+        best = search.search_cheaper(sim, templates, best);
     }
-    best.left
+    best.unplaced
 }
 
+/// The pods to place, and the parameters of the next attempt.
 #[derive(Clone)]
-struct Attempts {
+struct LaunchSearch {
+    /// The state from which every attempt begins.
     start: Checkpoint,
     cause: LaunchCause,
-    levels: Vec<Vec<PendingGroup>>,
-    /// How many machines these offerings may add, unless pods can go nowhere else.
+    by_priority: Vec<Vec<PendingGroup>>,
+    /// How many machines each of these offerings may add. A cap is lifted for pods that fit nowhere else.
     caps: BTreeMap<OfferingIx, u64>,
-    /// These offerings come first, instead of those that suit the mix.
-    among: Option<Bits>,
+    /// If set, these offerings are tried first, instead of those of the pods' mix.
+    preferred_offerings: Option<Bits>,
     /// How long each step may search for cheaper machines.
-    search: Millis,
+    search_time: Millis,
 }
 
-/// One way to serve all groups.
+/// The outcome of placing all groups once.
 struct Attempt {
-    /// Groups that are served together, one step after the other.
+    /// The order in which the groups were placed. The groups of one step are packed together.
     steps: Vec<Vec<PendingGroup>>,
-    left: Vec<PendingGroup>,
+    /// The groups that still have unplaced pods.
+    unplaced: Vec<PendingGroup>,
     score: Score,
 }
 
-/// The lowest is the best.
+/// Compares attempts field by field. The lowest is the best.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Score {
-    /// How many found no place, the highest priority first.
-    missing: Vec<u64>,
+    /// The number of unplaced pods of each priority, the highest priority first.
+    unplaced_by_priority: Vec<u64>,
+    /// By how many machines the offerings exceed `max_share`.
     above_max_share: u64,
-    /// The scheduler may leave a pod over, for which the bounds allow no machine.
+    /// Whether the scheduler might leave a pod pending for which the limits allow no further machine.
     is_tight: bool,
+    /// The price of the new machines.
     price: Price,
 }
 
-impl Attempts {
-    fn run(&self, sim: &mut Simulation<'_>, probes: &mut Probes, steps: Vec<Vec<PendingGroup>>) -> Attempt {
-        self.run_onto(sim, probes, steps, &[])
+impl LaunchSearch {
+    /// Reverts the simulation to the start, and places the groups of `steps`.
+    fn run(
+        &self,
+        sim: &mut Simulation<'_>,
+        templates: &mut Probes,
+        steps: Vec<Vec<PendingGroup>>,
+    ) -> Attempt {
+        self.run_with_machines(sim, templates, steps, &[])
     }
 
-    fn repeat(&self, sim: &mut Simulation<'_>, probes: &mut Probes, outcome: &Attempt) -> Attempt {
-        let again = self.run(sim, probes, outcome.steps.clone());
-        self.settle_spreads(sim, probes, again)
+    /// Runs the steps of an earlier attempt with the current parameters, and repairs the topology spread.
+    fn rerun(&self, sim: &mut Simulation<'_>, templates: &mut Probes, earlier: &Attempt) -> Attempt {
+        let attempt = self.run(sim, templates, earlier.steps.clone());
+        self.repair_spreads(sim, templates, attempt)
     }
 
-    /// Cheap small machines may use up a maximum within which larger ones would hold all pods. Then the smallest size that
-    /// may be bought doubles, until the bounds are no obstacle any more.
+    /// Lets higher priorities choose their machines first. Then also lets the pods that were left over choose before
+    /// the others of their priority.
+    fn try_other_orders(
+        &self,
+        sim: &mut Simulation<'_>,
+        templates: &mut Probes,
+        mut best: Attempt,
+    ) -> Attempt {
+        let mut orders = Vec::new();
+        if self.by_priority.len() > 1 {
+            orders.push(self.by_priority.clone());
+        }
+        let unplaced_first = self.order_unplaced_first(&best);
+        if unplaced_first.len() > self.by_priority.len() {
+            orders.push(unplaced_first);
+        }
+
+        for steps in orders {
+            let attempt = self.run(sim, templates, steps);
+            if attempt.score < best.score {
+                best = attempt;
+            }
+        }
+        self.run(sim, templates, best.steps)
+    }
+
+    /// Cheap small machines may use up a maximum within which larger ones would hold all pods. In that case, doubles
+    /// the smallest preferred size until the pods fit.
     fn try_larger_machines(
         &mut self,
         sim: &mut Simulation<'_>,
-        probes: &mut Probes,
-        first: Attempt,
+        templates: &mut Probes,
+        current: Attempt,
     ) -> Attempt {
-        if !first.score.is_tight && !self.is_contested(sim, probes, &first) {
-            return first;
+        if !current.score.is_tight && !self.lost_race_for_limit(sim, templates, &current) {
+            return current;
         }
-        let mut best = (first.score.clone(), None);
-        for offerings in maximums::ever_larger(sim, probes, &self.start) {
-            self.among = Some(offerings);
-            let found = self.repeat(sim, probes, &first);
-            // A lower price alone is no reason, since the mix and the expander have chosen the first machines.
-            if found.score < (Score { price: Price::ZERO, ..best.0.clone() }) {
-                best = (found.score.clone(), self.among.clone());
+        let offering_sets = maximums::larger_offering_sets(sim, templates, &self.start);
+        if offering_sets.is_empty() {
+            return current;
+        }
+
+        let mut best_score = current.score.clone();
+        let mut best_offerings = None;
+        for offerings in offering_sets {
+            self.preferred_offerings = Some(offerings);
+            let attempt = self.rerun(sim, templates, &current);
+
+            // A lower price alone does not count, because the mix and the expander chose the original sizes on purpose.
+            let score_to_beat = Score { price: Price::ZERO, ..best_score.clone() };
+            if attempt.score < score_to_beat {
+                best_score = attempt.score.clone();
+                best_offerings = self.preferred_offerings.clone();
             }
-            if found.left.is_empty() && !found.score.is_tight {
+            if attempt.unplaced.is_empty() && !attempt.score.is_tight {
                 break;
             }
         }
-        if core::mem::replace(&mut self.among, best.1).is_none() {
-            first
-        } else {
-            self.repeat(sim, probes, &first)
-        }
+        self.preferred_offerings = best_offerings;
+        self.rerun(sim, templates, &current)
     }
 
-    /// Caps the offerings that exceed `max_share`, until none does or nothing changes.
+    /// Caps the offerings that exceed `max_share`, until none does or the caps stop changing. Keeps the best caps.
     fn enforce_max_share(
         &mut self,
         sim: &mut Simulation<'_>,
-        probes: &mut Probes,
-        first: Attempt,
+        templates: &mut Probes,
+        current: Attempt,
     ) -> Attempt {
-        let mut best = (first.score.clone(), BTreeMap::new());
+        let mut best_score = current.score.clone();
+        let mut best_caps = BTreeMap::new();
         for _ in 0..SHARE_ROUNDS {
-            let before = self.caps.clone();
+            let previous_caps = self.caps.clone();
             max_share::tighten(sim, self.start.opened, &mut self.caps);
-            if self.caps == before {
+            if self.caps == previous_caps {
                 break;
             }
-            best = best.min((self.repeat(sim, probes, &first).score, self.caps.clone()));
+            let score = self.rerun(sim, templates, &current).score;
+            if (&score, &self.caps) < (&best_score, &best_caps) {
+                best_score = score;
+                best_caps = self.caps.clone();
+            }
         }
-        if core::mem::replace(&mut self.caps, best.1).is_empty() {
-            first
-        } else {
-            self.repeat(sim, probes, &first)
+
+        // If no cap was tried, the simulation still holds the current attempt.
+        if self.caps.is_empty() {
+            return current;
         }
+        self.caps = best_caps;
+        self.rerun(sim, templates, &current)
     }
 
-    /// Only the best way is given time to search for cheaper machines.
-    fn search_cheaper(&mut self, sim: &mut Simulation<'_>, probes: &mut Probes, first: Attempt) -> Attempt {
-        let plain = self.levels.iter().flatten().filter(|group| sim.is_plain(group.spec));
-        let pods = plain.map(PendingGroup::left).sum();
-        self.search = Millis(purchase::search(sim.problem).0 / first.steps.len() as u64);
-        if self.search.0 == 0 || !binpack::is_worth_searching(sim.problem.policy.expander.into(), pods) {
-            return first;
+    /// Runs the best attempt again, with time to search for cheaper machines. That search is too slow for every
+    /// attempt.
+    fn search_cheaper(
+        &mut self,
+        sim: &mut Simulation<'_>,
+        templates: &mut Probes,
+        current: Attempt,
+    ) -> Attempt {
+        let simple_groups = self.by_priority.iter().flatten().filter(|group| sim.is_plain(group.spec));
+        let simple_pods = simple_groups.map(PendingGroup::left).sum();
+        self.search_time = Millis(purchase::search(sim.problem).0 / current.steps.len() as u64);
+        if self.search_time.0 == 0
+            || !binpack::is_worth_searching(sim.problem.policy.expander.into(), simple_pods)
+        {
+            return current;
         }
-        let found = self.run(sim, probes, first.steps.clone());
-        self.search = Millis(0);
-        let found = self.settle_spreads(sim, probes, found);
-        if found.score <= first.score { found } else { self.repeat(sim, probes, &first) }
+
+        let attempt = self.run(sim, templates, current.steps.clone());
+        self.search_time = Millis(0);
+        let attempt = self.repair_spreads(sim, templates, attempt);
+        if attempt.score <= current.score { attempt } else { self.rerun(sim, templates, &current) }
     }
 
-    /// From the start, machines of these offerings there before any pod is placed.
-    fn run_onto(
+    /// Like [`Self::run`], but adds one machine for each entry of `machines` before any pod is placed.
+    fn run_with_machines(
         &self,
         sim: &mut Simulation<'_>,
-        probes: &mut Probes,
+        templates: &mut Probes,
         steps: Vec<Vec<PendingGroup>>,
-        offerings: &[OfferingIx],
+        machines: &[OfferingIx],
     ) -> Attempt {
         sim.back_to(&self.start);
-        let maximums: Vec<_> =
-            self.caps.iter().map(|(&offering, &cap)| (offering, sim.supply.cap(offering, cap))).collect();
-        for &offering in offerings {
+        let mut original_maximums = Vec::with_capacity(self.caps.len());
+        for (&offering, &cap) in &self.caps {
+            original_maximums.push((offering, sim.supply.cap(offering, cap)));
+        }
+        for &offering in machines {
             sim.open(offering, self.cause);
         }
-        let mut left = Vec::new();
+
+        let mut unplaced = Vec::new();
         for step in &steps {
-            let mut pending = step.clone();
-            pending.iter_mut().for_each(|group| group.among.clone_from(&self.among));
-            new_nodes::open(sim, probes, &mut pending, self.cause, Some(self.search));
-            left.extend(pending.into_iter().filter(|group| group.left() > 0));
+            let mut groups = step.clone();
+            for group in &mut groups {
+                group.among.clone_from(&self.preferred_offerings);
+            }
+            new_nodes::open(sim, templates, &mut groups, self.cause, Some(self.search_time));
+            unplaced.extend(groups.into_iter().filter(|group| group.left() > 0));
         }
-        if !maximums.is_empty() {
-            maximums.into_iter().for_each(|(offering, max)| sim.supply.uncap(offering, max));
-            new_nodes::open(sim, probes, &mut left, self.cause, Some(Millis(0)));
+
+        // No pod stays pending because of a cap, so try the remaining pods again without the caps.
+        if !original_maximums.is_empty() {
+            for (offering, max) in original_maximums {
+                sim.supply.uncap(offering, max);
+            }
+            new_nodes::open(sim, templates, &mut unplaced, self.cause, Some(Millis(0)));
         }
-        self.retry_dependent_pods(sim, probes, &mut left);
-        let score = self.score(sim, probes, &left);
-        Attempt { steps, left, score }
+        self.retry_dependent_pods(sim, templates, &mut unplaced);
+
+        let score = self.score(sim, templates, &unplaced);
+        Attempt { steps, unplaced, score }
     }
 
-    /// Retries pods whose affinity or spread depends on pods that were placed after them.
+    /// Retries pods whose affinity or topology spread constraint depends on pods that were placed after them.
     fn retry_dependent_pods(
         &self,
         sim: &mut Simulation<'_>,
-        probes: &mut Probes,
-        left: &mut Vec<PendingGroup>,
+        templates: &mut Probes,
+        unplaced: &mut Vec<PendingGroup>,
     ) {
-        let count = |left: &[PendingGroup]| left.iter().map(PendingGroup::left).sum::<u64>();
         loop {
-            let before = count(left);
-            constrained::open(sim, probes, left, self.cause, None);
-            left.retain(|group| group.left() > 0);
-            if count(left) == before {
+            let before = unplaced_pods(unplaced);
+            constrained::add_nodes(sim, templates, unplaced, self.cause, None);
+            unplaced.retain(|group| group.left() > 0);
+            if unplaced_pods(unplaced) == before {
                 break;
             }
         }
     }
 
-    fn score(&self, sim: &mut Simulation<'_>, probes: &mut Probes, left: &[PendingGroup]) -> Score {
-        let missing = |pending: &Vec<PendingGroup>| {
-            let specs: BTreeSet<SpecIx> = pending.iter().map(|group| group.spec).collect();
-            left.iter().filter(|group| specs.contains(&group.spec)).map(PendingGroup::left).sum()
-        };
-        let prices =
-            sim.opened[self.start.opened..].iter().map(|one| sim.problem.offerings[one.offering].price);
+    /// Scores the attempt that the simulation holds.
+    fn score(&self, sim: &mut Simulation<'_>, templates: &mut Probes, unplaced: &[PendingGroup]) -> Score {
+        let mut unplaced_by_priority = Vec::with_capacity(self.by_priority.len());
+        for groups in &self.by_priority {
+            let specs: BTreeSet<SpecIx> = groups.iter().map(|group| group.spec).collect();
+            let with_priority = unplaced.iter().filter(|group| specs.contains(&group.spec));
+            unplaced_by_priority.push(with_priority.map(PendingGroup::left).sum());
+        }
+
+        let new_machines = &sim.opened[self.start.opened..];
         Score {
-            missing: self.levels.iter().map(missing).collect(),
+            unplaced_by_priority,
             above_max_share: max_share::excess(sim, &max_share::sizes(sim)),
-            price: prices.sum(),
-            is_tight: left.is_empty()
+            price: new_machines.iter().map(|machine| sim.problem.offerings[machine.offering].price).sum(),
+            is_tight: unplaced.is_empty()
                 && sim.problem.tuning.leaves_room_at_a_maximum
-                && maximums::is_tight(sim, probes, self.start.opened, &self.specs()),
+                && maximums::is_tight(sim, templates, self.start.opened, &self.specs()),
         }
     }
 
-    /// Did others take the last machine that something without a place could have had?
-    fn is_contested(&self, sim: &mut Simulation<'_>, probes: &mut Probes, outcome: &Attempt) -> bool {
-        let machines = sim.problem.machines.iter().filter(|machine| machine.stage.is_coming());
-        let minimums = sim.opened[..self.start.opened].iter().map(|one| one.offering);
-        let not_up: BTreeSet<OfferingIx> =
-            machines.filter_map(|machine| machine.offering).chain(minimums).collect();
-        let run_out = |sim: &Simulation<'_>, offering: OfferingIx| {
-            let could_be_had = self.start.supply.left(offering) > 0 || not_up.contains(&offering);
-            could_be_had && sim.supply.left(offering) == 0
-        };
-        outcome
-            .left
-            .iter()
-            .any(|group| probes.holds(sim, group.spec).iter().any(|offering| run_out(sim, offering)))
+    /// Whether an unplaced pod fits an offering whose last allowed machine went to other pods.
+    fn lost_race_for_limit(
+        &self,
+        sim: &mut Simulation<'_>,
+        templates: &mut Probes,
+        attempt: &Attempt,
+    ) -> bool {
+        // Pods also compete for machines that are starting, or that were added before this search.
+        let starting = sim.problem.machines.iter().filter(|machine| machine.stage.is_coming());
+        let added_earlier = sim.opened[..self.start.opened].iter().map(|machine| machine.offering);
+        let has_upcoming_machine: BTreeSet<OfferingIx> =
+            starting.filter_map(|machine| machine.offering).chain(added_earlier).collect();
+
+        for group in &attempt.unplaced {
+            for offering in templates.holds(sim, group.spec).iter() {
+                let was_available =
+                    self.start.supply.left(offering) > 0 || has_upcoming_machine.contains(&offering);
+                if was_available && sim.supply.left(offering) == 0 {
+                    return true;
+                }
+            }
+        }
+        false
     }
 
-    /// Each level in two steps, what has no place first.
-    fn missed_first(&self, outcome: &Attempt) -> Vec<Vec<PendingGroup>> {
-        let missed: BTreeSet<SpecIx> = outcome.left.iter().map(|group| group.spec).collect();
-        let halves = self.levels.iter().flat_map(|pending| {
-            let (first, then): (Vec<PendingGroup>, Vec<PendingGroup>) =
-                pending.iter().cloned().partition(|group| missed.contains(&group.spec));
-            [first, then]
-        });
-        halves.filter(|pending| !pending.is_empty()).collect()
+    /// Splits each priority into two steps: first the groups that `attempt` left unplaced, and then the others.
+    fn order_unplaced_first(&self, attempt: &Attempt) -> Vec<Vec<PendingGroup>> {
+        let unplaced_specs: BTreeSet<SpecIx> = attempt.unplaced.iter().map(|group| group.spec).collect();
+        let mut steps: Vec<Vec<PendingGroup>> = Vec::new();
+        for groups in &self.by_priority {
+            let (unplaced, placed) =
+                groups.iter().cloned().partition(|group| unplaced_specs.contains(&group.spec));
+            steps.push(unplaced);
+            steps.push(placed);
+        }
+        steps.retain(|step| !step.is_empty());
+        steps
     }
 
     fn specs(&self) -> BTreeSet<SpecIx> {
-        self.levels.iter().flatten().map(|group| group.spec).collect()
+        self.by_priority.iter().flatten().map(|group| group.spec).collect()
     }
 
-    fn has_spread(&self, sim: &Simulation<'_>) -> bool {
-        self.levels.iter().flatten().any(|group| spreads(sim, group.spec))
-    }
-
-    /// Pods that must lie evenly were placed before the last machine was opened, and the scheduler will see them all. So
-    /// everything is placed anew with those machines there, until no other is wanted.
-    fn settle_spreads(&self, sim: &mut Simulation<'_>, probes: &mut Probes, mut outcome: Attempt) -> Attempt {
-        if !self.has_spread(sim) {
-            return outcome;
+    /// Makes the topology spread constraints hold on the final set of nodes. A pod may have been placed before a later
+    /// machine added a domain, whereas the scheduler will see all nodes at once. So the pods are placed again with the
+    /// machines there from the start, until the constraints hold and no machine is empty.
+    fn repair_spreads(
+        &self,
+        sim: &mut Simulation<'_>,
+        templates: &mut Probes,
+        mut attempt: Attempt,
+    ) -> Attempt {
+        if !self.by_priority.iter().flatten().any(|group| sim.ledger.has_required_spread(group.spec)) {
+            return attempt;
         }
-        let mut needless = BTreeMap::new();
+
+        // For each offering that had an empty machine, how many of its machines were used.
+        let mut used_counts = BTreeMap::new();
         for _ in 0..SPREAD_ROUNDS {
-            let opened = sim.opened[self.start.opened..].iter();
-            let (used, unused): (Vec<&Opened>, Vec<_>) =
-                opened.partition(|one| sim.ledger.free(one.node) != probes.free[one.offering]);
-            let offerings: Vec<OfferingIx> = used.iter().map(|one| one.offering).collect();
-            needless.extend(unused.iter().map(|one| {
-                (one.offering, offerings.iter().filter(|&&offering| offering == one.offering).count() as u64)
-            }));
-            if unused.is_empty() && lies_evenly(sim, self.start.placed) {
-                return outcome;
+            let mut used = Vec::new();
+            let mut empty = Vec::new();
+            for machine in &sim.opened[self.start.opened..] {
+                if sim.ledger.free(machine.node) == templates.free[machine.offering] {
+                    empty.push(machine.offering);
+                } else {
+                    used.push(machine.offering);
+                }
             }
-            outcome = self.run_onto(sim, probes, outcome.steps, &offerings);
+            if empty.is_empty() && spreads_hold(sim, self.start.placed) {
+                return attempt;
+            }
+
+            for offering in empty {
+                used_counts.insert(offering, used.iter().filter(|&&other| other == offering).count() as u64);
+            }
+            attempt = self.run_with_machines(sim, templates, attempt.steps, &used);
         }
-        if lies_evenly(sim, self.start.placed) {
-            outcome
+
+        if spreads_hold(sim, self.start.placed) {
+            attempt
         } else {
-            self.break_cycle(sim, probes, outcome.steps, needless)
+            self.break_cycle(sim, templates, attempt.steps, used_counts)
         }
     }
 
-    /// A machine for other pods adds a domain, so fewer of the spread pods fit, so the others take their room and the machine
-    /// is needless again. Then the others try different offerings, or choose first.
+    /// Ends an oscillation in [`Self::repair_spreads`]. A machine for other pods adds a domain, so fewer of the pods
+    /// with a topology spread constraint fit, so the other pods take their room, and the machine is empty again.
     fn break_cycle(
         &self,
         sim: &mut Simulation<'_>,
-        probes: &mut Probes,
+        templates: &mut Probes,
         steps: Vec<Vec<PendingGroup>>,
         caps: BTreeMap<OfferingIx, u64>,
     ) -> Attempt {
-        let outcome = Self { caps, ..self.clone() }.run(sim, probes, steps);
-        if lies_evenly(sim, self.start.placed) {
-            return outcome;
+        // First cap the offerings whose machines ended up empty, so that the other pods try different ones.
+        let attempt = Self { caps, ..self.clone() }.run(sim, templates, steps);
+        if spreads_hold(sim, self.start.placed) {
+            return attempt;
         }
-        let (spread, others) = outcome.steps.concat().into_iter().partition(|group| spreads(sim, group.spec));
-        let mut outcome = self.run(sim, probes, alloc::vec![others, spread]);
+
+        // Otherwise place the other pods first, and keep every machine from one round to the next.
+        let (with_spread, others) =
+            attempt.steps.concat().into_iter().partition(|group| sim.ledger.has_required_spread(group.spec));
+        let mut attempt = self.run(sim, templates, alloc::vec![others, with_spread]);
         for _ in 0..SPREAD_ROUNDS {
-            if lies_evenly(sim, self.start.placed) {
+            if spreads_hold(sim, self.start.placed) {
                 break;
             }
-            let offerings: Vec<OfferingIx> =
-                sim.opened[self.start.opened..].iter().map(|one| one.offering).collect();
-            outcome = self.run_onto(sim, probes, outcome.steps, &offerings);
+            let machines: Vec<OfferingIx> =
+                sim.opened[self.start.opened..].iter().map(|machine| machine.offering).collect();
+            attempt = self.run_with_machines(sim, templates, attempt.steps, &machines);
         }
-        outcome
+        attempt
     }
 }
 
-/// Would every pod that was placed, from this one on, fit where it is with all machines there?
-pub(super) fn lies_evenly(sim: &mut Simulation<'_>, from: usize) -> bool {
-    let new: BTreeMap<(OfferingIx, usize), NodeIx> =
-        sim.opened.iter().map(|one| ((one.offering, one.nth), one.node)).collect();
-    let node = |sim: &Simulation<'_>, place: Place| match place {
-        Place::Machine(machine) => sim.nodes[machine],
-        Place::New(offering, nth) => new.get(&(offering, nth)).copied(),
-    };
-    let pods = &sim.problem.cluster.pods;
-    let placed = sim.placed[from..].iter().map(|&(pod, place)| (pods[pod].spec, place));
-    let placed: BTreeSet<(SpecIx, Place)> = placed.filter(|&(spec, _)| spreads(sim, spec)).collect();
-    placed
-        .into_iter()
-        .all(|(spec, place)| node(sim, place).is_none_or(|node| sim.ledger.still_fits(spec, node)))
+fn unplaced_pods(groups: &[PendingGroup]) -> u64 {
+    groups.iter().map(PendingGroup::left).sum()
 }
 
-pub(super) fn spreads(sim: &Simulation<'_>, spec: SpecIx) -> bool {
-    sim.ledger.spec(spec).is_some_and(|spec| !spec.spread.is_empty())
+/// Whether every placed pod with a topology spread constraint still passes the filters, now that all new machines
+/// exist. Checks only the entries of [`Simulation::placed`] from index `first_placed` on.
+pub(super) fn spreads_hold(sim: &mut Simulation<'_>, first_placed: usize) -> bool {
+    let new_nodes: BTreeMap<(OfferingIx, usize), NodeIx> =
+        sim.opened.iter().map(|machine| ((machine.offering, machine.nth), machine.node)).collect();
+
+    // Pods of one spec on one node need only one check.
+    let pods = &sim.problem.cluster.pods;
+    let placements: BTreeSet<(SpecIx, Place)> = sim.placed[first_placed..]
+        .iter()
+        .map(|&(pod, planned_node)| (pods[pod].spec, planned_node))
+        .filter(|&(spec, _)| sim.ledger.has_required_spread(spec))
+        .collect();
+
+    for (spec, planned_node) in placements {
+        let node = match planned_node {
+            Place::Machine(machine) => sim.nodes[machine],
+            Place::New(offering, index) => new_nodes.get(&(offering, index)).copied(),
+        };
+        if let Some(node) = node
+            && !sim.ledger.still_fits(spec, node)
+        {
+            return false;
+        }
+    }
+    true
 }

@@ -1,7 +1,11 @@
-//! Places pods on nodes that are up, on their way, or already part of this plan.
+//! Places pods in the free room of nodes that are running, starting, or already added by this plan.
+//!
+//! Pods with topology spread constraints, affinities, host ports or volumes go first, one at a time, through all of the
+//! scheduler's filters. The remaining *simple* pods depend only on their requests and on node labels and taints, so
+//! they are bin-packed together. The fullest nodes are filled first, which lets the emptiest ones be removed.
 
-use super::pending::{PendingGroup, Waiting};
-use crate::binpack::{self, Bits, Group, Spare};
+use super::pending::{PendingGroup, PendingPods};
+use crate::binpack::{self, Bits, ExistingMachine, Group};
 use crate::fleet::Stage;
 use crate::kubernetes::problem::Place;
 use crate::kubernetes::scheduler::ledger::NodeIx;
@@ -11,235 +15,292 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::{OfferingIx, PoolIx, SpecIx};
 
-/// Pods that the scheduler has nominated keep their node: others are leaving it for them.
-pub(super) fn nominated(sim: &mut Simulation<'_>, waiting: &Waiting) {
-    let mut list: Vec<_> = sim.ledger.nominations().to_vec();
-    list.sort_by_key(|one| waiting.ours.binary_search(&one.pod).is_err());
-    for one in list {
-        let What::Machine(machine) = sim.what(one.node) else { continue };
-        if !sim.takes[machine] || waiting.ours.binary_search(&one.pod).is_err() {
+/// Places each nominated pod on its nominated node, where the scheduler has already preempted other pods for it.
+pub(super) fn place_nominated(sim: &mut Simulation<'_>, pending_pods: &PendingPods) {
+    let mut nominations = sim.ledger.nominations().to_vec();
+    nominations.retain(|nomination| pending_pods.contains(nomination.pod));
+    for nomination in nominations {
+        let What::Machine(machine) = sim.what(nomination.node) else { continue };
+        if !sim.takes[machine] {
             continue;
         }
         let Some(node) = sim.nodes[machine] else { continue };
-        sim.ledger.withdraw(one.pod);
-        sim.ledger.place(one.spec, node);
-        sim.placed.push((one.pod as usize, Place::Machine(machine)));
+        sim.ledger.withdraw(nomination.pod);
+        sim.ledger.place(nomination.spec, node);
+        sim.placed.push((nomination.pod as usize, Place::Machine(machine)));
     }
 }
 
-/// Places what fits on these nodes. The rest stays pending.
-pub(in crate::kubernetes) fn place(
-    sim: &mut Simulation<'_>,
-    pending: &mut [PendingGroup],
-    targets: &[NodeIx],
-) {
-    for n in hardest_first(sim, pending) {
-        seek(sim, &mut pending[n], targets);
+/// Places as many pods as fit on `nodes`, which are tried in the given order. The other pods stay in their groups.
+pub(in crate::kubernetes) fn place(sim: &mut Simulation<'_>, groups: &mut [PendingGroup], nodes: &[NodeIx]) {
+    for index in constrained_groups_in_order(sim, groups) {
+        place_one_by_one(sim, &mut groups[index], nodes);
     }
-    place_plain(sim, pending, targets);
-    // Nodes that somebody else is awaited on are judged one by one.
-    let awaited: Vec<NodeIx> = targets.iter().copied().filter(|&node| sim.ledger.is_awaited(node)).collect();
-    for group in pending.iter_mut().filter(|group| group.left() > 0 && !awaited.is_empty()) {
-        seek(sim, group, &awaited);
+    place_simple(sim, groups, nodes);
+
+    // Bin packing skips nodes with nominated pods, because only the filters account for those pods.
+    let with_nominations: Vec<NodeIx> =
+        nodes.iter().copied().filter(|&node| sim.ledger.is_awaited(node)).collect();
+    if with_nominations.is_empty() {
+        return;
+    }
+    for group in groups.iter_mut().filter(|group| group.left() > 0) {
+        place_one_by_one(sim, group, &with_nominations);
     }
 }
 
-/// Groups with constraints of their own, the largest requests first.
-fn hardest_first(sim: &Simulation<'_>, pending: &[PendingGroup]) -> Vec<usize> {
-    let mut order: Vec<usize> =
-        (0..pending.len()).filter(|&n| pending[n].left() > 0 && !sim.is_plain(pending[n].spec)).collect();
-    order.sort_by_cached_key(|&n| {
-        let spec = pending[n].spec;
-        let priority = sim.ledger.spec(spec).map_or(0, |spec| spec.priority);
-        (Reverse((priority, sim.ledger.request(spec).to_vec())), sim.rank[spec])
+/// The indices of the groups that cannot be bin-packed: the highest priority first, and then the largest requests.
+fn constrained_groups_in_order(sim: &Simulation<'_>, groups: &[PendingGroup]) -> Vec<usize> {
+    let mut order: Vec<usize> = (0..groups.len())
+        .filter(|&index| groups[index].left() > 0 && !sim.is_plain(groups[index].spec))
+        .collect();
+    order.sort_by_cached_key(|&index| {
+        let spec = groups[index].spec;
+        (Reverse(sim.ledger.priority(spec)), Reverse(sim.ledger.request(spec).to_vec()), sim.rank[spec])
     });
     order
 }
 
-/// Nodes that are up and take pods, the fullest first, so that the emptiest can go.
-pub(super) fn up(sim: &Simulation<'_>) -> Vec<NodeIx> {
+/// The running nodes that accept pods, the fullest first.
+pub(super) fn running(sim: &Simulation<'_>) -> Vec<NodeIx> {
     fullest_first(sim, |stage| !stage.is_coming())
 }
 
-/// Machines that are coming, the fullest first, then new ones.
-pub(super) fn to_be(sim: &Simulation<'_>) -> Vec<NodeIx> {
-    let mut list = fullest_first(sim, Stage::is_coming);
-    list.extend(sim.opened.iter().map(|opened| opened.node));
-    list
+/// The starting nodes, the fullest first, followed by the nodes that this plan has added.
+pub(super) fn upcoming(sim: &Simulation<'_>) -> Vec<NodeIx> {
+    let mut nodes = fullest_first(sim, Stage::is_coming);
+    nodes.extend(sim.opened.iter().map(|machine| machine.node));
+    nodes
 }
 
-/// All of them: up before coming before new.
-pub(super) fn all(sim: &Simulation<'_>) -> Vec<NodeIx> {
-    let mut list = up(sim);
-    list.extend(to_be(sim));
-    list
+/// The [`running`] nodes, followed by the [`upcoming`] ones.
+pub(super) fn running_and_upcoming(sim: &Simulation<'_>) -> Vec<NodeIx> {
+    let mut nodes = running(sim);
+    nodes.extend(upcoming(sim));
+    nodes
 }
 
-fn fullest_first(sim: &Simulation<'_>, of: impl Fn(Stage) -> bool) -> Vec<NodeIx> {
-    let taking = sim.order.iter().copied().filter(|&machine| sim.takes[machine]);
-    let largest = largest_capacity(sim, taking.clone().filter_map(|machine| sim.nodes[machine]));
+/// The nodes that accept pods and are in a wanted stage, sorted by their free CPU and memory, and then by name.
+fn fullest_first(sim: &Simulation<'_>, is_wanted: impl Fn(Stage) -> bool) -> Vec<NodeIx> {
+    let accepting = sim.order.iter().copied().filter(|&machine| sim.takes[machine]);
+    let largest = largest_capacity(sim, accepting.clone().filter_map(|machine| sim.nodes[machine]));
 
-    let mut list: Vec<NodeIx> = taking
-        .filter(|&machine| of(sim.machine(machine).stage))
+    let mut nodes: Vec<NodeIx> = accepting
+        .filter(|&machine| is_wanted(sim.machine(machine).stage))
         .filter_map(|machine| sim.nodes[machine])
         .collect();
-    list.sort_by_cached_key(|&node| free_share(sim, node, largest));
-    list
+    nodes.sort_by_cached_key(|&node| free_share(sim, node, largest));
+    nodes
 }
 
-/// The most CPU and the most memory that any of these nodes has.
+/// The most CPU and the most memory that any of these nodes has, each at least 1.
 pub(in crate::kubernetes) fn largest_capacity(
     sim: &Simulation<'_>,
     nodes: impl Iterator<Item = NodeIx>,
 ) -> [i64; 2] {
-    let mut most = [1_i64; 2];
+    let mut largest = [1_i64; 2];
     for node in nodes {
-        most.iter_mut().zip(sim.ledger.capacity(node)).for_each(|(most, &has)| *most = (*most).max(has));
+        for (largest, &capacity) in largest.iter_mut().zip(sim.ledger.capacity(node)) {
+            *largest = (*largest).max(capacity);
+        }
     }
-    most
+    largest
 }
 
-/// The free CPU plus the free memory of a node, each in 2^-20 of the `largest`.
+/// The free CPU plus the free memory of a node, each as a fraction of `largest`, where `1 << 20` is the whole.
 pub(in crate::kubernetes) fn free_share(sim: &Simulation<'_>, node: NodeIx, largest: [i64; 2]) -> i128 {
-    let share = |(&free, most): (&i64, i64)| (i128::from(free.max(0)) << 20) / i128::from(most);
-    sim.ledger.free(node).iter().zip(largest).map(share).sum()
+    let amounts = sim.ledger.free(node).iter().zip(largest);
+    amounts.map(|(&free, largest)| (i128::from(free.max(0)) << 20) / i128::from(largest)).sum()
 }
 
-/// Whether a pod of the group fits on the node, apart from the rules that concern other pods.
+/// A quick test of the node's pool, free resources, labels and taints. Constraints between pods are not checked.
 pub(in crate::kubernetes) fn may_take(sim: &Simulation<'_>, group: &PendingGroup, node: NodeIx) -> bool {
     sim.is_of(sim.offering_of(node), group.only)
         && has_room(sim.ledger.request(group.spec), sim.ledger.free(node))
         && sim.ledger.static_fit(group.spec, node)
 }
 
-/// One pod after the other, each judged by all filters.
-pub(super) fn seek(sim: &mut Simulation<'_>, group: &mut PendingGroup, targets: &[NodeIx]) {
-    let mut nodes: Vec<NodeIx> = targets.iter().copied().filter(|&node| may_take(sim, group, node)).collect();
-    if chooses_its_place(sim, group.spec) {
-        roomiest_place_first(sim, group, &mut nodes);
+/// Places the pods of one group on `nodes`, and checks each pod with all of the scheduler's filters.
+pub(super) fn place_one_by_one(sim: &mut Simulation<'_>, group: &mut PendingGroup, nodes: &[NodeIx]) {
+    let mut candidates: Vec<NodeIx> =
+        nodes.iter().copied().filter(|&node| may_take(sim, group, node)).collect();
+    if awaits_first_affinity_match(sim, group.spec) {
+        sort_by_room_in_domain(sim, group, &mut candidates);
     }
-    let (mut at, mut failed) = (0, 0);
-    while group.left() > 0 && failed < nodes.len() {
-        let node = nodes[at];
+
+    // Cycle through the nodes until all have failed in a row. A node that a topology spread constraint rejects now may
+    // accept a pod after the other domains have caught up.
+    let mut position = 0;
+    let mut failures_in_a_row = 0;
+    while group.left() > 0 && failures_in_a_row < candidates.len() {
+        let node = candidates[position];
         if sim.ledger.fits(group.spec, node) {
-            group.seat(sim, node, 1);
-            failed = 0;
+            group.place_on(sim, node, 1);
+            failures_in_a_row = 0;
         } else {
-            at = (at + 1) % nodes.len();
-            failed += 1;
+            position = (position + 1) % candidates.len();
+            failures_in_a_row += 1;
         }
     }
 }
 
-/// Pods that must be together while none of them is anywhere: all go to the place of the first.
-pub(super) fn chooses_its_place(sim: &Simulation<'_>, spec: SpecIx) -> bool {
-    let group = sim.ledger.kind(spec).and_then(|kind| kind.affinity);
-    group.is_some_and(|group| sim.ledger.affinity(group).is_nowhere())
+/// Whether the spec has a required pod affinity that no placed pod matches yet. If the pods match their own affinity,
+/// the first one then decides the domain for all of them.
+pub(super) fn awaits_first_affinity_match(sim: &Simulation<'_>, spec: SpecIx) -> bool {
+    let counter = sim.ledger.kind(spec).and_then(|info| info.affinity);
+    counter.is_some_and(|counter| sim.ledger.affinity_counter(counter).is_empty())
 }
 
-/// Puts the nodes of that place at the front that takes the most of the group; of equals the first.
-fn roomiest_place_first(sim: &Simulation<'_>, group: &PendingGroup, nodes: &mut [NodeIx]) {
+/// Sorts nodes by how many of the group's pods fit in their domain of the first affinity term, the most first. Domains
+/// that hold the whole group count as equal, and keep their order.
+fn sort_by_room_in_domain(sim: &Simulation<'_>, group: &PendingGroup, nodes: &mut [NodeIx]) {
     let Some(term) = sim.ledger.spec(group.spec).and_then(|spec| spec.affinity.first()) else { return };
-    let place = |node: NodeIx| sim.ledger.label(node, &term.topology);
-    let mut room: BTreeMap<Option<&str>, u64> = BTreeMap::new();
+    let domain_of = |node: NodeIx| sim.ledger.label(node, &term.topology);
+
+    let mut room_by_domain: BTreeMap<Option<&str>, u64> = BTreeMap::new();
     for &node in nodes.iter() {
-        let fits = how_many_fit(sim.ledger.request(group.spec), sim.ledger.free(node));
-        *room.entry(place(node)).or_default() += fits.unwrap_or(0);
+        let room = how_many_fit(sim.ledger.request(group.spec), sim.ledger.free(node));
+        *room_by_domain.entry(domain_of(node)).or_default() += room.unwrap_or(0);
     }
-    let takes = |node: &NodeIx| room.get(&place(*node)).copied().unwrap_or(0).min(group.left());
-    nodes.sort_by_key(|node| Reverse(takes(node)));
+    nodes.sort_by_key(|&node| {
+        let room = room_by_domain.get(&domain_of(node)).copied().unwrap_or(0);
+        Reverse(room.min(group.left()))
+    });
 }
 
-pub(in crate::kubernetes) fn has_room(ask: &[i64], free: &[i64]) -> bool {
-    ask.iter().zip(free).all(|(&ask, &free)| ask <= 0 || ask <= free)
+/// Whether `free` covers `request` in every column. A request of zero fits even if the resource is overcommitted.
+pub(in crate::kubernetes) fn has_room(request: &[i64], free: &[i64]) -> bool {
+    request.iter().zip(free).all(|(&request, &free)| request <= 0 || request <= free)
 }
 
-/// By size alone; `None` for a pod that asks for nothing.
-pub(super) fn how_many_fit(ask: &[i64], free: &[i64]) -> Option<u64> {
-    ask.iter().zip(free).filter(|(ask, _)| **ask > 0).map(|(&ask, &free)| (free / ask).unsigned_abs()).min()
+/// How many times `request` fits into `free`. `None` if nothing is requested.
+pub(super) fn how_many_fit(request: &[i64], free: &[i64]) -> Option<u64> {
+    let requested = request.iter().zip(free).filter(|(request, _)| **request > 0);
+    requested.map(|(&request, &free)| (free / request).unsigned_abs()).min()
 }
 
-/// Plain groups that ask for the same: one group as far as placement is concerned.
+/// Groups of simple pods that bin packing can treat as one, because they have the same [`MergeKey`].
 #[derive(Debug)]
 pub(super) struct MergedGroup {
-    /// Indices into the list of pending groups.
+    /// Indices into the list of pending groups. Never empty.
     pub(super) members: Vec<usize>,
-    pub(super) group: Group,
+    /// The shared request, and the total number of unplaced pods.
+    pub(super) requests: Group,
 }
 
-/// Merges plain groups that ask for the same.
-pub(super) fn merge_plain(sim: &Simulation<'_>, pending: &[PendingGroup]) -> Vec<MergedGroup> {
-    let mut merged: BTreeMap<(Vec<i64>, u32, Option<PoolIx>), MergedGroup> = BTreeMap::new();
-    let mut order: Vec<usize> = (0..pending.len()).collect();
-    order.sort_by_key(|&n| (sim.rank[pending[n].spec.index()], !pending[n].brings, n));
-    for n in order {
-        let group = &pending[n];
+/// Everything that decides where a simple pod fits.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct MergeKey {
+    request: Vec<i64>,
+    constraint_class: u32,
+    required_pool: Option<PoolIx>,
+}
+
+impl MergedGroup {
+    /// Places `count` pods on a node, taking them from the member groups in order.
+    pub(super) fn place_on(
+        &self,
+        sim: &mut Simulation<'_>,
+        groups: &mut [PendingGroup],
+        node: NodeIx,
+        mut count: u64,
+    ) {
+        for &member in &self.members {
+            let taken = count.min(groups[member].left());
+            if taken > 0 {
+                groups[member].place_on(sim, node, taken);
+                count -= taken;
+            }
+            if count == 0 {
+                break;
+            }
+        }
+    }
+}
+
+/// Merges the groups that have unplaced simple pods. Other groups are left out.
+pub(super) fn merge_simple(sim: &Simulation<'_>, groups: &[PendingGroup]) -> Vec<MergedGroup> {
+    let rank_of = |index: usize| sim.rank[groups[index].spec.index()];
+    let mut order: Vec<usize> = (0..groups.len()).collect();
+    order.sort_by_key(|&index| (rank_of(index), !groups[index].triggers_scale_up, index));
+
+    let mut by_key: BTreeMap<MergeKey, MergedGroup> = BTreeMap::new();
+    for index in order {
+        let group = &groups[index];
         if group.left() == 0 || !sim.is_plain(group.spec) {
             continue;
         }
-        let ask = sim.ledger.request(group.spec).to_vec();
-        let key = (ask.clone(), sim.ledger.nature(group.spec), group.only);
-        let merge = merged.entry(key).or_insert_with(|| MergedGroup {
+        let request = sim.ledger.request(group.spec).to_vec();
+        let key = MergeKey {
+            request: request.clone(),
+            constraint_class: sim.ledger.nature(group.spec),
+            required_pool: group.only,
+        };
+        let merged = by_key.entry(key).or_insert_with(|| MergedGroup {
             members: Vec::new(),
-            group: Group { ask, count: 0, kinds: Bits::default() },
+            requests: Group { ask: request, count: 0, kinds: Bits::default() },
         });
-        merge.group.count += group.left();
-        merge.members.push(n);
+        merged.requests.count += group.left();
+        merged.members.push(index);
     }
-    // The order must not depend on the numbers that natures were given.
-    let mut merged: Vec<MergedGroup> = merged.into_values().collect();
-    merged.sort_by_key(|merge| merge.members.first().map(|&n| (sim.rank[pending[n].spec.index()], n)));
-    merged
+
+    // The ids of constraint classes depend on the order of the input, and the plan must not.
+    let mut merged_groups: Vec<MergedGroup> = by_key.into_values().collect();
+    merged_groups.sort_by_key(|merged| merged.members.first().map(|&index| (rank_of(index), index)));
+    merged_groups
 }
 
-/// Places `count` pods of a merged group on a node.
-pub(super) fn seat(
-    sim: &mut Simulation<'_>,
-    merge: &MergedGroup,
-    pending: &mut [PendingGroup],
-    node: NodeIx,
-    mut count: u64,
-) {
-    for &n in &merge.members {
-        let taken = count.min(pending[n].left());
-        if taken > 0 {
-            pending[n].seat(sim, node, taken);
-            count -= taken;
-        }
-        if count == 0 {
-            break;
-        }
-    }
-}
-
-/// Places all plain groups at once.
-pub(super) fn place_plain(sim: &mut Simulation<'_>, pending: &mut [PendingGroup], targets: &[NodeIx]) {
-    let merged = merge_plain(sim, pending);
-    if merged.is_empty() {
+/// Bin-packs all simple pods into the free room of `nodes`. Skips nodes with nominated pods.
+pub(super) fn place_simple(sim: &mut Simulation<'_>, groups: &mut [PendingGroup], nodes: &[NodeIx]) {
+    let merged_groups = merge_simple(sim, groups);
+    if merged_groups.is_empty() {
         return;
     }
-    let groups: Vec<Group> = merged.iter().map(|merge| merge.group.clone()).collect();
-    let mut classes: BTreeMap<(u32, Option<OfferingIx>), usize> = BTreeMap::new();
-    let mut takes: Vec<Bits<usize>> = Vec::new();
-    let mut spares = Vec::new();
-    let mut nodes = Vec::new();
-    let pooled = pending.iter().any(|group| group.only.is_some());
-    for &node in targets.iter().filter(|&&node| !sim.ledger.is_awaited(node)) {
-        let offering = sim.offering_of(node);
-        let key = (sim.ledger.class(node), offering.filter(|_| pooled));
-        let class = *classes.entry(key).or_insert_with(|| {
-            let fits = |&c: &usize| {
-                let group = &pending[merged[c].members[0]];
-                sim.is_of(offering, group.only) && sim.ledger.static_fit(group.spec, node)
-            };
-            takes.push((0..merged.len()).filter(fits).collect());
-            takes.len() - 1
-        });
-        spares.push(Spare { free: sim.ledger.free(node).to_vec(), class });
-        nodes.push(node);
+
+    // Nodes of one class accept the same groups, so the static filters run once for each class. A node's offering is
+    // part of its class only if some group requires a pool.
+    let any_requires_pool = groups.iter().any(|group| group.only.is_some());
+    let mut class_ids: BTreeMap<(u32, Option<OfferingIx>), usize> = BTreeMap::new();
+    let mut accepted_by_class: Vec<Bits<usize>> = Vec::new();
+    let mut machines = Vec::new();
+    let mut usable_nodes = Vec::new();
+    for &node in nodes.iter().filter(|&&node| !sim.ledger.is_awaited(node)) {
+        let offering = if any_requires_pool { sim.offering_of(node) } else { None };
+        let next_id = accepted_by_class.len();
+        let class = *class_ids.entry((sim.ledger.node_class(node), offering)).or_insert(next_id);
+        if class == next_id {
+            accepted_by_class.push(groups_accepted_by(sim, node, &merged_groups, groups));
+        }
+        machines.push(ExistingMachine { free: sim.ledger.free(node).to_vec(), class });
+        usable_nodes.push(node);
     }
-    let mut left: Vec<u64> = groups.iter().map(|group| group.count).collect();
-    for taken in binpack::spare(&groups, &takes, &spares, &mut left) {
-        seat(sim, &merged[taken.group], pending, nodes[taken.spare], taken.count);
+
+    let requests: Vec<Group> = merged_groups.iter().map(|merged| merged.requests.clone()).collect();
+    let mut unplaced: Vec<u64> = requests.iter().map(|group| group.count).collect();
+    for assignment in binpack::fill_existing(&requests, &accepted_by_class, &machines, &mut unplaced) {
+        merged_groups[assignment.group].place_on(
+            sim,
+            groups,
+            usable_nodes[assignment.machine],
+            assignment.count,
+        );
     }
+}
+
+/// The indices of the merged groups that the node's pool, labels and taints allow.
+fn groups_accepted_by(
+    sim: &Simulation<'_>,
+    node: NodeIx,
+    merged_groups: &[MergedGroup],
+    groups: &[PendingGroup],
+) -> Bits<usize> {
+    let offering = sim.offering_of(node);
+    let mut accepted = Bits::default();
+    for (index, merged) in merged_groups.iter().enumerate() {
+        let group = &groups[merged.members[0]];
+        if sim.is_of(offering, group.only) && sim.ledger.static_fit(group.spec, node) {
+            accepted.set(index);
+        }
+    }
+    accepted
 }

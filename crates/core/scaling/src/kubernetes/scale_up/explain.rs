@@ -1,4 +1,5 @@
-//! Why a pod has no place: offering by offering.
+//! Explains why pending pods get no node. For each offering, the pod is checked against a new node. If it fits there,
+//! the reason is whatever prevents the launch, such as a backoff or a limit.
 
 use super::pending::PendingGroup;
 use super::remedy;
@@ -11,84 +12,101 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::kube::Daemon;
 use ostler_model::{OfferingId, OfferingIx, Quantity, SpecIx};
 
-/// Whether specs may share an answer: plain ones that ask the same.
-type Key = (Vec<i64>, u32, Option<SpecIx>);
+/// A message names at most this many DaemonSets, and counts the rest.
+const LISTED_DAEMON_SETS_MAX: usize = 3;
 
-/// One entry for each group with pods that wait; leaving and lower pods that found none are no entry of their
-/// own.
-pub(super) fn all(sim: &mut Simulation<'_>, pending: &[PendingGroup]) -> Vec<Unplaced> {
-    let mut known: BTreeMap<Key, Unplaced> = BTreeMap::new();
+/// Specs with equal keys get the same explanation, which is computed only once.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ExplanationKey {
+    request: Vec<i64>,
+    constraint_class: u32,
+    /// Set if the explanation cannot be shared, because the pod has further constraints or belongs to a PodGroup.
+    spec: Option<SpecIx>,
+}
+
+/// Returns one entry for each group with unplaced pending pods, the highest priority first. Pods that would only become
+/// pending after an eviction or a preemption are not reported.
+pub(super) fn explain_unplaced(sim: &mut Simulation<'_>, groups: &[PendingGroup]) -> Vec<Unplaced> {
+    let mut cache: BTreeMap<ExplanationKey, Unplaced> = BTreeMap::new();
     let mut unplaced = Vec::new();
-    for group in pending.iter().filter(|group| group.waiting() > 0) {
-        let is_in_group = sim.ledger.spec(group.spec).is_some_and(|spec| spec.group.is_some());
-        let own = (!sim.is_plain(group.spec) || is_in_group).then_some(group.spec);
-        let key = (sim.ledger.request(group.spec).to_vec(), sim.ledger.nature(group.spec), own);
-        let answer = known.entry(key).or_insert_with(|| {
-            let offerings =
-                sim.problem.each_offering().filter(|&offering| !sim.problem.offerings[offering].gone);
-            let why = offerings.map(|offering| why(sim, group.spec, offering)).collect();
-            Unplaced { spec: group.spec, count: 0, why, remedy: remedy::smallest(sim, group.spec) }
-        });
-        unplaced.push(Unplaced { spec: group.spec, count: group.waiting(), ..answer.clone() });
+    for group in groups.iter().filter(|group| group.unplaced_pending_pods() > 0) {
+        let spec = group.spec;
+        let is_in_gang = sim.ledger.spec(spec).is_some_and(|spec| spec.group.is_some());
+        let key = ExplanationKey {
+            request: sim.ledger.request(spec).to_vec(),
+            constraint_class: sim.ledger.nature(spec),
+            spec: if sim.is_plain(spec) && !is_in_gang { None } else { Some(spec) },
+        };
+        let explanation = cache.entry(key).or_insert_with(|| explain_spec(sim, spec));
+        unplaced.push(Unplaced { spec, count: group.unplaced_pending_pods(), ..explanation.clone() });
     }
-    unplaced.sort_by_key(|one| (core::cmp::Reverse(priority(sim, one.spec)), sim.rank[one.spec]));
+    unplaced.sort_by_key(|pods| (Reverse(sim.ledger.priority(pods.spec)), sim.rank[pods.spec]));
     unplaced
 }
 
-fn priority(sim: &Simulation<'_>, spec: SpecIx) -> i32 {
-    sim.ledger.spec(spec).map_or(0, |spec| spec.priority)
+/// The reason for each configured offering, and the smallest remedy. The caller fills in the count.
+fn explain_spec(sim: &mut Simulation<'_>, spec: SpecIx) -> Unplaced {
+    let input = sim.problem;
+    let offerings = input.each_offering().filter(|&offering| !input.offerings[offering].gone);
+    let reasons = offerings.map(|offering| explain_offering(sim, spec, offering)).collect();
+    Unplaced { spec, count: 0, why: reasons, remedy: remedy::find_smallest(sim, spec) }
 }
 
-/// What stands against one more machine of this offering: the machine itself, then whether it can be had.
-pub(super) fn why(sim: &mut Simulation<'_>, spec: SpecIx, offering: OfferingIx) -> (OfferingId, Unfit) {
-    let problem = sim.problem;
-    let option = &problem.offerings[offering];
-    let mark = sim.ledger.mark();
+/// Why no new machine of this offering is launched for the pod. Leaves the simulation unchanged.
+pub(super) fn explain_offering(
+    sim: &mut Simulation<'_>,
+    spec: SpecIx,
+    offering: OfferingIx,
+) -> (OfferingId, Unfit) {
+    let option = &sim.problem.offerings[offering];
+    let checkpoint = sim.ledger.mark();
     let node = sim.ledger.add_node(&option.template);
-    let fit = sim.ledger.fit(spec, node);
-    let daemons = match &fit {
-        Err(Unfit::NoRoom { resource, .. }) => daemons(sim, node, resource),
-        _ => String::new(),
-    };
-    sim.ledger.back_to(mark);
-    let unfit = match fit {
-        // An empty machine has enough, but not with its daemon pods.
+
+    let reason = match sim.ledger.fit(spec, node) {
+        Ok(()) => launch_blocker(sim, offering),
+        // The node is large enough, and runs nothing but DaemonSet pods, so those must have taken the room.
         Err(Unfit::NoRoom { resource, asked, free }) => {
-            let has = option.template.allocatable.get(&resource);
-            Unfit::TakenByDaemons { daemons, asked, has, taken: has - free, resource, declared: None }
+            let allocatable = option.template.allocatable.get(&resource);
+            Unfit::TakenByDaemons {
+                daemons: list_daemon_sets(sim, node, &resource),
+                asked,
+                has: allocatable,
+                taken: allocatable - free,
+                resource,
+                declared: None,
+            }
         }
-        Err(unfit) => unfit,
-        Ok(()) => bound(sim, offering),
+        Err(reason) => reason,
     };
-    (option.id.clone(), unfit)
+    sim.ledger.back_to(checkpoint);
+    (option.id.clone(), reason)
 }
 
-/// Daemons that are named; the rest are counted.
-const NAMED: usize = 3;
-
-/// The DaemonSets that take of a resource on a node, those that take the most first.
-fn daemons(sim: &Simulation<'_>, node: NodeIx, resource: &str) -> String {
+/// Names the DaemonSets that request a resource on a node, the largest request first. For example:
+/// `a, b, c and 2 more`.
+fn list_daemon_sets(sim: &Simulation<'_>, node: NodeIx, resource: &str) -> String {
     let cluster = sim.problem.cluster;
-    let takes = |daemon: &Daemon| {
-        let runs = sim.ledger.pods_on(node).any(|(spec, _)| spec == daemon.spec);
-        let asks = cluster.spec(daemon.spec).map(|spec| spec.requests.get(resource));
-        asks.filter(|asks| runs && *asks > Quantity::ZERO)
-    };
-    let mut list: Vec<(Reverse<Quantity>, &str)> =
-        cluster.daemons.iter().filter_map(|one| Some((Reverse(takes(one)?), &*one.name))).collect();
-    list.sort_unstable();
-    let names: Vec<&str> = list.iter().take(NAMED).map(|(_, name)| *name).collect();
-    match list.len().saturating_sub(NAMED) {
+    let mut by_request: Vec<(Reverse<Quantity>, &str)> = Vec::new();
+    for daemon_set in &cluster.daemons {
+        let Some(spec) = cluster.spec(daemon_set.spec) else { continue };
+        let request = spec.requests.get(resource);
+        if request > Quantity::ZERO && sim.ledger.pods_on(node).any(|(spec, _)| spec == daemon_set.spec) {
+            by_request.push((Reverse(request), &daemon_set.name));
+        }
+    }
+    by_request.sort_unstable();
+
+    let names: Vec<&str> = by_request.iter().take(LISTED_DAEMON_SETS_MAX).map(|(_, name)| *name).collect();
+    match by_request.len().saturating_sub(LISTED_DAEMON_SETS_MAX) {
         0 => names.join(", "),
         more => format!("{} and {more} more", names.join(", ")),
     }
 }
 
-/// Which bound keeps a machine away that would take the pod.
-fn bound(sim: &Simulation<'_>, offering: OfferingIx) -> Unfit {
+/// Why an offering that fits the pod launches no machine.
+fn launch_blocker(sim: &Simulation<'_>, offering: OfferingIx) -> Unfit {
     if sim.problem.offerings[offering].unavailable {
         return Unfit::BackingOff;
     }

@@ -1,7 +1,11 @@
-//! The pods of a PodGroup start together, so they get nodes only if enough of them would have a place.
+//! Gang scheduling: the pods of a PodGroup start together, so nodes for only some of them would stay idle.
+//!
+//! Scale-up first runs with all pending pods. If it places some pods of a PodGroup but fewer than its minimum, that
+//! PodGroup is excluded and scale-up runs again, until no PodGroup is partly placed.
 
-use super::attempts::{lies_evenly, spreads};
-use super::{Grown, Waiting, grow, waiting};
+use super::attempts::spreads_hold;
+use super::pending::PendingPods;
+use super::{Outcome, run_steps};
 use crate::kubernetes::problem::{Problem, Unplaced};
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::BTreeMap;
@@ -9,103 +13,176 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::SpecIx;
-use ostler_model::kube::PodSpec;
+use ostler_model::kube::{Cluster, Pod, PodSpec};
 
-/// Groups are left out one at a time, because that may make room for another. Each time costs a whole attempt, so after
-/// this many all that are incomplete are left out together.
-const ONE_BY_ONE: usize = 8;
+/// PodGroups are excluded one at a time, because that may make room for another. Each exclusion costs a whole run of
+/// scale-up, so after this many, all incomplete PodGroups are excluded together.
+const SINGLE_EXCLUSIONS_MAX: usize = 8;
 
-/// The namespace and the name of a PodGroup.
-type GroupName<'a> = (&'a Arc<str>, &'a Arc<str>);
+/// Identifies a PodGroup.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct GangId<'a> {
+    namespace: &'a Arc<str>,
+    name: &'a Arc<str>,
+}
 
-/// Finds a place for everything that waits, except for groups of which too few pods would have one.
-pub(super) fn grow_whole_groups<'a>(
-    problem: &'a Problem<'a>,
-    shapes: &'a [PodSpec],
+/// The minimum size and the running pods of each PodGroup.
+struct Gangs<'a> {
+    cluster: &'a Cluster,
+    min_counts: BTreeMap<GangId<'a>, u32>,
+    running: BTreeMap<GangId<'a>, u32>,
+}
+
+/// Runs scale-up without the PodGroups that cannot reach their minimum, and reports their pods as unplaced. With
+/// `finishes_drains`, drains that have already caused launches or evictions are never cancelled.
+pub(super) fn run_with_complete_gangs<'a>(
+    input: &'a Problem<'a>,
+    specs_for_headroom: &'a [PodSpec],
     finishes_drains: bool,
-) -> (Simulation<'a>, Grown) {
-    let (cluster, mut waiting) = (problem.cluster, waiting(problem));
-    let group = |spec: SpecIx| {
-        let spec = cluster.spec(spec)?;
-        Some((&spec.namespace, spec.group.as_ref()?))
-    };
-    let min_counts: BTreeMap<_, _> =
-        cluster.groups.iter().map(|one| ((&one.namespace, &one.name), one.min_count)).collect();
-    let running = cluster.pods.iter().filter(|pod| pod.node.is_some() && !pod.terminating);
-    let running = count(running.filter_map(|pod| group(pod.spec)));
-    let (mut left_out, mut attempts) = (Vec::new(), 0);
+) -> Outcome<'a> {
+    let cluster = input.cluster;
+    let gangs = Gangs::new(cluster);
+    let mut pending_pods = PendingPods::new(input);
+    let mut excluded = Vec::new();
+    let mut exclusions = 0;
     loop {
-        let (sim, mut grown) = grow_with_or_without_seats(problem, shapes, finishes_drains, &mut waiting);
-        let placed = sim.placed.iter().map(|&(pod, _)| &cluster.pods[pod]).filter(|pod| pod.waits());
-        let placed = count(placed.filter_map(|pod| group(pod.spec)));
-        let is_partial = |left: &&Unplaced| {
-            let Some((one, placed)) = group(left.spec).and_then(|one| placed.get_key_value(&one)) else {
-                return false;
-            };
-            let running = running.get(one).copied().unwrap_or(0);
-            // A group that could not be read is taken to need all of its pods, until one of them runs.
-            min_counts.get(one).map_or(running == 0, |&min_count| running + placed < min_count)
-        };
-        let mut partial: Vec<&Unplaced> = grown.unplaced.iter().filter(is_partial).collect();
-        if partial.is_empty() {
-            grown.unplaced.append(&mut left_out);
-            return (sim, grown);
+        let mut outcome =
+            run_with_best_placements(input, specs_for_headroom, finishes_drains, &mut pending_pods);
+        let mut incomplete = gangs.find_incomplete(&outcome);
+        if incomplete.is_empty() {
+            outcome.result.unplaced.append(&mut excluded);
+            return outcome;
         }
-        attempts += 1;
-        partial.sort_by_key(|left| (cluster.specs[left.spec].priority, Reverse(left.count)));
-        partial.truncate(if attempts > ONE_BY_ONE { usize::MAX } else { 1 });
-        let why: BTreeMap<_, _> = partial.iter().map(|left| (group(left.spec), &left.why)).collect();
-        let mut counts: BTreeMap<SpecIx, u64> = BTreeMap::new();
-        waiting.ours.retain(|&pod| {
-            let spec = cluster.pods[pod as usize].spec;
-            let stays = !why.contains_key(&group(spec));
-            if !stays {
-                *counts.entry(spec).or_default() += 1;
+
+        // Give up on the lowest priority first, and then on the PodGroup with the most unplaced pods.
+        incomplete.sort_by_key(|pods| (cluster.specs[pods.spec].priority, Reverse(pods.count)));
+        exclusions += 1;
+        if exclusions <= SINGLE_EXCLUSIONS_MAX {
+            incomplete.truncate(1);
+        }
+        excluded.extend(exclude_gangs(cluster, &incomplete, &mut pending_pods));
+    }
+}
+
+impl<'a> Gangs<'a> {
+    fn new(cluster: &'a Cluster) -> Self {
+        let min_counts = cluster
+            .groups
+            .iter()
+            .map(|group| (GangId { namespace: &group.namespace, name: &group.name }, group.min_count))
+            .collect();
+        let running_pods = cluster.pods.iter().filter(|pod| pod.node.is_some() && !pod.terminating);
+        Self { cluster, min_counts, running: count_by_gang(cluster, running_pods) }
+    }
+
+    /// The unplaced pods of the PodGroups that got some nodes in this outcome, but too few to start.
+    fn find_incomplete<'o>(&self, outcome: &'o Outcome<'_>) -> Vec<&'o Unplaced> {
+        let placed_pods =
+            outcome.sim.placed.iter().map(|&(pod, _)| &self.cluster.pods[pod]).filter(|pod| pod.waits());
+        let placed_by_gang = count_by_gang(self.cluster, placed_pods);
+
+        let mut incomplete = Vec::new();
+        for unplaced in &outcome.result.unplaced {
+            let Some(gang) = gang_of(self.cluster, unplaced.spec) else { continue };
+            let Some(&placed) = placed_by_gang.get(&gang) else { continue };
+            let running = self.running.get(&gang).copied().unwrap_or(0);
+            let is_incomplete = match self.min_counts.get(&gang) {
+                Some(&min_count) => running + placed < min_count,
+                // If the PodGroup object could not be read, assume that it needs all of its pods, until one of them
+                // runs.
+                None => running == 0,
+            };
+            if is_incomplete {
+                incomplete.push(unplaced);
             }
-            stays
-        });
-        left_out.extend(counts.into_iter().map(|(spec, count)| Unplaced {
+        }
+        incomplete
+    }
+}
+
+/// Removes all pods of the `incomplete` PodGroups from `pending_pods`, and returns them. All pods of a PodGroup report
+/// the reasons of those that did not fit.
+fn exclude_gangs(
+    cluster: &Cluster,
+    incomplete: &[&Unplaced],
+    pending_pods: &mut PendingPods,
+) -> Vec<Unplaced> {
+    let reasons_by_gang: BTreeMap<_, _> =
+        incomplete.iter().map(|pods| (gang_of(cluster, pods.spec), &pods.why)).collect();
+
+    let mut excluded_by_spec: BTreeMap<SpecIx, u64> = BTreeMap::new();
+    for pod in core::mem::take(&mut pending_pods.pods) {
+        let spec = cluster.pods[pod as usize].spec;
+        if reasons_by_gang.contains_key(&gang_of(cluster, spec)) {
+            *excluded_by_spec.entry(spec).or_default() += 1;
+        } else {
+            pending_pods.pods.push(pod);
+        }
+    }
+
+    excluded_by_spec
+        .into_iter()
+        .map(|(spec, count)| Unplaced {
             spec,
             count,
-            why: why[&group(spec)].clone(),
+            why: reasons_by_gang[&gang_of(cluster, spec)].clone(),
             remedy: None,
-        }));
-    }
+        })
+        .collect()
 }
 
-/// The pods of a topology spread depend on the order in which they are placed. So before machines are launched, they are
-/// also placed without their seats.
-fn grow_with_or_without_seats<'a>(
-    problem: &'a Problem<'a>,
-    shapes: &'a [PodSpec],
+/// Runs scale-up with the placements of the previous plan. Whether pods with a topology spread constraint fit depends
+/// on their order, so if that run launches machines, those pods are also placed from scratch, and the better run is
+/// returned.
+fn run_with_best_placements<'a>(
+    input: &'a Problem<'a>,
+    specs_for_headroom: &'a [PodSpec],
     finishes_drains: bool,
-    waiting: &mut Waiting,
-) -> (Simulation<'a>, Grown) {
-    let mut attempt = |spreads_keep_seats| {
-        waiting.spreads_keep_seats = spreads_keep_seats;
-        let mut sim = Simulation::of(problem, shapes);
-        sim.finishes_drains = finishes_drains;
-        let grown = grow(&mut sim, waiting);
-        (sim, grown)
-    };
+    pending_pods: &mut PendingPods,
+) -> Outcome<'a> {
+    pending_pods.reuse_spread_placements = true;
+    let mut reused = run_once(input, specs_for_headroom, finishes_drains, pending_pods);
 
-    let (mut seated, grown) = attempt(true);
-    let has_seats = problem.machines.iter().any(|one| !one.seats.is_empty());
-    let has_spread = seated.placed.iter().any(|&(pod, _)| spreads(&seated, problem.cluster.pods[pod].spec));
-    if seated.opened.is_empty() || !has_seats || !has_spread {
-        return (seated, grown);
+    let has_planned_placements = input.machines.iter().any(|machine| !machine.seats.is_empty());
+    let has_spread = reused
+        .sim
+        .placed
+        .iter()
+        .any(|&(pod, _)| reused.sim.ledger.has_required_spread(input.cluster.pods[pod].spec));
+    if reused.sim.opened.is_empty() || !has_planned_placements || !has_spread {
+        return reused;
     }
 
-    let unseated = attempt(false);
-    let needs_no_launch = unseated.0.opened.is_empty() && unseated.0.placed.len() >= seated.placed.len();
-    // A new machine can add a domain, after which the seats are no longer spread evenly.
-    if needs_no_launch || !lies_evenly(&mut seated, 0) { unseated } else { (seated, grown) }
+    pending_pods.reuse_spread_placements = false;
+    let fresh = run_once(input, specs_for_headroom, finishes_drains, pending_pods);
+    let avoids_launches = fresh.sim.opened.is_empty() && fresh.sim.placed.len() >= reused.sim.placed.len();
+    // A new machine can add a domain, after which the previous placements exceed the maximum skew.
+    if avoids_launches || !spreads_hold(&mut reused.sim, 0) { fresh } else { reused }
 }
 
-fn count<'a>(groups: impl Iterator<Item = GroupName<'a>>) -> BTreeMap<GroupName<'a>, u32> {
+/// Runs scale-up in a new simulation.
+fn run_once<'a>(
+    input: &'a Problem<'a>,
+    specs_for_headroom: &'a [PodSpec],
+    finishes_drains: bool,
+    pending_pods: &PendingPods,
+) -> Outcome<'a> {
+    let mut sim = Simulation::of(input, specs_for_headroom);
+    sim.finishes_drains = finishes_drains;
+    let result = run_steps(&mut sim, pending_pods);
+    Outcome { sim, result }
+}
+
+/// The PodGroup that pods of this spec belong to, if any.
+fn gang_of(cluster: &Cluster, spec: SpecIx) -> Option<GangId<'_>> {
+    let spec = cluster.spec(spec)?;
+    Some(GangId { namespace: &spec.namespace, name: spec.group.as_ref()? })
+}
+
+fn count_by_gang<'a>(cluster: &'a Cluster, pods: impl Iterator<Item = &'a Pod>) -> BTreeMap<GangId<'a>, u32> {
     let mut counts = BTreeMap::new();
-    for group in groups {
-        *counts.entry(group).or_default() += 1;
+    for gang in pods.filter_map(|pod| gang_of(cluster, pod.spec)) {
+        *counts.entry(gang).or_default() += 1;
     }
     counts
 }

@@ -1,14 +1,18 @@
-//! Which headroom is wanted, and the launches for what the nodes cannot hold.
+//! Reserves headroom, which is room that is kept free for future pods, and launches nodes if the running ones have too
+//! little.
+//!
+//! Headroom is simulated with placeholder pods. It has three sources: the `headroom` setting of a pool, the
+//! cluster's CapacityBuffers, and `headroom: auto`. This file collects their claims. The placement itself is in
+//! [`kubernetes::headroom`](crate::kubernetes::headroom), which scale-down uses too.
 
 use super::pending::PendingGroup;
 use super::probe::Probes;
-use super::seats::FreeSeats;
+use super::seats::UnclaimedPlacements;
 use super::{attempts, existing_nodes, explain};
 use crate::decision::Unfit;
 use crate::fleet::{MachineIx, Stage};
 use crate::kubernetes::headroom::{self, Claim, Hosts, Kept, Source};
 use crate::kubernetes::problem::{Problem, Unplaced};
-use crate::kubernetes::scheduler::ledger::NodeIx;
 use crate::kubernetes::simulation::{Simulation, What};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -16,130 +20,189 @@ use ostler_model::kube::{PODS, PodSpec, Toleration};
 use ostler_model::{LaunchCause, OfferingIx, PoolIx, PoolRef};
 use ostler_model::{Quantity, SpecIx};
 
-/// Specs that stand for the shapes of the policy's headroom in its order, and then for those of `headroom: auto`.
-pub(in crate::kubernetes) fn shapes(problem: &Problem<'_>) -> Vec<PodSpec> {
-    let shape = |headroom: &ostler_model::kube::PoolHeadroom| {
-        let mut requests = headroom.shape.clone();
-        requests.0.insert(PODS.into(), Quantity::ONE);
-        // The offering is named, so its taints do not matter.
-        let bears_all = Toleration { key: None, value: None, effect: None, compare: None };
-        PodSpec { requests, tolerations: alloc::vec![bears_all], ..PodSpec::default() }
-    };
-    let as_a_pod = |(spec, _): &(PodSpec, u64)| {
-        let mut spec = spec.clone();
+/// The headroom that was reserved, and the headroom that could not be.
+#[derive(Default)]
+pub(super) struct ReservedHeadroom {
+    pub(super) reservations: Vec<Kept>,
+    /// Pairs of a position and a number of missing pods. Positions count the cluster's buffers first, and then the
+    /// pools' settings. Missing `headroom: auto` is not reported.
+    pub(super) missing: Vec<(usize, u32)>,
+}
+
+/// The specs of the placeholder pods: one for each pool's `headroom` setting, and then those of `headroom: auto`. In
+/// the simulation, their indices follow those of the cluster's specs.
+pub(in crate::kubernetes) fn shapes(input: &Problem<'_>) -> Vec<PodSpec> {
+    let mut specs = Vec::new();
+    for headroom in &input.policy.headroom {
+        // The setting names its pool, so the placeholder tolerates all of the pool's taints.
+        let tolerate_all = Toleration { key: None, value: None, effect: None, compare: None };
+        specs.push(PodSpec {
+            requests: headroom.shape.clone(),
+            tolerations: alloc::vec![tolerate_all],
+            ..PodSpec::default()
+        });
+    }
+    specs.extend(input.auto_headroom.iter().map(|(spec, _)| spec.clone()));
+
+    for spec in &mut specs {
         spec.requests.0.insert(PODS.into(), Quantity::ONE);
-        spec
-    };
-    problem.policy.headroom.iter().map(shape).chain(problem.auto_headroom.iter().map(as_a_pod)).collect()
+    }
+    specs
 }
 
-/// The specs of the places of `headroom: auto`, and their numbers.
-pub(super) fn automatic(problem: &Problem<'_>) -> impl Iterator<Item = (SpecIx, u64)> {
-    let first = problem.cluster.specs.len() + problem.policy.headroom.len();
-    (first..).map(SpecIx::from).zip(problem.auto_headroom.iter().map(|&(_, count)| count))
+/// The spec of the placeholder pods for the pool setting with this index.
+fn pool_headroom_spec(input: &Problem<'_>, index: usize) -> SpecIx {
+    SpecIx::from(input.cluster.specs.len() + index)
 }
 
-/// Finds the room, opens machines for what is missing, and says what cannot be had. `hopeless` are pods without a place.
-pub(super) fn keep(
+/// The placeholder pods of `headroom: auto`, as pairs of a spec and a count.
+pub(super) fn auto_headroom(input: &Problem<'_>) -> impl Iterator<Item = (SpecIx, u64)> {
+    let first_spec = input.cluster.specs.len() + input.policy.headroom.len();
+    (first_spec..).map(SpecIx::from).zip(input.auto_headroom.iter().map(|&(_, count)| count))
+}
+
+/// Reserves all headroom, and adds machines for the part that does not fit on running nodes. `unplaceable` are the real
+/// pods that got no node. The free room on `costlier_than_spares` does not count for `headroom: auto`.
+pub(super) fn reserve(
     sim: &mut Simulation<'_>,
-    probes: &mut Probes,
-    seats: &mut FreeSeats,
-    hopeless: &[PendingGroup],
-    dearer_than_spares: &BTreeSet<MachineIx>,
-) -> (Vec<Kept>, Vec<(usize, u32)>) {
-    let claims = claims(sim, probes, hopeless);
+    templates: &mut Probes,
+    planned: &mut UnclaimedPlacements,
+    unplaceable: &[PendingGroup],
+    costlier_than_spares: &BTreeSet<MachineIx>,
+) -> ReservedHeadroom {
+    let claims = collect_claims(sim, templates, unplaceable);
     if claims.is_empty() {
-        return (Vec::new(), Vec::new());
+        return ReservedHeadroom::default();
     }
 
-    let hosts = hosts(sim, dearer_than_spares);
-    let placement = headroom::place(sim, claims, &hosts, |sim, groups| {
-        seats.take(sim, groups);
-        launch(sim, probes, groups);
+    let nodes = candidate_nodes(sim, costlier_than_spares);
+    let placement = headroom::place(sim, claims, &nodes, |sim, overflow| {
+        launch_for_headroom(sim, templates, planned, overflow)
     });
 
-    let mut short = Vec::new();
+    let mut missing = Vec::new();
     for claim in placement.missing {
         let position = match claim.source {
-            Source::Buffer(n) => n,
-            Source::Pool(n) => sim.problem.cluster.headroom.len() + n,
+            Source::Buffer(index) => index,
+            Source::Pool(index) => sim.problem.cluster.headroom.len() + index,
             Source::Request(_) | Source::Auto(_) => continue,
         };
-        short.push((position, u32::try_from(claim.left()).unwrap_or(u32::MAX)));
+        missing.push((position, u32::try_from(claim.left()).unwrap_or(u32::MAX)));
     }
-    short.sort_unstable();
-    (placement.kept, short)
+    missing.sort_unstable();
+    ReservedHeadroom { reservations: placement.kept, missing }
 }
 
-/// Places the groups on starting and new nodes. What finds no place stays in the list.
-pub(super) fn launch(sim: &mut Simulation<'_>, probes: &mut Probes, groups: &mut Vec<PendingGroup>) {
-    *groups = attempts::launch_for_pending(sim, probes, &[core::mem::take(groups)], LaunchCause::Headroom);
+/// Places placeholder pods on starting and new nodes. The groups that still have unplaced pods stay in the list.
+pub(super) fn launch_for_headroom(
+    sim: &mut Simulation<'_>,
+    templates: &mut Probes,
+    planned: &mut UnclaimedPlacements,
+    groups: &mut Vec<PendingGroup>,
+) {
+    planned.claim(sim, groups);
+    *groups = attempts::launch_for_pending(sim, templates, &[core::mem::take(groups)], LaunchCause::Headroom);
 }
 
-fn claims(sim: &mut Simulation<'_>, probes: &mut Probes, hopeless: &[PendingGroup]) -> Vec<Claim> {
-    let problem = sim.problem;
-    let cluster = problem.cluster;
+/// One claim for each pool setting, each buffer, and each spec of `headroom: auto`.
+fn collect_claims(
+    sim: &mut Simulation<'_>,
+    templates: &mut Probes,
+    unplaceable: &[PendingGroup],
+) -> Vec<Claim> {
+    let input = sim.problem;
     let mut claims = Vec::new();
-    let mut add = |source, group| claims.push(Claim { source, groups: alloc::vec![group] });
 
-    for (n, headroom) in problem.policy.headroom.iter().enumerate() {
-        let Some(pool) = configured_pool(sim, &headroom.pool) else { continue };
-        let group = PendingGroup::of_others(SpecIx::from(cluster.specs.len() + n), headroom.count.into());
-        add(Source::Pool(n), group.only_in(Some(pool)));
+    for (index, headroom) in input.policy.headroom.iter().enumerate() {
+        let Some(pool) = find_pool(sim, &headroom.pool) else { continue };
+        let group = PendingGroup::of_others(pool_headroom_spec(input, index), headroom.count.into())
+            .only_in(Some(pool));
+        claims.push(Claim { source: Source::Pool(index), groups: alloc::vec![group] });
     }
-    for (n, headroom) in cluster.headroom.iter().enumerate() {
-        if (headroom.spec.index()) < cluster.specs.len() {
-            add(Source::Buffer(n), PendingGroup::of_others(headroom.spec, headroom.count.into()));
+
+    for (index, buffer) in input.cluster.headroom.iter().enumerate() {
+        if buffer.spec.index() < input.cluster.specs.len() {
+            let group = PendingGroup::of_others(buffer.spec, buffer.count.into());
+            claims.push(Claim { source: Source::Buffer(index), groups: alloc::vec![group] });
         }
     }
-    if !problem.auto_headroom.is_empty() && !hopeless.iter().any(|group| is_crowded_out(sim, probes, group)) {
-        for (n, (spec, count)) in automatic(problem).enumerate() {
-            add(Source::Auto(n), PendingGroup::of_others(spec, count));
+
+    // Spare nodes must not use up a limit that keeps real pods pending.
+    if !input.auto_headroom.is_empty()
+        && !unplaceable.iter().any(|group| is_blocked_by_shared_limit(sim, templates, group))
+    {
+        for (index, (spec, count)) in auto_headroom(input).enumerate() {
+            let group = PendingGroup::of_others(spec, count);
+            claims.push(Claim { source: Source::Auto(index), groups: alloc::vec![group] });
         }
     }
     claims
 }
 
-fn configured_pool(sim: &Simulation<'_>, name: &PoolRef) -> Option<PoolIx> {
-    let named =
-        OfferingIx::find(&sim.problem.offerings, |one| !one.gone && name.is_either(&one.id, &one.pool.name))?;
-    Some(sim.pools.pool_of(named))
+/// The pool with this name, or the pool of the offering with this id. `None` if it is not configured.
+fn find_pool(sim: &Simulation<'_>, name: &PoolRef) -> Option<PoolIx> {
+    let offering = OfferingIx::find(&sim.problem.offerings, |option| {
+        !option.gone && name.is_either(&option.id, &option.pool.name)
+    })?;
+    Some(sim.pools.pool_of(offering))
 }
 
-/// Do these pods wait for room under a limit that several offerings share? Then spare nodes must not hold that room.
-fn is_crowded_out(sim: &mut Simulation<'_>, probes: &mut Probes, group: &PendingGroup) -> bool {
-    let is_shared = |limit: Unfit| !matches!(limit, Unfit::PoolAtMax { .. });
-    probes.holds(sim, group.spec).iter().any(|offering| sim.supply.blocker(offering).is_some_and(is_shared))
+/// Whether an offering that fits the group's pods is blocked by a limit that it shares with other offerings.
+fn is_blocked_by_shared_limit(
+    sim: &mut Simulation<'_>,
+    templates: &mut Probes,
+    group: &PendingGroup,
+) -> bool {
+    let fitting = templates.holds(sim, group.spec);
+    let mut blockers = fitting.iter().filter_map(|offering| sim.supply.blocker(offering));
+    blockers.any(|blocker| !matches!(blocker, Unfit::PoolAtMax { .. }))
 }
 
-/// Why pools cannot give their headroom, of all that is `short`.
+/// Explains the entries of `missing` that belong to a pool's `headroom` setting, with a reason for each offering of the
+/// pool.
 pub(in crate::kubernetes) fn explain_headroom(
     sim: &mut Simulation<'_>,
-    short: &[(usize, u32)],
+    missing: &[(usize, u32)],
 ) -> Vec<Unplaced> {
-    let problem = sim.problem;
-    let explain = |&(place, count): &(usize, u32)| {
-        let n = place.checked_sub(problem.cluster.headroom.len())?;
-        let own = sim.pools.offerings(configured_pool(sim, &problem.policy.headroom[n].pool)?);
-        let offerings: Vec<OfferingIx> =
-            own.iter().copied().filter(|&n| !problem.offerings[n].gone).collect();
-        let spec = SpecIx::from(problem.cluster.specs.len() + n);
-        let why = offerings.into_iter().map(|offering| explain::why(sim, spec, offering)).collect();
-        Some(Unplaced { spec, count: count.into(), why, remedy: None })
-    };
-    short.iter().filter_map(explain).collect()
+    let input = sim.problem;
+    let mut explained = Vec::new();
+    for &(position, count) in missing {
+        // The first positions belong to buffers.
+        let Some(index) = position.checked_sub(input.cluster.headroom.len()) else { continue };
+        let Some(pool) = find_pool(sim, &input.policy.headroom[index].pool) else { continue };
+
+        let spec = pool_headroom_spec(input, index);
+        let offerings: Vec<OfferingIx> = sim
+            .pools
+            .offerings(pool)
+            .iter()
+            .copied()
+            .filter(|&offering| !input.offerings[offering].gone)
+            .collect();
+        let reasons =
+            offerings.into_iter().map(|offering| explain::explain_offering(sim, spec, offering)).collect();
+        explained.push(Unplaced { spec, count: count.into(), why: reasons, remedy: None });
+    }
+    explained
 }
 
-/// The nodes on which room is looked for. Those that replace others come last until these drain: their room is for
-/// pods that have not been placed yet.
-pub(super) fn hosts<'h>(sim: &Simulation<'_>, dearer_than_spares: &'h BTreeSet<MachineIx>) -> Hosts<'h> {
+/// The nodes that may hold headroom.
+pub(super) fn candidate_nodes<'c>(
+    sim: &Simulation<'_>,
+    costlier_than_spares: &'c BTreeSet<MachineIx>,
+) -> Hosts<'c> {
+    // Until the old nodes of a replacement begin to drain, the simulation has not moved their pods. The new nodes then
+    // look empty although their room is needed, so they are used last.
     let awaits_drain =
-        sim.problem.machines.iter().any(|one| one.is_being_replaced() && one.stage == Stage::Up);
-    let is_reserved = |&node: &NodeIx| {
+        sim.problem.machines.iter().any(|machine| machine.is_being_replaced() && machine.stage == Stage::Up);
+    let (last_resort, up) = existing_nodes::running(sim).into_iter().partition(|&node| {
         awaits_drain
             && matches!(sim.what(node), What::Machine(machine) if sim.machine(machine).replaces_others())
-    };
-
-    let (last_resort, up) = existing_nodes::up(sim).into_iter().partition(is_reserved);
-    Hosts { up, last_resort, starting: existing_nodes::to_be(sim), dearer_than_spares }
+    });
+    Hosts {
+        up,
+        last_resort,
+        starting: existing_nodes::upcoming(sim),
+        dearer_than_spares: costlier_than_spares,
+    }
 }

@@ -1,4 +1,6 @@
-//! A purchase that reaches a maximum or a limit cannot be corrected by another machine.
+//! Handles a scale-up that reaches a maximum or a limit. Normally, the next plan launches another machine for a pod
+//! that the scheduler leaves pending. At a limit that is impossible, so a tight packing is detected and larger machines
+//! are tried.
 
 use super::existing_nodes::how_many_fit;
 use super::probe::Probes;
@@ -8,49 +10,68 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use ostler_model::{OfferingIx, SpecIx};
 
-/// Could the scheduler leave one of these pods over on the machines that were opened from this one on, with no further machine
-/// to be had? It packs different pods less tightly than planned, and may lose room for one pod on each machine but the last.
+/// Whether the scheduler might leave a pod of `specs` pending on the new machines, with no further machine allowed.
+/// `first_new` is the index of the first of [`Simulation::new_machines`] to consider.
+///
+/// The scheduler packs pods of different sizes less tightly than planned, and may waste the room for one pod on every
+/// machine but the last. For example, four machines need room for three more pods of each size.
 pub(super) fn is_tight(
     sim: &mut Simulation<'_>,
-    probes: &mut Probes,
-    from: usize,
+    templates: &mut Probes,
+    first_new: usize,
     specs: &BTreeSet<SpecIx>,
 ) -> bool {
-    let opened = &sim.opened[from..];
-    if opened.len() < 2 || opened.iter().all(|one| sim.supply.left(one.offering) > 0) {
+    let machines = &sim.opened[first_new..];
+    if machines.len() < 2 || machines.iter().all(|machine| sim.supply.left(machine.offering) > 0) {
         return false;
     }
+
+    // Pods of a single size fill the machines equally well in any order.
     let requests: BTreeSet<&[i64]> = specs.iter().map(|&spec| sim.ledger.request(spec)).collect();
-    let is_short = |request: &&[i64]| {
-        let more =
-            opened.iter().map(|one| how_many_fit(request, sim.ledger.free(one.node)).unwrap_or(u64::MAX));
-        more.fold(1, u64::saturating_add) < opened.len() as u64
-    };
-    requests.len() > 1
-        && requests.iter().any(is_short)
-        && specs
+    if requests.len() <= 1 {
+        return false;
+    }
+
+    let has_enough_slack = requests.iter().all(|request| {
+        let room = machines
             .iter()
-            .any(|&spec| probes.holds(sim, spec).iter().all(|offering| sim.supply.left(offering) == 0))
+            .map(|machine| how_many_fit(request, sim.ledger.free(machine.node)).unwrap_or(u64::MAX));
+        room.fold(0, u64::saturating_add) >= machines.len() as u64 - 1
+    });
+    if has_enough_slack {
+        return false;
+    }
+
+    // A pod that is left over is a problem only if every offering that fits it is at a limit.
+    specs.iter().any(|&spec| templates.holds(sim, spec).iter().all(|offering| sim.supply.left(offering) == 0))
 }
 
-/// Sets of offerings in which the smallest machine doubles, from the smallest that was opened since `start` to the largest.
-pub(super) fn ever_larger(sim: &Simulation<'_>, probes: &Probes, start: &Checkpoint) -> Vec<Bits> {
-    // The size is the product of CPU and memory, so that more of either makes a step.
-    let size = |offering: OfferingIx| {
-        probes.free[offering].iter().take(2).map(|&has| i128::from(has.max(1))).product::<i128>()
-    };
-    let is_sound = |&offering: &OfferingIx| {
+/// Sets of offerings with an increasing minimum size. The first minimum is twice the size of the smallest machine that
+/// was added since `start`. It doubles from set to set, until only the largest offerings remain.
+pub(super) fn larger_offering_sets(
+    sim: &Simulation<'_>,
+    templates: &Probes,
+    start: &Checkpoint,
+) -> Vec<Bits> {
+    let size = |offering: OfferingIx| node_size(templates, offering);
+    let usable = sim.problem.each_offering().filter(|&offering| {
         let option = &sim.problem.offerings[offering];
         !option.unavailable && !option.is_last_resort() && start.supply.left(offering) > 0
-    };
-    let offerings = || sim.problem.each_offering().filter(is_sound);
-    let largest = offerings().map(size).max().unwrap_or(0);
-    let bought = sim.opened[start.opened..].iter().map(|one| size(one.offering)).min();
-    let double = |&size: &i128| (size < largest).then(|| size.saturating_mul(2).min(largest));
-    let smallest = core::iter::successors(bought, double).skip(1);
-    let mut sets: Vec<Bits> = smallest
-        .map(|smallest| offerings().filter(|&offering| size(offering) >= smallest).collect())
-        .collect();
+    });
+    let largest = usable.clone().map(size).max().unwrap_or(0);
+    let smallest_added = sim.opened[start.opened..].iter().map(|machine| size(machine.offering)).min();
+    let Some(mut minimum) = smallest_added else { return Vec::new() };
+
+    let mut sets: Vec<Bits> = Vec::new();
+    while minimum < largest {
+        minimum = minimum.saturating_mul(2).min(largest);
+        sets.push(usable.clone().filter(|&offering| size(offering) >= minimum).collect());
+    }
     sets.dedup();
     sets
+}
+
+/// The product of a node's free CPU and memory, so that doubling either one doubles the size.
+fn node_size(templates: &Probes, offering: OfferingIx) -> i128 {
+    templates.free[offering].iter().take(2).map(|&free| i128::from(free.max(1))).product()
 }

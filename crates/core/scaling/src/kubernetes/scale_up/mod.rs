@@ -1,30 +1,34 @@
-//! Finds a place for every pending pod: on existing nodes, on nodes that are on their way, and on new ones.
+//! The scale-up algorithm: finds a node for every pending pod, among running, starting and new nodes.
 //!
-//! In this order: pods that the scheduler has nominated keep their node; pods of machines that are leaving
-//! find a place, or the machine stays; minimums are filled up; then, the higher priority first, waiting pods
-//! take their [`seats`], go to what is up and take the place of pods of a lower priority if the scheduler would do so; what is
-//! left goes to machines that are coming, and brings new ones; and room that is to be kept free is found last.
-//! All of it is placed in the ledger, so that each step sees what the earlier ones took, and so does the
-//! shrinking afterwards.
+//! 1. Pods that the scheduler has nominated keep their node.
+//! 2. The pods of draining nodes are placed elsewhere. If they do not fit, the drain is cancelled ([`draining`]).
+//! 3. New nodes bring each offering up to its minimum.
+//! 4. Pending pods take the room that the previous plan assigned to them ([`planned_placements`]).
+//! 5. From the highest priority to the lowest, pending pods use free room on running nodes, cancel drains, and
+//!    [`preempt`] pods of lower priority.
+//! 6. The remaining pods go to starting nodes and to new ones ([`attempts`]).
+//! 7. Room is reserved for [`provisioning_requests`] and for [`headroom`], with more new nodes if necessary.
+//!
+//! Each step records its placements in the [`Simulation`], so later steps and scale-down see them. [`gangs`] repeats
+//! all steps if only part of a PodGroup was placed. `docs/internals/scale-up.md` explains how new nodes are chosen.
 
 mod attempts;
+mod batches;
 mod constrained;
+mod costly_nodes;
+mod draining;
 pub(super) mod existing_nodes;
 mod explain;
 mod gangs;
 mod headroom;
-mod impossible;
-mod leaving;
 mod maximums;
 pub(super) mod new_nodes;
 pub(super) mod pending;
 mod preempt;
-mod preferred;
 pub(super) mod probe;
+mod provisioning_requests;
 mod remedy;
-mod requests;
 pub(super) mod seats;
-mod spares;
 mod spot;
 
 pub(super) use existing_nodes::has_room;
@@ -37,108 +41,156 @@ use super::simulation::Simulation;
 use crate::fleet::MachineIx;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use leaving::Moved;
+use draining::Drains;
 use ostler_model::kube::{PodSpec, Provisioning};
 use ostler_model::{LaunchCause, Price};
-use pending::{Levels, PendingGroup, Waiting, waiting};
-use seats::FreeSeats;
+use pending::{PendingGroup, PendingPods, PendingQueue};
+use probe::Probes;
+use seats::UnclaimedPlacements;
 
-/// What growth found, beside what it placed in the simulation.
+/// The results of scale-up, apart from the new machines and pod placements, which are in the [`Simulation`].
 pub(super) struct Grown {
-    /// Machines that were to leave and are to stay.
+    /// Draining machines that stay, because pods need their room.
     pub(super) stays: Vec<MachineIx>,
-    /// Machines on which pods of those that leave have their place.
+    /// Machines that are expected to receive the pods of draining machines.
     pub(super) promised: BTreeSet<MachineIx>,
+    /// What is needed to quote the price of the new machines. `None` if none are launched beyond minimums, or without
+    /// prices.
     pub(super) purchase: Option<Purchase>,
+    /// Pending pods that fit nowhere, with the reasons.
     pub(super) unplaced: Vec<Unplaced>,
-    /// Pods that have a node now are among those without a place.
+    /// Whether a running pod that will be evicted or preempted fits nowhere.
     pub(super) displaced: bool,
+    /// Headroom that could not be provided, as in [`headroom::ReservedHeadroom::missing`].
     pub(super) headroom_short: Vec<(usize, u32)>,
-    /// Nodes with room that is kept free, and what has its place there.
+    /// The room that is reserved for headroom and for ProvisioningRequests.
     pub(super) headroom: Vec<Kept>,
-    /// Machines whose room does not count for `headroom: auto`.
+    /// Machines whose free room does not count for `headroom: auto`. See [`costly_nodes`].
     pub(super) dearer_than_spares: BTreeSet<MachineIx>,
+    /// The status of each ProvisioningRequest of the cluster.
     pub(super) requests: Vec<Provisioning>,
 }
 
-/// Pods that need room cancel a drain. But one that is worth finishing goes on if further machines
-/// can take those pods for less.
-pub(super) fn grow_whole<'a>(problem: &'a Problem<'a>, shapes: &'a [PodSpec]) -> (Simulation<'a>, Grown) {
-    let cancelling = gangs::grow_whole_groups(problem, shapes, false);
-    if !cancelling.1.stays.iter().any(|&machine| leaving::is_worth_finishing(&cancelling.0, machine)) {
-        return cancelling;
-    }
-
-    let finishing = gangs::grow_whole_groups(problem, shapes, true);
-    core::cmp::min_by_key(cancelling, finishing, |(sim, grown)| {
-        let launched = sim.opened.iter().map(|one| &problem.offerings[one.offering]);
-        let kept = grown.stays.iter().map(|&machine| problem.machines[machine].price);
-
-        let unplaced: u64 = grown.unplaced.iter().map(|left| left.count).sum();
-        let may_fail = launched.clone().any(|offering| offering.is_last_resort());
-        let price: Price = launched.map(|offering| offering.price).chain(kept).sum();
-        (grown.displaced, unplaced, may_fail, price)
-    })
+/// One complete run of the algorithm.
+struct Outcome<'a> {
+    sim: Simulation<'a>,
+    result: Grown,
 }
 
-/// Finds a place for everything that waits.
-fn grow(sim: &mut Simulation<'_>, waiting: &Waiting) -> Grown {
-    existing_nodes::nominated(sim, waiting);
-    let mut levels = Levels::of(sim, waiting);
-    let mut moved = Moved::default();
-    let mut seats = FreeSeats::of(sim, waiting);
-    moved.away(sim, &mut levels, &mut seats);
-    let mut probes = probe::Probes::of(sim);
-    new_nodes::minimums(sim);
-    let mut needing_nodes: Vec<Vec<PendingGroup>> = Vec::new();
-    let mut young: Vec<Vec<PendingGroup>> = Vec::new();
-    seats.take(sim, &mut levels.all());
-    while let Some(mut pending) = levels.next() {
-        let up = existing_nodes::up(sim);
-        existing_nodes::place(sim, &mut pending, &up);
-        // A topology spread may allow further seats only now, and those may allow further pods on the nodes that are up.
-        while seats.take(sim, &mut pending) {
-            existing_nodes::place(sim, &mut pending, &up);
-        }
-        moved.back(sim, &mut pending);
-        preempt::lower(sim, &mut pending, &mut levels);
-        let (old, new) = pending.into_iter().filter(|group| group.left() > 0).partition(|group| group.brings);
-        needing_nodes.push(old);
-        young.push(new);
-    }
-    let mut hopeless = attempts::launch_for_pending(sim, &mut probes, &needing_nodes, LaunchCause::Demand);
-    // A new machine in one zone may let pods of a topology spread onto a leaving machine in another.
-    moved.back(sim, &mut hopeless);
-    hopeless.retain(|group| group.left() > 0);
-    // Young ones wait for the scheduler to look at them first.
-    for mut pending in young.into_iter().filter(|pending| !pending.is_empty()) {
-        let to_be = existing_nodes::to_be(sim);
-        existing_nodes::place(sim, &mut pending, &to_be);
-        // Others may have to run next to them.
-        let follows =
-            |group: &PendingGroup| sim.ledger.spec(group.spec).is_some_and(|spec| !spec.affinity.is_empty());
-        if hopeless.iter().any(follows) {
-            hopeless = attempts::launch_for_pending(sim, &mut probes, &[hopeless], LaunchCause::Demand);
+/// Compares outcomes field by field. The lowest is the best.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct OutcomeRank {
+    has_displaced_pods: bool,
+    unplaced_pods: u64,
+    /// Whether a new machine is of an offering that failed recently or is too small.
+    uses_last_resort: bool,
+    /// The price of the new machines, and of the machines whose drains are cancelled.
+    price: Price,
+}
+
+impl Outcome<'_> {
+    fn rank(&self) -> OutcomeRank {
+        let input = self.sim.problem;
+        let launched = self.sim.opened.iter().map(|machine| &input.offerings[machine.offering]);
+        let kept_prices = self.result.stays.iter().map(|&machine| input.machines[machine].price);
+        OutcomeRank {
+            has_displaced_pods: self.result.displaced,
+            unplaced_pods: self.result.unplaced.iter().map(|pods| pods.count).sum(),
+            uses_last_resort: launched.clone().any(|offering| offering.is_last_resort()),
+            price: launched.map(|offering| offering.price).chain(kept_prices).sum(),
         }
     }
-    let (booked, requests) = requests::serve(sim, &mut probes, &mut seats);
-    let dearer_than_spares = spares::dearer_machines(sim, &mut probes, headroom::automatic(sim.problem));
-    let (mut headroom, headroom_short) =
-        headroom::keep(sim, &mut probes, &mut seats, &hopeless, &dearer_than_spares);
-    headroom.extend(booked);
-    let unplaced = explain::all(sim, &hopeless);
-    let displaced = hopeless.iter().any(|group| group.left() > group.waiting());
-    let promised = moved.promised(sim);
-    let purchase = Purchase::of(sim, &mut probes);
+}
+
+/// Runs scale-up, and returns the simulation with all placements. `specs_for_headroom` comes from [`headroom_specs`].
+pub(super) fn grow_whole<'a>(
+    input: &'a Problem<'a>,
+    specs_for_headroom: &'a [PodSpec],
+) -> (Simulation<'a>, Grown) {
+    let mut best = gangs::run_with_complete_gangs(input, specs_for_headroom, false);
+
+    // Pods that need room normally cancel a drain. But if that drain has already caused launches or evictions, it may
+    // be cheaper to finish it and to launch machines for those pods.
+    if best.result.stays.iter().any(|&machine| draining::is_worth_finishing(&best.sim, machine)) {
+        let finishing = gangs::run_with_complete_gangs(input, specs_for_headroom, true);
+        if finishing.rank() < best.rank() {
+            best = finishing;
+        }
+    }
+    (best.sim, best.result)
+}
+
+/// Runs the steps in the module comment once.
+fn run_steps(sim: &mut Simulation<'_>, pending_pods: &PendingPods) -> Grown {
+    existing_nodes::place_nominated(sim, pending_pods);
+    let mut queue = PendingQueue::new(sim, pending_pods);
+    let mut planned = UnclaimedPlacements::new(sim, pending_pods);
+
+    // Running pods get room before pending ones. Those that get none join the queue.
+    let mut drains = Drains::simulate(sim, &mut queue, &mut planned);
+
+    let mut templates = Probes::of(sim);
+    new_nodes::add_for_minimums(sim);
+    planned.claim(sim, &mut queue.all_groups());
+
+    // Both lists have one entry for each priority, the highest first.
+    let mut need_new_nodes: Vec<Vec<PendingGroup>> = Vec::new();
+    let mut too_young: Vec<Vec<PendingGroup>> = Vec::new();
+    while let Some(mut groups) = queue.pop_highest_priority() {
+        let running = existing_nodes::running(sim);
+        existing_nodes::place(sim, &mut groups, &running);
+        // A topology spread constraint may allow more planned placements now, which in turn allow more pods on running
+        // nodes.
+        while planned.claim(sim, &mut groups) {
+            existing_nodes::place(sim, &mut groups, &running);
+        }
+        drains.cancel_for_pending(sim, &mut groups);
+        preempt::place_by_preemption(sim, &mut groups, &mut queue);
+
+        let (old_enough, young) =
+            groups.into_iter().filter(|group| group.left() > 0).partition(|group| group.triggers_scale_up);
+        need_new_nodes.push(old_enough);
+        too_young.push(young);
+    }
+
+    let mut unplaceable =
+        attempts::launch_for_pending(sim, &mut templates, &need_new_nodes, LaunchCause::Demand);
+    // A new machine in one zone may allow pods with a topology spread constraint onto a draining machine in another.
+    drains.cancel_for_pending(sim, &mut unplaceable);
+    unplaceable.retain(|group| group.left() > 0);
+
+    // Pods younger than `new_pod_delay` cause no launches, but they may use room on starting and new nodes.
+    for mut groups in too_young.into_iter().filter(|groups| !groups.is_empty()) {
+        let upcoming = existing_nodes::upcoming(sim);
+        existing_nodes::place(sim, &mut groups, &upcoming);
+        // A young pod may be the affinity target that an unplaced pod was missing.
+        if unplaceable.iter().any(|group| has_required_affinity(sim, group)) {
+            unplaceable =
+                attempts::launch_for_pending(sim, &mut templates, &[unplaceable], LaunchCause::Demand);
+        }
+    }
+
+    // Reserved room comes last, so that it never takes room from a real pod.
+    let provisioned = provisioning_requests::reserve(sim, &mut templates, &mut planned);
+    let costlier_than_spares =
+        costly_nodes::costlier_than_spares(sim, &mut templates, headroom::auto_headroom(sim.problem));
+    let mut headroom =
+        headroom::reserve(sim, &mut templates, &mut planned, &unplaceable, &costlier_than_spares);
+    headroom.reservations.extend(provisioned.reservations);
+
     Grown {
-        stays: moved.stays(),
-        promised,
-        purchase,
-        unplaced,
-        displaced,
-        headroom_short,
-        headroom,
-        dearer_than_spares,
-        requests,
+        unplaced: explain::explain_unplaced(sim, &unplaceable),
+        displaced: unplaceable.iter().any(|group| group.left() > group.unplaced_pending_pods()),
+        promised: drains.receivers(sim),
+        purchase: Purchase::of(sim, &mut templates),
+        stays: drains.into_cancelled(),
+        headroom_short: headroom.missing,
+        headroom: headroom.reservations,
+        dearer_than_spares: costlier_than_spares,
+        requests: provisioned.statuses,
     }
+}
+
+fn has_required_affinity(sim: &Simulation<'_>, group: &PendingGroup) -> bool {
+    sim.ledger.spec(group.spec).is_some_and(|spec| !spec.affinity.is_empty())
 }

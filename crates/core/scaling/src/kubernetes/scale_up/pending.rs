@@ -1,155 +1,191 @@
-//! What needs a place: equal pods together.
+//! Finds the pending pods, and groups them by spec and priority. Scale-up works on these groups instead of single pods,
+//! so that its time depends more on the number of distinct specs than on the number of replicas.
 
 use crate::binpack::Bits;
 use crate::kubernetes::problem::Problem;
 use crate::kubernetes::scheduler::ledger::NodeIx;
 use crate::kubernetes::simulation::Simulation;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_model::kube::Pod;
+use ostler_model::kube::{Pod, PodSpec};
 use ostler_model::{OfferingIx, PoolIx, SpecIx};
 
-/// Equal pods that need a place.
+/// Pods with the same spec that need a node.
 #[derive(Debug, Clone)]
 pub(in crate::kubernetes) struct PendingGroup {
     pub(in crate::kubernetes) spec: SpecIx,
-    /// Those that wait and are known, by place in the cluster's pods; the first `at` have their place.
+    /// The real pending pods, as indices into the cluster's pods.
     pods: Vec<u32>,
-    at: usize,
-    /// How many more there are: pods that are leaving another node, room to be kept free.
-    others: u64,
-    /// May bring machines.
-    pub(in crate::kubernetes) brings: bool,
-    /// On machines of this pool, or of another offering of it, alone.
+    /// How many of `pods` have been placed, counted from the front.
+    placed: usize,
+    /// Unplaced pods that are not pending in the cluster: replacements for evicted pods, and placeholders for headroom.
+    hypothetical: u64,
+    /// False for pods that are younger than `new_pod_delay`.
+    pub(in crate::kubernetes) triggers_scale_up: bool,
+    /// If set, the pods may only use machines of this pool.
     pub(in crate::kubernetes) only: Option<PoolIx>,
-    /// New machines come only from these offerings.
+    /// If set, new machines come from these offerings, unless none of them can take the pods.
     pub(in crate::kubernetes) among: Option<Bits>,
 }
 
 impl PendingGroup {
-    pub(in crate::kubernetes) const fn of_others(spec: SpecIx, others: u64) -> Self {
-        Self { spec, pods: Vec::new(), at: 0, others, brings: true, only: None, among: None }
+    /// A group of `count` pods that are not pending in the cluster, such as evicted pods or headroom.
+    pub(in crate::kubernetes) const fn of_others(spec: SpecIx, count: u64) -> Self {
+        Self {
+            spec,
+            pods: Vec::new(),
+            placed: 0,
+            hypothetical: count,
+            triggers_scale_up: true,
+            only: None,
+            among: None,
+        }
     }
 
+    /// Restricts the group to one pool. `None` allows all pools.
     pub(in crate::kubernetes) fn only_in(self, pool: Option<PoolIx>) -> Self {
         Self { only: pool, ..self }
     }
 
-    /// May a machine of this offering be launched for them, if it suits them?
-    pub(super) fn may_launch(&self, sim: &Simulation<'_>, offering: OfferingIx) -> bool {
+    /// Whether the offering is in the group's required pool and among its preferred offerings.
+    pub(super) fn allows_offering(&self, sim: &Simulation<'_>, offering: OfferingIx) -> bool {
         sim.is_of(Some(offering), self.only)
             && self.among.as_ref().is_none_or(|offerings| offerings.has(offering))
     }
 
-    /// How many have no place yet.
+    /// How many pods have no node yet, both real and hypothetical.
     pub(in crate::kubernetes) fn left(&self) -> u64 {
-        (self.pods.len() - self.at) as u64 + self.others
+        self.unplaced_pending_pods() + self.hypothetical
     }
 
-    /// How many of those that wait have no place yet.
-    pub(super) fn waiting(&self) -> u64 {
-        (self.pods.len() - self.at) as u64
+    /// How many of the real pending pods have no node yet.
+    pub(super) fn unplaced_pending_pods(&self) -> u64 {
+        (self.pods.len() - self.placed) as u64
     }
 
-    /// `count` of them, not more than are left, go to this node.
-    pub(super) fn seat(&mut self, sim: &mut Simulation<'_>, node: NodeIx, count: u64) {
+    /// Places up to `count` pods on a node, without checking that they fit. Real pods go before hypothetical ones.
+    pub(super) fn place_on(&mut self, sim: &mut Simulation<'_>, node: NodeIx, count: u64) {
         let mut count = count.min(self.left());
         sim.ledger.place_many(self.spec, node, u32::try_from(count).unwrap_or(u32::MAX));
-        let place = sim.place(node);
-        while count > 0 && self.at < self.pods.len() {
-            if let Some(place) = place {
-                sim.placed.push((self.pods[self.at] as usize, place));
+
+        // The decision reports where each real pod is expected to run.
+        let planned_node = sim.place(node);
+        while count > 0 && self.placed < self.pods.len() {
+            if let Some(planned_node) = planned_node {
+                sim.placed.push((self.pods[self.placed] as usize, planned_node));
             }
-            self.at += 1;
+            self.placed += 1;
             count -= 1;
         }
-        self.others -= count;
+        self.hypothetical -= count;
     }
 }
 
-/// Pods that wait for a node, by place in the cluster's pods.
+/// The pending pods that one run of scale-up tries to place.
 #[derive(Debug)]
-pub(in crate::kubernetes) struct Waiting {
-    /// Those that we bring nodes for once they are old enough.
-    pub(super) ours: Vec<u32>,
-    pub(super) spreads_keep_seats: bool,
+pub(super) struct PendingPods {
+    /// Indices into the cluster's pods, in ascending order.
+    pub(super) pods: Vec<u32>,
+    /// Whether pods with a topology spread constraint reuse the placements of the previous plan.
+    pub(super) reuse_spread_placements: bool,
 }
 
-/// Finds the pods that wait.
-pub(in crate::kubernetes) fn waiting(problem: &Problem<'_>) -> Waiting {
-    let cluster = problem.cluster;
-    let mut waiting = Waiting { ours: Vec::new(), spreads_keep_seats: true };
-    for (n, pod) in cluster.pods.iter().enumerate() {
-        if pod.node.is_some() || pod.terminating {
-            continue;
+impl PendingPods {
+    /// Finds the pending pods that Ostler launches nodes for, including those that are still too young.
+    pub(super) fn new(input: &Problem<'_>) -> Self {
+        let mut pods = Vec::new();
+        for (index, pod) in input.cluster.pods.iter().enumerate() {
+            if pod.node.is_some() || pod.terminating {
+                continue;
+            }
+            // A DaemonSet pod can only run on the node that it was created for, so a new node would not help.
+            if pod.is_of_node() {
+                continue;
+            }
+            if pod.ignored.is_none()
+                && input.cluster.spec(pod.spec).is_some_and(|spec| may_scale_up_for(input, spec))
+            {
+                pods.push(index as u32);
+            }
         }
-        // A pod of a DaemonSet waits for its own node; that of a node that is to be is none of ours.
-        if pod.is_of_node() {
-            continue;
-        }
-        if is_ours(problem, pod) {
-            waiting.ours.push(n as u32);
-        }
+        Self { pods, reuse_spread_placements: true }
     }
-    waiting
+
+    pub(super) fn contains(&self, pod: u32) -> bool {
+        self.pods.binary_search(&pod).is_ok()
+    }
 }
 
-/// A pod that waits, and that we bring nodes for once it is old enough.
-fn is_ours(problem: &Problem<'_>, pod: &Pod) -> bool {
-    let policy = problem.policy;
-    let spec = problem.cluster.spec(pod.spec);
-    pod.ignored.is_none()
-        && spec.is_some_and(|spec| !policy.is_expendable(spec) && policy.follows_scheduler(&spec.scheduler))
+/// Whether pods of this spec justify a new node: they are not expendable, and use a scheduler that Ostler plans for.
+pub(super) fn may_scale_up_for(input: &Problem<'_>, spec: &PodSpec) -> bool {
+    !input.policy.is_expendable(spec) && input.policy.follows_scheduler(&spec.scheduler)
 }
 
-/// Groups by priority, the highest first; groups may be added below the level that is being worked on.
+/// Groups of pods, ordered by priority. Preemption adds its victims to lower priorities while a higher one is
+/// processed.
 #[derive(Debug, Default)]
-pub(super) struct Levels(BTreeMap<Reverse<i32>, BTreeMap<(u32, bool), PendingGroup>>);
+pub(super) struct PendingQueue {
+    by_priority: BTreeMap<Reverse<i32>, BTreeMap<GroupKey, PendingGroup>>,
+}
 
-impl Levels {
-    /// groups of the pods that wait, those that were nominated and have their place left out.
-    pub(super) fn of(sim: &Simulation<'_>, waiting: &Waiting) -> Self {
-        let problem = sim.problem;
-        let cluster = problem.cluster;
-        let nominated: alloc::collections::BTreeSet<u32> =
-            sim.placed.iter().map(|&(pod, _)| pod as u32).collect();
-        let mut levels = Self::default();
+/// Identifies and orders the groups of one priority.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct GroupKey {
+    spec_rank: u32,
+    triggers_scale_up: bool,
+}
+
+impl PendingQueue {
+    /// Groups the pending pods. Skips those that are already placed on their nominated node.
+    pub(super) fn new(sim: &Simulation<'_>, pending_pods: &PendingPods) -> Self {
+        let input = sim.problem;
+        let cluster = input.cluster;
+        let nominated: BTreeSet<u32> = sim.placed.iter().map(|&(pod, _)| pod as u32).collect();
         let mut pods: Vec<u32> =
-            waiting.ours.iter().copied().filter(|pod| !nominated.contains(pod)).collect();
-        pods.sort_by(|&a, &b| {
-            let (one, other) = (&cluster.pods[a as usize], &cluster.pods[b as usize]);
-            let key = |pod: &Pod| (sim.rank[pod.spec], pod.created_at);
-            key(one).cmp(&key(other)).then_with(|| (&one.name, &one.uid).cmp(&(&other.name, &other.uid)))
+            pending_pods.pods.iter().copied().filter(|pod| !nominated.contains(pod)).collect();
+
+        // The oldest pod of a group is placed first. Names break ties, so that the order of the input does not matter.
+        pods.sort_by_key(|&index| {
+            let pod: &Pod = &cluster.pods[index as usize];
+            (sim.rank[pod.spec], pod.created_at, &pod.name, &pod.uid)
         });
-        for n in pods {
-            let pod = &cluster.pods[n as usize];
-            let brings = problem.now.since(pod.created_at) >= problem.policy.new_pod_delay;
-            levels.group(sim, pod.spec, brings).pods.push(n);
+
+        let mut queue = Self::default();
+        for index in pods {
+            let pod = &cluster.pods[index as usize];
+            let is_old_enough = input.now.since(pod.created_at) >= input.policy.new_pod_delay;
+            queue.group_mut(sim, pod.spec, is_old_enough).pods.push(index);
         }
-        levels
+        queue
     }
 
-    /// So many more of this spec need a place.
-    pub(super) fn add(&mut self, sim: &Simulation<'_>, spec: SpecIx, count: u64) {
-        self.group(sim, spec, true).others += count;
+    /// Adds the replacement for one running pod that will be evicted or preempted.
+    pub(super) fn add_evicted(&mut self, sim: &Simulation<'_>, spec: SpecIx) {
+        self.group_mut(sim, spec, true).hypothetical += 1;
     }
 
-    fn group(&mut self, sim: &Simulation<'_>, spec: SpecIx, brings: bool) -> &mut PendingGroup {
-        let priority = sim.ledger.spec(spec).map_or(0, |spec| spec.priority);
-        let level = self.0.entry(Reverse(priority)).or_default();
-        level
-            .entry((sim.rank[spec], brings))
-            .or_insert_with(|| PendingGroup { brings, ..PendingGroup::of_others(spec, 0) })
+    /// Finds the group for a spec, or creates an empty one.
+    fn group_mut(
+        &mut self,
+        sim: &Simulation<'_>,
+        spec: SpecIx,
+        triggers_scale_up: bool,
+    ) -> &mut PendingGroup {
+        let groups = self.by_priority.entry(Reverse(sim.ledger.priority(spec))).or_default();
+        groups
+            .entry(GroupKey { spec_rank: sim.rank[spec], triggers_scale_up })
+            .or_insert_with(|| PendingGroup { triggers_scale_up, ..PendingGroup::of_others(spec, 0) })
     }
 
-    pub(super) fn all(&mut self) -> Vec<&mut PendingGroup> {
-        self.0.values_mut().flat_map(BTreeMap::values_mut).collect()
+    /// All groups, the highest priority first.
+    pub(super) fn all_groups(&mut self) -> Vec<&mut PendingGroup> {
+        self.by_priority.values_mut().flat_map(BTreeMap::values_mut).collect()
     }
 
-    /// The remaining groups of the highest priority.
-    pub(super) fn next(&mut self) -> Option<Vec<PendingGroup>> {
-        let (_, level) = self.0.pop_first()?;
-        Some(level.into_values().collect())
+    /// Removes and returns all groups of the highest remaining priority.
+    pub(super) fn pop_highest_priority(&mut self) -> Option<Vec<PendingGroup>> {
+        let (_, groups) = self.by_priority.pop_first()?;
+        Some(groups.into_values().collect())
     }
 }

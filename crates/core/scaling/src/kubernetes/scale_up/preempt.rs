@@ -1,7 +1,11 @@
-//! Pods of a lower priority make room, as the scheduler would have it.
+//! Simulates kube-scheduler's preemption, so that no node is launched for a pod that will preempt others.
+//!
+//! On each running node, all pods of lower priority are taken off, and then as many as possible are put back. The pods
+//! that stay off are the victims. The node with the least important victims is chosen, and the victims need new nodes
+//! instead.
 
 use super::existing_nodes::has_room;
-use super::pending::{Levels, PendingGroup};
+use super::pending::{PendingGroup, PendingQueue, may_scale_up_for};
 use crate::kubernetes::scheduler::ledger::NodeIx;
 use crate::kubernetes::simulation::Simulation;
 use alloc::collections::BTreeSet;
@@ -9,55 +13,71 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::SpecIx;
 
-/// For each pod without a place, the node where the least important pods would have to leave. Those that
-/// leave are demand of their own priority, unless nobody brings nodes for them.
-pub(super) fn lower(sim: &mut Simulation<'_>, pending: &mut [PendingGroup], levels: &mut Levels) {
-    let Some(least) = least_priority(sim) else { return };
-    let of_nodes = of_nodes(sim);
-    for group in pending.iter_mut().filter(|group| group.left() > 0 && group.only.is_none()) {
+/// A node, and the pods that must leave it to make room for one pending pod.
+struct Preemption {
+    node: NodeIx,
+    victims: Vec<SpecIx>,
+    highest_victim_priority: i32,
+}
+
+impl Preemption {
+    /// Like kube-scheduler, prefers victims of lower priority, and then fewer victims.
+    fn is_better_than(&self, other: &Self) -> bool {
+        (self.highest_victim_priority, self.victims.len())
+            < (other.highest_victim_priority, other.victims.len())
+    }
+}
+
+/// Places the remaining pods of `groups` by preempting pods of lower priority. Adds the victims to `queue`, unless
+/// Ostler launches no nodes for them.
+pub(super) fn place_by_preemption(
+    sim: &mut Simulation<'_>,
+    groups: &mut [PendingGroup],
+    queue: &mut PendingQueue,
+) {
+    let Some(lowest_priority) = lowest_running_priority(sim) else { return };
+    let protected = node_bound_specs(sim);
+
+    for group in groups.iter_mut().filter(|group| group.left() > 0 && group.only.is_none()) {
         let Some(spec) = sim.ledger.spec(group.spec) else { continue };
-        if spec.never_preempts || spec.priority <= least {
+        if spec.never_preempts || spec.priority <= lowest_priority {
             continue;
         }
+
         while group.left() > 0 {
-            let Some((node, victims)) = best(sim, group.spec, spec.priority, &of_nodes) else { break };
-            for &victim in &victims {
-                sim.ledger.unplace(victim, node);
-                let brings = sim.ledger.spec(victim).is_some_and(|victim| {
-                    let policy = sim.problem.policy;
-                    !policy.is_expendable(victim) && policy.follows_scheduler(&victim.scheduler)
-                });
-                if brings {
-                    levels.add(sim, victim, 1);
+            let Some(preemption) = best_preemption(sim, group.spec, &protected) else { break };
+            for &victim in &preemption.victims {
+                sim.ledger.unplace(victim, preemption.node);
+                if sim.ledger.spec(victim).is_some_and(|spec| may_scale_up_for(sim.problem, spec)) {
+                    queue.add_evicted(sim, victim);
                 }
             }
-            group.seat(sim, node, 1);
+            group.place_on(sim, preemption.node, 1);
         }
     }
 }
 
-/// The lowest priority of a pod on a node, those that belong to their node left out.
-fn least_priority(sim: &Simulation<'_>) -> Option<i32> {
+/// The lowest priority of any bound pod that could move to another node. `None` if there is no such pod.
+fn lowest_running_priority(sim: &Simulation<'_>) -> Option<i32> {
     let cluster = sim.problem.cluster;
-    let placed = cluster.pods.iter().filter(|pod| pod.node.is_some() && pod.is_movable());
-    placed.filter_map(|pod| cluster.spec(pod.spec)).map(|spec| spec.priority).min()
+    let movable = cluster.pods.iter().filter(|pod| pod.node.is_some() && pod.is_movable());
+    movable.filter_map(|pod| cluster.spec(pod.spec)).map(|spec| spec.priority).min()
 }
 
-/// Specs of pods that belong to their node.
-fn of_nodes(sim: &Simulation<'_>) -> BTreeSet<SpecIx> {
+/// The specs of DaemonSet pods and mirror pods, which are never chosen as victims.
+fn node_bound_specs(sim: &Simulation<'_>) -> BTreeSet<SpecIx> {
     let cluster = sim.problem.cluster;
-    let pods = cluster.pods.iter().filter(|pod| pod.is_of_node()).map(|pod| pod.spec);
-    pods.chain(cluster.daemons.iter().map(|daemon| daemon.spec)).collect()
+    let specs = cluster.pods.iter().filter(|pod| pod.is_of_node()).map(|pod| pod.spec);
+    specs.chain(cluster.daemons.iter().map(|daemon_set| daemon_set.spec)).collect()
 }
 
-/// The node whose pods that have to leave are the least important, then the fewest.
-fn best(
+/// The best preemption for one pod among all running nodes. The first node by name wins a tie.
+fn best_preemption(
     sim: &mut Simulation<'_>,
     spec: SpecIx,
-    priority: i32,
-    of_nodes: &BTreeSet<SpecIx>,
-) -> Option<(NodeIx, Vec<SpecIx>)> {
-    let mut best: Option<((i32, usize), NodeIx, Vec<SpecIx>)> = None;
+    protected: &BTreeSet<SpecIx>,
+) -> Option<Preemption> {
+    let mut best: Option<Preemption> = None;
     for machine in sim.order.clone() {
         if !sim.takes[machine] || sim.machine(machine).stage.is_coming() {
             continue;
@@ -66,71 +86,84 @@ fn best(
         if !sim.ledger.static_fit(spec, node) {
             continue;
         }
-        let Some(victims) = victims(sim, spec, priority, of_nodes, node) else { continue };
-        let highest = victims.iter().map(|&victim| priority_of(sim, victim)).max().unwrap_or(i32::MIN);
-        let key = (highest, victims.len());
-        if best.as_ref().is_none_or(|(least, ..)| key < *least) {
-            best = Some((key, node, victims));
+
+        let Some(preemption) = preempt_on_node(sim, spec, node, protected) else { continue };
+        if best.as_ref().is_none_or(|best| preemption.is_better_than(best)) {
+            best = Some(preemption);
         }
     }
-    best.map(|(_, node, victims)| (node, victims))
+    best
 }
 
-fn priority_of(sim: &Simulation<'_>, spec: SpecIx) -> i32 {
-    sim.ledger.spec(spec).map_or(0, |spec| spec.priority)
-}
-
-/// Who would have to leave this node: all of a lower priority, less those that may stay after all, the most
-/// important first.
-fn victims(
+/// Finds the victims on one node, and leaves the simulation unchanged. `None` if preemption does not help or is not
+/// needed.
+fn preempt_on_node(
     sim: &mut Simulation<'_>,
-    spec: SpecIx,
-    priority: i32,
-    of_nodes: &BTreeSet<SpecIx>,
+    preemptor: SpecIx,
     node: NodeIx,
-) -> Option<Vec<SpecIx>> {
-    let lower = |&(other, terminating): &(SpecIx, bool)| {
-        !terminating && !of_nodes.contains(&other) && priority_of(sim, other) < priority
-    };
-    let mut lower: Vec<SpecIx> = sim.ledger.pods_on(node).filter(lower).map(|(other, _)| other).collect();
-    if lower.is_empty() {
-        return None;
-    }
-    lower.sort_by_key(|&other| (Reverse(priority_of(sim, other)), sim.rank[other]));
-    let mut room = sim.ledger.free(node).to_vec();
-    for &other in &lower {
-        room.iter_mut().zip(sim.ledger.request(other)).for_each(|(room, ask)| *room += ask);
-    }
-    if !has_room(sim.ledger.request(spec), &room) {
-        return None;
-    }
-    let mark = sim.ledger.mark();
-    lower.iter().for_each(|&other| {
-        sim.ledger.unplace(other, node);
-    });
-    if !sim.ledger.fits(spec, node) {
-        sim.ledger.back_to(mark);
-        return None;
-    }
-    sim.ledger.place(spec, node);
-    let mut victims = Vec::new();
-    for other in lower {
-        // With the newcomer there, whoever still fits stays, and it must not mind them.
-        let before = sim.ledger.mark();
-        if sim.ledger.fits(other, node) {
-            sim.ledger.place(other, node);
-            sim.ledger.unplace(spec, node);
-            let minds = !sim.ledger.fits(spec, node);
-            if minds {
-                sim.ledger.back_to(before);
-                victims.push(other);
-            } else {
-                sim.ledger.place(spec, node);
-            }
-        } else {
-            victims.push(other);
+    protected: &BTreeSet<SpecIx>,
+) -> Option<Preemption> {
+    let priority = sim.ledger.priority(preemptor);
+    let mut candidates = Vec::new();
+    for (spec, terminating) in sim.ledger.pods_on(node) {
+        if !terminating && !protected.contains(&spec) && sim.ledger.priority(spec) < priority {
+            candidates.push(spec);
         }
     }
-    sim.ledger.back_to(mark);
-    (!victims.is_empty()).then_some(victims)
+    if candidates.is_empty() {
+        return None;
+    }
+    candidates.sort_by_key(|&spec| (Reverse(sim.ledger.priority(spec)), sim.rank[spec]));
+
+    // Adding up the requests is much faster than taking the pods off, and rules out most nodes.
+    let mut free_without_candidates = sim.ledger.free(node).to_vec();
+    for &spec in &candidates {
+        for (free, request) in free_without_candidates.iter_mut().zip(sim.ledger.request(spec)) {
+            *free += request;
+        }
+    }
+    if !has_room(sim.ledger.request(preemptor), &free_without_candidates) {
+        return None;
+    }
+
+    let checkpoint = sim.ledger.mark();
+    for &spec in &candidates {
+        sim.ledger.unplace(spec, node);
+    }
+    if !sim.ledger.fits(preemptor, node) {
+        sim.ledger.back_to(checkpoint);
+        return None;
+    }
+    sim.ledger.place(preemptor, node);
+
+    // Put the candidates back, the highest priority first.
+    let mut victims = Vec::new();
+    for spec in candidates {
+        if !try_reprieve(sim, spec, preemptor, node) {
+            victims.push(spec);
+        }
+    }
+    sim.ledger.back_to(checkpoint);
+
+    let highest_victim_priority = victims.iter().map(|&victim| sim.ledger.priority(victim)).max()?;
+    Some(Preemption { node, victims, highest_victim_priority })
+}
+
+/// Puts a candidate back on the node if it can run beside the preemptor, which is already there. Returns whether it
+/// can.
+fn try_reprieve(sim: &mut Simulation<'_>, candidate: SpecIx, preemptor: SpecIx, node: NodeIx) -> bool {
+    if !sim.ledger.fits(candidate, node) {
+        return false;
+    }
+
+    // The preemptor must still fit too. For example, the candidate may count toward its topology spread constraint.
+    let checkpoint = sim.ledger.mark();
+    sim.ledger.place(candidate, node);
+    sim.ledger.unplace(preemptor, node);
+    if !sim.ledger.fits(preemptor, node) {
+        sim.ledger.back_to(checkpoint);
+        return false;
+    }
+    sim.ledger.place(preemptor, node);
+    true
 }

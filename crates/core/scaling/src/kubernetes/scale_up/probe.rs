@@ -1,4 +1,6 @@
-//! What a new machine of each offering is like with its daemon pods.
+//! Describes the *template node* of each offering: a hypothetical new node with its DaemonSet pods. Scale-up and
+//! scale-down use template nodes to find the offerings that can run a pod. Results are cached, because there may be
+//! thousands of offerings.
 
 use super::has_room;
 use crate::binpack::Bits;
@@ -9,101 +11,123 @@ use alloc::rc::Rc;
 use alloc::vec::Vec;
 use ostler_model::{OfferingIx, SpecIx};
 
-/// What a new machine of each offering is like.
+/// The template nodes of all offerings, with caches of the pods that they can run.
 pub(in crate::kubernetes) struct Probes {
-    /// What is free on one, by offering.
+    /// For each offering, the resources that its DaemonSet pods leave free.
     pub(in crate::kubernetes) free: Vec<Vec<i64>>,
-    /// By offering. The new machines of offerings with the same number are alike to every spread and affinity.
+    /// For each offering, the first offering that no topology spread constraint or pod affinity can distinguish from
+    /// it.
     pub(in crate::kubernetes) topology: Vec<OfferingIx>,
-    /// Sets of offerings that are alike to every selector and toleration.
-    classes: BTreeMap<u32, Vec<OfferingIx>>,
-    /// Offerings whose labels, taints and features suit a nature of pods.
-    suits: BTreeMap<u32, Bits>,
-    /// By spec.
-    holds: BTreeMap<SpecIx, Bits>,
-    /// By spec: the offerings whose new machine would take such a pod, whatever runs on other nodes.
-    pub(super) takes_alone: BTreeMap<SpecIx, Bits>,
-    none: Bits,
-    /// Offerings that could launch a machine when the probes were made.
-    open: Bits,
-    /// By spec, once they are needed.
+    /// The offerings of each node class. No node selector or toleration can distinguish the offerings of one class.
+    offerings_by_class: BTreeMap<u32, Vec<OfferingIx>>,
+    /// The cache of [`Self::matching_offerings`], by constraint class.
+    matching_cache: BTreeMap<u32, Bits>,
+    /// The cache of [`Self::fitting_offerings`].
+    fitting_cache: BTreeMap<SpecIx, Bits>,
+    /// For specs with volumes or host ports: the offerings whose template node also passes those filters.
+    pub(super) volume_and_port_cache: BTreeMap<SpecIx, Bits>,
+    /// An empty set to return by reference.
+    no_offerings: Bits,
+    /// The offerings that could launch a machine when the template nodes were created.
+    launchable: Bits,
+    /// The mix of each spec that has one. Computed on first use.
     mixes: Option<BTreeMap<SpecIx, Rc<Mix>>>,
 }
 
 impl Probes {
+    /// Adds a node of each offering to the simulation, measures it, and removes it again.
     pub(in crate::kubernetes) fn of(sim: &mut Simulation<'_>) -> Self {
-        let mark = sim.ledger.mark();
-        let problem = sim.problem;
-        let mut free = Vec::with_capacity(problem.offerings.len());
-        let mut topology = Vec::with_capacity(problem.offerings.len());
-        let mut numbers = BTreeMap::new();
-        let mut classes: BTreeMap<u32, Vec<OfferingIx>> = BTreeMap::new();
-        for (offering, option) in OfferingIx::enumerate(&problem.offerings) {
+        let checkpoint = sim.ledger.mark();
+        let input = sim.problem;
+        let mut free = Vec::with_capacity(input.offerings.len());
+        let mut topology_classes = Vec::with_capacity(input.offerings.len());
+        let mut first_with_signature = BTreeMap::new();
+        let mut offerings_by_class: BTreeMap<u32, Vec<OfferingIx>> = BTreeMap::new();
+        for (offering, option) in OfferingIx::enumerate(&input.offerings) {
             let node = sim.ledger.add_node(&option.template);
             free.push(sim.ledger.free(node).to_vec());
-            topology.push(*numbers.entry(sim.ledger.topology_of(node)).or_insert(offering));
-            classes.entry(sim.ledger.class(node)).or_default().push(offering);
-            sim.ledger.back_to(mark);
+            topology_classes
+                .push(*first_with_signature.entry(sim.ledger.topology_signature(node)).or_insert(offering));
+            offerings_by_class.entry(sim.ledger.node_class(node)).or_default().push(offering);
+            sim.ledger.back_to(checkpoint);
         }
 
-        let open = problem.each_offering().filter(|&offering| sim.can_launch(offering)).collect();
         Self {
             free,
-            topology,
-            classes,
-            suits: BTreeMap::new(),
-            holds: BTreeMap::new(),
-            takes_alone: BTreeMap::new(),
-            none: Bits::default(),
-            open,
+            topology: topology_classes,
+            offerings_by_class,
+            matching_cache: BTreeMap::new(),
+            fitting_cache: BTreeMap::new(),
+            volume_and_port_cache: BTreeMap::new(),
+            no_offerings: Bits::default(),
+            launchable: input.each_offering().filter(|&offering| sim.can_launch(offering)).collect(),
             mixes: None,
         }
     }
 
-    /// The machines to buy for such a pod, if the scheduler mixes it with others.
+    /// The offerings that suit all the pods that will share nodes with this one. `None` if the spec is part of no
+    /// [`Mix`].
     pub(in crate::kubernetes) fn mix(&mut self, sim: &mut Simulation<'_>, spec: SpecIx) -> Option<&Mix> {
         if self.mixes.is_none() {
-            self.mixes = Some(mix::of(sim, self, &self.open.clone()));
+            self.mixes = Some(mix::of(sim, self, &self.launchable.clone()));
         }
         self.mixes.as_ref()?.get(&spec).map(Rc::as_ref)
     }
 
-    /// The offerings of its mix, or else all that suit it.
+    /// The offerings of the spec's [`Mix`], or all [matching offerings](Self::matching_offerings) if it has none.
     pub(in crate::kubernetes) fn preferred(&mut self, sim: &mut Simulation<'_>, spec: SpecIx) -> Bits {
-        let offerings = self.mix(sim, spec).map(|mix| mix.offerings.clone());
-        offerings.unwrap_or_else(|| self.suits(sim, spec).clone())
+        if let Some(mix) = self.mix(sim, spec) {
+            return mix.offerings.clone();
+        }
+        self.suits(sim, spec).clone()
     }
 
-    /// Offerings that suit this spec, and whose machines are large enough for it.
+    /// The [matching offerings](Self::matching_offerings) whose nodes are large enough for one pod of the spec.
     pub(in crate::kubernetes) fn holds(&mut self, sim: &mut Simulation<'_>, spec: SpecIx) -> Bits {
-        if let Some(known) = self.holds.get(&spec) {
-            return known.clone();
+        if let Some(cached) = self.fitting_cache.get(&spec) {
+            return cached.clone();
         }
 
-        let suits = self.suits(sim, spec).clone();
-        let holds = suits.iter().filter(|&offering| has_room(sim.ledger.request(spec), &self.free[offering]));
-        self.holds.entry(spec).or_insert(holds.collect()).clone()
+        let matching = self.suits(sim, spec).clone();
+        let request = sim.ledger.request(spec);
+        let fitting: Bits =
+            matching.iter().filter(|&offering| has_room(request, &self.free[offering])).collect();
+        self.fitting_cache.insert(spec, fitting.clone());
+        fitting
     }
 
-    /// Offerings that suit the nature of this spec, room or not.
+    /// The offerings whose labels, taints and features allow the spec, whatever their size. The set is empty for a spec
+    /// that Ostler cannot evaluate.
     pub(in crate::kubernetes) fn suits(&mut self, sim: &mut Simulation<'_>, spec: SpecIx) -> &Bits {
         if sim.ledger.spec(spec).is_none_or(|spec| spec.unjudged.is_some()) {
-            return &self.none;
+            return &self.no_offerings;
         }
-        let nature = sim.ledger.nature(spec);
-        self.suits.entry(nature).or_insert_with(|| {
-            let mark = sim.ledger.mark();
-            let problem = sim.problem;
-            let mut bits = Bits::default();
-            let at_once = if sim.ledger.goes_by_name(spec) { 1 } else { usize::MAX };
-            for alike in self.classes.values().flat_map(|offerings| offerings.chunks(at_once)) {
-                let node = sim.ledger.add_node(&problem.offerings[alike[0]].template);
-                if sim.ledger.static_fit(spec, node) {
-                    alike.iter().for_each(|&offering| bits.set(offering));
-                }
-                sim.ledger.back_to(mark);
-            }
-            bits
-        })
+        self.matching_cache
+            .entry(sim.ledger.nature(spec))
+            .or_insert_with(|| find_matching(sim, spec, &self.offerings_by_class))
     }
+}
+
+/// Runs the static filters for a spec on the template nodes.
+fn find_matching(
+    sim: &mut Simulation<'_>,
+    spec: SpecIx,
+    offerings_by_class: &BTreeMap<u32, Vec<OfferingIx>>,
+) -> Bits {
+    let checkpoint = sim.ledger.mark();
+    let input = sim.problem;
+
+    // One offering represents its whole class, unless the pod selects nodes by name.
+    let chunk_size = if sim.ledger.goes_by_name(spec) { 1 } else { usize::MAX };
+    let mut matching = Bits::default();
+    for equivalent in offerings_by_class.values().flat_map(|offerings| offerings.chunks(chunk_size)) {
+        let node = sim.ledger.add_node(&input.offerings[equivalent[0]].template);
+        if sim.ledger.static_fit(spec, node) {
+            for &offering in equivalent {
+                matching.set(offering);
+            }
+        }
+        sim.ledger.back_to(checkpoint);
+    }
+    matching
 }

@@ -1,4 +1,6 @@
-//! The smallest change after which a pending pod gets a node.
+//! Suggests the smallest change that would get a pending pod a node, such as raising a maximum or tolerating a taint.
+//!
+//! For each offering, all obstacles are listed and given an estimated effort. The offering with the lowest total wins.
 
 use crate::decision::Unfit;
 use crate::kubernetes::problem::Remedy;
@@ -7,29 +9,37 @@ use alloc::vec::Vec;
 use ostler_model::kube::{PODS, PodSpec};
 use ostler_model::{OfferingIx, Quantity, SpecIx};
 
-/// `None` if no change is known to be enough.
-pub(super) fn smallest(sim: &mut Simulation<'_>, number: SpecIx) -> Option<Remedy> {
-    let problem = sim.problem;
-    // A group starts as a whole, so a node for one of its pods is not enough.
-    let spec = sim.ledger.spec(number).filter(|spec| spec.group.is_none())?;
+/// The offering whose obstacles are the easiest to remove. `None` if no change is known to be enough.
+pub(super) fn find_smallest(sim: &mut Simulation<'_>, spec_ix: SpecIx) -> Option<Remedy> {
+    let input = sim.problem;
+    let spec = sim.ledger.spec(spec_ix)?;
+    // A PodGroup starts as a whole, so a node for one of its pods is not enough.
+    if spec.group.is_some() {
+        return None;
+    }
 
-    let offerings = problem.each_offering().filter(|&offering| !problem.offerings[offering].gone);
-    let candidates = offerings.filter_map(|offering| {
-        let obstacles = obstacles(sim, number, offering);
-        let effort = obstacles.iter().map(|obstacle| effort(obstacle, spec)).sum::<Option<i128>>()?;
-        (!obstacles.is_empty()).then_some((effort, offering, obstacles))
-    });
-
-    let (_, offering, obstacles) = candidates.min_by_key(|&(effort, ..)| effort)?;
-    Some(Remedy { offering: problem.offerings[offering].id.clone(), obstacles })
+    let mut best: Option<(i128, Remedy)> = None;
+    for (offering, option) in OfferingIx::enumerate(&input.offerings) {
+        if option.gone {
+            continue;
+        }
+        let obstacles = list_obstacles(sim, spec_ix, offering);
+        let total: Option<i128> = obstacles.iter().map(|obstacle| effort_to_remove(obstacle, spec)).sum();
+        let Some(effort) = total else { continue };
+        if !obstacles.is_empty() && best.as_ref().is_none_or(|(lowest, _)| effort < *lowest) {
+            best = Some((effort, Remedy { offering: option.id.clone(), obstacles }));
+        }
+    }
+    best.map(|(_, remedy)| remedy)
 }
 
-fn obstacles(sim: &mut Simulation<'_>, spec: SpecIx, offering: OfferingIx) -> Vec<Unfit> {
+/// Everything that keeps the pod off a new node of the offering, and everything that prevents its launch.
+fn list_obstacles(sim: &mut Simulation<'_>, spec: SpecIx, offering: OfferingIx) -> Vec<Unfit> {
     let option = &sim.problem.offerings[offering];
-    let mark = sim.ledger.mark();
+    let checkpoint = sim.ledger.mark();
     let node = sim.ledger.add_node(&option.template);
     let mut obstacles = sim.ledger.obstacles(spec, node);
-    sim.ledger.back_to(mark);
+    sim.ledger.back_to(checkpoint);
 
     obstacles.extend(sim.supply.blockers(offering));
     if option.unavailable {
@@ -38,16 +48,19 @@ fn obstacles(sim: &mut Simulation<'_>, spec: SpecIx, offering: OfferingIx) -> Ve
     obstacles
 }
 
-/// How reluctant an owner is to remove the obstacle. `None` if that is impossible, or may reveal another one.
-fn effort(obstacle: &Unfit, spec: &PodSpec) -> Option<i128> {
+/// Estimates how reluctant a user is to remove the obstacle, on an arbitrary scale. `None` if removing it is
+/// impossible, or may reveal another obstacle.
+fn effort_to_remove(obstacle: &Unfit, spec: &PodSpec) -> Option<i128> {
     Some(match obstacle {
+        // Waiting or raising a limit needs no change to the pod.
         Unfit::BackingOff => 100,
         Unfit::PoolAtMax { .. }
         | Unfit::GroupAtMax { .. }
         | Unfit::TotalAtMax { .. }
         | Unfit::AtLimit { .. } => 200,
 
-        // More nodes would then count as domains of the spread, and these may have fewer replicas.
+        // The change would make more nodes eligible for the topology spread constraint, whose domains may have fewer
+        // replicas.
         Unfit::Taint { .. } if spec.spread.iter().any(|spread| spread.honor_taints) => return None,
         Unfit::NodeSelector { .. } if spec.spread.iter().any(|spread| spread.honor_affinity) => return None,
         Unfit::Taint { .. } => 300,
@@ -59,9 +72,11 @@ fn effort(obstacle: &Unfit, spec: &PodSpec) -> Option<i128> {
         Unfit::VolumeMissing { .. } | Unfit::VolumeInUse { .. } => 500,
         Unfit::VolumePlace { .. } | Unfit::VolumeLimit { .. } => 800,
 
+        // A pod cannot request less than one pod slot.
         Unfit::NoRoom { resource, .. } if resource == PODS => return None,
         // A pod that gives up all of a resource, such as its GPUs, can hardly do its work.
         Unfit::NoRoom { free, .. } if *free <= Quantity::ZERO => 2000,
+        // A smaller cut is easier: lowering a request by 10 % counts 610, and halving it counts 650.
         Unfit::NoRoom { asked, free, .. } => {
             700 - 100 * free.as_ten_thousandths() / asked.as_ten_thousandths()
         }

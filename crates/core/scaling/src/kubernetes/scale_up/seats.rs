@@ -1,8 +1,10 @@
-//! Pending pods keep the new machines that were planned for them. Placed anew in each plan, they would often be packed
-//! less tightly, and machines would be bought twice.
+//! Carries the placements of pending pods over from one plan to the next, while their new machines start.
+//!
+//! If every plan packed the pods from scratch, it would often pack them less tightly than the plan that launched the
+//! machines, and launch more. So each plan records how many pods of each kind it has placed on each new machine, and
+//! the next plan begins with those *planned placements*. Pods are identified by a hash of their spec.
 
-use super::attempts::spreads;
-use super::pending::{PendingGroup, Waiting};
+use super::pending::{PendingGroup, PendingPods};
 use crate::fleet::MachineIx;
 use crate::kubernetes::problem::{Place, Seats};
 use crate::kubernetes::scheduler::ledger::NodeIx;
@@ -13,112 +15,161 @@ use core::borrow::{Borrow, BorrowMut};
 use ostler_model::SpecIx;
 use ostler_model::fingerprint;
 
-/// The seats that are not taken yet, by the hash of their pods.
+/// The planned placements of the previous plan that no pod has claimed yet.
 #[derive(Clone)]
-pub(super) struct FreeSeats(BTreeMap<u64, Vec<(NodeIx, u32)>>);
+pub(super) struct UnclaimedPlacements {
+    by_spec_hash: BTreeMap<u64, Vec<PlannedRoom>>,
+}
 
-impl FreeSeats {
-    pub(super) fn of(sim: &Simulation<'_>, waiting: &Waiting) -> Self {
-        let mut free = Self(BTreeMap::new());
-        for &n in sim.order.iter().filter(|&&n| sim.takes[n]) {
-            let Some(node) = sim.nodes[n].filter(|_| has_seats(sim, n)) else { continue };
-            sim.machine(n)
-                .seats
-                .iter()
-                .for_each(|&(key, count)| free.0.entry(key).or_default().push((node, count)));
+/// Room for `count` equal pods on one node.
+#[derive(Clone, Copy)]
+struct PlannedRoom {
+    node: NodeIx,
+    count: u32,
+}
+
+impl UnclaimedPlacements {
+    /// Reads the placements that the previous plan stored for each machine.
+    pub(super) fn new(sim: &Simulation<'_>, pending_pods: &PendingPods) -> Self {
+        let mut by_spec_hash: BTreeMap<u64, Vec<PlannedRoom>> = BTreeMap::new();
+        for &machine in &sim.order {
+            if !sim.takes[machine] || !keeps_planned_placements(sim, machine) {
+                continue;
+            }
+            let Some(node) = sim.nodes[machine] else { continue };
+            for &(hash, count) in &sim.machine(machine).seats {
+                by_spec_hash.entry(hash).or_default().push(PlannedRoom { node, count });
+            }
         }
-        if !waiting.spreads_keep_seats {
-            let specs = SpecIx::all(sim.problem.cluster.specs.len()).filter(|&spec| spreads(sim, spec));
-            specs.for_each(|spec| drop(free.0.remove(&key(sim, spec))));
+
+        if !pending_pods.reuse_spread_placements {
+            for spec in SpecIx::all(sim.problem.cluster.specs.len()) {
+                if sim.ledger.has_required_spread(spec) {
+                    by_spec_hash.remove(&spec_hash(sim, spec));
+                }
+            }
         }
-        free
+        Self { by_spec_hash }
     }
 
-    /// Takes one seat that a pod of this spec still fits on, and returns its node.
-    pub(super) fn take_one(&mut self, sim: &Simulation<'_>, spec: SpecIx) -> Option<NodeIx> {
-        let seats = self.0.get_mut(&key(sim, spec))?;
-        let (node, count) = seats.iter_mut().find(|(node, _)| sim.ledger.fits(spec, *node))?;
-        let node = *node;
-        *count = count.saturating_sub(1);
-        seats.retain(|(_, count)| *count > 0);
+    /// Claims one placement where a pod of this spec still fits, and returns its node. The caller places the pod.
+    pub(super) fn claim_one(&mut self, sim: &Simulation<'_>, spec: SpecIx) -> Option<NodeIx> {
+        let rooms = self.by_spec_hash.get_mut(&spec_hash(sim, spec))?;
+        let room = rooms.iter_mut().find(|room| sim.ledger.fits(spec, room.node))?;
+        let node = room.node;
+        room.count = room.count.saturating_sub(1);
+        rooms.retain(|room| room.count > 0);
         Some(node)
     }
 
-    /// One pod for each node in turn, as a topology spread demands. Returns whether any seat was taken.
-    pub(super) fn take(
+    /// Places as many pods of `groups` as possible where they were planned. Returns whether any pod was placed.
+    pub(super) fn claim(
         &mut self,
         sim: &mut Simulation<'_>,
-        pending: &mut [impl BorrowMut<PendingGroup>],
+        groups: &mut [impl BorrowMut<PendingGroup>],
     ) -> bool {
-        // A pod may have been placed before the pods that it avoids, and seats do not record that order. So such terms
-        // are checked only once, before any of these seats is taken.
-        for group in pending.iter().map(Borrow::<PendingGroup>::borrow) {
+        // The terms of `PodSpec::avoids` depend on the order in which pods are placed, and that order is not recorded.
+        // So those terms are checked only once, before any of these pods is placed.
+        for group in groups.iter().map(Borrow::<PendingGroup>::borrow) {
             if sim.ledger.spec(group.spec).is_some_and(|spec| !spec.avoids.is_empty())
-                && let Some(seats) = self.0.get_mut(&key(sim, group.spec))
+                && let Some(rooms) = self.by_spec_hash.get_mut(&spec_hash(sim, group.spec))
             {
-                seats.retain(|&(node, _)| sim.ledger.is_clear_of_avoided(group.spec, node));
+                rooms.retain(|room| sim.ledger.satisfies_avoids(group.spec, room.node));
             }
+        }
+        if self.by_spec_hash.is_empty() {
+            return false;
         }
 
-        let mut took_any = false;
-        let mut goes_on = !self.0.is_empty();
-        while core::mem::take(&mut goes_on) {
-            for group in pending.iter_mut().map(BorrowMut::borrow_mut).filter(|group| group.left() > 0) {
-                let Some(seats) = self.0.get_mut(&key(sim, group.spec)) else { continue };
-                for (node, count) in seats.iter_mut() {
-                    if group.left() > 0
-                        && sim.is_of(sim.offering_of(*node), group.only)
-                        && sim.ledger.fits_beside_avoided(group.spec, *node)
-                    {
-                        group.seat(sim, *node, 1);
-                        (*count, goes_on) = (count.saturating_sub(1), true);
-                    }
-                }
-                seats.retain(|(_, count)| *count > 0);
+        // Each round places at most one pod of a group on each node, because topology spread constraints need an even
+        // growth.
+        let mut placed_any = false;
+        loop {
+            let mut placed_in_round = false;
+            for group in groups.iter_mut().map(BorrowMut::borrow_mut).filter(|group| group.left() > 0) {
+                placed_in_round |= self.claim_one_per_node(sim, group);
             }
-            took_any |= goes_on;
+            if !placed_in_round {
+                return placed_any;
+            }
+            placed_any = true;
         }
-        took_any
+    }
+
+    /// Places one pod of the group on each node that has planned room for it. Returns whether any pod was placed.
+    fn claim_one_per_node(&mut self, sim: &mut Simulation<'_>, group: &mut PendingGroup) -> bool {
+        let Some(rooms) = self.by_spec_hash.get_mut(&spec_hash(sim, group.spec)) else { return false };
+        let mut placed_any = false;
+        for room in rooms.iter_mut() {
+            if group.left() > 0
+                && sim.is_of(sim.offering_of(room.node), group.only)
+                && sim.ledger.fits_ignoring_avoids(group.spec, room.node)
+            {
+                group.place_on(sim, room.node, 1);
+                room.count = room.count.saturating_sub(1);
+                placed_any = true;
+            }
+        }
+        rooms.retain(|room| room.count > 0);
+        placed_any
     }
 }
 
-/// What this plan has placed on machines that are launched, coming, or up and still waiting for their pods.
+/// The placements to store for the next plan: those on new machines, on starting machines, and on machines that have
+/// started but are still waiting for their pods.
 pub(in crate::kubernetes) fn of_new_machines(sim: &Simulation<'_>) -> Vec<(Place, Seats)> {
-    let awaited: BTreeSet<Place> = sim.placed.iter().map(|&(_, place)| place).collect();
-    let is_new = |&n: &_| {
-        let is_awaited = !sim.machine(n).seats.is_empty() && awaited.contains(&Place::Machine(n));
-        (sim.machine(n).stage.is_coming() || is_awaited) && has_seats(sim, n)
-    };
-    let machines = sim.problem.each_machine().filter(is_new).filter_map(|n| sim.nodes[n]);
-    let daemons: BTreeSet<SpecIx> = sim.problem.cluster.daemons.iter().map(|daemon| daemon.spec).collect();
-    let mut keys = BTreeMap::new();
-    let seats = |node: NodeIx| {
-        let mut counts: BTreeMap<u64, u32> = BTreeMap::new();
-        let bound = match sim.what(node) {
+    let with_pending_pods: BTreeSet<Place> =
+        sim.placed.iter().map(|&(_, planned_node)| planned_node).collect();
+    let waiting_machines = sim.problem.each_machine().filter(|&index| {
+        let machine = sim.machine(index);
+        let awaits_pods = !machine.seats.is_empty() && with_pending_pods.contains(&Place::Machine(index));
+        (machine.stage.is_coming() || awaits_pods) && keeps_planned_placements(sim, index)
+    });
+    let nodes = waiting_machines
+        .filter_map(|machine| sim.nodes[machine])
+        .chain(sim.opened.iter().map(|machine| machine.node));
+
+    let daemon_specs: BTreeSet<SpecIx> =
+        sim.problem.cluster.daemons.iter().map(|daemon_set| daemon_set.spec).collect();
+    let mut hash_cache = BTreeMap::new();
+    let mut placements = Vec::new();
+    for node in nodes {
+        // Pods that were on the node before this plan come first in its list.
+        let already_there = match sim.what(node) {
             What::Machine(machine) => sim.base[machine],
             What::Opened(_) | What::Nobody => 0,
         };
-        for (spec, _) in sim.ledger.pods_on(node).skip(bound).filter(|(spec, _)| !daemons.contains(spec)) {
-            *counts.entry(*keys.entry(spec).or_insert_with(|| key(sim, spec))).or_default() += 1;
+        let mut counts: BTreeMap<u64, u32> = BTreeMap::new();
+        for (spec, _) in sim.ledger.pods_on(node).skip(already_there) {
+            if !daemon_specs.contains(&spec) {
+                let hash = *hash_cache.entry(spec).or_insert_with(|| spec_hash(sim, spec));
+                *counts.entry(hash).or_default() += 1;
+            }
         }
-        Some((sim.place(node).filter(|_| !counts.is_empty())?, counts.into_iter().collect()))
-    };
-    let mut all: Vec<_> = machines.chain(sim.opened.iter().map(|one| one.node)).filter_map(seats).collect();
-    all.sort_unstable();
-    all
+
+        if !counts.is_empty()
+            && let Some(planned_node) = sim.place(node)
+        {
+            placements.push((planned_node, counts.into_iter().collect()));
+        }
+    }
+    placements.sort_unstable();
+    placements
 }
 
-/// A node that is up loses its seats with its first pod, because the scheduler has taken over.
-fn has_seats(sim: &Simulation<'_>, machine: MachineIx) -> bool {
+/// A running node loses its planned placements when it gets its first workload pod, because the scheduler has taken
+/// over.
+fn keeps_planned_placements(sim: &Simulation<'_>, machine: MachineIx) -> bool {
     sim.machine(machine).stage.is_coming() || sim.foreign(machine).next().is_none()
 }
 
-/// Pods that differ only in their labels share their seats, unless others look at those.
-fn key(sim: &Simulation<'_>, spec: SpecIx) -> u64 {
-    match sim.ledger.spec(spec) {
-        Some(one) if sim.is_plain(spec) => {
-            fingerprint(&(&one.requests, &one.node_selector, &one.node_affinity, &one.tolerations))
+/// Identifies a spec across plans. Pods that can be bin-packed share their placements if they have the same requests
+/// and node constraints. For other pods the whole spec counts, since their labels may matter.
+fn spec_hash(sim: &Simulation<'_>, index: SpecIx) -> u64 {
+    match sim.ledger.spec(index) {
+        Some(spec) if sim.is_plain(index) => {
+            fingerprint(&(&spec.requests, &spec.node_selector, &spec.node_affinity, &spec.tolerations))
         }
-        other => fingerprint(&other),
+        spec => fingerprint(&spec),
     }
 }

@@ -1,5 +1,7 @@
-//! Spreads new nodes over [spot markets](crate::markets). The cheapest plan shows how many cores the pool will have.
-//! If it overfills a market, the pods are packed again with a cap on each one. The caps rise while pods are left over.
+//! Spreads new nodes over [spot markets](crate::markets), so that one interruption cannot take most of a pool.
+//!
+//! The cheapest plan shows how many cores the pool will have, and so what each market's target is. If that plan exceeds
+//! a target, the pods are packed again with a cap on each market. The caps rise for as long as pods are left over.
 //!
 //! For example, the cheapest plan has 12 equal nodes in one of three markets. Each market is capped at its target of
 //! 3 nodes, and then at 4.
@@ -12,147 +14,183 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::OfferingIx;
 
-/// The caps rise twice as far beyond the share each time, so this is enough for any pool.
+/// How often the caps are raised. Their excess over a market's share doubles each time, so this is enough for any pool.
 const ROUNDS_MAX: usize = 32;
 
-/// The cheapest plan may have far more cores than its pods need. The spread one then gives a better estimate.
+/// How often the size of the pool is estimated. The cheapest plan may have far more cores than its pods need, and the
+/// diversified plan then gives a better estimate.
 const ESTIMATES_MAX: usize = 2;
 
-/// `open` opens the cheapest machines that the supply allows.
-pub(super) fn spread<'a>(
+/// Adds machines for `groups`, spread over spot markets. `add_cheapest` must add the cheapest machines that the
+/// simulation's limits allow, and place the pods. It may be called several times.
+pub(super) fn diversify<'a>(
     sim: &mut Simulation<'a>,
-    probes: &mut Probes,
-    pending: &mut [PendingGroup],
-    open: impl Fn(&mut Simulation<'a>, &mut Probes, &mut [PendingGroup]),
+    templates: &mut Probes,
+    groups: &mut [PendingGroup],
+    add_cheapest: impl Fn(&mut Simulation<'a>, &mut Probes, &mut [PendingGroup]),
 ) {
     if sim.problem.markets.is_empty() {
-        return open(sim, probes, pending);
+        add_cheapest(sim, templates, groups);
+        return;
     }
 
-    let (start, all) = (sim.mark(), pending.to_vec());
-    open(sim, probes, pending);
-    let mut cheapest = Cheapest::of(sim, start.opened, pending);
+    let checkpoint = sim.mark();
+    let initial_groups = groups.to_vec();
+    add_cheapest(sim, templates, groups);
+    let mut cheapest = CheapestPlan::new(sim, checkpoint.opened, groups);
     if !cheapest.machines.keys().any(|&offering| cheapest.markets.is_above_target(offering)) {
         return;
     }
 
-    let start_over = |sim: &mut Simulation<'a>, pending: &mut [PendingGroup]| {
-        sim.back_to(&start);
-        pending.clone_from_slice(&all);
-    };
     for _ in 0..ESTIMATES_MAX {
-        start_over(sim, pending);
-        if !cheapest.repack(sim, probes, pending, &open) || cheapest.saves_scarce_places(sim, start.opened) {
-            // No pod stays pending for the sake of a share.
-            start_over(sim, pending);
-            return open(sim, probes, pending);
+        sim.back_to(&checkpoint);
+        groups.clone_from_slice(&initial_groups);
+        let places_all = cheapest.repack_with_caps(sim, templates, groups, &add_cheapest);
+
+        // Diversity must not leave pods pending, now or later. If it would, return to the cheapest plan.
+        if !places_all || cheapest.repacking_exhausts_maximum(sim, checkpoint.opened) {
+            sim.back_to(&checkpoint);
+            groups.clone_from_slice(&initial_groups);
+            add_cheapest(sim, templates, groups);
+            return;
         }
 
+        // If the pool turned out smaller than estimated, the caps were too high, so try again with its new size.
         let markets = sim.markets();
-        let had_a_valid_cap =
-            |&offering: &OfferingIx| cheapest.markets.target(offering) <= markets.share(offering);
-        if cheapest.machines.keys().all(had_a_valid_cap) {
+        if cheapest
+            .machines
+            .keys()
+            .all(|&offering| cheapest.markets.target(offering) <= markets.share(offering))
+        {
             return;
         }
         cheapest.markets = markets;
     }
 }
 
-/// The plan without any share.
-struct Cheapest {
+/// The outcome of packing without any cap on a market.
+struct CheapestPlan {
+    /// The number of new machines of each offering.
     machines: BTreeMap<OfferingIx, u64>,
+    /// The markets with the estimated final size of each pool, from which the targets follow.
     markets: Markets,
-    /// How many pods of each group have no place.
-    left: Vec<u64>,
+    /// The number of unplaced pods of each group.
+    unplaced: Vec<u64>,
 }
 
-impl Cheapest {
-    fn of(sim: &Simulation<'_>, first: usize, pending: &[PendingGroup]) -> Self {
-        let left = pending.iter().map(PendingGroup::left).collect();
-        Self { machines: sim.opened_since(first), markets: sim.markets(), left }
+impl CheapestPlan {
+    /// Records the plan that the simulation holds. `first_new` is the index of its first machine in
+    /// [`Simulation::new_machines`].
+    fn new(sim: &Simulation<'_>, first_new: usize, groups: &[PendingGroup]) -> Self {
+        let unplaced = groups.iter().map(PendingGroup::left).collect();
+        Self { machines: sim.opened_since(first_new), markets: sim.markets(), unplaced }
     }
 
-    /// Packs the pods within ever higher caps. Returns whether as many have a place as in this plan.
-    fn repack<'a>(
+    /// Packs the pods under rising caps. Returns whether each group has as many pods placed as in the cheapest plan.
+    fn repack_with_caps<'a>(
         &self,
         sim: &mut Simulation<'a>,
-        probes: &mut Probes,
-        pending: &mut [PendingGroup],
-        open: impl Fn(&mut Simulation<'a>, &mut Probes, &mut [PendingGroup]),
+        templates: &mut Probes,
+        groups: &mut [PendingGroup],
+        add_cheapest: impl Fn(&mut Simulation<'a>, &mut Probes, &mut [PendingGroup]),
     ) -> bool {
-        let (first, mut rise) = (sim.opened.len(), 0);
-        let up_to_the_share =
-            |&offering: &OfferingIx| self.markets.share(offering) - self.markets.target(offering);
-        let margin = self.machines.keys().map(up_to_the_share).max().unwrap_or(0);
+        let first_new = sim.opened.len();
+        let gaps = self
+            .machines
+            .keys()
+            .map(|&offering| self.markets.share(offering) - self.markets.target(offering));
+        let gap_to_share = gaps.max().unwrap_or(0);
 
+        // Each market is capped at its target plus this many cores.
+        let mut extra_cores = 0;
         for _ in 0..ROUNDS_MAX {
-            let maximums = self.cap(sim, first, rise);
-            open(sim, probes, pending);
-            OfferingIx::enumerate(maximums).for_each(|(offering, max)| sim.supply.uncap(offering, max));
-            if self.left_over(pending).next().is_none() {
+            let original_maximums = self.apply_caps(sim, first_new, extra_cores);
+            add_cheapest(sim, templates, groups);
+            for (offering, max) in OfferingIx::enumerate(original_maximums) {
+                sim.supply.uncap(offering, max);
+            }
+            if self.groups_left_over(groups).next().is_none() {
                 return true;
             }
 
-            let Some(next) = self.next_rise(sim, probes, pending, rise) else { break };
-            rise = next.max(margin.saturating_add(rise.saturating_sub(margin).saturating_mul(2)));
+            // Raise the caps to the full share first, and then double their excess over it. Always allow one more
+            // machine.
+            let Some(needed) = self.next_useful_extra_cores(sim, templates, groups, extra_cores) else {
+                break;
+            };
+            let doubled =
+                gap_to_share.saturating_add(extra_cores.saturating_sub(gap_to_share).saturating_mul(2));
+            extra_cores = needed.max(doubled);
         }
         false
     }
 
-    /// Whether the further machines of the spread plan take most of the places that this one leaves to later pods.
-    fn saves_scarce_places(&self, sim: &Simulation<'_>, first: usize) -> bool {
-        let further = ((sim.opened.len() - first) as u64).saturating_sub(self.machines.values().sum());
-        let mut spot = self.machines.keys().filter(|&&offering| self.markets.has_limit(offering));
-        spot.any(|&offering| further > sim.supply.left_in_pool(offering))
+    /// Whether the additional machines of the repacked plan take more than half of the machines that the pool's maximum
+    /// would otherwise leave for later pods.
+    fn repacking_exhausts_maximum(&self, sim: &Simulation<'_>, first_new: usize) -> bool {
+        let additional = ((sim.opened.len() - first_new) as u64).saturating_sub(self.machines.values().sum());
+        self.machines.keys().any(|&offering| {
+            self.markets.has_limit(offering) && additional > sim.supply.left_in_pool(offering)
+        })
     }
 
-    /// Caps each offering, and returns the former maximums. Only spot markets may get more than this plan gave them.
-    fn cap(&self, sim: &mut Simulation<'_>, first: usize, rise: Cores) -> Vec<u64> {
-        let (markets, opened) = (sim.markets(), sim.opened_since(first));
+    /// Caps every offering in the simulation's limits, and returns the original maximums by offering.
+    fn apply_caps(&self, sim: &mut Simulation<'_>, first_new: usize, extra_cores: Cores) -> Vec<u64> {
+        let markets = sim.markets();
+        let added_so_far = sim.opened_since(first_new);
 
-        let mut maximums = Vec::new();
+        let mut original_maximums = Vec::new();
         for offering in sim.problem.each_offering() {
-            let [planned, has] =
-                [&self.machines, &opened].map(|all| all.get(&offering).copied().unwrap_or(0));
-            let more = if self.may_grow(sim, offering) {
-                markets.room(offering, self.markets.target(offering).saturating_add(rise))
+            let allowed = if self.is_alternative_market(sim, offering) {
+                markets.room(offering, self.markets.target(offering).saturating_add(extra_cores))
             } else {
-                planned.saturating_sub(has)
+                // Other offerings, such as on-demand ones, get no more machines than in the cheapest plan.
+                let in_cheapest_plan = self.machines.get(&offering).copied().unwrap_or(0);
+                in_cheapest_plan.saturating_sub(added_so_far.get(&offering).copied().unwrap_or(0))
             };
-            maximums.push(sim.supply.cap(offering, more));
+            original_maximums.push(sim.supply.cap(offering, allowed));
         }
-        maximums
+        original_maximums
     }
 
-    fn may_grow(&self, sim: &Simulation<'_>, offering: OfferingIx) -> bool {
+    /// Whether the offering is a launchable spot market that may take over machines of the cheapest plan.
+    fn is_alternative_market(&self, sim: &Simulation<'_>, offering: OfferingIx) -> bool {
         self.machines.keys().any(|&planned| self.markets.may_spread(planned, offering))
             && sim.can_launch(offering)
     }
 
-    /// The groups of which this plan has placed more pods.
-    fn left_over<'p>(&self, pending: &'p [PendingGroup]) -> impl Iterator<Item = &'p PendingGroup> {
-        pending.iter().zip(&self.left).filter(|(group, left)| group.left() > **left).map(|(group, _)| group)
+    /// The groups that have more unplaced pods than in the cheapest plan.
+    fn groups_left_over<'g>(&self, groups: &'g [PendingGroup]) -> impl Iterator<Item = &'g PendingGroup> {
+        groups
+            .iter()
+            .zip(&self.unplaced)
+            .filter(|(group, unplaced)| group.left() > **unplaced)
+            .map(|(group, _)| group)
     }
 
-    /// The smallest further rise that allows a machine for a pod that is left over.
-    fn next_rise(
+    /// The smallest value above `extra_cores` that allows another machine for a pod that is left over. `None` if
+    /// raising the caps cannot help.
+    fn next_useful_extra_cores(
         &self,
         sim: &mut Simulation<'_>,
-        probes: &mut Probes,
-        pending: &[PendingGroup],
-        rise: Cores,
+        templates: &mut Probes,
+        groups: &[PendingGroup],
+        extra_cores: Cores,
     ) -> Option<Cores> {
         let markets = sim.markets();
-        let needed = |offering: OfferingIx| {
-            markets
-                .used(offering)
-                .saturating_add(markets.size(offering))
-                .saturating_sub(self.markets.target(offering))
-        };
-
-        let holding: Vec<_> = self.left_over(pending).map(|group| probes.holds(sim, group.spec)).collect();
-        let useful =
-            holding.iter().flat_map(|all| all.iter()).filter(|&offering| self.may_grow(sim, offering));
-        useful.map(needed).filter(|&needed| needed > rise).min()
+        let mut smallest = None;
+        for group in self.groups_left_over(groups) {
+            for offering in templates.holds(sim, group.spec).iter() {
+                if !self.is_alternative_market(sim, offering) {
+                    continue;
+                }
+                let with_another_machine = markets.used(offering).saturating_add(markets.size(offering));
+                let needed = with_another_machine.saturating_sub(self.markets.target(offering));
+                if needed > extra_cores && smallest.is_none_or(|smallest| needed < smallest) {
+                    smallest = Some(needed);
+                }
+            }
+        }
+        smallest
     }
 }

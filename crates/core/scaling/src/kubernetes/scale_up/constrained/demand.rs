@@ -1,4 +1,8 @@
-//! What all drafts of one purchase share: the pods, and the offerings that each could have.
+//! Precomputes what all drafts of one search share: the pending pods as [`App`]s, and the launchable offerings as
+//! [`Site`]s.
+//!
+//! For each app, this finds the offerings and existing nodes that could run it, the apps that it has an affinity to,
+//! and the number of domains that its topology spread constraints could have.
 
 use crate::binpack::Bits;
 use crate::kubernetes::scale_up::existing_nodes::{self, has_room};
@@ -13,210 +17,246 @@ use core::cmp::Reverse;
 use ostler_model::kube::{Expander, HOSTNAME};
 use ostler_model::{LaunchCause, OfferingIx, SpecIx};
 
-/// A lower tier is used up before the next: sound pools first, then by priority.
-pub(super) type Tier = (bool, Reverse<i32>);
+/// Ranks offerings ahead of their price. A lower tier is used up before the next one.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Tier {
+    is_last_resort: bool,
+    priority: Reverse<i32>,
+}
 
-/// Offerings that are alike to every spread and affinity, such as all types in one zone. A planned node keeps its site, and
-/// may change its type within it.
+/// Offerings of one tier that no topology spread constraint or affinity can distinguish, such as all instance types in
+/// one zone. A node of a draft keeps its site, but may change its offering within the site.
 pub(super) struct Site {
     pub(super) tier: Tier,
-    /// The cheapest first.
+    /// Sorted by cost, the cheapest first.
     pub(super) offerings: Vec<OfferingIx>,
 }
 
-/// Equal pods. It has the same place as its [`PendingGroup`].
+/// The pods of one [`PendingGroup`]. An app has the same index as its group.
 pub(super) struct App {
     pub(super) spec: SpecIx,
+    /// The number of pods to place.
     pub(super) count: u64,
-    /// The offerings whose new machine would take one.
+    /// The offerings whose empty node could run one of the pods.
     pub(super) offerings: Bits,
-    /// The offerings of its mix.
-    pub(super) among: Option<Bits>,
-    /// The nodes that exist or come, and had room for one.
-    pub(super) nodes: Vec<NodeIx>,
-    /// The other apps that must run near it.
-    pub(super) followers: Vec<usize>,
-    /// The other apps that it must run near.
-    pub(super) leaders: Vec<usize>,
-    /// For each spread rule, how many domains it could have. `None` is a rule about hosts.
-    pub(super) offered: Vec<Option<u32>>,
-    /// It looks at no other pod, and no pending pod follows it.
-    pub(super) is_plain: bool,
-    /// A node that has refused one of them may take one later, when others have found their place.
-    pub(super) asks_again: bool,
+    /// The offerings that new nodes should have if possible, usually those of the pods' mix.
+    pub(super) preferred_offerings: Option<Bits>,
+    /// The running, starting and new nodes that had room for one of the pods when the search began.
+    pub(super) existing_nodes: Vec<NodeIx>,
+    /// The other apps that have a required affinity to this one.
+    pub(super) dependents: Vec<usize>,
+    /// The other apps to which this one has a required affinity.
+    pub(super) affinity_targets: Vec<usize>,
+    /// For each topology spread constraint, how many domains have a node or could get one. `None` for a constraint over
+    /// hosts.
+    pub(super) possible_domains: Vec<Option<u32>>,
+    /// Whether the pods can be left to bin packing: they depend on no other pod, and no app depends on them.
+    pub(super) is_simple: bool,
+    /// Whether a node that rejects a pod may accept it later, because of a topology spread constraint or an affinity.
+    pub(super) may_fit_later: bool,
 }
 
+/// The fixed input of all drafts.
 pub(super) struct Demand {
     pub(super) apps: Vec<App>,
     pub(super) sites: Vec<Site>,
-    /// By offering: its price, or its size where prices do not decide.
-    pub(super) cost: Vec<u64>,
-    /// By offering.
+    /// For each offering, its price, or its size if prices are not used.
+    pub(super) costs: Vec<u64>,
+    /// For each offering, the free resources of a new node.
     pub(super) free: Vec<Vec<i64>>,
 }
 
+impl Tier {
+    pub(super) fn new(sim: &Simulation<'_>, offering: OfferingIx) -> Self {
+        Self {
+            is_last_resort: sim.problem.offerings[offering].is_last_resort(),
+            priority: Reverse(sim.problem.priority(offering)),
+        }
+    }
+}
+
 impl Site {
+    /// The cheapest offering of the site that can run a pod of the app.
     pub(super) fn cheapest_for(&self, app: &App) -> Option<OfferingIx> {
         self.offerings.iter().copied().find(|&offering| app.offerings.has(offering))
     }
 }
 
 impl App {
-    fn of(sim: &mut Simulation<'_>, probes: &mut Probes, group: &PendingGroup, nodes: &[NodeIx]) -> Self {
+    /// Fills in what depends only on the group. [`Demand::new`] adds the rest.
+    fn new(sim: &mut Simulation<'_>, templates: &mut Probes, group: &PendingGroup, nodes: &[NodeIx]) -> Self {
         let spec = group.spec;
-        let holding = probes.holds(sim, spec);
-        let may_take = |&node: &NodeIx| {
+        let fitting = templates.holds(sim, spec);
+        let existing_nodes = nodes.iter().copied().filter(|&node| {
             has_room(sim.ledger.request(spec), sim.ledger.free(node))
                 && sim.is_of(sim.offering_of(node), group.only)
                 && sim.ledger.static_fit(spec, node)
-        };
+        });
         Self {
             spec,
             count: group.left(),
-            offerings: holding.iter().filter(|&offering| sim.is_of(Some(offering), group.only)).collect(),
-            among: group.among.clone(),
-            nodes: nodes.iter().copied().filter(may_take).collect(),
-            followers: Vec::new(),
-            leaders: Vec::new(),
-            offered: Vec::new(),
-            is_plain: sim.is_plain(spec),
-            asks_again: sim
+            offerings: fitting.iter().filter(|&offering| sim.is_of(Some(offering), group.only)).collect(),
+            preferred_offerings: group.among.clone(),
+            existing_nodes: existing_nodes.collect(),
+            dependents: Vec::new(),
+            affinity_targets: Vec::new(),
+            possible_domains: Vec::new(),
+            is_simple: sim.is_plain(spec),
+            may_fit_later: sim
                 .ledger
                 .spec(spec)
                 .is_some_and(|spec| !spec.spread.is_empty() || !spec.affinity.is_empty()),
         }
     }
 
-    pub(super) fn is_spread_over_hosts(&self) -> bool {
-        self.offered.contains(&None)
+    fn is_spread_over_hosts(&self) -> bool {
+        self.possible_domains.contains(&None)
     }
 }
 
 impl Demand {
-    pub(super) fn of(
+    pub(super) fn new(
         sim: &mut Simulation<'_>,
-        probes: &mut Probes,
-        pending: &[PendingGroup],
+        templates: &mut Probes,
+        groups: &[PendingGroup],
         cause: LaunchCause,
     ) -> Self {
-        let nodes = existing_nodes::all(sim);
-        let apps = pending.iter().map(|group| App::of(sim, probes, group, &nodes)).collect();
-        let cost = costs(sim, probes);
+        let nodes = existing_nodes::running_and_upcoming(sim);
+        let apps = groups.iter().map(|group| App::new(sim, templates, group, &nodes)).collect();
+        let costs = offering_costs(sim, templates);
+        let sites = group_into_sites(sim, templates, &costs);
 
-        let mut demand = Self { apps, sites: sites(sim, probes, &cost), cost, free: probes.free.clone() };
-        demand.check_volumes_and_ports(sim, probes);
-        demand.find_followers(sim);
-        demand.count_domains(sim, cause);
+        let mut demand = Self { apps, sites, costs, free: templates.free.clone() };
+        demand.filter_by_volumes_and_ports(sim, templates);
+        demand.link_affinities(sim);
+        demand.count_possible_domains(sim, cause);
         demand
     }
 
-    /// A volume may be in another zone, and a DaemonSet may have the port.
-    fn check_volumes_and_ports(&mut self, sim: &mut Simulation<'_>, probes: &mut Probes) {
-        let has_any = |app: &&mut App| {
-            sim.ledger.spec(app.spec).is_some_and(|spec| !spec.volumes.is_empty() || !spec.ports.is_empty())
-        };
-        let mut checked = Vec::new();
-        for app in self.apps.iter_mut().filter(has_any) {
-            match probes.takes_alone.get(&app.spec) {
-                Some(known) => app.offerings.intersect(known),
-                None => checked.push((app, <Bits>::default())),
+    /// Removes the offerings that an app cannot use, because its volume is in another zone or a DaemonSet has its host
+    /// port.
+    fn filter_by_volumes_and_ports(&mut self, sim: &mut Simulation<'_>, templates: &mut Probes) {
+        let mut uncached = Vec::new();
+        for app in &mut self.apps {
+            let Some(spec) = sim.ledger.spec(app.spec) else { continue };
+            if spec.volumes.is_empty() && spec.ports.is_empty() {
+                continue;
+            }
+            match templates.volume_and_port_cache.get(&app.spec) {
+                Some(passing) => app.offerings.intersect(passing),
+                None => uncached.push((app, <Bits>::default())),
             }
         }
-        if checked.is_empty() {
+        if uncached.is_empty() {
             return;
         }
 
-        let mark = sim.ledger.mark();
+        // Adding a node is slow, so each offering's node is added once for all apps.
+        let checkpoint = sim.ledger.mark();
         for (offering, option) in OfferingIx::enumerate(&sim.problem.offerings) {
             let node = sim.ledger.add_node(&option.template);
-            for (_, fitting) in checked.iter_mut().filter(|(app, _)| sim.ledger.fits_alone(app.spec, node)) {
-                fitting.set(offering);
+            for (app, passing) in &mut uncached {
+                if sim.ledger.fits_ignoring_topology(app.spec, node) {
+                    passing.set(offering);
+                }
             }
-            sim.ledger.back_to(mark);
+            sim.ledger.back_to(checkpoint);
         }
-        for (app, fitting) in checked {
-            app.offerings.intersect(&fitting);
+
+        for (app, passing) in uncached {
+            app.offerings.intersect(&passing);
+            // The result for a `ReadWriteOncePod` volume depends on which pods are placed, so it cannot be cached.
             if !sim.ledger.spec(app.spec).is_some_and(|spec| spec.volumes.iter().any(is_exclusive)) {
-                probes.takes_alone.insert(app.spec, fitting);
+                templates.volume_and_port_cache.insert(app.spec, passing);
             }
         }
     }
 
-    fn find_followers(&mut self, sim: &Simulation<'_>) {
-        for follower in 0..self.apps.len() {
-            let App { spec, count, asks_again, .. } = self.apps[follower];
-            if count == 0 || !asks_again {
+    /// Fills in [`App::dependents`] and [`App::affinity_targets`].
+    fn link_affinities(&mut self, sim: &Simulation<'_>) {
+        for dependent in 0..self.apps.len() {
+            let App { spec, count, may_fit_later, .. } = self.apps[dependent];
+            if count == 0 || !may_fit_later {
                 continue;
             }
 
-            for leader in 0..self.apps.len() {
-                let app = &mut self.apps[leader];
-                if app.spec != spec && sim.ledger.follows(spec, app.spec) {
-                    app.followers.push(follower);
-                    app.is_plain = false;
-                    self.apps[follower].leaders.push(leader);
+            for target in 0..self.apps.len() {
+                let target_app = &mut self.apps[target];
+                if target_app.spec != spec && sim.ledger.follows(spec, target_app.spec) {
+                    target_app.dependents.push(dependent);
+                    target_app.is_simple = false;
+                    self.apps[dependent].affinity_targets.push(target);
                 }
             }
         }
     }
 
-    /// The scheduler knows only the domains with a node. A purchase also counts those in which a sound offering offers one.
-    fn count_domains(&mut self, sim: &mut Simulation<'_>, cause: LaunchCause) {
+    /// Fills in [`App::possible_domains`]. The scheduler counts only domains that have a node. Scale-up also counts
+    /// those in which it could launch one, so that replicas are spread over all zones.
+    fn count_possible_domains(&mut self, sim: &mut Simulation<'_>, cause: LaunchCause) {
         // A replacement keeps the domains that its pods have, and adds none.
         let sites = if cause == LaunchCause::Replacement { &[] } else { &self.sites[..] };
-        let mark = sim.ledger.mark();
+        let checkpoint = sim.ledger.mark();
         for app in &mut self.apps {
-            let Some(spec) = sim.ledger.spec(app.spec).filter(|spec| !spec.spread.is_empty()) else {
+            let Some(spec) = sim.ledger.spec(app.spec) else { continue };
+            if spec.spread.is_empty() {
                 continue;
-            };
-            let firsts = sites.iter().filter_map(|site| site.cheapest_for(app));
-            for option in firsts
-                .map(|offering| &sim.problem.offerings[offering])
-                .filter(|option| !option.is_last_resort())
-            {
-                sim.ledger.add_node(&option.template);
             }
 
-            let rules = spec.spread.iter().zip(sim.ledger.domains_with_nodes(app.spec));
-            app.offered =
-                rules.map(|(rule, domains)| (&*rule.topology != HOSTNAME).then_some(domains)).collect();
-            sim.ledger.back_to(mark);
+            // Add one node for each usable site, and let the simulated cluster count the domains.
+            for offering in sites.iter().filter_map(|site| site.cheapest_for(app)) {
+                let option = &sim.problem.offerings[offering];
+                if !option.is_last_resort() {
+                    sim.ledger.add_node(&option.template);
+                }
+            }
+            for (constraint, domains) in spec.spread.iter().zip(sim.ledger.domains_with_nodes(app.spec)) {
+                let is_over_hosts = &*constraint.topology == HOSTNAME;
+                app.possible_domains.push(if is_over_hosts { None } else { Some(domains) });
+            }
+            sim.ledger.back_to(checkpoint);
         }
     }
 
-    /// Those with the least choice come first, and the others fill the room beside them.
-    pub(super) fn hardest_first(&self, sim: &Simulation<'_>) -> Vec<usize> {
+    /// The indices of the apps in the order in which to place them. Within a priority, those with the fewest choices
+    /// come first, and the others fill the room beside them.
+    pub(super) fn most_constrained_first(&self, sim: &Simulation<'_>) -> Vec<usize> {
         let mut order: Vec<usize> = (0..self.apps.len()).collect();
-        order.sort_by_cached_key(|&n| {
-            let app = &self.apps[n];
-            let priority = sim.ledger.spec(app.spec).map_or(0, |spec| spec.priority);
-            let sites = self.sites.iter().filter_map(|site| site.cheapest_for(app));
-            let choice = (!app.is_spread_over_hosts(), sites.count(), app.is_plain, app.offerings.len());
-            (Reverse(priority), choice, Reverse(sim.ledger.request(app.spec)), sim.rank[app.spec])
+        order.sort_by_cached_key(|&index| {
+            let app = &self.apps[index];
+            let usable_sites = self.sites.iter().filter_map(|site| site.cheapest_for(app)).count();
+            (
+                Reverse(sim.ledger.priority(app.spec)),
+                Reverse(app.is_spread_over_hosts()),
+                usable_sites,
+                app.is_simple,
+                app.offerings.len(),
+                Reverse(sim.ledger.request(app.spec)),
+                sim.rank[app.spec],
+            )
         });
         order
     }
 }
 
-pub(super) fn tier(sim: &Simulation<'_>, offering: OfferingIx) -> Tier {
-    (sim.problem.offerings[offering].is_last_resort(), Reverse(sim.problem.priority(offering)))
-}
-
-fn sites(sim: &Simulation<'_>, probes: &Probes, cost: &[u64]) -> Vec<Site> {
-    let can_launch = |&offering: &OfferingIx| {
-        !sim.problem.offerings[offering].unavailable && sim.supply.left(offering) > 0
-    };
-    let mut offerings: Vec<OfferingIx> = sim.problem.each_offering().filter(can_launch).collect();
-    offerings.sort_by_key(|&offering| cost[offering]);
+/// Groups the offerings that are available and below their limits. The sites are sorted by tier.
+fn group_into_sites(sim: &Simulation<'_>, templates: &Probes, costs: &[u64]) -> Vec<Site> {
+    let input = sim.problem;
+    let mut offerings: Vec<OfferingIx> = input
+        .each_offering()
+        .filter(|&offering| !input.offerings[offering].unavailable && sim.supply.left(offering) > 0)
+        .collect();
+    offerings.sort_by_key(|&offering| costs[offering]);
 
     let mut sites: BTreeMap<(Tier, OfferingIx), Vec<OfferingIx>> = BTreeMap::new();
     for offering in offerings {
-        sites.entry((tier(sim, offering), probes.topology[offering])).or_default().push(offering);
+        sites.entry((Tier::new(sim, offering), templates.topology[offering])).or_default().push(offering);
     }
     sites.into_iter().map(|((tier, _), offerings)| Site { tier, offerings }).collect()
 }
 
-fn costs(sim: &Simulation<'_>, probes: &Probes) -> Vec<u64> {
+/// The price of each offering. With the expander `least-waste`, or without any prices, the size takes its place.
+fn offering_costs(sim: &Simulation<'_>, templates: &Probes) -> Vec<u64> {
     let offerings = &sim.problem.offerings;
     if sim.problem.policy.expander != Expander::LeastWaste
         && offerings.iter().any(|offering| !offering.price.is_zero())
@@ -224,6 +264,6 @@ fn costs(sim: &Simulation<'_>, probes: &Probes) -> Vec<u64> {
         return offerings.iter().map(|offering| offering.price.0).collect();
     }
 
-    // A core counts like 4 GiB.
-    probes.free.iter().map(|free| (free[0] + (free[1] >> 22)).max(1).unsigned_abs()).collect()
+    // The size is millicores plus memory in units of 4 MiB, so one core counts about as much as 4 GiB.
+    templates.free.iter().map(|free| (free[0] + (free[1] >> 22)).max(1).unsigned_abs()).collect()
 }

@@ -1,5 +1,8 @@
-//! Planned nodes whose type is still open. Each is a set of pods and the offerings that could hold them, and counts at the
-//! price of the cheapest.
+//! A draft is a set of new nodes whose instance types are not final, with the pods that are placed on them.
+//!
+//! Each node tracks the offerings that all of its pods accept, and counts as the cheapest one that is large enough.
+//! Adding a pod may move the node to a larger offering of its [`Site`](super::demand::Site). Placements can be undone.
+//! A finished draft becomes a [`NodePlan`], which can be applied to the simulation.
 
 use super::demand::Demand;
 use crate::binpack::Bits;
@@ -11,267 +14,309 @@ use crate::supply::Supply;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, OfferingIx, SpecIx};
 
+/// A new node whose offering may still change.
 #[derive(Clone)]
-pub(super) struct Planned {
+pub(super) struct DraftNode {
+    /// An index into [`Demand::sites`].
     pub(super) site: usize,
-    /// The offerings that all of its pods accept, large enough or not.
-    pub(super) offerings: Bits,
-    /// The place in its site of the cheapest one that holds them.
+    /// The offerings that all of the node's pods accept, whether or not they are large enough for all pods together.
+    pub(super) allowed_offerings: Bits,
+    /// The node's current offering, as an index into the offerings of its site. A higher index costs at least as much.
     pub(super) size: usize,
-    /// What stands for it in the ledger, for spreads, affinities and ports.
+    /// Represents the node in the simulated cluster, for topology spread constraints, affinities and ports. It keeps
+    /// the node's first offering, so its free resources mean nothing.
     pub(super) node: NodeIx,
-    load: Vec<i64>,
+    /// The sum of the requests of the node's pods.
+    requested: Vec<i64>,
 }
 
-/// Where a pod can go.
+/// Where to place one pod.
 #[derive(Clone, Copy)]
-pub(super) enum Spot {
+pub(super) enum Destination {
+    /// A node that is not part of the draft.
     Existing(NodeIx),
-    /// A planned node, and its size with the pod.
-    Planned {
-        at: usize,
-        size: usize,
-    },
-    New {
-        site: usize,
-        size: usize,
-        keeps_to_mix: bool,
-    },
+    /// The draft's node at `index`, which needs this size for the additional pod.
+    Drafted { index: usize, size: usize },
+    /// A node to add to the draft. With `preferred_only`, it may only grow to the app's preferred offerings.
+    New { site: usize, size: usize, preferred_only: bool },
 }
 
+/// The placement of one pod, with what is needed to undo it.
 struct Step {
     app: usize,
     node: NodeIx,
-    mark: Mark,
-    /// The planned node, and what it was before unless it is new.
-    changed: Option<(usize, Option<Planned>)>,
+    /// The simulated cluster before the placement.
+    checkpoint: Mark,
+    /// `None` if the pod went to an existing node.
+    change: Option<NodeChange>,
+}
+
+/// How a step changed a node of the draft.
+struct NodeChange {
+    index: usize,
+    /// The node before the step, or `None` if the step added it.
+    previous: Option<DraftNode>,
 }
 
 pub(super) struct Draft<'d> {
     demand: &'d Demand,
-    pub(super) nodes: Vec<Planned>,
-    /// How many pods of each app have no place.
-    pub(super) left: Vec<u64>,
-    /// How many nodes each site has.
-    pub(super) crowds: Vec<u64>,
-    pub(super) supply: Supply,
+    pub(super) nodes: Vec<DraftNode>,
+    /// The number of unplaced pods of each app.
+    pub(super) unplaced: Vec<u64>,
+    /// The number of nodes in each site, including existing ones.
+    pub(super) nodes_per_site: Vec<u64>,
+    /// The launch limits, with the draft's nodes counted.
+    pub(super) limits: Supply,
+    /// The simulated cluster before the draft.
     start: Mark,
     steps: Vec<Step>,
 }
 
 impl<'d> Draft<'d> {
     pub(super) fn new(sim: &Simulation<'_>, demand: &'d Demand) -> Self {
-        let crowds = demand
+        let nodes_per_site = demand
             .sites
             .iter()
             .map(|site| site.offerings.iter().map(|&offering| sim.size_of(offering)).sum());
         Self {
             demand,
             nodes: Vec::new(),
-            left: demand.apps.iter().map(|app| app.count).collect(),
-            crowds: crowds.collect(),
-            supply: sim.supply.clone(),
+            unplaced: demand.apps.iter().map(|app| app.count).collect(),
+            nodes_per_site: nodes_per_site.collect(),
+            limits: sim.supply.clone(),
             start: sim.ledger.mark(),
             steps: Vec::new(),
         }
     }
 
-    pub(super) fn offering_of(&self, node: &Planned) -> OfferingIx {
+    /// The node's current offering.
+    pub(super) fn offering_of(&self, node: &DraftNode) -> OfferingIx {
         self.demand.sites[node.site].offerings[node.size]
     }
 
-    /// The size that a planned node would have with one more pod, at this cost at most.
-    pub(super) fn size_with(&mut self, at: usize, app: usize, request: &[i64], most: u64) -> Option<usize> {
-        let node = &self.nodes[at];
-        let own = self.offering_of(node);
-        let larger = self.demand.sites[node.site].offerings.iter().enumerate().skip(node.size);
-        for (size, &offering) in larger.take_while(|&(_, &offering)| self.demand.cost[offering] <= most) {
-            let mut amounts = node.load.iter().zip(request).zip(&self.demand.free[offering]);
-            let will_do = self.demand.apps[app].offerings.has(offering)
-                && node.offerings.has(offering)
-                && amounts.all(|((load, more), &free)| load + more <= free.max(0));
-            if will_do && (offering == own || can_swap(&mut self.supply, own, offering)) {
+    /// The smallest size at which the node at `index` holds one more pod of `app`. `None` if there is none within
+    /// `max_cost` and the launch limits. Changes nothing.
+    pub(super) fn size_with_pod(
+        &mut self,
+        index: usize,
+        app: usize,
+        request: &[i64],
+        max_cost: u64,
+    ) -> Option<usize> {
+        let node = &self.nodes[index];
+        let current = self.offering_of(node);
+        for (size, &offering) in self.demand.sites[node.site].offerings.iter().enumerate().skip(node.size) {
+            if self.demand.costs[offering] > max_cost {
+                break;
+            }
+            if !self.demand.apps[app].offerings.has(offering) || !node.allowed_offerings.has(offering) {
+                continue;
+            }
+            let mut amounts = node.requested.iter().zip(request).zip(&self.demand.free[offering]);
+            let is_large_enough =
+                amounts.all(|((requested, additional), &free)| requested + additional <= free.max(0));
+            if is_large_enough
+                && (offering == current || limits_allow_swap(&mut self.limits, current, offering))
+            {
                 return Some(size);
             }
         }
         None
     }
 
-    /// Returns its place.
+    /// Adds an empty node to the draft and to the simulated cluster, and returns its index in the draft.
     pub(super) fn add_node(
         &mut self,
         sim: &mut Simulation<'_>,
         site: usize,
         size: usize,
-        offerings: Bits,
+        allowed_offerings: Bits,
     ) -> usize {
         let offering = self.demand.sites[site].offerings[size];
         let node = sim.ledger.add_node(&sim.problem.offerings[offering].template);
-        self.supply.take(offering, 1);
-        self.crowds[site] += 1;
-        self.nodes.push(Planned {
-            site,
-            offerings,
-            size,
-            node,
-            load: alloc::vec![0; self.demand.free[offering].len()],
-        });
+        self.limits.take(offering, 1);
+        self.nodes_per_site[site] += 1;
+        let requested = alloc::vec![0; self.demand.free[offering].len()];
+        self.nodes.push(DraftNode { site, allowed_offerings, size, node, requested });
         self.nodes.len() - 1
     }
 
-    pub(super) fn place(&mut self, sim: &mut Simulation<'_>, app: usize, spot: Spot) {
-        let own = &self.demand.apps[app];
-        let mark = sim.ledger.mark();
-        let (node, changed) = match spot {
-            Spot::Existing(node) => (node, None),
-            Spot::Planned { at, size } => {
-                let before = self.nodes[at].clone();
-                self.resize(at, size);
-                (before.node, Some((at, Some(before))))
+    /// Places one pod of an app, without checking that it fits.
+    pub(super) fn place(&mut self, sim: &mut Simulation<'_>, app_index: usize, destination: Destination) {
+        let app = &self.demand.apps[app_index];
+        let checkpoint = sim.ledger.mark();
+        let (node, change) = match destination {
+            Destination::Existing(node) => (node, None),
+            Destination::Drafted { index, size } => {
+                let previous = self.nodes[index].clone();
+                self.resize(index, size);
+                (previous.node, Some(NodeChange { index, previous: Some(previous) }))
             }
-            Spot::New { site, size, keeps_to_mix } => {
-                let offerings = own.among.as_ref().filter(|_| keeps_to_mix).unwrap_or(&own.offerings);
-                let at = self.add_node(sim, site, size, offerings.clone());
-                (self.nodes[at].node, Some((at, None)))
+            Destination::New { site, size, preferred_only } => {
+                let allowed_offerings = match &app.preferred_offerings {
+                    Some(preferred) if preferred_only => preferred,
+                    _ => &app.offerings,
+                };
+                let index = self.add_node(sim, site, size, allowed_offerings.clone());
+                (self.nodes[index].node, Some(NodeChange { index, previous: None }))
             }
         };
 
-        if let Some((at, _)) = changed {
-            let planned = &mut self.nodes[at];
-            planned.offerings.intersect(&own.offerings);
-            planned.load.iter_mut().zip(sim.ledger.request(own.spec)).for_each(|(load, more)| *load += more);
+        if let Some(change) = &change {
+            let draft_node = &mut self.nodes[change.index];
+            draft_node.allowed_offerings.intersect(&app.offerings);
+            for (requested, additional) in draft_node.requested.iter_mut().zip(sim.ledger.request(app.spec)) {
+                *requested += additional;
+            }
         }
-        sim.ledger.place(own.spec, node);
-        self.left[app] -= 1;
-        self.steps.push(Step { app, node, mark, changed });
+        sim.ledger.place(app.spec, node);
+        self.unplaced[app_index] -= 1;
+        self.steps.push(Step { app: app_index, node, checkpoint, change });
     }
 
-    fn resize(&mut self, at: usize, size: usize) {
-        self.supply.give_back(self.offering_of(&self.nodes[at]), 1);
-        self.nodes[at].size = size;
-        self.supply.take(self.offering_of(&self.nodes[at]), 1);
+    /// Changes the offering of a node, and updates the launch limits.
+    fn resize(&mut self, index: usize, size: usize) {
+        self.limits.give_back(self.offering_of(&self.nodes[index]), 1);
+        self.nodes[index].size = size;
+        self.limits.take(self.offering_of(&self.nodes[index]), 1);
     }
 
-    pub(super) fn placed(&self) -> usize {
+    pub(super) fn placed_count(&self) -> usize {
         self.steps.len()
     }
 
-    /// Takes pods back until only so many are placed.
-    pub(super) fn back_to(&mut self, sim: &mut Simulation<'_>, placed: usize) {
-        for step in self.steps.split_off(placed).into_iter().rev() {
-            sim.ledger.back_to(step.mark);
-            self.left[step.app] += 1;
-            match step.changed {
-                Some((at, Some(before))) => {
-                    self.resize(at, before.size);
-                    self.nodes[at] = before;
-                }
-                Some((at, None)) => {
-                    let node = self.nodes.remove(at);
-                    self.supply.give_back(self.offering_of(&node), 1);
-                    self.crowds[node.site] -= 1;
-                }
-                None => {}
+    /// Undoes the latest placements, until only `placed_count` pods are placed.
+    pub(super) fn revert(&mut self, sim: &mut Simulation<'_>, placed_count: usize) {
+        for step in self.steps.split_off(placed_count).into_iter().rev() {
+            sim.ledger.back_to(step.checkpoint);
+            self.unplaced[step.app] += 1;
+
+            let Some(NodeChange { index, previous }) = step.change else { continue };
+            if let Some(previous) = previous {
+                self.resize(index, previous.size);
+                self.nodes[index] = previous;
+            } else {
+                let node = self.nodes.remove(index);
+                self.limits.give_back(self.offering_of(&node), 1);
+                self.nodes_per_site[node.site] -= 1;
             }
         }
     }
 
-    /// Chooses the types, and takes the draft off the ledger.
-    pub(super) fn finish(mut self, sim: &mut Simulation<'_>) -> Plan {
-        let mut pods = alloc::vec![Vec::new(); self.nodes.len()];
+    /// Removes the draft from the simulated cluster, drops its empty nodes, and chooses the final offering of the
+    /// others.
+    pub(super) fn finish(mut self, sim: &mut Simulation<'_>) -> NodePlan {
+        let mut pods_by_node = alloc::vec![Vec::new(); self.nodes.len()];
         for step in &self.steps {
-            if let Some((at, _)) = step.changed {
-                pods[at].push((self.demand.apps[step.app].spec, 1));
+            if let Some(change) = &step.change {
+                pods_by_node[change.index].push((self.demand.apps[step.app].spec, 1));
             }
         }
         sim.ledger.back_to(self.start);
 
-        let mut sizes: Vec<u64> = sim.problem.each_offering().map(|offering| sim.size_of(offering)).collect();
+        let mut machine_counts: Vec<u64> =
+            sim.problem.each_offering().map(|offering| sim.size_of(offering)).collect();
         let mut nodes = Vec::new();
-        for (at, pods) in pods.iter().enumerate().filter(|(_, pods)| !pods.is_empty()) {
-            let size = self.best_size(sim, at, pods, &sizes);
-            self.resize(at, size);
-            let offering = self.offering_of(&self.nodes[at]);
-            sizes[offering] += 1;
-            nodes.push((offering, self.nodes[at].clone()));
+        for (index, pods) in pods_by_node.iter().enumerate().filter(|(_, pods)| !pods.is_empty()) {
+            let size = self.final_size(sim, index, pods, &machine_counts);
+            self.resize(index, size);
+            let offering = self.offering_of(&self.nodes[index]);
+            machine_counts[offering] += 1;
+            nodes.push((offering, self.nodes[index].clone()));
         }
-        Plan { nodes, pods: self.steps.iter().map(|step| (step.app, step.node)).collect() }
+        NodePlan { nodes, pods: self.steps.iter().map(|step| (step.app, step.node)).collect() }
     }
 
-    /// Among offerings of one price, the preferences of the pods choose, and then the balance of the pools.
-    fn best_size(&mut self, sim: &Simulation<'_>, at: usize, pods: &[(SpecIx, u64)], sizes: &[u64]) -> usize {
-        let node = &self.nodes[at];
-        let own = self.offering_of(node);
-        let Demand { cost, free, sites, .. } = self.demand;
+    /// The cheapest size that holds the node's pods. Among equal costs, the pods' preferences decide, and then the
+    /// offering with the fewest machines wins.
+    fn final_size(
+        &mut self,
+        sim: &Simulation<'_>,
+        index: usize,
+        pods: &[(SpecIx, u64)],
+        machine_counts: &[u64],
+    ) -> usize {
+        let node = &self.nodes[index];
+        let current = self.offering_of(node);
+        let Demand { costs, free, sites, .. } = self.demand;
 
-        let mut best = None;
-        for (size, &offering) in sites[node.site]
-            .offerings
-            .iter()
-            .enumerate()
-            .take_while(|&(_, &offering)| cost[offering] <= cost[own])
-        {
-            if node.offerings.has(offering)
-                && has_room(&node.load, &free[offering])
-                && can_swap(&mut self.supply, own, offering)
+        let mut best_size = node.size;
+        let mut best_rank = None;
+        for (size, &offering) in sites[node.site].offerings.iter().enumerate() {
+            if costs[offering] > costs[current] {
+                break;
+            }
+            if node.allowed_offerings.has(offering)
+                && has_room(&node.requested, &free[offering])
+                && limits_allow_swap(&mut self.limits, current, offering)
             {
-                let rank = (
-                    cost[offering],
-                    sim.ledger.dislike(pods, &sim.problem.offerings[offering].template),
-                    sizes[offering],
-                    size,
-                );
-                best = Some(best.map_or(rank, |best| rank.min(best)));
+                let penalty = sim.ledger.preference_penalty(pods, &sim.problem.offerings[offering].template);
+                let rank = (costs[offering], penalty, machine_counts[offering]);
+                if best_rank.is_none_or(|best_rank| rank < best_rank) {
+                    best_size = size;
+                    best_rank = Some(rank);
+                }
             }
         }
-        best.map_or(node.size, |(.., size)| size)
+        best_size
     }
 }
 
-fn can_swap(supply: &mut Supply, old: OfferingIx, new: OfferingIx) -> bool {
-    supply.give_back(old, 1);
-    let has_room = supply.left(new) > 0;
-    supply.take(old, 1);
-    has_room
+/// Whether the limits allow a machine of `new` instead of one of `old`. Leaves `limits` unchanged.
+fn limits_allow_swap(limits: &mut Supply, old: OfferingIx, new: OfferingIx) -> bool {
+    limits.give_back(old, 1);
+    let is_allowed = limits.left(new) > 0;
+    limits.take(old, 1);
+    is_allowed
 }
 
-/// A finished draft.
-pub(super) struct Plan {
-    /// Each with its offering.
-    pub(super) nodes: Vec<(OfferingIx, Planned)>,
-    /// The app of each pod and its node, in the order in which they were placed.
+/// A finished draft: the machines to add, and the node of each pod.
+pub(super) struct NodePlan {
+    /// The new nodes with their final offerings, sorted by [`DraftNode::node`].
+    pub(super) nodes: Vec<(OfferingIx, DraftNode)>,
+    /// The app and the node of each pod, in the order of placement. A node is an existing one, or a
+    /// [`DraftNode::node`].
     pub(super) pods: Vec<(usize, NodeIx)>,
 }
 
-impl Plan {
-    /// Opens all machines first, as the scheduler will see them, and then seats the pods that pass all filters. Returns their
-    /// specs and nodes.
-    pub(super) fn carry_out(
+impl NodePlan {
+    /// Adds the machines to the simulation, and places each pod that passes all filters. Returns the spec and the node
+    /// of every pod that was placed.
+    pub(super) fn apply(
         &self,
         sim: &mut Simulation<'_>,
-        pending: &mut [PendingGroup],
+        groups: &mut [PendingGroup],
         cause: LaunchCause,
     ) -> Vec<(SpecIx, NodeIx)> {
-        let opened: Vec<NodeIx> = self.nodes.iter().map(|&(offering, _)| sim.open(offering, cause)).collect();
-        let real = |node: NodeIx| {
-            self.nodes.binary_search_by_key(&node, |(_, planned)| planned.node).map_or(node, |at| opened[at])
-        };
-        let mut waiting: Vec<_> = self.pods.iter().map(|&(app, node)| (app, real(node))).collect();
+        // All machines are added before any pod, because the scheduler will see them all.
+        let mut added_nodes = Vec::with_capacity(self.nodes.len());
+        for &(offering, _) in &self.nodes {
+            added_nodes.push(sim.open(offering, cause));
+        }
 
-        let mut seated = Vec::new();
+        let mut remaining = Vec::with_capacity(self.pods.len());
+        for &(app, node) in &self.pods {
+            match self.nodes.binary_search_by_key(&node, |(_, draft_node)| draft_node.node) {
+                Ok(index) => remaining.push((app, added_nodes[index])),
+                Err(_) => remaining.push((app, node)),
+            }
+        }
+
+        // A pod that is rejected now may fit after others are placed, so repeat until a pass places nothing.
+        let mut placed = Vec::new();
         loop {
-            let before = seated.len();
-            for (app, node) in core::mem::take(&mut waiting) {
-                let group = &mut pending[app];
+            let before = placed.len();
+            for (app, node) in core::mem::take(&mut remaining) {
+                let group = &mut groups[app];
                 if sim.ledger.fits(group.spec, node) {
-                    group.seat(sim, node, 1);
-                    seated.push((group.spec, node));
+                    group.place_on(sim, node, 1);
+                    placed.push((group.spec, node));
                 } else {
-                    waiting.push((app, node));
+                    remaining.push((app, node));
                 }
             }
-            if seated.len() == before {
-                return seated;
+            if placed.len() == before {
+                return placed;
             }
         }
     }

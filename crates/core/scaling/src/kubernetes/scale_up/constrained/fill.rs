@@ -1,312 +1,404 @@
-//! Fills one draft. Each pod goes where it adds the least to the price, and gets a new node if all others would exceed the cap.
+//! Greedily places all pods in one [`Draft`]. Each pod takes the first of these that works:
+//!
+//! 1. free room on an existing node, or on a node of the draft;
+//! 2. a node of the draft that grows to a larger offering, within the cost cap;
+//! 3. a new node;
+//! 4. a node of the draft that grows beyond the cap.
+//!
+//! A pod that is the target of a required affinity is placed together with its share of the dependent pods. If those do
+//! not fit near it, the search backtracks and tries other nodes for the target.
 
 use super::demand::{App, Demand};
-use super::draft::{Draft, Plan, Spot};
-use crate::kubernetes::scale_up::existing_nodes::{chooses_its_place, how_many_fit};
-use crate::kubernetes::scheduler::fit::Domains;
+use super::draft::{Destination, Draft, NodePlan};
+use crate::kubernetes::scale_up::existing_nodes::{awaits_first_affinity_match, how_many_fit};
+use crate::kubernetes::scheduler::fit::AssumedDomains;
 use crate::kubernetes::scheduler::ledger::NodeIx;
 use crate::kubernetes::simulation::Simulation;
 use alloc::vec::Vec;
 use ostler_model::OfferingIx;
 
-/// A pod that others must follow tries so many existing nodes, and as many planned ones.
-const TRIES: usize = 3;
-/// In a chain of affinities, so many leaders may try other places at once. Each multiplies the work.
-const DEPTH: usize = 3;
+/// When backtracking, an affinity target tries this many existing nodes, and as many nodes of the draft.
+const ALTERNATIVES_MAX: usize = 3;
+/// In a chain of affinities, only this many levels backtrack, because each level multiplies the work.
+const BACKTRACK_DEPTH_MAX: usize = 3;
 
-/// There are as many hosts as anybody buys. So many keep a service up when one of them fails.
-const HOSTS: u32 = 2;
+/// The number of hosts that a topology spread constraint over hosts is assumed to have. Any number could be launched,
+/// and two are enough to keep a service up when one fails.
+const ASSUMED_HOSTS: u32 = 2;
 
-/// How a spread over hosts is judged while nodes are still being added.
+/// How a topology spread constraint over hosts is checked while nodes are still being added.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Hosts {
-    /// Not yet, so that the pods' sizes alone tell how many nodes they need.
-    Later,
-    AsTheyAre,
-    /// As if one more host stayed empty. No later node can spoil that.
-    OneEmpty,
+pub(super) enum HostSpread {
+    /// The skew is ignored once there are [`ASSUMED_HOSTS`], so that the pods' requests determine the number of nodes.
+    Deferred,
+    /// The skew is checked against the nodes that exist so far.
+    Enforced,
+    /// The skew is checked as if another host stayed empty, so that no later node can violate the constraint.
+    AssumeEmptyHost,
 }
 
-/// What differs between drafts.
+/// The parameters that differ between drafts.
 #[derive(Clone)]
-pub(super) struct Recipe {
-    /// A node grows beyond this cost only for a pod that can have no new one.
-    pub(super) cap: u64,
-    pub(super) order: Vec<usize>,
-    /// By app: its spreads do without so many of the offered domains.
-    pub(super) forgone: Vec<u32>,
-    /// Otherwise plain pods are left to the exact packing.
-    pub(super) takes_plain: bool,
-    pub(super) keeps_to_mix: bool,
-    /// One node grows to the cap before the next does. Otherwise the one grows whose cost rises the least.
-    pub(super) grows_in_turn: bool,
+pub(super) struct DraftOptions {
+    /// A node grows beyond this cost only for a pod that cannot get a new node.
+    pub(super) cost_cap: u64,
+    /// Indices into [`Demand::apps`], in the order of placement.
+    pub(super) app_order: Vec<usize>,
+    /// For each app, how many of its [possible domains](App::possible_domains) are not expected to get a node.
+    pub(super) skipped_domains: Vec<u32>,
+    /// If false, the apps with [simple constraints](App::is_simple) are left to bin packing.
+    pub(super) includes_simple_pods: bool,
+    /// Whether new nodes use the [preferred offerings](App::preferred_offerings) of their first pod where possible.
+    pub(super) uses_preferred_offerings: bool,
+    /// If true, the most expensive node grows until it reaches the cap. Otherwise the node grows whose cost rises the
+    /// least.
+    pub(super) grows_largest_node: bool,
 }
 
-pub(super) struct Fill<'f, 'a> {
+/// The state of filling one draft. Apps are identified by their index in [`Demand::apps`].
+pub(super) struct Filler<'f, 'a> {
     sim: &'f mut Simulation<'a>,
     demand: &'f Demand,
-    recipe: &'f Recipe,
+    options: &'f DraftOptions,
     draft: Draft<'f>,
-    /// By app.
-    domains: Vec<Vec<Domains>>,
-    /// The apps whose followers are being placed.
-    leaders: Vec<usize>,
-    /// How many more nodes may be looked at before shortcuts are taken.
-    work: &'f mut u64,
+    /// For each app, one entry for each of its topology spread constraints.
+    assumed_domains: Vec<Vec<AssumedDomains>>,
+    /// The chain of affinity targets whose dependents are being placed.
+    target_stack: Vec<usize>,
+    /// How many more nodes may be examined. At zero, the draft is finished without backtracking.
+    work_left: &'f mut u64,
 }
 
-/// Where the search for the next pod of an app begins.
+/// Where the search for the next pod of an app resumes, so that full nodes are not examined for every pod.
 #[derive(Default)]
 struct Cursor {
+    /// An index into [`App::existing_nodes`].
     existing: usize,
-    planned: usize,
-    /// The planned nodes before this one have refused for good.
-    first: usize,
+    /// An index into [`Draft::nodes`].
+    drafted: usize,
+    /// The draft's nodes before this index will never accept the app.
+    first_usable_drafted: usize,
 }
 
-impl<'f, 'a> Fill<'f, 'a> {
+/// A node of the draft that can take a pod, and what the node would cost afterwards.
+struct Growth {
+    cost: u64,
+    destination: Destination,
+}
+
+/// A node that could be added for a pod, and its initial offering.
+struct NewNode {
+    offering: OfferingIx,
+    destination: Destination,
+}
+
+impl<'f, 'a> Filler<'f, 'a> {
     pub(super) fn new(
         sim: &'f mut Simulation<'a>,
         demand: &'f Demand,
-        recipe: &'f Recipe,
-        hosts: Hosts,
-        work: &'f mut u64,
+        options: &'f DraftOptions,
+        host_spread: HostSpread,
+        work_left: &'f mut u64,
     ) -> Self {
-        let offered_hosts = if hosts == Hosts::OneEmpty { u32::MAX } else { HOSTS };
-        let domains = |(app, &forgone): (&App, &u32)| {
-            let assumed = |offered: &Option<u32>| Domains {
-                at_least: offered.unwrap_or(offered_hosts).saturating_sub(forgone),
-                is_lenient: offered.is_none() && hosts == Hosts::Later,
-            };
-            app.offered.iter().map(assumed).collect()
-        };
-        let domains = demand.apps.iter().zip(&recipe.forgone).map(domains).collect();
-        Self { draft: Draft::new(sim, demand), sim, demand, recipe, domains, leaders: Vec::new(), work }
+        let apps = demand.apps.iter().zip(&options.skipped_domains);
+        let assumed_domains = apps.map(|(app, &skipped)| assume_domains(app, skipped, host_spread)).collect();
+        let draft = Draft::new(sim, demand);
+        Self { sim, demand, options, draft, assumed_domains, target_stack: Vec::new(), work_left }
     }
 
-    /// The nodes of an earlier plan are there from the start, so that spreads see them all.
-    pub(super) fn plan(mut self, earlier: Option<Plan>) -> Plan {
-        for (_, node) in earlier.into_iter().flat_map(|plan| plan.nodes) {
-            self.draft.add_node(self.sim, node.site, node.size, node.offerings);
+    /// Places as many pods as possible, and leaves the simulation unchanged. The nodes of `previous` are added empty
+    /// before any pod is placed, so that topology spread constraints count all of their domains.
+    pub(super) fn fill(mut self, previous: Option<NodePlan>) -> NodePlan {
+        if let Some(previous) = previous {
+            for (_, node) in previous.nodes {
+                self.draft.add_node(self.sim, node.site, node.size, node.allowed_offerings);
+            }
         }
 
         let apps = &self.demand.apps;
-        let mut order = self.recipe.order.clone();
-        order.retain(|&app| self.recipe.takes_plain || !apps[app].is_plain);
+        let mut order = self.options.app_order.clone();
+        if !self.options.includes_simple_pods {
+            order.retain(|&app| !apps[app].is_simple);
+        }
+
+        // Placing one app can satisfy the affinity or topology spread of another, so repeat until a pass places
+        // nothing.
         loop {
-            let before = self.draft.placed();
+            let before = self.draft.placed_count();
             for &app in &order {
-                self.place(app, u64::MAX);
+                self.place_pods(app, u64::MAX);
             }
-            if self.draft.placed() == before {
+            if self.draft.placed_count() == before {
                 return self.draft.finish(self.sim);
             }
-            order.retain(|&app| apps[app].asks_again);
+            order.retain(|&app| apps[app].may_fit_later);
         }
     }
 
-    /// Places up to so many pods of an app. Returns whether they and their followers all have a place.
-    fn place(&mut self, app: usize, count: u64) -> bool {
-        let rest = self.draft.left[app].saturating_sub(count);
+    /// Places up to `count` pods of an app. Returns whether all of them, and their dependents, were placed.
+    fn place_pods(&mut self, app: usize, count: u64) -> bool {
+        let remaining = self.draft.unplaced[app].saturating_sub(count);
         let mut cursor = Cursor::default();
-        let mut is_complete = true;
-        while self.draft.left[app] > rest {
-            let Some(spot) = self.find(app, &mut cursor) else { return false };
-            is_complete &= self.lead(app, spot);
+        let mut placed_all = true;
+        while self.draft.unplaced[app] > remaining {
+            let Some(destination) = self.find_destination(app, &mut cursor) else { return false };
+            placed_all &= self.place_with_backtracking(app, destination);
         }
-        is_complete
+        placed_all
     }
 
-    /// A pod that others must follow goes where the most of them can.
-    fn lead(&mut self, app: usize, usual: Spot) -> bool {
-        let before = self.draft.placed();
-        let is_complete = self.place_with_followers(app, usual);
-        if is_complete || self.leaders.len() >= DEPTH || *self.work == 0 {
-            return is_complete;
+    /// Places one pod at `first_choice`. If some of its dependents do not fit, moves it to the destination where the
+    /// most of them do. Returns whether all dependents were placed.
+    fn place_with_backtracking(&mut self, app: usize, first_choice: Destination) -> bool {
+        let before = self.draft.placed_count();
+        let placed_all = self.place_with_dependents(app, first_choice);
+        if placed_all || self.target_stack.len() >= BACKTRACK_DEPTH_MAX || *self.work_left == 0 {
+            return placed_all;
         }
 
-        let mut best = (self.draft.placed(), usual);
-        self.draft.back_to(self.sim, before);
-        for spot in self.other_spots(app) {
-            if self.place_with_followers(app, spot) {
+        let mut best_destination = first_choice;
+        let mut most_placed = self.draft.placed_count();
+        self.draft.revert(self.sim, before);
+        for destination in self.alternative_destinations(app) {
+            if self.place_with_dependents(app, destination) {
                 return true;
             }
-            if self.draft.placed() > best.0 {
-                best = (self.draft.placed(), spot);
+            if self.draft.placed_count() > most_placed {
+                best_destination = destination;
+                most_placed = self.draft.placed_count();
             }
-            self.draft.back_to(self.sim, before);
+            self.draft.revert(self.sim, before);
         }
-        self.place_with_followers(app, best.1)
+        self.place_with_dependents(app, best_destination)
     }
 
-    /// Each pod of a leader brings an equal share of its followers. The first pod of an app that stays together brings all.
-    fn place_with_followers(&mut self, app: usize, spot: Spot) -> bool {
-        let own = &self.demand.apps[app];
-        let is_first = chooses_its_place(self.sim, own.spec);
-        self.draft.place(self.sim, app, spot);
-        if self.leaders.len() > 2 * DEPTH {
+    /// Places one pod, and then its share of the pods that have an affinity to it. Returns whether all of those were
+    /// placed.
+    fn place_with_dependents(&mut self, app_index: usize, destination: Destination) -> bool {
+        let app = &self.demand.apps[app_index];
+        let is_first_replica = awaits_first_affinity_match(self.sim, app.spec);
+        self.draft.place(self.sim, app_index, destination);
+        // Limit the recursion. The rest of a very long chain is placed by the passes in `fill`.
+        if self.target_stack.len() > 2 * BACKTRACK_DEPTH_MAX {
             return true;
         }
 
-        let mut is_complete = true;
-        self.leaders.push(app);
-        for &follower in &own.followers {
-            let is_sibling = self.sim.ledger.follows(own.spec, self.demand.apps[follower].spec);
-            if !self.leaders.contains(&follower) && (is_first || !is_sibling) {
-                is_complete &= self.place(follower, self.share_of(follower));
+        let mut placed_all = true;
+        self.target_stack.push(app_index);
+        for &dependent in &app.dependents {
+            // Apps with an affinity to each other are all placed together with their very first pod.
+            let is_mutual = self.sim.ledger.follows(app.spec, self.demand.apps[dependent].spec);
+            if !self.target_stack.contains(&dependent) && (is_first_replica || !is_mutual) {
+                placed_all &= self.place_pods(dependent, self.share_per_target(dependent));
             }
         }
-        if is_first {
-            is_complete &= self.place(app, u64::MAX);
+        // The first pod of an app with an affinity to itself fixes the domain, so all other replicas must fit there
+        // too.
+        if is_first_replica {
+            placed_all &= self.place_pods(app_index, u64::MAX);
         }
-        self.leaders.pop();
-        is_complete
+        self.target_stack.pop();
+        placed_all
     }
 
-    /// How many of a follower's pods the leader that was just placed brings. Pods with a volume each are apps of their own.
-    fn share_of(&self, follower: usize) -> u64 {
-        let leaders = self.demand.apps[follower].leaders.iter();
-        let to_come: u64 = leaders.map(|&leader| self.draft.left[leader]).sum();
-        self.draft.left[follower].div_ceil(to_come + 1)
+    /// How many pods of `dependent` go with the target pod that was just placed. For example, with 10 dependent pods
+    /// and 2 more target pods to come, the share is 4. All target apps count, because pods with a volume each are
+    /// separate apps.
+    fn share_per_target(&self, dependent: usize) -> u64 {
+        let targets = self.demand.apps[dependent].affinity_targets.iter();
+        let targets_to_come: u64 = targets.map(|&target| self.draft.unplaced[target]).sum();
+        self.draft.unplaced[dependent].div_ceil(targets_to_come + 1)
     }
 
-    fn other_spots(&mut self, app: usize) -> Vec<Spot> {
-        let existing = self.demand.apps[app].nodes.iter().filter(|&&node| self.fits_existing(app, node));
-        let mut spots: Vec<Spot> = existing.take(TRIES).map(|&node| Spot::Existing(node)).collect();
+    /// The destinations to try when backtracking: a few existing nodes, the newest nodes of the draft, and a new node
+    /// in each site.
+    fn alternative_destinations(&mut self, app: usize) -> Vec<Destination> {
+        let existing =
+            self.demand.apps[app].existing_nodes.iter().filter(|&&node| self.fits_on_existing(app, node));
+        let mut destinations: Vec<Destination> =
+            existing.take(ALTERNATIVES_MAX).map(|&node| Destination::Existing(node)).collect();
 
-        let cap = self.recipe.cap;
-        let planned = (0..self.draft.nodes.len()).rev().filter_map(|at| self.planned_spot(app, at, cap));
-        spots.extend(planned.take(TRIES).map(|(_, spot)| spot));
-        spots.extend(
-            self.new_spots(app, false)
-                .into_iter()
-                .filter_map(|(offering, spot)| self.fits_new(app, offering).then_some(spot)),
-        );
-        spots
-    }
-
-    fn find(&mut self, app: usize, cursor: &mut Cursor) -> Option<Spot> {
-        if let Some(spot) =
-            self.on_existing(app, cursor).or_else(|| self.on_planned(app, cursor, self.recipe.cap))
-        {
-            return Some(spot);
-        }
-
-        let mut new = self.new_spots(app, self.recipe.keeps_to_mix).into_iter();
-        let Some((_, spot)) = new.find(|&(offering, _)| self.fits_new(app, offering)) else {
-            return self.on_planned(app, &mut Cursor::default(), u64::MAX);
-        };
-        cursor.planned = self.draft.nodes.len();
-        if !self.demand.apps[app].asks_again {
-            cursor.first = cursor.planned;
-        }
-        Some(spot)
-    }
-
-    fn on_existing(&mut self, app: usize, cursor: &mut Cursor) -> Option<Spot> {
-        let App { nodes, asks_again, .. } = &self.demand.apps[app];
-        let again = if *asks_again { cursor.existing } else { 0 };
-        for at in (cursor.existing..nodes.len()).chain(0..again) {
-            *self.work = self.work.saturating_sub(1);
-            if self.fits_existing(app, nodes[at]) {
-                cursor.existing = at;
-                return Some(Spot::Existing(nodes[at]));
+        let mut drafted = 0;
+        for index in (0..self.draft.nodes.len()).rev() {
+            let Some(growth) = self.growth_for_pod(app, index, self.options.cost_cap) else { continue };
+            destinations.push(growth.destination);
+            drafted += 1;
+            if drafted == ALTERNATIVES_MAX {
+                break;
             }
         }
 
-        cursor.existing = nodes.len();
+        for new_node in self.new_node_options(app, false) {
+            if self.fits_on_new(app, new_node.offering) {
+                destinations.push(new_node.destination);
+            }
+        }
+        destinations
+    }
+
+    /// Chooses the destination for the next pod of an app, in the order of the module comment.
+    fn find_destination(&mut self, app: usize, cursor: &mut Cursor) -> Option<Destination> {
+        if let Some(destination) = self.find_existing(app, cursor) {
+            return Some(destination);
+        }
+        if let Some(destination) = self.find_drafted(app, cursor, self.options.cost_cap) {
+            return Some(destination);
+        }
+
+        for new_node in self.new_node_options(app, self.options.uses_preferred_offerings) {
+            if self.fits_on_new(app, new_node.offering) {
+                // The app's next pod tries the new node first.
+                cursor.drafted = self.draft.nodes.len();
+                if !self.demand.apps[app].may_fit_later {
+                    cursor.first_usable_drafted = cursor.drafted;
+                }
+                return Some(new_node.destination);
+            }
+        }
+
+        self.find_drafted(app, &mut Cursor::default(), u64::MAX)
+    }
+
+    /// The next existing node on which the pod fits.
+    fn find_existing(&mut self, app: usize, cursor: &mut Cursor) -> Option<Destination> {
+        let App { existing_nodes, may_fit_later, .. } = &self.demand.apps[app];
+        // Wrap around only if a node that rejected an earlier pod may accept this one.
+        let revisited = if *may_fit_later { 0..cursor.existing } else { 0..0 };
+        for index in (cursor.existing..existing_nodes.len()).chain(revisited) {
+            *self.work_left = self.work_left.saturating_sub(1);
+            if self.fits_on_existing(app, existing_nodes[index]) {
+                cursor.existing = index;
+                return Some(Destination::Existing(existing_nodes[index]));
+            }
+        }
+
+        cursor.existing = existing_nodes.len();
         None
     }
 
-    /// A planned node that has room as it is comes first.
-    fn on_planned(&mut self, app: usize, cursor: &mut Cursor, cap: u64) -> Option<Spot> {
+    /// The first node of the draft that holds the pod at no extra cost, or else the best one to grow within `cost_cap`.
+    fn find_drafted(&mut self, app: usize, cursor: &mut Cursor, cost_cap: u64) -> Option<Destination> {
         let mut best = None;
-        let mut highest_rise = u64::MAX;
-        for at in (cursor.planned..self.draft.nodes.len()).chain(cursor.first..cursor.planned) {
-            let cost = self.demand.cost[self.draft.offering_of(&self.draft.nodes[at])];
-            let most = cap.clamp(cost, cost.saturating_add(highest_rise));
-            let Some((grown, spot)) = self.planned_spot(app, at, most) else { continue };
-            if grown == cost {
-                cursor.planned = at;
-                return Some(spot);
+        // Larger increases cannot beat the best node so far, so those sizes need not be examined.
+        let mut max_increase = u64::MAX;
+        for index in
+            (cursor.drafted..self.draft.nodes.len()).chain(cursor.first_usable_drafted..cursor.drafted)
+        {
+            let cost = self.demand.costs[self.draft.offering_of(&self.draft.nodes[index])];
+            let max_cost = cost_cap.clamp(cost, cost.saturating_add(max_increase));
+            let Some(growth) = self.growth_for_pod(app, index, max_cost) else { continue };
+            if growth.cost == cost {
+                cursor.drafted = index;
+                return Some(growth.destination);
             }
 
-            let rank = if self.recipe.grows_in_turn { u64::MAX - cost } else { grown - cost };
-            if best.is_none_or(|(lowest, _)| rank < lowest) {
-                best = Some((rank, spot));
-                highest_rise = rank - 1;
+            let rank = if self.options.grows_largest_node { u64::MAX - cost } else { growth.cost - cost };
+            if best.is_none_or(|(best_rank, _)| rank < best_rank) {
+                best = Some((rank, growth.destination));
+                max_increase = rank - 1;
             }
         }
-        best.map(|(_, spot)| spot)
+        best.map(|(_, destination)| destination)
     }
 
-    /// Also returns what the node would cost.
-    fn planned_spot(&mut self, app: usize, at: usize, most: u64) -> Option<(u64, Spot)> {
-        *self.work = self.work.saturating_sub(1);
-        let size =
-            self.draft.size_with(at, app, self.sim.ledger.request(self.demand.apps[app].spec), most)?;
-        let node = &self.draft.nodes[at];
-        let cost = self.demand.cost[self.demand.sites[node.site].offerings[size]];
-        self.is_allowed(app, node.node).then_some((cost, Spot::Planned { at, size }))
+    /// How the draft's node at `index` could take one more pod of the app, at a cost of at most `max_cost`.
+    fn growth_for_pod(&mut self, app: usize, index: usize, max_cost: u64) -> Option<Growth> {
+        *self.work_left = self.work_left.saturating_sub(1);
+        let request = self.sim.ledger.request(self.demand.apps[app].spec);
+        let size = self.draft.size_with_pod(index, app, request, max_cost)?;
+
+        let node = &self.draft.nodes[index];
+        if !self.passes_inter_pod_filters(app, node.node) {
+            return None;
+        }
+        let cost = self.demand.costs[self.demand.sites[node.site].offerings[size]];
+        Some(Growth { cost, destination: Destination::Drafted { index, size } })
     }
 
-    /// A new node in each site, with its first offering. The site comes first in which such pods cost the least.
-    fn new_spots(&mut self, app: usize, wants_mix: bool) -> Vec<(OfferingIx, Spot)> {
-        *self.work = self.work.saturating_sub(self.demand.cost.len() as u64);
-        let own = &self.demand.apps[app];
-        let request = self.sim.ledger.request(own.spec);
-        let pods: u64 = self.draft.left.iter().sum();
-        let cost_of_a_pod = |offering: OfferingIx| {
-            let may_fill = self.demand.cost[offering] <= self.recipe.cap;
-            let held = how_many_fit(request, &self.demand.free[offering])
-                .filter(|_| may_fill)
-                .unwrap_or(1)
-                .clamp(1, pods);
-            (u128::from(self.demand.cost[offering]) << 16) / u128::from(held)
+    /// One new node for each site that can run the app, the best site first. Each node begins with the site's cheapest
+    /// usable offering. With `use_preferred`, a site that has preferred offerings uses only those.
+    fn new_node_options(&mut self, app_index: usize, use_preferred: bool) -> Vec<NewNode> {
+        *self.work_left = self.work_left.saturating_sub(self.demand.costs.len() as u64);
+        let app = &self.demand.apps[app_index];
+        let request = self.sim.ledger.request(app.spec);
+        let unplaced_pods: u64 = self.draft.unplaced.iter().sum();
+        let is_usable =
+            |offering: OfferingIx| app.offerings.has(offering) && self.draft.limits.left(offering) > 0;
+        let is_preferred = |offering: OfferingIx| {
+            use_preferred && app.preferred_offerings.as_ref().is_some_and(|preferred| preferred.has(offering))
         };
-        let is_open =
-            |offering: OfferingIx| own.offerings.has(offering) && self.draft.supply.left(offering) > 0;
-        let is_of_mix =
-            |offering: OfferingIx| wants_mix && own.among.as_ref().is_some_and(|mix| mix.has(offering));
 
-        let mut spots = Vec::new();
-        for (n, site) in self.demand.sites.iter().enumerate() {
-            let keeps_to_mix =
-                site.offerings.iter().any(|&offering| is_of_mix(offering) && is_open(offering));
-            let mut sizes = site
-                .offerings
-                .iter()
-                .enumerate()
-                .filter(|&(_, &offering)| is_open(offering) && is_of_mix(offering) == keeps_to_mix);
-            let Some((size, &first)) = sizes.next() else { continue };
+        let mut ranked = Vec::new();
+        for (site_index, site) in self.demand.sites.iter().enumerate() {
+            let preferred_only =
+                site.offerings.iter().any(|&offering| is_preferred(offering) && is_usable(offering));
+            let mut sizes =
+                site.offerings.iter().enumerate().filter(|&(_, &offering)| {
+                    is_usable(offering) && is_preferred(offering) == preferred_only
+                });
+            let Some((size, &offering)) = sizes.next() else { continue };
 
-            let larger = sizes
-                .map(|(_, &offering)| offering)
-                .take_while(|&offering| self.demand.cost[offering] <= self.recipe.cap);
-            let lowest = larger.map(cost_of_a_pod).fold(cost_of_a_pod(first), u128::min);
-            let dislike =
-                self.sim.ledger.dislike(&[(own.spec, 1)], &self.sim.problem.offerings[first].template);
-            let rank = (!keeps_to_mix, site.tier, lowest, dislike, self.draft.crowds[n]);
-            spots.push((rank, first, Spot::New { site: n, size, keeps_to_mix }));
+            // Rate the site by the best offering that the node could grow to.
+            let mut lowest_cost_per_pod = self.cost_per_pod(request, offering, unplaced_pods);
+            for (_, &larger) in sizes {
+                if self.demand.costs[larger] > self.options.cost_cap {
+                    break;
+                }
+                lowest_cost_per_pod =
+                    lowest_cost_per_pod.min(self.cost_per_pod(request, larger, unplaced_pods));
+            }
+
+            let template = &self.sim.problem.offerings[offering].template;
+            let penalty = self.sim.ledger.preference_penalty(&[(app.spec, 1)], template);
+            let existing_nodes = self.draft.nodes_per_site[site_index];
+            let rank = (!preferred_only, site.tier, lowest_cost_per_pod, penalty, existing_nodes, offering);
+            let destination = Destination::New { site: site_index, size, preferred_only };
+            ranked.push((rank, NewNode { offering, destination }));
         }
 
-        spots.sort_by_key(|&(rank, first, _)| (rank, first));
-        spots.into_iter().map(|(_, first, spot)| (first, spot)).collect()
+        ranked.sort_by_key(|&(rank, _)| rank);
+        ranked.into_iter().map(|(_, new_node)| new_node).collect()
     }
 
-    fn is_allowed(&self, app: usize, node: NodeIx) -> bool {
-        self.sim.ledger.fits_beside_others(self.demand.apps[app].spec, node, &self.domains[app])
+    /// The cost of a node divided by the pods of this size that it holds, at most `unplaced_pods`, with 16 fractional
+    /// bits. A node above the cost cap counts as holding one pod.
+    fn cost_per_pod(&self, request: &[i64], offering: OfferingIx, unplaced_pods: u64) -> u128 {
+        let cost = self.demand.costs[offering];
+        let mut pods = 1;
+        if cost <= self.options.cost_cap {
+            pods = how_many_fit(request, &self.demand.free[offering]).unwrap_or(1).clamp(1, unplaced_pods);
+        }
+        (u128::from(cost) << 16) / u128::from(pods)
     }
 
-    fn fits_existing(&self, app: usize, node: NodeIx) -> bool {
-        self.sim.ledger.fits(self.demand.apps[app].spec, node) && self.is_allowed(app, node)
+    fn passes_inter_pod_filters(&self, app: usize, node: NodeIx) -> bool {
+        self.sim.ledger.passes_inter_pod_filters(self.demand.apps[app].spec, node, &self.assumed_domains[app])
     }
 
-    fn fits_new(&mut self, app: usize, offering: OfferingIx) -> bool {
-        let mark = self.sim.ledger.mark();
+    /// Whether the pod fits on an existing node, both now and with the domains that are expected to get nodes.
+    fn fits_on_existing(&self, app: usize, node: NodeIx) -> bool {
+        self.sim.ledger.fits(self.demand.apps[app].spec, node) && self.passes_inter_pod_filters(app, node)
+    }
+
+    /// Whether the other pods would allow this one on a new node of the offering. Leaves the simulation unchanged.
+    fn fits_on_new(&mut self, app: usize, offering: OfferingIx) -> bool {
+        let checkpoint = self.sim.ledger.mark();
         let node = self.sim.ledger.add_node(&self.sim.problem.offerings[offering].template);
-        let fits = self.is_allowed(app, node);
-        self.sim.ledger.back_to(mark);
+        let fits = self.passes_inter_pod_filters(app, node);
+        self.sim.ledger.back_to(checkpoint);
         fits
     }
+}
+
+/// What to assume about the domains of each of the app's topology spread constraints.
+fn assume_domains(app: &App, skipped_domains: u32, host_spread: HostSpread) -> Vec<AssumedDomains> {
+    // With more required domains than exist, the scheduler counts the missing ones as empty.
+    let assumed_hosts = if host_spread == HostSpread::AssumeEmptyHost { u32::MAX } else { ASSUMED_HOSTS };
+    app.possible_domains
+        .iter()
+        .map(|possible| AssumedDomains {
+            min_domains: possible.unwrap_or(assumed_hosts).saturating_sub(skipped_domains),
+            defers_skew: possible.is_none() && host_spread == HostSpread::Deferred,
+        })
+        .collect()
 }

@@ -1,14 +1,18 @@
-//! New machines for pods with spreads, affinities, ports or volumes, and for the plain pods beside them.
+//! Adds nodes for pods with topology spread constraints, affinities, host ports or volumes, and for the simple pods
+//! (those without such constraints) that can share their nodes.
 //!
-//! The type of a node is chosen last. [`fill`] puts all pods into a [`draft`], whose nodes grow up to a cap. This file tries
-//! several caps, and keeps the best plan that passes the scheduler's filters.
+//! A node that is sized for one app is too small for the apps that could share it, so instance types are chosen last:
+//!
+//! 1. [`fill`] places the pods in a [`draft`], whose nodes grow to larger types as needed, up to a cap on their cost.
+//! 2. The draft is checked with all of the scheduler's filters, and filled again if it fails.
+//! 3. Both steps are repeated with lower caps and with other orders of the pods, until the work limit is reached.
+//! 4. [`leftovers`] simulates the scheduler on the cheapest candidates, and the best one is applied.
 
 mod demand;
 mod draft;
 mod fill;
-mod rehearse;
+mod leftovers;
 
-use super::attempts::spreads;
 use super::new_nodes;
 use super::pending::PendingGroup;
 use super::probe::Probes;
@@ -17,268 +21,344 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use demand::{Demand, Tier};
-use draft::Plan;
-use fill::{Fill, Hosts, Recipe};
+use draft::NodePlan;
+use fill::{DraftOptions, Filler, HostSpread};
 use ostler_model::kube::Expander;
 use ostler_model::{LaunchCause, Millis, OfferingIx};
 
-/// No further draft begins once so many nodes have been looked at.
-const WORK: u64 = 2_000_000;
-/// The same for an estimate, of which one plan makes hundreds.
-const ESTIMATE_WORK: u64 = 5_000;
+/// No further draft begins after this many nodes have been examined.
+const WORK_LIMIT: u64 = 2_000_000;
+/// The work limit for an estimate. One plan makes hundreds of estimates for scale-down.
+const ESTIMATE_WORK_LIMIT: u64 = 5_000;
 
-/// A new node is a new domain, which can spoil the spreads that were placed before it. So a draft that the filters refuse is
-/// filled again, with its nodes there from the start.
-const ROUNDS: [Hosts; 4] = [Hosts::Later, Hosts::AsTheyAre, Hosts::AsTheyAre, Hosts::OneEmpty];
+/// A new node adds a domain, which can violate the topology spread constraints of pods that were placed before it. So a
+/// rejected draft is filled again with its nodes there from the start, once for each of these modes.
+const RETRIES: [HostSpread; 3] = [HostSpread::Enforced, HostSpread::Enforced, HostSpread::AssumeEmptyHost];
 
-/// So many of the cheapest plans are rehearsed.
-const FINALISTS: usize = 12;
+/// How many of the cheapest candidates are checked against the simulated scheduler.
+const FINALISTS_MAX: usize = 12;
 
-/// Opens machines for the groups that are not plain. Plain ones are placed too if that is cheaper than packing them afterwards.
-pub(super) fn open(
+/// Adds machines for the groups with constraints, and places their pods. Simple pods are placed too if that is cheaper
+/// than bin-packing them afterwards. Without a `search_time`, the result is only a quick estimate.
+pub(super) fn add_nodes(
     sim: &mut Simulation<'_>,
-    probes: &mut Probes,
-    pending: &mut [PendingGroup],
+    templates: &mut Probes,
+    groups: &mut [PendingGroup],
     cause: LaunchCause,
-    search: Option<Millis>,
+    search_time: Option<Millis>,
 ) {
-    if pending.iter().all(|group| group.left() == 0 || sim.is_plain(group.spec)) {
+    if groups.iter().all(|group| group.left() == 0 || sim.is_plain(group.spec)) {
         return;
     }
 
-    let demand = &Demand::of(sim, probes, pending, cause);
-    let recipe = Recipe {
-        cap: u64::MAX,
-        order: demand.hardest_first(sim),
-        forgone: alloc::vec![0; pending.len()],
-        takes_plain: true,
-        keeps_to_mix: true,
-        grows_in_turn: false,
+    let demand = &Demand::new(sim, templates, groups, cause);
+    let initial_options = DraftOptions {
+        cost_cap: u64::MAX,
+        app_order: demand.most_constrained_first(sim),
+        skipped_domains: alloc::vec![0; groups.len()],
+        includes_simple_pods: true,
+        uses_preferred_offerings: true,
+        grows_largest_node: false,
     };
 
-    let work = if search.is_some() { WORK } else { ESTIMATE_WORK };
-    let mut search = Search { sim, probes, pending, demand, cause, work };
-    let found = search.all(recipe);
-    let best = search.choose(found);
-    best.plan.carry_out(sim, pending, cause);
+    let work_left = if search_time.is_some() { WORK_LIMIT } else { ESTIMATE_WORK_LIMIT };
+    let mut search = Search { sim, templates, groups, demand, cause, work_left };
+    let candidates = search.find_candidates(initial_options);
+    let best = search.choose(candidates);
+    best.plan.apply(sim, groups, cause);
 }
 
+/// The state of the search. Every method leaves the simulation as it found it.
 struct Search<'s, 'a> {
     sim: &'s mut Simulation<'a>,
-    probes: &'s mut Probes,
-    pending: &'s [PendingGroup],
+    templates: &'s mut Probes,
+    groups: &'s [PendingGroup],
     demand: &'s Demand,
     cause: LaunchCause,
-    work: u64,
+    /// How many more nodes may be examined.
+    work_left: u64,
 }
 
+/// A finished draft, and what applying it would achieve.
 struct Candidate {
-    recipe: Recipe,
-    plan: Plan,
-    /// By app.
-    left: Vec<u64>,
-    /// The offering of each new machine, also of those for plain pods.
+    options: DraftOptions,
+    plan: NodePlan,
+    /// The number of unplaced pods of each app.
+    unplaced: Vec<u64>,
+    /// The offering of each new machine, sorted. Includes the machines that bin packing adds for the remaining simple
+    /// pods.
     offerings: Vec<OfferingIx>,
     score: Score,
 }
 
-/// The lowest is the best.
+/// Compares candidates field by field. The lowest is the best.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Score {
-    /// With all nodes there, the scheduler would refuse a pod its place.
-    is_refused: bool,
-    missing: u64,
-    /// Of the tiers that are used, the worst first.
-    costs: Vec<(Tier, u128)>,
+    /// Whether a pod fails the scheduler's filters on its planned node once all new nodes exist.
+    is_rejected: bool,
+    unplaced_pods: u64,
+    /// The cost of the machines in each tier that is used, the worst tier first.
+    cost_by_tier: Vec<(Tier, u128)>,
     machines: usize,
 }
 
 impl Score {
-    fn cost(&self) -> u128 {
-        self.costs.iter().map(|(_, cost)| cost).sum()
+    fn total_cost(&self) -> u128 {
+        self.cost_by_tier.iter().map(|(_, cost)| cost).sum()
+    }
+
+    fn worst_tier(&self) -> Option<Tier> {
+        self.cost_by_tier.first().map(|&(tier, _)| tier)
     }
 
     fn differs_only_in_cost(&self, other: &Self) -> bool {
-        let worst_tier = |score: &Self| score.costs.first().map(|&(tier, _)| tier);
-        self.is_refused == other.is_refused
-            && self.missing == other.missing
-            && worst_tier(self) == worst_tier(other)
+        self.is_rejected == other.is_rejected
+            && self.unplaced_pods == other.unplaced_pods
+            && self.worst_tier() == other.worst_tier()
+    }
+
+    /// Whether this score's cost is more than `percent` above that of `other`.
+    fn exceeds_cost(&self, other: &Self, percent: u128) -> bool {
+        self.total_cost() * 100 > other.total_cost() * (100 + percent)
     }
 }
 
-impl Search<'_, '_> {
-    /// The outcomes of as many recipes as the work allows.
-    fn all(&mut self, recipe: Recipe) -> Vec<Candidate> {
-        let first = self.attempt(recipe);
-        let first = self.serve_more(first);
-        let variants = self.variants(&first);
+/// Compares finalists field by field, after simulating the scheduler. The lowest is the best.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct FinalistRank {
+    /// Whether the scheduler may leave a pod pending that no further machine can help.
+    strands_pod: bool,
+    /// The cost of the planned machines, and of further machines for the pods that the scheduler leaves over.
+    cost: u128,
+    index: usize,
+}
 
-        let mut found = Vec::new();
-        self.lower_the_cap(first, &mut found);
-        for recipe in variants {
-            if self.work > 0 {
-                let uncapped = self.attempt(recipe);
-                self.lower_the_cap(uncapped, &mut found);
+impl Search<'_, '_> {
+    /// Fills drafts with as many different options as the work limit allows. Returns at least one candidate.
+    fn find_candidates(&mut self, initial_options: DraftOptions) -> Vec<Candidate> {
+        let first = self.fill_until_accepted(initial_options);
+        let first = self.retry_unplaced_apps(first);
+        let variants = self.option_variants(&first);
+
+        let mut candidates = Vec::new();
+        self.try_lower_caps(first, &mut candidates);
+        for options in variants {
+            if self.work_left > 0 {
+                let uncapped = self.fill_until_accepted(options);
+                self.try_lower_caps(uncapped, &mut candidates);
             }
         }
         if self.cause != LaunchCause::Replacement {
-            self.reorder(&mut found);
+            self.try_each_app_first(&mut candidates);
         }
-        found
+        candidates
     }
 
-    /// The first app decides where nodes are, and the others may have no use for them. So each one goes first in the best plan so far.
-    fn reorder(&mut self, found: &mut Vec<Candidate>) {
+    /// The first app decides which domains get nodes, and the other apps may be unable to use them. So the best options
+    /// so far are tried with each app in first place.
+    fn try_each_app_first(&mut self, candidates: &mut Vec<Candidate>) {
         let apps = &self.demand.apps;
         for first in (0..apps.len()).filter(|&app| apps[app].count > 0) {
-            let best = found.iter().min_by_key(|one| &one.score);
-            let Some(best) = best.filter(|best| self.work > 0 && best.offerings.len() > 1) else { return };
+            let Some(best) = candidates.iter().min_by_key(|candidate| &candidate.score) else { return };
+            if self.work_left == 0 || best.offerings.len() <= 1 {
+                return;
+            }
 
-            let mut recipe = best.recipe.clone();
-            recipe.order.sort_by_key(|&app| app != first);
-            if recipe.order != best.recipe.order {
-                found.push(self.attempt(recipe));
+            let mut options = best.options.clone();
+            options.app_order.sort_by_key(|&app| app != first);
+            if options.app_order != best.options.app_order {
+                candidates.push(self.fill_until_accepted(options));
             }
         }
     }
 
-    fn variants(&self, Candidate { recipe, offerings, .. }: &Candidate) -> Vec<Recipe> {
+    /// Other options that may give cheaper machines than those of `first`.
+    fn option_variants(&self, first: &Candidate) -> Vec<DraftOptions> {
+        let options = &first.options;
         let mut variants = Vec::new();
-        if !offerings.is_empty() && self.demand.apps.iter().any(|app| app.is_plain && app.count > 0) {
-            variants.push(Recipe { takes_plain: false, ..recipe.clone() });
-        }
-        if self.cause == LaunchCause::Replacement || offerings.is_empty() {
+        if first.offerings.is_empty() {
             return variants;
         }
 
-        let mut largest_first = recipe.clone();
-        largest_first.order.sort_by_key(|&app| Reverse(self.sim.ledger.request(self.demand.apps[app].spec)));
-        variants.push(Recipe { grows_in_turn: true, ..largest_first.clone() });
-        if largest_first.order != recipe.order {
-            variants.extend([largest_first, Recipe { grows_in_turn: true, ..recipe.clone() }]);
+        if self.demand.apps.iter().any(|app| app.is_simple && app.count > 0) {
+            variants.push(DraftOptions { includes_simple_pods: false, ..options.clone() });
+        }
+        if self.cause == LaunchCause::Replacement {
+            return variants;
+        }
+
+        // Try the other combinations of the two orders of the apps and the two ways to grow nodes.
+        let mut largest_first = options.clone();
+        largest_first
+            .app_order
+            .sort_by_key(|&app| Reverse(self.sim.ledger.request(self.demand.apps[app].spec)));
+        variants.push(DraftOptions { grows_largest_node: true, ..largest_first.clone() });
+        if largest_first.app_order != options.app_order {
+            variants.push(largest_first);
+            variants.push(DraftOptions { grows_largest_node: true, ..options.clone() });
         }
         variants
     }
 
-    fn lower_the_cap(&mut self, mut last: Candidate, found: &mut Vec<Candidate>) {
-        while let Some(cap) = self.cap_below(&last).filter(|_| self.work > 0) {
-            let next = self.attempt(Recipe { cap, ..last.recipe.clone() });
-            found.push(core::mem::replace(&mut last, next));
+    /// Adds `current` to the candidates, followed by drafts with ever lower cost caps, which have more and smaller
+    /// nodes.
+    fn try_lower_caps(&mut self, mut current: Candidate, candidates: &mut Vec<Candidate>) {
+        while self.work_left > 0
+            && let Some(cost_cap) = self.next_lower_cap(&current)
+        {
+            let next = self.fill_until_accepted(DraftOptions { cost_cap, ..current.options.clone() });
+            candidates.push(current);
+            current = next;
         }
-        found.push(last);
+        candidates.push(current);
     }
 
-    /// The plan that costs the least once the scheduler has had its way. A replacement is checked move by move instead.
-    fn choose(&mut self, mut found: Vec<Candidate>) -> Candidate {
-        found.sort_by(|a, b| (&a.score, &a.offerings).cmp(&(&b.score, &b.offerings)));
-        found.dedup_by(|a, b| a.score == b.score);
-        let cheapest = &found[0].score;
-        let rivals =
-            found.iter().take_while(|one| one.score.differs_only_in_cost(cheapest)).take(FINALISTS).count();
-        if rivals == 1 || self.cause == LaunchCause::Replacement || self.work == 0 {
-            return found.swap_remove(0);
+    /// Chooses the candidate that costs the least after the scheduler has placed the pods in its own way.
+    fn choose(&mut self, mut candidates: Vec<Candidate>) -> Candidate {
+        candidates.sort_by(|a, b| (&a.score, &a.offerings).cmp(&(&b.score, &b.offerings)));
+        candidates.dedup_by(|a, b| a.score == b.score);
+        let cheapest = &candidates[0].score;
+        let finalists = candidates
+            .iter()
+            .take_while(|candidate| candidate.score.differs_only_in_cost(cheapest))
+            .take(FINALISTS_MAX)
+            .count();
+
+        // A replacement needs no simulation here, because scale-down simulates each of its evictions.
+        if finalists == 1 || self.cause == LaunchCause::Replacement || self.work_left == 0 {
+            return candidates.swap_remove(0);
         }
 
-        let mut best = (true, u128::MAX, 0);
-        for (n, one) in found[..rivals].iter().enumerate() {
-            let exceeds = |premium: u128| one.score.cost() * 100 > cheapest.cost() * (100 + premium);
-            let is_dear = exceeds(self.sim.problem.tuning.premium_percent);
-            if exceeds(self.sim.problem.tuning.follower_premium_percent) || is_dear && !best.0 {
+        let tuning = &self.sim.problem.tuning;
+        let mut best = FinalistRank { strands_pod: true, cost: u128::MAX, index: 0 };
+        for (index, candidate) in candidates[..finalists].iter().enumerate() {
+            // A small premium may be paid for fewer leftover pods, and a larger one only to avoid stranding a pod.
+            let is_expensive = candidate.score.exceeds_cost(cheapest, tuning.premium_percent);
+            let is_too_expensive = candidate.score.exceeds_cost(cheapest, tuning.follower_premium_percent);
+            if is_too_expensive || (is_expensive && !best.strands_pod) {
                 break;
             }
 
-            let placed: Vec<u64> =
-                self.demand.apps.iter().zip(&one.left).map(|(app, left)| app.count - left).collect();
-            let left = rehearse::leftovers(self.sim, self.demand, &one.offerings, &placed);
-            if !(is_dear && left.any_is_stranded) {
-                best = best.min((left.any_is_stranded, one.score.cost() + left.cost, n));
+            let placed: Vec<u64> = self
+                .demand
+                .apps
+                .iter()
+                .zip(&candidate.unplaced)
+                .map(|(app, unplaced)| app.count - unplaced)
+                .collect();
+            let leftovers =
+                leftovers::predict_leftovers(self.sim, self.demand, &candidate.offerings, &placed);
+            if is_expensive && leftovers.strands_pod {
+                continue;
             }
+            let cost = candidate.score.total_cost() + leftovers.cost;
+            best = best.min(FinalistRank { strands_pod: leftovers.strands_pod, cost, index });
         }
-        found.swap_remove(best.2)
+        candidates.swap_remove(best.index)
     }
 
-    /// Apps that were left out choose first, and then do without more and more of the domains that offerings offer.
-    fn serve_more(&mut self, mut best: Candidate) -> Candidate {
-        for forgone in [0, 1, self.demand.sites.len() as u32] {
-            if best.score.missing == 0 {
+    /// Tries to place the pods that `best` leaves over. Their apps go first and may use any offering. If that is not
+    /// enough, their topology spread constraints stop expecting nodes in one of the possible domains, and then in all
+    /// of them.
+    fn retry_unplaced_apps(&mut self, mut best: Candidate) -> Candidate {
+        for skipped_domains in [0, 1, self.demand.sites.len() as u32] {
+            if best.score.unplaced_pods == 0 {
                 break;
             }
 
-            let mut recipe = Recipe { keeps_to_mix: false, ..best.recipe.clone() };
-            let is_missed = |app: &usize| best.left[*app] > 0;
-            recipe.order.sort_by_key(|app| {
-                !is_missed(app) && !self.demand.apps[*app].followers.iter().any(is_missed)
+            let mut options = DraftOptions { uses_preferred_offerings: false, ..best.options.clone() };
+            let is_unplaced = |app: &usize| best.unplaced[*app] > 0;
+            // An affinity target moves to the front too, because it determines where its dependents can go.
+            options.app_order.sort_by_key(|app| {
+                let goes_first =
+                    is_unplaced(app) || self.demand.apps[*app].dependents.iter().any(is_unplaced);
+                !goes_first
             });
-            for app in (0..best.left.len()).filter(is_missed) {
-                recipe.forgone[app] = recipe.forgone[app].max(forgone);
+            for app in (0..best.unplaced.len()).filter(is_unplaced) {
+                options.skipped_domains[app] = options.skipped_domains[app].max(skipped_domains);
             }
 
-            let found = self.attempt(recipe);
-            if found.score.missing < best.score.missing {
-                best = found;
+            let candidate = self.fill_until_accepted(options);
+            if candidate.score.unplaced_pods < best.score.unplaced_pods {
+                best = candidate;
             }
         }
         best
     }
 
-    /// A cap that the dearest node of this plan exceeds, unless all of its nodes are as small as they can be.
-    fn cap_below(&self, Candidate { plan, recipe, .. }: &Candidate) -> Option<u64> {
+    /// Three quarters of the cost of the most expensive node that has a cheaper alternative. `None` if no node has one,
+    /// or if the expander wants large nodes.
+    fn next_lower_cap(&self, candidate: &Candidate) -> Option<u64> {
         if self.sim.problem.policy.expander == Expander::MostPods {
             return None;
         }
 
-        let cost = &self.demand.cost;
-        let could_shrink = plan.nodes.iter().filter_map(|(offering, node)| {
-            let reached = cost[*offering].min(recipe.cap);
-            node.offerings.iter().any(|other| cost[other] < reached).then_some(reached)
-        });
-        could_shrink.max().map(|dearest| dearest / 4 * 3)
+        let costs = &self.demand.costs;
+        let mut highest = None;
+        for (offering, node) in &candidate.plan.nodes {
+            let cost = costs[*offering].min(candidate.options.cost_cap);
+            if node.allowed_offerings.iter().any(|other| costs[other] < cost) {
+                highest = highest.max(Some(cost));
+            }
+        }
+        highest.map(|cost| cost / 4 * 3)
     }
 
-    fn attempt(&mut self, recipe: Recipe) -> Candidate {
-        let mut outcome = self.round(recipe, ROUNDS[0], None);
-        for &hosts in &ROUNDS[1..] {
-            if !outcome.score.is_refused {
+    /// Fills a draft, and fills it again for as long as the scheduler's filters reject it and [`RETRIES`] remain.
+    fn fill_until_accepted(&mut self, options: DraftOptions) -> Candidate {
+        let mut candidate = self.fill_and_score(options, HostSpread::Deferred, None);
+        for host_spread in RETRIES {
+            if !candidate.score.is_rejected {
                 break;
             }
-            outcome = self.round(outcome.recipe, hosts, Some(outcome.plan));
+            candidate = self.fill_and_score(candidate.options, host_spread, Some(candidate.plan));
         }
-        outcome
+        candidate
     }
 
-    /// The simulation is as before afterwards.
-    fn round(&mut self, recipe: Recipe, hosts: Hosts, earlier: Option<Plan>) -> Candidate {
-        let plan = Fill::new(self.sim, self.demand, &recipe, hosts, &mut self.work).plan(earlier);
+    /// Fills one draft, beginning with the nodes of `previous`, and scores it.
+    fn fill_and_score(
+        &mut self,
+        options: DraftOptions,
+        host_spread: HostSpread,
+        previous: Option<NodePlan>,
+    ) -> Candidate {
+        let plan =
+            Filler::new(self.sim, self.demand, &options, host_spread, &mut self.work_left).fill(previous);
 
-        let start = self.sim.mark();
-        let mut pending = self.pending.to_vec();
-        let seated = plan.carry_out(self.sim, &mut pending, self.cause);
-        new_nodes::open_for_plain(self.sim, self.probes, &mut pending, self.cause, None);
+        // Apply the plan on trial. The remaining simple pods are packed too, so that all candidates cover the same
+        // pods.
+        let checkpoint = self.sim.mark();
+        let mut groups = self.groups.to_vec();
+        let placed = plan.apply(self.sim, &mut groups, self.cause);
+        new_nodes::add_for_simple_pods(self.sim, self.templates, &mut groups, self.cause, None);
 
-        let is_uneven =
-            |&(spec, node): &_| spreads(self.sim, spec) && !self.sim.ledger.still_fits(spec, node);
-        let is_refused = seated.len() < plan.pods.len() || seated.iter().any(is_uneven);
-        let left: Vec<u64> = pending.iter().map(PendingGroup::left).collect();
+        let is_rejected = placed.len() < plan.pods.len()
+            || placed.iter().any(|&(spec, node)| {
+                self.sim.ledger.has_required_spread(spec) && !self.sim.ledger.still_fits(spec, node)
+            });
+        let unplaced: Vec<u64> = groups.iter().map(PendingGroup::left).collect();
         let mut offerings: Vec<OfferingIx> =
-            self.sim.opened[start.opened..].iter().map(|one| one.offering).collect();
+            self.sim.opened[checkpoint.opened..].iter().map(|machine| machine.offering).collect();
         offerings.sort_unstable();
-        self.sim.back_to(&start);
+        self.sim.back_to(&checkpoint);
 
         let score = Score {
-            is_refused,
-            missing: left.iter().sum(),
-            costs: self.costs(&offerings),
+            is_rejected,
+            unplaced_pods: unplaced.iter().sum(),
+            cost_by_tier: self.cost_by_tier(&offerings),
             machines: offerings.len(),
         };
-        Candidate { recipe, plan, left, offerings, score }
+        Candidate { options, plan, unplaced, offerings, score }
     }
 
-    fn costs(&self, offerings: &[OfferingIx]) -> Vec<(Tier, u128)> {
-        let mut costs: BTreeMap<Tier, u128> = BTreeMap::new();
+    /// The cost of one machine for each entry of `offerings`, summed by tier, the worst tier first.
+    fn cost_by_tier(&self, offerings: &[OfferingIx]) -> Vec<(Tier, u128)> {
+        let mut by_tier: BTreeMap<Tier, u128> = BTreeMap::new();
         for &offering in offerings {
-            *costs.entry(demand::tier(self.sim, offering)).or_default() +=
-                u128::from(self.demand.cost[offering]);
+            *by_tier.entry(Tier::new(self.sim, offering)).or_default() +=
+                u128::from(self.demand.costs[offering]);
         }
-        costs.into_iter().rev().collect()
+        by_tier.into_iter().rev().collect()
     }
 }

@@ -1,77 +1,96 @@
-//! InterPodAffinity: pods that the pod must be with, pods that it must not be with, and pods that must not be with it.
+//! kube-scheduler's InterPodAffinity filter. It checks the pod's required affinity, the pod's required anti-affinity,
+//! and the anti-affinity of the pods that are already placed.
 
-use super::{No, Question, Verdict};
-use crate::kubernetes::scheduler::ledger::NO_VALUE;
+use super::{FilterContext, FilterResult, Rejection};
+use crate::kubernetes::scheduler::ledger::NO_DOMAIN;
 
-pub(super) fn respected(question: &Question<'_, '_>) -> Verdict {
-    with_others(question)?;
-    apart(question, &question.kind.anti, true)?;
-    if question.with_avoids {
-        avoided(question)?;
+pub(super) fn check(context: &FilterContext<'_, '_>) -> FilterResult {
+    check_affinity(context)?;
+    check_own_anti_affinity(context, &context.info.anti_affinity)?;
+    if context.with_avoids {
+        check_avoids(context)?;
     }
-    apart(question, &question.kind.in_antis, false)
+    check_existing_anti_affinity(context)
 }
 
-/// The terms that apply only while the pod is placed.
-pub(super) fn avoided(question: &Question<'_, '_>) -> Verdict {
-    apart(question, &question.kind.avoids, true)
+/// Checks only the anti-affinity terms that apply while the pod is scheduled, and do not keep later pods away from it.
+pub(super) fn check_avoids(context: &FilterContext<'_, '_>) -> FilterResult {
+    check_own_anti_affinity(context, &context.info.avoids)
 }
 
-/// One pod or several must be in the node's place of each term, and be meant by all the terms. The first of a group
-/// that means itself may be anywhere that has the labels.
-fn with_others(question: &Question<'_, '_>) -> Verdict {
-    let Some(group) = question.kind.affinity else { return Ok(()) };
-    let counts = question.ledger.affinity(group);
-    let topology = &question.ledger.topology;
-    let here = question.at.0 as usize;
-    let nominated = question.nominated().any(|(_, kind)| kind.in_affinities.binary_search(&group).is_ok());
-    let mut missing = None;
-    for (ix, term) in question.spec.affinity.iter().enumerate() {
-        let key = topology.key(&term.topology);
-        let value = topology.value(here, key);
-        if value == NO_VALUE {
-            return Err(No::Affinity(ix));
+/// For each affinity term, the node's domain must contain a pod that matches all of the terms.
+fn check_affinity(context: &FilterContext<'_, '_>) -> FilterResult {
+    let Some(counter_id) = context.info.affinity else { return Ok(()) };
+    let counter = context.cluster.affinity_counter(counter_id);
+    let has_nominated_match =
+        context.nominated().any(|(_, info)| info.matched_affinities.binary_search(&counter_id).is_ok());
+
+    let mut first_unmet = None;
+    for (index, term) in context.spec.affinity.iter().enumerate() {
+        let key = context.cluster.topology.key_id(&term.topology);
+        let domain = context.domain(key);
+        if domain == NO_DOMAIN {
+            return Err(Rejection::Affinity(index));
         }
-        if !nominated && counts.pods(key, value) == 0 {
-            missing = missing.or(Some(ix));
+        if !has_nominated_match && counter.pods_in(key, domain) == 0 {
+            first_unmet = first_unmet.or(Some(index));
         }
     }
-    let first_of_its_group =
-        || counts.is_nowhere() && !nominated && question.kind.in_affinities.binary_search(&group).is_ok();
-    match missing {
-        Some(ix) if !first_of_its_group() => Err(No::Affinity(ix)),
-        _ => Ok(()),
-    }
+    let Some(index) = first_unmet else { return Ok(()) };
+
+    // Pods with an affinity to each other could never start, so the first may use any node that has the topology keys.
+    let is_first_replica =
+        counter.is_empty() && context.info.matched_affinities.binary_search(&counter_id).is_ok();
+    if is_first_replica { Ok(()) } else { Err(Rejection::Affinity(index)) }
 }
 
-/// In the node's place of each of these terms there must be no pod that it means (if the terms are the pod's `own`),
-/// or none that has it.
-fn apart(question: &Question<'_, '_>, terms: &[u32], own: bool) -> Verdict {
-    for &term in terms {
-        let counts = question.ledger.anti(term);
-        let value = question.ledger.topology.value(question.at.0 as usize, counts.key);
-        if value == NO_VALUE {
+/// The node's domain must contain no pod that one of the pod's own terms selects. `counters` are the ids of those
+/// terms.
+fn check_own_anti_affinity(context: &FilterContext<'_, '_>, counters: &[u32]) -> FilterResult {
+    for &counter_id in counters {
+        let counter = context.cluster.anti_affinity_counter(counter_id);
+        let domain = context.domain(counter.key);
+        if domain == NO_DOMAIN {
             continue;
         }
-        let pods = if own { &counts.meant } else { &counts.holders };
-        let nominated = || {
-            question.nominated().any(|(_, kind)| {
-                if own { kind.in_antis.binary_search(&term).is_ok() } else { kind.anti.contains(&term) }
-            })
-        };
-        if pods.get(value) > 0 || (own || looks_further(question)) && nominated() {
-            return Err(No::AntiAffinity(counts.key));
+        if counter.matching.get(domain) > 0
+            || context
+                .nominated()
+                .any(|(_, info)| info.matched_anti_affinities.binary_search(&counter_id).is_ok())
+        {
+            return Err(Rejection::AntiAffinity(counter.key));
         }
     }
     Ok(())
 }
 
-/// The scheduler leaves the whole filter out for a pod without terms that no pod which is placed turns away anywhere;
-/// then those of nominated pods do not count either.
-fn looks_further(question: &Question<'_, '_>) -> bool {
-    let kind = question.kind;
-    kind.affinity.is_some()
-        || !kind.anti.is_empty()
-        || !kind.avoids.is_empty()
-        || kind.in_antis.iter().any(|&term| !question.ledger.anti(term).holders.is_empty())
+/// The node's domain must contain no pod with an anti-affinity term that selects this pod.
+fn check_existing_anti_affinity(context: &FilterContext<'_, '_>) -> FilterResult {
+    for &counter_id in &context.info.matched_anti_affinities {
+        let counter = context.cluster.anti_affinity_counter(counter_id);
+        let domain = context.domain(counter.key);
+        if domain == NO_DOMAIN {
+            continue;
+        }
+        if counter.owners.get(domain) > 0
+            || (scheduler_runs_filter(context)
+                && context.nominated().any(|(_, info)| info.anti_affinity.contains(&counter_id)))
+        {
+            return Err(Rejection::AntiAffinity(counter.key));
+        }
+    }
+    Ok(())
+}
+
+/// kube-scheduler skips this whole filter if the pod has no terms and no placed pod has an anti-affinity to it. The
+/// terms of nominated pods are then ignored too.
+fn scheduler_runs_filter(context: &FilterContext<'_, '_>) -> bool {
+    let info = context.info;
+    info.affinity.is_some()
+        || !info.anti_affinity.is_empty()
+        || !info.avoids.is_empty()
+        || info
+            .matched_anti_affinities
+            .iter()
+            .any(|&counter| !context.cluster.anti_affinity_counter(counter).owners.is_empty())
 }

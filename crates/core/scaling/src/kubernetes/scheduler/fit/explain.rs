@@ -1,85 +1,111 @@
-//! Puts a no into words.
+//! Converts a filter's [`Rejection`], which holds only indices, into an [`Unfit`] with the names and amounts that users
+//! see.
 
-use super::{No, node_affinity, taints};
+use super::{Rejection, node_affinity, taints};
 use crate::decision::Unfit;
-use crate::kubernetes::scheduler::ledger::{Ledger, NodeIx, unit_of};
+use crate::kubernetes::scheduler::ledger::{Ledger, NodeIx, column_unit};
 use alloc::string::{String, ToString};
 use ostler_model::kube::{PodSpec, VolumeNeed};
 use ostler_model::{Quantity, SpecIx};
 
-pub(super) fn unfit(ledger: &Ledger<'_>, number: SpecIx, node: NodeIx, no: No) -> Unfit {
-    let Some(spec) = ledger.spec(number) else {
+/// Looks up the details of a rejection. The cluster must not have changed since the filter ran.
+pub(super) fn describe(cluster: &Ledger<'_>, spec_ix: SpecIx, node: NodeIx, rejection: Rejection) -> Unfit {
+    let Some(spec) = cluster.spec(spec_ix) else {
         return Unfit::CannotJudge { what: "a pod whose spec is not known".into() };
     };
-    let topology = |label: Option<&str>| label.unwrap_or_default().to_string();
-    match no {
-        No::UnknownSpec => Unfit::CannotJudge { what: "a pod whose spec is not known".into() },
-        No::UnknownNode => Unfit::CannotJudge { what: "a node that is not there".into() },
-        No::Unjudged => Unfit::CannotJudge { what: spec.unjudged.as_deref().unwrap_or_default().into() },
-        No::Unschedulable => Unfit::Unschedulable,
-        No::Taint => Unfit::Taint { taint: taint(ledger, spec, node) },
-        No::NodeAffinity => {
-            let unmet =
-                ledger.at(node).and_then(|node| node_affinity::unmet_labels(spec, node).into_iter().next());
-            let (label, wanted) = unmet.unwrap_or_default();
-            Unfit::NodeSelector { label: label.into(), wanted }
+    match rejection {
+        Rejection::UnknownSpec => Unfit::CannotJudge { what: "a pod whose spec is not known".into() },
+        Rejection::UnknownNode => Unfit::CannotJudge { what: "a node that is not there".into() },
+        Rejection::UnsupportedSpec => {
+            Unfit::CannotJudge { what: spec.unjudged.as_deref().unwrap_or_default().into() }
         }
-        No::Port(port) => Unfit::Port { port },
-        No::Resource(column) => resource(ledger, number, node, column),
-        No::VolumeMissing(ix) => Unfit::VolumeMissing { what: volume(spec, ix) },
-        No::VolumeInUse(ix) => Unfit::VolumeInUse { volume: volume(spec, ix) },
-        No::VolumePlace(ix) => Unfit::VolumePlace { volume: volume(spec, ix) },
-        No::VolumeLimit(ix) => Unfit::VolumeLimit { driver: driver(spec, ix) },
-        No::Spread(ix) => Unfit::Spread { topology: topology(spec.spread.get(ix).map(|one| &*one.topology)) },
-        No::Affinity(ix) => {
-            Unfit::Affinity { topology: topology(spec.affinity.get(ix).map(|one| &*one.topology)) }
+        Rejection::Unschedulable => Unfit::Unschedulable,
+        Rejection::Taint => Unfit::Taint { taint: untolerated_taint(cluster, spec, node) },
+        Rejection::NodeAffinity => {
+            let unmet = cluster
+                .get_node(node)
+                .and_then(|node| node_affinity::unmet_labels(spec, node).into_iter().next());
+            let unmet = unmet.unwrap_or_default();
+            Unfit::NodeSelector { label: unmet.key.into(), wanted: unmet.wanted }
         }
-        No::AntiAffinity(key) => Unfit::AntiAffinity { topology: topology(Some(ledger.topology_key(key))) },
-        No::Feature => {
-            let has = ledger.at(node).map(|node| &node.facts.features);
-            let missing = spec.features.iter().find(|one| has.is_none_or(|has| !has.contains(*one)));
-            Unfit::Feature { feature: topology(missing.map(|one| &**one)) }
+        Rejection::Port(port) => Unfit::Port { port },
+        Rejection::Resource(column) => describe_shortage(cluster, spec_ix, node, column),
+        Rejection::VolumeMissing(index) => Unfit::VolumeMissing { what: volume_name(spec, index) },
+        Rejection::VolumeInUse(index) => Unfit::VolumeInUse { volume: volume_name(spec, index) },
+        Rejection::VolumeTopology(index) => Unfit::VolumePlace { volume: volume_name(spec, index) },
+        Rejection::VolumeLimit(index) => Unfit::VolumeLimit { driver: driver_name(spec, index) },
+        Rejection::Spread(index) => {
+            let key = spec.spread.get(index).map(|spread| spread.topology.to_string());
+            Unfit::Spread { topology: key.unwrap_or_default() }
         }
+        Rejection::Affinity(index) => {
+            let key = spec.affinity.get(index).map(|term| term.topology.to_string());
+            Unfit::Affinity { topology: key.unwrap_or_default() }
+        }
+        Rejection::AntiAffinity(key) => {
+            Unfit::AntiAffinity { topology: cluster.topology_key(key).to_string() }
+        }
+        Rejection::Feature => Unfit::Feature { feature: missing_feature(cluster, spec, node) },
     }
 }
 
-fn taint(ledger: &Ledger<'_>, spec: &PodSpec, node: NodeIx) -> String {
-    let taint = ledger.at(node).and_then(|node| taints::first_untolerated(&node.facts.taints, spec));
+/// The first taint of the node that the pod does not tolerate.
+fn untolerated_taint(cluster: &Ledger<'_>, spec: &PodSpec, node: NodeIx) -> String {
+    let taint = cluster.get_node(node).and_then(|node| taints::first_untolerated(&node.object.taints, spec));
     taint.map(ToString::to_string).unwrap_or_default()
 }
 
-fn resource(ledger: &Ledger<'_>, number: SpecIx, node: NodeIx, column: usize) -> Unfit {
-    let [asked, has] = [ledger.request(number), ledger.capacity(node)].map(|row| amount(ledger, row, column));
-    if asked > has {
-        return Unfit::TooLarge { resource: name(ledger, column).into(), asked, has, declared: None };
+/// The first feature that the pod requires and the node does not declare.
+fn missing_feature(cluster: &Ledger<'_>, spec: &PodSpec, node: NodeIx) -> String {
+    let declared = cluster.get_node(node).map(|node| &node.object.features);
+    let missing =
+        spec.features.iter().find(|feature| declared.is_none_or(|declared| !declared.contains(*feature)));
+    missing.map(ToString::to_string).unwrap_or_default()
+}
+
+/// Distinguishes a pod that exceeds the node's allocatable from one that only exceeds what other pods leave free.
+fn describe_shortage(cluster: &Ledger<'_>, spec: SpecIx, node: NodeIx, column: usize) -> Unfit {
+    let requested = quantity(cluster, cluster.request(spec), column);
+    let allocatable = quantity(cluster, cluster.capacity(node), column);
+    if requested > allocatable {
+        let resource = resource_name(cluster, column).into();
+        return Unfit::TooLarge { resource, asked: requested, has: allocatable, declared: None };
     }
-    no_room(ledger, number, node, column)
+    no_room(cluster, spec, node, column)
 }
 
-pub(super) fn no_room(ledger: &Ledger<'_>, number: SpecIx, node: NodeIx, column: usize) -> Unfit {
-    let [asked, free] = [ledger.request(number), ledger.free(node)].map(|row| amount(ledger, row, column));
-    Unfit::NoRoom { resource: name(ledger, column).into(), asked, free }
+/// An [`Unfit::NoRoom`] with the pod's request and the node's free amount of the resource in `column`.
+pub(super) fn no_room(cluster: &Ledger<'_>, spec: SpecIx, node: NodeIx, column: usize) -> Unfit {
+    Unfit::NoRoom {
+        resource: resource_name(cluster, column).into(),
+        asked: quantity(cluster, cluster.request(spec), column),
+        free: quantity(cluster, cluster.free(node), column),
+    }
 }
 
-fn name<'l>(ledger: &'l Ledger<'_>, column: usize) -> &'l str {
-    ledger.resource_names().get(column).map_or("", |name| name)
+fn resource_name<'c>(cluster: &'c Ledger<'_>, column: usize) -> &'c str {
+    cluster.resource_names().get(column).map_or("", |name| name)
 }
 
-fn amount(ledger: &Ledger<'_>, row: &[i64], column: usize) -> Quantity {
+/// Converts one column of a row of resources back to a [`Quantity`].
+fn quantity(cluster: &Ledger<'_>, row: &[i64], column: usize) -> Quantity {
     let value = row.get(column).copied().unwrap_or(0);
-    Quantity::ten_thousandths(i128::from(value) * unit_of(name(ledger, column)))
+    Quantity::ten_thousandths(i128::from(value) * column_unit(resource_name(cluster, column)))
 }
 
-fn volume(spec: &PodSpec, ix: usize) -> String {
-    spec.volumes.get(ix).map_or_else(String::new, |need| match need {
-        VolumeNeed::Bound { volume, .. } | VolumeNeed::Zone { volume, .. } => volume.to_string(),
-        VolumeNeed::Unbound { claim, .. } => claim.to_string(),
-        VolumeNeed::Missing { what } => what.to_string(),
-    })
+/// The name of the pod's volume at `index`, or of its claim if that is unbound, or of the object that is missing.
+fn volume_name(spec: &PodSpec, index: usize) -> String {
+    match spec.volumes.get(index) {
+        Some(VolumeNeed::Bound { volume, .. } | VolumeNeed::Zone { volume, .. }) => volume.to_string(),
+        Some(VolumeNeed::Unbound { claim, .. }) => claim.to_string(),
+        Some(VolumeNeed::Missing { what }) => what.to_string(),
+        None => String::new(),
+    }
 }
 
-fn driver(spec: &PodSpec, ix: usize) -> String {
-    match spec.volumes.get(ix) {
+/// The CSI driver of the pod's volume at `index`.
+fn driver_name(spec: &PodSpec, index: usize) -> String {
+    match spec.volumes.get(index) {
         Some(VolumeNeed::Bound { driver, .. } | VolumeNeed::Unbound { driver, .. }) => driver.to_string(),
         _ => String::new(),
     }

@@ -1,6 +1,7 @@
-//! The judge: does this pod fit on that node? One file for each filter of kube-scheduler, asked in its order; the
-//! first that says no is the reason. `docs/internals/kubernetes-filters.md` says how agreement is measured and what is not
-//! covered.
+//! Checks whether a pod fits on a node, by reimplementing the filter plugins of kube-scheduler.
+//!
+//! The filters run in the scheduler's order, and the first one that rejects the node gives the reason.
+//! `docs/internals/kubernetes-filters.md` describes how they are compared with the real scheduler, and what they omit.
 
 mod affinity;
 mod explain;
@@ -14,220 +15,254 @@ mod volumes;
 
 pub(in crate::kubernetes) use volumes::is_exclusive;
 
-pub(in crate::kubernetes) use spread::Domains;
+pub(in crate::kubernetes) use spread::AssumedDomains;
 
-use super::ledger::{Kind, Ledger, Node, NodeIx};
+use super::ledger::{Ledger, Node, NodeIx, SpecInfo};
 use crate::decision::Unfit;
 use crate::kubernetes::problem::Elsewhere;
 use ostler_model::SpecIx;
 use ostler_model::kube::{Filter, PodSpec};
 
-/// What one judgement looks at.
+/// The pod and the node that the filters examine.
 #[derive(Clone, Copy)]
-struct Question<'q, 'a> {
-    ledger: &'q Ledger<'a>,
+struct FilterContext<'c, 'a> {
+    cluster: &'c Ledger<'a>,
     spec: &'a PodSpec,
-    number: SpecIx,
-    kind: &'q Kind,
-    node: &'q Node<'a>,
-    at: NodeIx,
-    /// Take the pods as placed that are nominated to the node and not of a lower priority.
+    spec_ix: SpecIx,
+    info: &'c SpecInfo,
+    node: &'c Node<'a>,
+    node_ix: NodeIx,
+    /// Whether pods of equal or higher priority that are nominated to the node count as if they ran there.
     with_nominated: bool,
-    /// Check the terms of [`PodSpec::avoids`] too.
+    /// Whether the anti-affinity terms of [`PodSpec::avoids`] are checked.
     with_avoids: bool,
 }
 
-/// Why not, in numbers: places in lists of the spec or the ledger.
+/// Why a filter rejects a node. It holds only numbers, so that a check allocates nothing. [`explain`] adds the names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum No {
+enum Rejection {
     UnknownSpec,
     UnknownNode,
-    Unjudged,
+    /// The pod has a requirement that Ostler cannot evaluate, such as a shared device.
+    UnsupportedSpec,
+    /// Holds an index into [`PodSpec::volumes`], like the other variants for volumes.
     VolumeMissing(usize),
     Unschedulable,
     Taint,
     NodeAffinity,
     Port(u16),
+    /// Holds the column of the resource of which too little is free.
     Resource(usize),
     VolumeInUse(usize),
     VolumeLimit(usize),
-    VolumePlace(usize),
+    VolumeTopology(usize),
+    /// Holds an index into [`PodSpec::spread`].
     Spread(usize),
+    /// Holds an index into [`PodSpec::affinity`].
     Affinity(usize),
-    /// The label of the place, by its number.
+    /// Holds the id of the term's topology key.
     AntiAffinity(u32),
+    /// The node does not declare a feature that the pod requires.
     Feature,
 }
 
-type Verdict = Result<(), No>;
+type FilterResult = Result<(), Rejection>;
 
 impl<'a> Ledger<'a> {
-    /// Does such a pod fit on the node, and if not, why? The first filter of the scheduler that says no, in the order
-    /// of its profile. Costs what the pod's terms cost; allocates only to say why not.
+    /// Checks a pod against a node, and returns the reason of the first filter that rejects the node. The time depends
+    /// only on the pod's own constraints, and only an error allocates.
     pub fn fit(&self, spec: SpecIx, node: NodeIx) -> Result<(), Unfit> {
-        self.judge(spec, node).map_err(|no| explain::unfit(self, spec, node, no))
+        self.run_filters(spec, node).map_err(|rejection| explain::describe(self, spec, node, rejection))
     }
 
-    /// [`Self::fit`] without the reason; allocates nothing.
+    /// Whether the pod passes all filters on the node. Never allocates.
     pub fn fits(&self, spec: SpecIx, node: NodeIx) -> bool {
-        self.judge(spec, node).is_ok()
+        self.run_filters(spec, node).is_ok()
     }
 
-    /// Whether no pod that such a pod [avoids](PodSpec::avoids) is near the node.
-    pub(in crate::kubernetes) fn is_clear_of_avoided(&self, spec: SpecIx, node: NodeIx) -> bool {
-        !self.on(Filter::InterPodAffinity)
-            || self.question(spec, node).is_ok_and(|question| affinity::avoided(&question).is_ok())
+    /// Whether the node satisfies the pod's anti-affinity terms in [`PodSpec::avoids`].
+    pub(in crate::kubernetes) fn satisfies_avoids(&self, spec: SpecIx, node: NodeIx) -> bool {
+        !self.is_enabled(Filter::InterPodAffinity)
+            || self.filter_context(spec, node).is_ok_and(|context| affinity::check_avoids(&context).is_ok())
     }
 
-    /// Whether such a pod would fit if it had come before the pods that it [avoids](PodSpec::avoids).
-    pub(in crate::kubernetes) fn fits_beside_avoided(&self, spec: SpecIx, node: NodeIx) -> bool {
-        self.question(spec, node)
-            .is_ok_and(|question| Question { with_avoids: false, ..question }.judge().is_ok())
+    /// Whether the pod would fit if it had been scheduled before the pods that it [avoids](PodSpec::avoids).
+    pub(in crate::kubernetes) fn fits_ignoring_avoids(&self, spec: SpecIx, node: NodeIx) -> bool {
+        self.filter_context(spec, node)
+            .is_ok_and(|context| FilterContext { with_avoids: false, ..context }.run().is_ok())
     }
 
-    /// Would such a pod fit, if neither spreads nor affinities counted?
-    pub(in crate::kubernetes) fn fits_alone(&self, spec: SpecIx, node: NodeIx) -> bool {
-        matches!(self.judge(spec, node), Ok(()) | Err(No::Spread(_) | No::Affinity(_) | No::AntiAffinity(_)))
+    /// Whether the pod fits, or is first rejected by a topology spread constraint or a pod affinity or anti-affinity.
+    pub(in crate::kubernetes) fn fits_ignoring_topology(&self, spec: SpecIx, node: NodeIx) -> bool {
+        matches!(
+            self.run_filters(spec, node),
+            Ok(()) | Err(Rejection::Spread(_) | Rejection::Affinity(_) | Rejection::AntiAffinity(_))
+        )
     }
 
-    /// Do the other pods allow such a pod here? This does not depend on the node's type.
-    pub(in crate::kubernetes) fn fits_beside_others(
+    /// Runs only the filters that relate the pod to other pods. Resources, node affinity and taints are skipped, so the
+    /// node's instance type may still change. `assumed` has an entry for each topology spread constraint, or is empty.
+    pub(in crate::kubernetes) fn passes_inter_pod_filters(
         &self,
         spec: SpecIx,
         node: NodeIx,
-        assumed: &[Domains],
+        assumed: &[AssumedDomains],
     ) -> bool {
-        let Ok(question) = self.question(spec, node) else { return false };
-        (!self.on(Filter::PodTopologySpread) || spread::even(&question, assumed).is_ok())
-            && (!self.on(Filter::InterPodAffinity) || affinity::respected(&question).is_ok())
-            && (!self.on(Filter::NodePorts) || ports::free(&question).is_ok())
-            && (!self.on(Filter::VolumeRestrictions) || volumes::not_in_use(&question).is_ok())
-            && (!self.on(Filter::NodeVolumeLimits) || volumes::within_limits(&question).is_ok())
+        let Ok(context) = self.filter_context(spec, node) else { return false };
+        (!self.is_enabled(Filter::PodTopologySpread) || spread::check(&context, assumed).is_ok())
+            && (!self.is_enabled(Filter::InterPodAffinity) || affinity::check(&context).is_ok())
+            && (!self.is_enabled(Filter::NodePorts) || ports::check(&context).is_ok())
+            && (!self.is_enabled(Filter::VolumeRestrictions) || volumes::check_exclusive(&context).is_ok())
+            && (!self.is_enabled(Filter::NodeVolumeLimits) || volumes::check_attach_limits(&context).is_ok())
     }
 
-    /// Why such a pod is refused by a node that suits it and has room.
+    /// The category of the first filter that rejects the node, or `None` if the pod fits.
     pub(in crate::kubernetes) fn why_not_beside_others(
         &self,
         spec: SpecIx,
         node: NodeIx,
     ) -> Option<Elsewhere> {
-        Some(match self.judge(spec, node).err()? {
-            No::Spread(_) => Elsewhere::Spread,
-            No::Affinity(_) | No::AntiAffinity(_) => Elsewhere::Affinity,
-            No::VolumeMissing(_) | No::VolumeInUse(_) | No::VolumeLimit(_) | No::VolumePlace(_) => {
-                Elsewhere::Volume
-            }
-            No::Port(_) => Elsewhere::Port,
-            No::Resource(_) => Elsewhere::Full,
+        Some(match self.run_filters(spec, node).err()? {
+            Rejection::Spread(_) => Elsewhere::Spread,
+            Rejection::Affinity(_) | Rejection::AntiAffinity(_) => Elsewhere::Affinity,
+            Rejection::VolumeMissing(_)
+            | Rejection::VolumeInUse(_)
+            | Rejection::VolumeLimit(_)
+            | Rejection::VolumeTopology(_) => Elsewhere::Volume,
+            Rejection::Port(_) => Elsewhere::Port,
+            Rejection::Resource(_) => Elsewhere::Full,
             _ => Elsewhere::Unsuitable,
         })
     }
 
-    /// Would a pod that is on the node be let in again, now that all others are where they are?
+    /// Whether a pod that is already on the node would pass the filters if it were scheduled last. Changes nothing.
     pub(in crate::kubernetes) fn still_fits(&mut self, spec: SpecIx, node: NodeIx) -> bool {
-        let mark = self.mark();
+        let checkpoint = self.mark();
         let fits = self.unplace(spec, node) && self.fits(spec, node);
-        self.back_to(mark);
+        self.back_to(checkpoint);
         fits
     }
 
-    /// Do the node's labels, taints, cordon and features allow such a pod, whatever runs on it? Answers are kept for
-    /// each kind of pod and class of nodes.
+    /// Whether the node's labels, taints, cordon and features allow the pod, whatever else runs on the node. The
+    /// results are cached.
     pub fn static_fit(&self, spec: SpecIx, node: NodeIx) -> bool {
-        self.question(spec, node).is_ok_and(|question| {
-            question.spec.unjudged.is_none()
-                && question.first_statics().is_ok()
-                && question.last_statics().is_ok()
+        self.filter_context(spec, node).is_ok_and(|context| {
+            context.spec.unjudged.is_none()
+                && context.check_cordon_taints_and_labels().is_ok()
+                && context.check_features().is_ok()
         })
     }
 
-    fn question(&self, number: SpecIx, at: NodeIx) -> Result<Question<'_, 'a>, No> {
+    /// Looks up the pod and the node, and counts one check.
+    fn filter_context(&self, spec_ix: SpecIx, node_ix: NodeIx) -> Result<FilterContext<'_, 'a>, Rejection> {
         self.checks.set(self.checks.get() + 1);
-        let (Some(spec), Some(kind)) = (self.spec(number), self.kind(number)) else {
-            return Err(No::UnknownSpec);
-        };
-        let node = self.at(at).ok_or(No::UnknownNode)?;
-        Ok(Question { ledger: self, spec, number, kind, node, at, with_nominated: false, with_avoids: true })
+        let spec = self.spec(spec_ix).ok_or(Rejection::UnknownSpec)?;
+        let info = self.kind(spec_ix).ok_or(Rejection::UnknownSpec)?;
+        let node = self.get_node(node_ix).ok_or(Rejection::UnknownNode)?;
+        Ok(FilterContext {
+            cluster: self,
+            spec,
+            spec_ix,
+            info,
+            node,
+            node_ix,
+            with_nominated: false,
+            with_avoids: true,
+        })
     }
 
-    fn judge(&self, spec: SpecIx, node: NodeIx) -> Verdict {
-        self.question(spec, node)?.judge()
+    fn run_filters(&self, spec: SpecIx, node: NodeIx) -> FilterResult {
+        self.filter_context(spec, node)?.run()
     }
 }
 
-impl<'q> Question<'q, '_> {
-    /// With pods that are nominated to the node it must fit, and without them too: they may never come, and it may
-    /// need one of them.
-    fn judge(self) -> Verdict {
-        if self.node.awaited > 0 {
-            Question { with_nominated: true, ..self }.filters()?;
+impl<'c> FilterContext<'c, '_> {
+    /// Runs all filters. Like kube-scheduler, runs them twice if pods are nominated to the node: once with those pods,
+    /// and once without, because an affinity must not rely on a pod that may never arrive.
+    fn run(self) -> FilterResult {
+        if self.node.nominations > 0 {
+            FilterContext { with_nominated: true, ..self }.run_once()?;
         }
-        self.filters()
+        self.run_once()
     }
 
-    fn filters(&self) -> Verdict {
-        self.judged()?;
-        volumes::all_there(self)?;
-        self.first_statics()?;
-        if self.on(Filter::NodePorts) {
-            ports::free(self)?;
+    /// Runs the enabled filters in the order of kube-scheduler's default profile.
+    fn run_once(&self) -> FilterResult {
+        self.check_supported()?;
+        volumes::check_none_missing(self)?;
+        self.check_cordon_taints_and_labels()?;
+        if self.is_enabled(Filter::NodePorts) {
+            ports::check(self)?;
         }
-        if self.on(Filter::NodeResourcesFit) {
-            resources::fit(self)?;
+        if self.is_enabled(Filter::NodeResourcesFit) {
+            resources::check(self)?;
         }
-        if self.on(Filter::VolumeRestrictions) {
-            volumes::not_in_use(self)?;
+        if self.is_enabled(Filter::VolumeRestrictions) {
+            volumes::check_exclusive(self)?;
         }
-        if self.on(Filter::NodeVolumeLimits) {
-            volumes::within_limits(self)?;
+        if self.is_enabled(Filter::NodeVolumeLimits) {
+            volumes::check_attach_limits(self)?;
         }
-        volumes::in_place(self)?;
-        if self.on(Filter::PodTopologySpread) {
-            spread::even(self, &[])?;
+        volumes::check_topology(self)?;
+        if self.is_enabled(Filter::PodTopologySpread) {
+            spread::check(self, &[])?;
         }
-        if self.on(Filter::InterPodAffinity) {
-            affinity::respected(self)?;
+        if self.is_enabled(Filter::InterPodAffinity) {
+            affinity::check(self)?;
         }
-        self.last_statics()
+        self.check_features()
     }
 
-    fn judged(&self) -> Verdict {
-        if self.spec.unjudged.is_some() { Err(No::Unjudged) } else { Ok(()) }
+    /// Rejects every node for a pod with a requirement that Ostler cannot evaluate.
+    fn check_supported(&self) -> FilterResult {
+        if self.spec.unjudged.is_some() { Err(Rejection::UnsupportedSpec) } else { Ok(()) }
     }
 
-    /// NodeUnschedulable, TaintToleration and NodeAffinity, which come before what changes.
-    fn first_statics(&self) -> Verdict {
-        let facts = self.ledger.statics.facts(self.kind.group, self.node);
-        if self.on(Filter::NodeUnschedulable) && !facts.cordon() {
-            return Err(No::Unschedulable);
+    /// The filters NodeUnschedulable, TaintToleration and NodeAffinity.
+    fn check_cordon_taints_and_labels(&self) -> FilterResult {
+        let results = self.cluster.static_filters.results(self.info.constraint_class, self.node);
+        if self.is_enabled(Filter::NodeUnschedulable) && !results.is_schedulable() {
+            return Err(Rejection::Unschedulable);
         }
-        if self.on(Filter::TaintToleration) && !facts.taints() {
-            return Err(No::Taint);
+        if self.is_enabled(Filter::TaintToleration) && !results.tolerates_taints() {
+            return Err(Rejection::Taint);
         }
-        if self.on(Filter::NodeAffinity) && !facts.affinity() {
-            return Err(No::NodeAffinity);
+        if self.is_enabled(Filter::NodeAffinity) && !results.matches_node_affinity() {
+            return Err(Rejection::NodeAffinity);
         }
         Ok(())
     }
 
-    /// NodeDeclaredFeatures, which comes last.
-    fn last_statics(&self) -> Verdict {
-        let facts = self.ledger.statics.facts(self.kind.group, self.node);
-        if self.on(Filter::NodeDeclaredFeatures) && !facts.features() { Err(No::Feature) } else { Ok(()) }
+    /// The filter NodeDeclaredFeatures.
+    fn check_features(&self) -> FilterResult {
+        let results = self.cluster.static_filters.results(self.info.constraint_class, self.node);
+        if self.is_enabled(Filter::NodeDeclaredFeatures) && !results.has_features() {
+            return Err(Rejection::Feature);
+        }
+        Ok(())
     }
 
-    fn on(&self, filter: Filter) -> bool {
-        self.ledger.on(filter)
+    fn is_enabled(&self, filter: Filter) -> bool {
+        self.cluster.is_enabled(filter)
     }
 
-    /// Kinds of pods to be taken as placed here.
-    fn nominated(&self) -> impl Iterator<Item = (SpecIx, &'q Kind)> + use<'q, '_> {
-        let ledger = self.ledger;
-        let list = if self.with_nominated { ledger.nominations() } else { &[] };
-        let (at, priority) = (self.at, self.spec.priority);
-        list.iter()
-            .filter(move |one| one.active && one.node == at)
-            .filter(move |one| ledger.spec(one.spec).is_some_and(|spec| spec.priority >= priority))
-            .filter_map(move |one| Some((one.spec, ledger.kind(one.spec)?)))
+    /// The node's domain under a topology key, or [`NO_DOMAIN`](super::cluster::NO_DOMAIN) if it lacks the label.
+    fn domain(&self, key: u32) -> u32 {
+        self.cluster.topology.domain(self.node_ix.0 as usize, key)
+    }
+
+    /// The pods of equal or higher priority that are nominated to the node. Empty unless `with_nominated` is set.
+    fn nominated(&self) -> impl Iterator<Item = (SpecIx, &'c SpecInfo)> + use<'c, '_> {
+        let cluster = self.cluster;
+        let node = self.node_ix;
+        let priority = self.spec.priority;
+        let nominations = if self.with_nominated { cluster.nominations() } else { &[] };
+        nominations
+            .iter()
+            .filter(move |nomination| nomination.active && nomination.node == node)
+            .filter(move |nomination| {
+                cluster.spec(nomination.spec).is_some_and(|spec| spec.priority >= priority)
+            })
+            .filter_map(move |nomination| Some((nomination.spec, cluster.kind(nomination.spec)?)))
     }
 }

@@ -1,4 +1,4 @@
-//! NodeAffinity: the pod's node selector and its required node affinity.
+//! kube-scheduler's NodeAffinity filter: the node must match the pod's `nodeSelector` and its required node affinity.
 
 use alloc::format;
 use alloc::string::String;
@@ -7,14 +7,13 @@ use ostler_model::kube::{
     Field, KubeNode, NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm, PodSpec,
 };
 
-/// A requirement may list hundreds of instance types.
-const VALUES_NAMED: usize = 5;
+/// A message lists at most this many values of a requirement, which may have hundreds of instance types.
+const LISTED_VALUES_MAX: usize = 5;
 
-/// What a selector can see of a node.
+/// The parts of a node that a node selector can match.
 pub trait Place {
-    /// The value of a label.
     fn label(&self, key: &str) -> Option<&str>;
-    /// The node's name; `None` where selectors of fields see nothing and hold (volumes).
+    /// The node's name. If this is `None`, as for the node affinity of a volume, valid `matchFields` always match.
     fn name(&self) -> Option<&str>;
 }
 
@@ -28,107 +27,119 @@ impl Place for KubeNode {
     }
 }
 
-/// Is the node what the pod's node selector and required affinity ask for?
+/// Whether the node matches the pod's node selector and required node affinity.
 pub fn allows(spec: &PodSpec, node: &impl Place) -> bool {
     spec.node_selector.iter().all(|(key, value)| node.label(key) == Some(value))
         && spec.node_affinity.as_ref().is_none_or(|selector| matches(selector, node))
 }
 
-/// Does one of the terms hold?
+/// Whether the node matches at least one term of the selector.
 pub fn matches(selector: &NodeSelector, node: &impl Place) -> bool {
     selector.0.iter().any(|term| term_holds(term, node))
 }
 
-/// The labels that keep the pod away, and what it asks of each. An empty label stands for an affinity with several terms.
-pub(super) fn unmet_labels<'s>(spec: &'s PodSpec, node: &impl Place) -> Vec<(&'s str, String)> {
-    let selector = spec.node_selector.iter().filter(|(key, value)| node.label(key) != Some(value));
-    let mut unmet: Vec<(&str, String)> =
-        selector.map(|(key, value)| (&**key, String::from(&**value))).collect();
+/// A requirement of a pod that a node does not meet.
+#[derive(Default)]
+pub(super) struct UnmetLabel<'s> {
+    /// The label key. It is empty if the node affinity has several terms, so that no single label is to blame.
+    pub(super) key: &'s str,
+    /// What the pod requires of the label, such as `arm64` or `In a, b`.
+    pub(super) wanted: String,
+}
 
-    let Some(affinity) = spec.node_affinity.as_ref().filter(|affinity| !matches(affinity, node)) else {
+/// Lists the entries of the node selector and the node affinity requirements that the node fails.
+pub(super) fn unmet_labels<'s>(spec: &'s PodSpec, node: &impl Place) -> Vec<UnmetLabel<'s>> {
+    let mut unmet = Vec::new();
+    for (key, value) in &spec.node_selector {
+        if node.label(key) != Some(value) {
+            unmet.push(UnmetLabel { key, wanted: String::from(&**value) });
+        }
+    }
+
+    let Some(affinity) = &spec.node_affinity else { return unmet };
+    if matches(affinity, node) {
         return unmet;
-    };
+    }
     match &affinity.0[..] {
         [term] if !term.requirements.is_empty() => {
-            let requirements = term.requirements.iter().filter(|one| !holds(one, node).unwrap_or(false));
-            unmet.extend(requirements.map(wanted));
+            let failed =
+                term.requirements.iter().filter(|requirement| evaluate(requirement, node) != Some(true));
+            unmet.extend(failed.map(describe_requirement));
         }
-        _ => unmet.push(("", String::new())),
+        _ => unmet.push(UnmetLabel::default()),
     }
     unmet
 }
 
-fn wanted(requirement: &NodeRequirement) -> (&str, String) {
+fn describe_requirement(requirement: &NodeRequirement) -> UnmetLabel<'_> {
     let key = match &requirement.field {
         Field::Label(key) => key,
         Field::Name => "metadata.name",
     };
-    let values: Vec<&str> = requirement.values.iter().take(VALUES_NAMED).map(|value| &**value).collect();
-    let more = if requirement.values.len() > VALUES_NAMED { ", …" } else { "" };
+    let values: Vec<&str> = requirement.values.iter().take(LISTED_VALUES_MAX).map(|value| &**value).collect();
+    let more = if requirement.values.len() > LISTED_VALUES_MAX { ", …" } else { "" };
     let wanted = format!("{} {}{more}", requirement.operator.as_str(), values.join(", "));
-    (key, wanted.trim_end().into())
+    UnmetLabel { key, wanted: wanted.trim_end().into() }
 }
 
-/// A term without requirements holds nowhere, nor does one with a requirement that makes no sense.
+/// Whether the node meets all requirements of the term. An empty term, or one with an invalid requirement, matches no
+/// node.
 pub fn term_holds(term: &NodeSelectorTerm, node: &impl Place) -> bool {
-    let mut all = !term.requirements.is_empty();
-    for requirement in &term.requirements {
-        match holds(requirement, node) {
-            None => return false,
-            Some(one) => all &= one,
-        }
-    }
-    all
+    !term.requirements.is_empty()
+        && term.requirements.iter().all(|requirement| evaluate(requirement, node) == Some(true))
 }
 
-/// Does the requirement hold? `None` if it makes no sense.
-fn holds(requirement: &NodeRequirement, node: &impl Place) -> Option<bool> {
+/// Whether the node meets the requirement. `None` if the requirement is invalid, such as `In` without values.
+fn evaluate(requirement: &NodeRequirement, node: &impl Place) -> Option<bool> {
     let values = &requirement.values[..];
     let key = match &requirement.field {
         Field::Label(key) => key,
-        Field::Name => return name_holds(requirement, node),
+        Field::Name => return evaluate_name(requirement, node),
     };
-    if !values.iter().all(|value| is_label_value(value)) {
+    if !values.iter().all(|value| is_valid_label_value(value)) {
         return None;
     }
-    let found = node.label(key);
-    let listed = |value: &str| values.iter().any(|one| &**one == value);
+
+    let label = node.label(key);
+    let is_listed = |label: &str| values.iter().any(|value| &**value == label);
     match requirement.operator {
-        NodeOperator::In if !values.is_empty() => Some(found.is_some_and(listed)),
-        NodeOperator::NotIn if !values.is_empty() => Some(!found.is_some_and(listed)),
-        NodeOperator::Exists if values.is_empty() => Some(found.is_some()),
-        NodeOperator::DoesNotExist if values.is_empty() => Some(found.is_none()),
-        NodeOperator::Gt => compares(values, found, |has, bound| has > bound),
-        NodeOperator::Lt => compares(values, found, |has, bound| has < bound),
+        NodeOperator::In if !values.is_empty() => Some(label.is_some_and(is_listed)),
+        NodeOperator::NotIn if !values.is_empty() => Some(!label.is_some_and(is_listed)),
+        NodeOperator::Exists if values.is_empty() => Some(label.is_some()),
+        NodeOperator::DoesNotExist if values.is_empty() => Some(label.is_none()),
+        NodeOperator::Gt => evaluate_comparison(values, label, |value, bound| value > bound),
+        NodeOperator::Lt => evaluate_comparison(values, label, |value, bound| value < bound),
         _ => None,
     }
 }
 
-/// Can a label have this value? Numbers below zero cannot, so that nothing compares with them.
-fn is_label_value(text: &str) -> bool {
+/// Whether Kubernetes allows this label value. A negative number is not allowed, so `Gt -1` matches no node.
+fn is_valid_label_value(text: &str) -> bool {
     let bytes = text.as_bytes();
-    let edge = |byte: Option<&u8>| byte.is_none_or(u8::is_ascii_alphanumeric);
-    let inner = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
-    bytes.len() <= 63 && edge(bytes.first()) && edge(bytes.last()) && bytes.iter().all(inner)
+    bytes.len() <= 63
+        && bytes.first().is_none_or(u8::is_ascii_alphanumeric)
+        && bytes.last().is_none_or(u8::is_ascii_alphanumeric)
+        && bytes.iter().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.'))
 }
 
-/// A field takes `In` and `NotIn` with exactly one value.
-fn name_holds(requirement: &NodeRequirement, node: &impl Place) -> Option<bool> {
+/// Evaluates a requirement on `metadata.name`. `None` unless it is `In` or `NotIn` with exactly one value.
+fn evaluate_name(requirement: &NodeRequirement, node: &impl Place) -> Option<bool> {
     let [value] = &requirement.values[..] else { return None };
-    let is = node.name().map(|name| name == &**value);
     match requirement.operator {
-        NodeOperator::In => Some(is.unwrap_or(true)),
-        NodeOperator::NotIn => Some(!is.unwrap_or(false)),
+        NodeOperator::In => Some(node.name().is_none_or(|name| name == &**value)),
+        NodeOperator::NotIn => Some(node.name().is_none_or(|name| name != &**value)),
         _ => None,
     }
 }
 
-fn compares(
+/// Evaluates `Gt` or `Lt`. `None` unless `values` is exactly one integer. A missing or non-numeric label does not
+/// match.
+fn evaluate_comparison(
     values: &[alloc::sync::Arc<str>],
-    found: Option<&str>,
-    order: fn(i64, i64) -> bool,
+    label: Option<&str>,
+    compare: fn(i64, i64) -> bool,
 ) -> Option<bool> {
     let [bound] = values else { return None };
     let bound: i64 = bound.parse().ok()?;
-    Some(found.and_then(|text| text.parse().ok()).is_some_and(|has| order(has, bound)))
+    Some(label.and_then(|text| text.parse().ok()).is_some_and(|value| compare(value, bound)))
 }

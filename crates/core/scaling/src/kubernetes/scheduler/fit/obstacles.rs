@@ -1,6 +1,7 @@
-//! Everything that keeps a pod off a node. The scheduler stops at the first filter, but advice must cover all of them.
+//! Lists every reason why a pod does not fit on a node. The scheduler stops at the first filter that fails, but advice
+//! to the user must cover all of them.
 
-use super::{No, Question, affinity, explain, node_affinity, ports, spread, taints, volumes};
+use super::{FilterContext, FilterResult, affinity, explain, node_affinity, ports, spread, taints, volumes};
 use crate::decision::Unfit;
 use crate::kubernetes::scheduler::ledger::{Ledger, NodeIx};
 use alloc::string::ToString;
@@ -8,40 +9,54 @@ use alloc::vec::Vec;
 use ostler_model::SpecIx;
 use ostler_model::kube::{Filter, VolumeNeed};
 
-/// The filters of which only the first complaint is listed.
-type Check = fn(&Question<'_, '_>) -> Result<(), No>;
-const CHECKS: [(Filter, Check); 5] = [
-    (Filter::NodePorts, ports::free),
-    (Filter::VolumeRestrictions, volumes::not_in_use),
-    (Filter::NodeVolumeLimits, volumes::within_limits),
-    (Filter::PodTopologySpread, |question| spread::even(question, &[])),
-    (Filter::InterPodAffinity, affinity::respected),
+type Check = fn(&FilterContext<'_, '_>) -> FilterResult;
+
+/// Filters that contribute only their first rejection, each with the function that implements it.
+const FIRST_REJECTION_ONLY: [(Filter, Check); 5] = [
+    (Filter::NodePorts, ports::check),
+    (Filter::VolumeRestrictions, volumes::check_exclusive),
+    (Filter::NodeVolumeLimits, volumes::check_attach_limits),
+    (Filter::PodTopologySpread, |context| spread::check(context, &[])),
+    (Filter::InterPodAffinity, affinity::check),
 ];
 
+/// Checks that run unconditionally, because they belong to no filter or test themselves whether theirs is enabled.
+const UNCONDITIONAL: [Check; 3] =
+    [|context| context.check_supported(), volumes::check_topology, |context| context.check_features()];
+
 impl Ledger<'_> {
-    /// It is empty if the pod fits. A resource that is short is always a [`Unfit::NoRoom`].
+    /// All reasons why the pod does not fit on the node. The list is empty if the pod fits. A shortage of a resource is
+    /// always an [`Unfit::NoRoom`], even if the pod exceeds the whole node.
     pub(in crate::kubernetes) fn obstacles(&self, spec: SpecIx, node: NodeIx) -> Vec<Unfit> {
-        let describe = |no| explain::unfit(self, spec, node, no);
-        let question = match self.question(spec, node) {
-            Ok(question) => question,
-            Err(no) => return alloc::vec![describe(no)],
+        let context = match self.filter_context(spec, node) {
+            Ok(context) => context,
+            Err(rejection) => return alloc::vec![explain::describe(self, spec, node, rejection)],
         };
 
-        let mut all = question.missing_volumes();
-        all.extend(question.untolerated_taints());
-        all.extend(question.unmet_labels());
-        all.extend(question.short_resources());
+        let mut obstacles = context.missing_volumes();
+        if self.is_enabled(Filter::TaintToleration) {
+            obstacles.extend(context.untolerated_taints());
+        }
+        if self.is_enabled(Filter::NodeAffinity) {
+            obstacles.extend(context.unmet_labels());
+        }
+        if self.is_enabled(Filter::NodeResourcesFit) {
+            obstacles.extend(context.insufficient_resources());
+        }
 
-        let checked = CHECKS.iter().filter(|(filter, _)| self.on(*filter)).map(|(_, check)| check(&question));
-        let others = [question.judged(), volumes::in_place(&question), question.last_statics()];
-        all.extend(checked.chain(others).filter_map(Result::err).map(describe));
-        all
+        let enabled = FIRST_REJECTION_ONLY.into_iter().filter(|&(filter, _)| self.is_enabled(filter));
+        for check in enabled.map(|(_, check)| check).chain(UNCONDITIONAL) {
+            if let Err(rejection) = check(&context) {
+                obstacles.push(explain::describe(self, spec, node, rejection));
+            }
+        }
+        obstacles
     }
 }
 
-impl Question<'_, '_> {
+impl FilterContext<'_, '_> {
     fn missing_volumes(&self) -> Vec<Unfit> {
-        if volumes::all_there(self).is_ok() {
+        if volumes::check_none_missing(self).is_ok() {
             return Vec::new();
         }
 
@@ -53,24 +68,21 @@ impl Question<'_, '_> {
     }
 
     fn untolerated_taints(&self) -> impl Iterator<Item = Unfit> {
-        let untolerated = taints::untolerated(&self.node.facts.taints, self.spec);
-        untolerated
-            .filter(|_| self.on(Filter::TaintToleration))
+        taints::untolerated(&self.node.object.taints, self.spec)
             .map(|taint| Unfit::Taint { taint: taint.to_string() })
     }
 
     fn unmet_labels(&self) -> impl Iterator<Item = Unfit> {
-        let unmet = node_affinity::unmet_labels(self.spec, self.node).into_iter();
-        unmet
-            .filter(|_| self.on(Filter::NodeAffinity))
-            .map(|(label, wanted)| Unfit::NodeSelector { label: label.into(), wanted })
+        node_affinity::unmet_labels(self.spec, self.node)
+            .into_iter()
+            .map(|unmet| Unfit::NodeSelector { label: unmet.key.into(), wanted: unmet.wanted })
     }
 
-    fn short_resources(&self) -> impl Iterator<Item = Unfit> {
-        let ledger = self.ledger;
-        let amounts = ledger.request(self.number).iter().zip(ledger.free(self.at)).enumerate();
-        let short = amounts
-            .filter(|&(_, (&asked, &free))| asked > 0 && asked > free && self.on(Filter::NodeResourcesFit));
-        short.map(|(column, _)| explain::no_room(ledger, self.number, self.at, column))
+    fn insufficient_resources(&self) -> impl Iterator<Item = Unfit> {
+        let amounts = self.cluster.request(self.spec_ix).iter().zip(self.cluster.free(self.node_ix));
+        amounts
+            .enumerate()
+            .filter(|&(_, (&requested, &free))| requested > 0 && requested > free)
+            .map(|(column, _)| explain::no_room(self.cluster, self.spec_ix, self.node_ix, column))
     }
 }

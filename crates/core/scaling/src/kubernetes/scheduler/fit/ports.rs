@@ -1,31 +1,34 @@
-//! NodePorts: ports of the host that the pod takes must be free.
+//! kube-scheduler's NodePorts filter: no other pod on the node may use a host port that the pod needs.
 
-use super::{No, Question, Verdict};
+use super::{FilterContext, FilterResult, Rejection};
 use ostler_model::kube::HostPort;
 
-/// All addresses of the host.
-const ANY: &str = "0.0.0.0";
+/// A port that is bound to this address conflicts with the same port on every address.
+const ANY_ADDRESS: &str = "0.0.0.0";
 
-pub(super) fn free(question: &Question<'_, '_>) -> Verdict {
-    if question.kind.ports.is_empty() {
+/// Checks the pod's host ports against those of the pods that are placed on the node or nominated to it.
+pub(super) fn check(context: &FilterContext<'_, '_>) -> FilterResult {
+    if context.info.ports.is_empty() {
         return Ok(());
     }
-    let ports = &question.ledger.ports;
-    let nominated = question.nominated().flat_map(|(_, kind)| kind.ports.iter().copied());
-    let taken = question.node.ports.iter().map(|&(port, _)| port).chain(nominated);
-    for taken in taken {
-        for &wanted in &question.kind.ports {
+    let ports = &context.cluster.ports;
+    let placed = context.node.ports.iter().map(|port| port.id);
+    let nominated = context.nominated().flat_map(|(_, info)| info.ports.iter().copied());
+    for used in placed.chain(nominated) {
+        for &wanted in &context.info.ports {
             let wanted = &ports[wanted as usize];
-            if conflict(wanted, &ports[taken as usize]) {
-                return Err(No::Port(wanted.port));
+            if conflicts(wanted, &ports[used as usize]) {
+                return Err(Rejection::Port(wanted.port));
             }
         }
     }
     Ok(())
 }
 
-fn conflict(one: &HostPort, other: &HostPort) -> bool {
-    one.port == other.port
-        && one.protocol == other.protocol
-        && (one.address == other.address || &*one.address == ANY || &*other.address == ANY)
+fn conflicts(wanted: &HostPort, used: &HostPort) -> bool {
+    wanted.port == used.port
+        && wanted.protocol == used.protocol
+        && (wanted.address == used.address
+            || &*wanted.address == ANY_ADDRESS
+            || &*used.address == ANY_ADDRESS)
 }

@@ -1,23 +1,28 @@
-//! NodeResourcesFit: the request must be free, column by column. A column that nothing is asked of does not matter,
-//! even when more is taken of it than there is.
+//! kube-scheduler's NodeResourcesFit filter: the node must have enough of each resource that the pod requests.
 
-use super::{No, Question, Verdict};
+use super::{FilterContext, FilterResult, Rejection};
+use crate::kubernetes::scheduler::ledger::PODS_COLUMN;
 
-pub(super) fn fit(question: &Question<'_, '_>) -> Verdict {
-    let ledger = question.ledger;
-    let (request, free) = (ledger.request(question.number), ledger.free(question.at));
-    // The number of pods is asked first.
-    let order = core::iter::once(super::super::ledger::PODS_COLUMN).chain(0..request.len());
-    for column in order {
-        let asked = request[column];
-        let promised = || -> i64 {
-            question.nominated().map(|(spec, _)| ledger.request(spec)[column]).fold(0, i64::saturating_add)
-        };
-        let left =
-            if question.with_nominated { free[column].saturating_sub(promised()) } else { free[column] };
-        if asked > 0 && asked > left {
-            return Err(No::Resource(column));
+/// Rejects the node for the first resource of which too little is free. A resource that the pod does not request is
+/// ignored, even if the node has overcommitted it.
+pub(super) fn check(context: &FilterContext<'_, '_>) -> FilterResult {
+    let request = context.cluster.request(context.spec_ix);
+    let free = context.cluster.free(context.node_ix);
+
+    // Like kube-scheduler, report too many pods before any other shortage.
+    for column in core::iter::once(PODS_COLUMN).chain(0..request.len()) {
+        let mut available = free[column];
+        if context.with_nominated {
+            available = available.saturating_sub(requested_by_nominated(context, column));
+        }
+        if request[column] > 0 && request[column] > available {
+            return Err(Rejection::Resource(column));
         }
     }
     Ok(())
+}
+
+/// How much of one resource the pods that are nominated to the node request together.
+fn requested_by_nominated(context: &FilterContext<'_, '_>, column: usize) -> i64 {
+    context.nominated().map(|(spec, _)| context.cluster.request(spec)[column]).fold(0, i64::saturating_add)
 }

@@ -1,65 +1,82 @@
-//! PodTopologySpread: with the pod, no place may have more of its like than the one with the fewest and `maxSkew`.
+//! kube-scheduler's PodTopologySpread filter. With the new pod, the node's domain may have at most `maxSkew` more
+//! matching pods than the domain with the fewest.
 
-use super::{No, Question, Verdict};
-use crate::kubernetes::scheduler::ledger::NO_VALUE;
-use ostler_model::SpecIx;
+use super::{FilterContext, FilterResult, Rejection};
+use crate::kubernetes::scheduler::ledger::{NO_DOMAIN, SpreadUse};
 use ostler_model::kube::Spread;
 
-/// What is assumed of the domains of one rule while it is not known yet which nodes there will be.
+/// What scale-up assumes about the domains of one constraint while it is still adding nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::kubernetes) struct Domains {
-    /// There will be so many, as with `minDomains`.
-    pub(in crate::kubernetes) at_least: u32,
-    /// Once there are so many, the skew is left for later.
-    pub(in crate::kubernetes) is_lenient: bool,
+pub(in crate::kubernetes) struct AssumedDomains {
+    /// The number of domains that will exist. Raises the constraint's `minDomains`.
+    pub(in crate::kubernetes) min_domains: u32,
+    /// Whether to skip the constraint once `min_domains` domains exist. The caller then checks the skew later.
+    pub(in crate::kubernetes) defers_skew: bool,
 }
 
-/// `assumed` is by rule, and may be empty.
-pub(super) fn even(question: &Question<'_, '_>, assumed: &[Domains]) -> Verdict {
-    let rules = question.spec.spread.iter().zip(&question.kind.spread);
-    for (ix, (rule, &(group, of_the_like))) in rules.enumerate() {
-        let min_domains = match assumed.get(ix) {
-            Some(one) if one.is_lenient && question.ledger.spread(group).1.places() >= one.at_least => {
+/// Checks all `DoNotSchedule` constraints of the pod. `assumed` has an entry for each constraint, or is empty.
+pub(super) fn check(context: &FilterContext<'_, '_>, assumed: &[AssumedDomains]) -> FilterResult {
+    let constraints = context.spec.spread.iter().zip(&context.info.spread);
+    for (index, (constraint, &spread)) in constraints.enumerate() {
+        let mut min_domains = constraint.min_domains;
+        if let Some(assumed) = assumed.get(index) {
+            if assumed.defers_skew
+                && context.cluster.spread_scope(spread.counter).domain_count() >= assumed.min_domains
+            {
                 continue;
             }
-            Some(one) => rule.min_domains.max(one.at_least),
-            None => rule.min_domains,
-        };
-        if !holds(question, rule, group, of_the_like, min_domains) {
-            return Err(No::Spread(ix));
+            min_domains = min_domains.max(assumed.min_domains);
+        }
+        if !is_within_max_skew(context, constraint, spread, min_domains) {
+            return Err(Rejection::Spread(index));
         }
     }
     Ok(())
 }
 
-fn holds(
-    question: &Question<'_, '_>,
-    rule: &Spread,
-    group: u32,
-    of_the_like: bool,
+/// Whether one constraint allows the pod on the node. A node without the topology label never does.
+fn is_within_max_skew(
+    context: &FilterContext<'_, '_>,
+    constraint: &Spread,
+    spread: SpreadUse,
     min_domains: u32,
 ) -> bool {
-    let (count, scope) = question.ledger.spread(group);
-    let place = question.ledger.topology.value(question.at.0 as usize, scope.key());
-    if place == NO_VALUE {
+    let counter = context.cluster.spread_counter(spread.counter);
+    let scope = context.cluster.spread_scope(spread.counter);
+    let domain = context.domain(scope.key());
+    if domain == NO_DOMAIN {
         return false;
     }
 
-    let counts = question.with_nominated && scope.counts(question.at.0 as usize);
-    let more = if counts { nominated_like(question, rule, group) } else { 0 };
-    let fewest = if scope.places() < min_domains { 0 } else { count.fewest(scope, place, more) };
-    let with_it = i64::from(count.pods(place)) + i64::from(more) + i64::from(of_the_like);
-    with_it - i64::from(fewest) <= i64::from(rule.max_skew)
+    let nominated = if context.with_nominated && scope.includes(context.node_ix.0 as usize) {
+        count_nominated_matches(context, constraint, spread.counter)
+    } else {
+        0
+    };
+
+    // With fewer domains than `minDomains`, the missing ones count as empty.
+    let minimum =
+        if scope.domain_count() < min_domains { 0 } else { counter.global_minimum(scope, domain, nominated) };
+    let in_domain =
+        i64::from(counter.pods_in(domain)) + i64::from(nominated) + i64::from(spread.matches_self);
+    in_domain - i64::from(minimum) <= i64::from(constraint.max_skew)
 }
 
-fn nominated_like(question: &Question<'_, '_>, rule: &Spread, group: u32) -> u32 {
-    // A selector that holds for everything counts no pod that is there, but does count one that is added.
-    let all = rule.selector.as_ref().is_some_and(|one| one.labels.is_empty() && one.requirements.is_empty());
-    let same_namespace = |spec: SpecIx| {
-        question.ledger.spec(spec).is_some_and(|spec| spec.namespace == question.spec.namespace)
-    };
-    let like = question
-        .nominated()
-        .filter(|(spec, kind)| kind.in_spreads.binary_search(&group).is_ok() || all && same_namespace(*spec));
-    like.count() as u32
+/// The number of pods that are nominated to the node and match the constraint's selector.
+fn count_nominated_matches(context: &FilterContext<'_, '_>, constraint: &Spread, counter: u32) -> u32 {
+    // In kube-scheduler, an empty selector matches no placed pod, but every nominated pod of the namespace.
+    let has_empty_selector = constraint
+        .selector
+        .as_ref()
+        .is_some_and(|selector| selector.labels.is_empty() && selector.requirements.is_empty());
+
+    let mut count = 0;
+    for (spec, info) in context.nominated() {
+        let matches_by_namespace = has_empty_selector
+            && context.cluster.spec(spec).is_some_and(|spec| spec.namespace == context.spec.namespace);
+        if matches_by_namespace || info.matched_spreads.binary_search(&counter).is_ok() {
+            count += 1;
+        }
+    }
+    count
 }

@@ -1,56 +1,63 @@
-//! TaintToleration, and the toleration part of NodeUnschedulable.
+//! Matches a pod's tolerations against taints, for kube-scheduler's TaintToleration and NodeUnschedulable filters.
 
 use ostler_model::kube::{Compare, PodSpec, Taint, TaintEffect, Toleration};
 
-/// The taint that a cordoned node is as good as.
-const CORDONED: &str = "node.kubernetes.io/unschedulable";
+/// A pod may run on a cordoned node only if it tolerates this taint.
+const UNSCHEDULABLE_TAINT: &str = "node.kubernetes.io/unschedulable";
 
-/// The first taint that keeps the pod away.
+/// The first `NoSchedule` or `NoExecute` taint that the pod does not tolerate.
 pub fn first_untolerated<'t>(taints: &'t [Taint], spec: &PodSpec) -> Option<&'t Taint> {
     untolerated(taints, spec).next()
 }
 
+/// All `NoSchedule` and `NoExecute` taints that the pod does not tolerate.
 pub(super) fn untolerated<'t>(taints: &'t [Taint], spec: &PodSpec) -> impl Iterator<Item = &'t Taint> {
     taints
         .iter()
         .filter(|taint| taint.effect != TaintEffect::PreferNoSchedule)
-        .filter(|taint| !tolerated(&spec.tolerations, &taint.key, &taint.value, taint.effect))
+        .filter(|taint| !is_tolerated(&spec.tolerations, &taint.key, &taint.value, taint.effect))
 }
 
-/// Does the pod bear a node that is cordoned?
+/// Whether the pod may be scheduled on a cordoned node.
 pub fn bears_cordon(spec: &PodSpec) -> bool {
-    tolerated(&spec.tolerations, CORDONED, "", TaintEffect::NoSchedule)
+    is_tolerated(&spec.tolerations, UNSCHEDULABLE_TAINT, "", TaintEffect::NoSchedule)
 }
 
-fn tolerated(tolerations: &[Toleration], key: &str, value: &str, effect: TaintEffect) -> bool {
-    tolerations.iter().any(|toleration| bears(toleration, key, value, effect))
+fn is_tolerated(tolerations: &[Toleration], key: &str, value: &str, effect: TaintEffect) -> bool {
+    tolerations.iter().any(|toleration| tolerates(toleration, key, value, effect))
 }
 
-fn bears(toleration: &Toleration, key: &str, value: &str, effect: TaintEffect) -> bool {
-    if toleration.effect.is_some_and(|one| one != effect) {
+/// Whether one toleration matches the taint with this key, value and effect.
+fn tolerates(toleration: &Toleration, key: &str, value: &str, effect: TaintEffect) -> bool {
+    // A toleration without an effect matches every effect, and one without a key matches every key.
+    if toleration.effect.is_some_and(|tolerated| tolerated != effect) {
         return false;
     }
-    if toleration.key.as_ref().is_some_and(|one| &**one != key) {
+    if toleration.key.as_ref().is_some_and(|tolerated| &**tolerated != key) {
         return false;
     }
+
     match (&toleration.value, toleration.compare) {
+        // The operator `Exists`.
         (None, None) => true,
-        (Some(wanted), None) => &**wanted == value,
-        (wanted, Some(compare)) => {
-            let bound = wanted.as_deref().and_then(decimal);
-            match (decimal(value), bound, compare) {
-                (Some(has), Some(bound), Compare::Greater) => has > bound,
-                (Some(has), Some(bound), Compare::Less) => has < bound,
-                _ => false,
+        // The operator `Equal`.
+        (Some(tolerated), None) => &**tolerated == value,
+        // The operators `Gt` and `Lt`.
+        (bound, Some(compare)) => {
+            let Some(bound) = bound.as_deref().and_then(parse_decimal) else { return false };
+            let Some(value) = parse_decimal(value) else { return false };
+            match compare {
+                Compare::Greater => value > bound,
+                Compare::Less => value < bound,
             }
         }
     }
 }
 
-/// A whole number as these operators take it: no plus, no leading zeros, no minus zero.
-fn decimal(text: &str) -> Option<i64> {
+/// Parses an integer as strictly as the operators `Gt` and `Lt` do: `+1`, `01` and `-0` are invalid.
+fn parse_decimal(text: &str) -> Option<i64> {
     let digits = text.strip_prefix('-').unwrap_or(text);
-    let plain = digits == "0" && text == "0" || !digits.starts_with('0');
-    let all = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
-    if plain && all { text.parse().ok() } else { None }
+    let is_canonical = text == "0" || !digits.starts_with('0');
+    let is_numeric = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
+    if is_canonical && is_numeric { text.parse().ok() } else { None }
 }

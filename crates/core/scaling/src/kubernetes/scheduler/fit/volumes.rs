@@ -1,108 +1,122 @@
-//! VolumeRestrictions, NodeVolumeLimits, VolumeBinding and VolumeZone.
+//! kube-scheduler's filters for volumes: VolumeRestrictions, NodeVolumeLimits, VolumeBinding and VolumeZone.
 
-use super::{No, Question, Verdict};
+use super::{FilterContext, FilterResult, Rejection};
 use crate::kubernetes::scheduler::fit::node_affinity::matches;
-use crate::kubernetes::scheduler::ledger::Nameless;
+use crate::kubernetes::scheduler::ledger::LabelsOnly;
 use ostler_model::kube::{Filter, VolumeNeed};
 
-/// Somebody else must act before the pod can be placed anywhere?
-pub(super) fn all_there(question: &Question<'_, '_>) -> Verdict {
-    let needs = &question.spec.volumes;
-    let missing = needs.iter().position(|need| matches!(need, VolumeNeed::Missing { .. }));
-    let Some(missing) = missing else { return Ok(()) };
+/// Rejects every node if the pod waits for something that no node provides, such as a claim that does not exist.
+pub(super) fn check_none_missing(context: &FilterContext<'_, '_>) -> FilterResult {
+    let missing = context.spec.volumes.iter().position(|need| matches!(need, VolumeNeed::Missing { .. }));
+    let Some(index) = missing else { return Ok(()) };
+
+    // Any one of the volume filters is enough to keep the pod pending.
     let filters =
         [Filter::VolumeRestrictions, Filter::NodeVolumeLimits, Filter::VolumeBinding, Filter::VolumeZone];
-    if filters.into_iter().any(|filter| question.on(filter)) {
-        return Err(No::VolumeMissing(missing));
+    if filters.into_iter().any(|filter| context.is_enabled(filter)) {
+        return Err(Rejection::VolumeMissing(index));
     }
     Ok(())
 }
 
+/// Whether only one pod in the cluster may use the volume (`ReadWriteOncePod`).
 pub(in crate::kubernetes) const fn is_exclusive(need: &VolumeNeed) -> bool {
     matches!(need, VolumeNeed::Bound { exclusive: true, .. } | VolumeNeed::Unbound { exclusive: true, .. })
 }
 
-/// A volume for one pod alone must not be in use, on any node.
-pub(super) fn not_in_use(question: &Question<'_, '_>) -> Verdict {
-    for volume in &question.kind.volumes {
-        let need = volume.need as usize;
-        let exclusive = is_exclusive(&question.spec.volumes[need]);
-        // Nominated pods do not count: the scheduler looks no further unless a pod that is placed uses it.
-        if exclusive && question.ledger.volume_uses[volume.volume as usize] > 0 {
-            return Err(No::VolumeInUse(need));
+/// VolumeRestrictions: no pod on any node may already use one of the pod's exclusive volumes.
+pub(super) fn check_exclusive(context: &FilterContext<'_, '_>) -> FilterResult {
+    for volume in &context.info.volumes {
+        let index = volume.index_in_spec as usize;
+        // Nominated pods do not count, because kube-scheduler skips this filter unless a placed pod uses the volume.
+        if is_exclusive(&context.spec.volumes[index]) && context.cluster.volume_users[volume.id as usize] > 0
+        {
+            return Err(Rejection::VolumeInUse(index));
         }
     }
     Ok(())
 }
 
-/// The node must be able to attach those volumes that it has not attached yet; each counts once.
-pub(super) fn within_limits(question: &Question<'_, '_>) -> Verdict {
-    let limits = &question.node.facts.attach_limits;
-    if limits.is_empty() || question.kind.volumes.is_empty() {
+/// NodeVolumeLimits: the volumes that the pod adds to the node must not exceed the attach limit of their CSI driver. A
+/// volume that several pods use counts once.
+pub(super) fn check_attach_limits(context: &FilterContext<'_, '_>) -> FilterResult {
+    let limits = &context.node.object.attach_limits;
+    if limits.is_empty() || context.info.volumes.is_empty() {
         return Ok(());
     }
-    for volume in &question.kind.volumes {
-        let driver = question.ledger.driver(volume.volume);
+    for volume in &context.info.volumes {
+        let driver = context.cluster.driver(volume.id);
         let Some(&limit) = limits.get(driver) else { continue };
-        if driver.is_empty() || is_attached(question, volume.volume) {
+        if driver.is_empty() || is_attached(context, volume.id) {
             continue;
         }
-        let new = question.kind.volumes.iter().map(|one| one.volume);
-        let new = new.filter(|&one| question.ledger.driver(one) == driver && !is_attached(question, one));
-        if attached(question, driver) + new.count() > limit as usize {
-            return Err(No::VolumeLimit(volume.need as usize));
+
+        let same_driver =
+            context.info.volumes.iter().filter(|other| context.cluster.driver(other.id) == driver);
+        let added = same_driver.filter(|other| !is_attached(context, other.id)).count();
+        if attached_count(context, driver) + added > limit as usize {
+            return Err(Rejection::VolumeLimit(volume.index_in_spec as usize));
         }
     }
     Ok(())
 }
 
-fn on_node(question: &Question<'_, '_>, volume: u32) -> bool {
-    question.node.volumes.binary_search_by_key(&volume, |&(one, _)| one).is_ok()
+fn is_used_by_placed_pod(context: &FilterContext<'_, '_>, volume: u32) -> bool {
+    context.node.volumes.binary_search_by_key(&volume, |used| used.id).is_ok()
 }
 
-fn is_attached(question: &Question<'_, '_>, volume: u32) -> bool {
-    let mut nominated = question.nominated().flat_map(|(_, kind)| &kind.volumes);
-    on_node(question, volume) || nominated.any(|one| one.volume == volume)
+/// The ids of the volumes of all pods that are nominated to the node. A shared volume occurs once for each pod.
+fn nominated_volumes(context: &FilterContext<'_, '_>) -> impl Iterator<Item = u32> {
+    context.nominated().flat_map(|(_, info)| &info.volumes).map(|volume| volume.id)
 }
 
-/// Volumes of the driver that are attached, each once.
-fn attached(question: &Question<'_, '_>, driver: &str) -> usize {
-    let of_driver = |&volume: &u32| question.ledger.driver(volume) == driver;
-    let there = question.node.volumes.iter().map(|&(volume, _)| volume).filter(of_driver).count();
-    let mut before: usize = 0;
-    let coming = question.nominated().enumerate().map(|(ix, (_, kind))| {
-        let earlier = |volume: u32| {
-            let mut kinds = question.nominated().take(ix);
-            kinds.any(|(_, kind)| kind.volumes.iter().any(|one| one.volume == volume))
-        };
-        let volumes = kind.volumes.iter().map(|one| one.volume).filter(of_driver);
-        volumes.filter(|&volume| !on_node(question, volume) && !earlier(volume)).count()
-    });
-    before += coming.sum::<usize>();
-    there + before
+/// Whether a pod that is placed on the node or nominated to it uses the volume.
+fn is_attached(context: &FilterContext<'_, '_>, volume: u32) -> bool {
+    is_used_by_placed_pod(context, volume) || nominated_volumes(context).any(|nominated| nominated == volume)
 }
 
-/// Every volume can be reached from the node, or made there.
-pub(super) fn in_place(question: &Question<'_, '_>) -> Verdict {
-    let needs = &question.spec.volumes;
-    let nameless = Nameless(question.node);
-    if question.on(Filter::VolumeBinding) {
-        for (ix, need) in needs.iter().enumerate() {
-            let reached = match need {
-                // Fields of a volume's selector see nothing, and hold.
-                VolumeNeed::Bound { nodes: Some(nodes), .. } => matches(nodes, &nameless),
-                VolumeNeed::Unbound { nodes: Some(nodes), .. } => matches(nodes, question.node),
+/// The number of distinct volumes of a driver that placed and nominated pods use on the node.
+fn attached_count(context: &FilterContext<'_, '_>, driver: &str) -> usize {
+    let mut count =
+        context.node.volumes.iter().filter(|volume| context.cluster.driver(volume.id) == driver).count();
+
+    // Search for duplicates instead of building a set, because filters must not allocate.
+    for (position, volume) in nominated_volumes(context).enumerate() {
+        if context.cluster.driver(volume) == driver
+            && !is_used_by_placed_pod(context, volume)
+            && !nominated_volumes(context).take(position).any(|earlier| earlier == volume)
+        {
+            count += 1;
+        }
+    }
+    count
+}
+
+/// VolumeBinding and VolumeZone: the node must be able to reach every bound volume, and to provision every unbound one.
+pub(super) fn check_topology(context: &FilterContext<'_, '_>) -> FilterResult {
+    let needs = &context.spec.volumes;
+    let labels_only = LabelsOnly(context.node);
+
+    if context.is_enabled(Filter::VolumeBinding) {
+        for (index, need) in needs.iter().enumerate() {
+            let is_reachable = match need {
+                // kube-scheduler ignores `matchFields` in the node affinity of a bound volume.
+                VolumeNeed::Bound { nodes: Some(nodes), .. } => matches(nodes, &labels_only),
+                VolumeNeed::Unbound { nodes: Some(nodes), .. } => matches(nodes, context.node),
                 _ => true,
             };
-            if !reached {
-                return Err(No::VolumePlace(ix));
+            if !is_reachable {
+                return Err(Rejection::VolumeTopology(index));
             }
         }
     }
-    if question.on(Filter::VolumeZone) {
-        for (ix, need) in needs.iter().enumerate() {
-            if matches!(need, VolumeNeed::Zone { nodes, .. } if !matches(nodes, &nameless)) {
-                return Err(No::VolumePlace(ix));
+
+    if context.is_enabled(Filter::VolumeZone) {
+        for (index, need) in needs.iter().enumerate() {
+            if let VolumeNeed::Zone { nodes, .. } = need
+                && !matches(nodes, &labels_only)
+            {
+                return Err(Rejection::VolumeTopology(index));
             }
         }
     }

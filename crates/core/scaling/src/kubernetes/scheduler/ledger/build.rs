@@ -1,92 +1,109 @@
-//! Makes a ledger from a cluster.
+//! Builds a [`SimulatedCluster`] from a snapshot of the real cluster.
 
-use super::kinds::Found;
+use super::columns::Columns;
 use super::node::Node;
-use super::statics::Statics;
-use super::table::{Resources, Topology};
-use super::{Ledger, NodeIx, Nomination, Off};
+use super::spec_info::SpecTables;
+use super::static_filters::StaticFilters;
+use super::topology::Topology;
+use super::{DisabledFilters, Ledger, NodeIx, Nomination};
 use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 use ostler_model::NodeId;
 use ostler_model::kube::{Cluster, Filter, Pod, PodSpec};
 
-pub(crate) fn ledger<'a>(cluster: &'a Cluster, off: Off, extra: &'a [PodSpec]) -> Ledger<'a> {
-    let specs: Vec<&PodSpec> = cluster.specs.iter().chain(extra).collect();
-    let resources = Resources::of(&specs);
-    let topology = Topology::of(&specs);
-    let (statics, groups) = Statics::of(&specs);
-    let found = Found::of(&specs, &groups, &topology, &cluster.namespaces);
-    // Of two nodes with one name, the first counts.
-    let names = cluster.nodes.iter().enumerate().rev().map(|(n, node)| (node.id.clone(), n as u32));
-    let by_name: BTreeMap<NodeId, u32> = names.collect();
-    let home = |pod: &Pod| by_name.get(pod.node.as_ref()?).copied().map(NodeIx);
-    let mut ledger = Ledger {
-        cluster,
-        kinds: found.kinds,
-        off,
-        resources,
-        topology,
-        statics,
-        spreads: found.spreads,
-        affinities: found.affinities,
-        antis: found.antis,
-        ports: found.ports,
-        volume_uses: vec![0; found.drivers.len()],
-        drivers: found.drivers,
-        nodes: Vec::with_capacity(cluster.nodes.len()),
-        homes: cluster.pods.iter().map(home).collect(),
-        by_name,
-        free: Vec::new(),
-        capacity: Vec::new(),
-        nominations: Vec::new(),
-        log: Vec::new(),
-        checks: core::cell::Cell::new(0),
-        specs,
-    };
-    ledger.find_plain();
-    for facts in &cluster.nodes {
-        let class = ledger.statics.class(facts);
-        ledger.push_node(Node::new(facts, None, class));
-    }
-    ledger.seat_pods();
-    ledger
-}
+impl<'a> Ledger<'a> {
+    /// Indexes the cluster's specs and `extra_specs`, and then adds the cluster's nodes and pods.
+    pub(super) fn build(
+        cluster: &'a Cluster,
+        disabled_filters: DisabledFilters,
+        extra_specs: &'a [PodSpec],
+    ) -> Self {
+        let specs: Vec<&PodSpec> = cluster.specs.iter().chain(extra_specs).collect();
+        let columns = Columns::new(&specs);
+        let topology = Topology::new(&specs);
+        let (static_filters, constraint_classes) = StaticFilters::new(&specs);
+        let tables = SpecTables::new(&specs, &constraint_classes, &topology, &cluster.namespaces);
 
-impl Ledger<'_> {
-    fn find_plain(&mut self) {
-        let on = |filter| self.on(filter);
-        let (ports, spread, affinity) =
-            (on(Filter::NodePorts), on(Filter::PodTopologySpread), on(Filter::InterPodAffinity));
-        let columns = on(Filter::NodeResourcesFit);
-        for (kind, spec) in self.kinds.iter_mut().zip(&self.specs) {
-            let no_ports = !ports || kind.ports.is_empty();
-            let no_spread = !spread || kind.spread.is_empty();
-            let own_terms = kind.affinity.is_some() || !kind.anti.is_empty() || !kind.avoids.is_empty();
-            let no_affinity = !affinity || !own_terms && kind.in_antis.is_empty();
-            kind.plain = columns
-                && no_ports
-                && no_spread
-                && no_affinity
+        // The order is reversed so that, of two nodes with the same name, the first one ends up in the map.
+        let names =
+            cluster.nodes.iter().enumerate().rev().map(|(index, node)| (node.id.clone(), index as u32));
+        let by_name: BTreeMap<NodeId, u32> = names.collect();
+        let bound_node = |pod: &Pod| by_name.get(pod.node.as_ref()?).copied().map(NodeIx);
+
+        let mut simulated = Self {
+            cluster,
+            spec_infos: tables.spec_infos,
+            disabled_filters,
+            columns,
+            topology,
+            static_filters,
+            spreads: tables.spreads,
+            affinities: tables.affinities,
+            anti_affinities: tables.anti_affinities,
+            ports: tables.ports,
+            volume_users: vec![0; tables.drivers.len()],
+            drivers: tables.drivers,
+            nodes: Vec::with_capacity(cluster.nodes.len()),
+            bound_nodes: cluster.pods.iter().map(bound_node).collect(),
+            by_name,
+            free: Vec::new(),
+            capacity: Vec::new(),
+            nominations: Vec::new(),
+            undo_log: Vec::new(),
+            checks: core::cell::Cell::new(0),
+            specs,
+        };
+        simulated.mark_bin_packable_specs();
+        for node in &cluster.nodes {
+            let class = simulated.static_filters.register_node(node);
+            simulated.push_node(Node::new(node, None, class));
+        }
+        simulated.add_bound_and_nominated_pods();
+        simulated
+    }
+
+    /// Finds the specs that can be bin-packed, because only their requests and the static filters decide where they
+    /// fit. Constraints whose filter is disabled do not count.
+    fn mark_bin_packable_specs(&mut self) {
+        let checks_ports = self.is_enabled(Filter::NodePorts);
+        let checks_spread = self.is_enabled(Filter::PodTopologySpread);
+        let checks_affinity = self.is_enabled(Filter::InterPodAffinity);
+        let checks_resources = self.is_enabled(Filter::NodeResourcesFit);
+
+        for (info, spec) in self.spec_infos.iter_mut().zip(&self.specs) {
+            // The anti-affinity of another pod constrains this pod too.
+            let has_affinity = info.affinity.is_some()
+                || !info.anti_affinity.is_empty()
+                || !info.avoids.is_empty()
+                || !info.matched_anti_affinities.is_empty();
+            let depends_on_other_pods = (checks_ports && !info.ports.is_empty())
+                || (checks_spread && !info.spread.is_empty())
+                || (checks_affinity && has_affinity);
+            info.is_bin_packable = checks_resources
+                && !depends_on_other_pods
                 && spec.volumes.is_empty()
                 && spec.unjudged.is_none();
         }
     }
 
-    /// Puts every bound pod on its node, and notes those that are nominated.
-    fn seat_pods(&mut self) {
+    /// Puts every bound pod on its node, and records the nominations of pending pods.
+    fn add_bound_and_nominated_pods(&mut self) {
         let cluster = self.cluster;
-        for (ix, pod) in (0..).zip(&cluster.pods) {
-            if self.kinds.len() <= pod.spec.index() {
+        for (index, pod) in (0..).zip(&cluster.pods) {
+            let has_known_spec = pod.spec.index() < self.spec_infos.len();
+            if !has_known_spec {
                 continue;
             }
-            if let Some(node) = self.home(ix) {
-                self.seat(pod.spec, node, pod.terminating);
-            } else if let Some(node) = pod.nominated.as_ref().filter(|_| pod.waits())
-                && let Some(node) = self.node(node.as_str())
+
+            if let Some(node) = self.home(index) {
+                self.push_bound_pod(pod.spec, node, pod.terminating);
+            } else if let Some(name) = &pod.nominated
+                && pod.waits()
+                && let Some(node) = self.node(name.as_str())
             {
-                self.nodes[node.at()].awaited += 1;
-                self.nominations.push(Nomination { pod: ix, spec: pod.spec, node, active: true });
+                self.nodes[node.index()].nominations += 1;
+                self.nominations.push(Nomination { pod: index, spec: pod.spec, node, active: true });
             }
         }
     }

@@ -1,277 +1,305 @@
-//! Who is where: the working copy of a cluster on which placements are tried, and taken back.
+//! [`SimulatedCluster`], a working copy of a cluster on which placements are tried and reverted.
 //!
-//! Everything that a filter of the scheduler asks is kept as a count that one placement changes in a few steps
-//! (free room, ports, volumes, pods for each topology value and selector), so that judging costs what the pod's own
-//! terms cost, however many pods there are. All lists of the cluster may come in any order.
+//! Everything that the scheduler's filters read is kept as a counter that each placement updates: free resources, host
+//! ports, volumes, and matching pods per topology domain. The time to check a pod therefore depends on its own
+//! constraints, and not on the number of pods in the cluster. The lists of the cluster may be in any order.
 
 mod build;
-mod counts;
-mod kinds;
-mod moves;
+mod columns;
+mod counters;
+mod mutations;
 mod node;
 mod preferences;
-mod scope;
-mod statics;
-mod table;
+mod spec_info;
+mod spread_scope;
+mod static_filters;
+mod topology;
 
-pub use moves::Mark;
+pub use mutations::Mark;
 
-pub(in crate::kubernetes) use counts::{Affinity as AffinityCount, Anti as AntiCount, Spread as SpreadCount};
-pub(in crate::kubernetes) use kinds::Kind;
-pub(in crate::kubernetes) use node::{Nameless, Node};
-pub(in crate::kubernetes) use scope::Scope;
-pub(in crate::kubernetes) use table::{NONE as NO_VALUE, PODS_COLUMN, unit_of};
+pub(in crate::kubernetes) use columns::{PODS_COLUMN, column_unit};
+pub(in crate::kubernetes) use node::{LabelsOnly, Node};
+pub(in crate::kubernetes) use spec_info::{SpecInfo, SpreadUse};
+pub(in crate::kubernetes) use topology::NO_DOMAIN;
 
 use super::fit::node_affinity::Place;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use counts::{Affinities, Antis, Spreads};
+use columns::Columns;
+use counters::{AffinityCounter, AntiAffinityCounter, SpreadCounter, Spreads};
 use ostler_model::kube::{Cluster, Filter, HOSTNAME, HostPort, KubePolicy, PodSpec};
 use ostler_model::{NodeId, SpecIx};
-use statics::Statics;
-use table::{Resources, Topology};
+use spread_scope::SpreadScope;
+use static_filters::StaticFilters;
+use topology::Topology;
 
-/// A node of a [`Ledger`]. Those of the cluster have their place in [`Cluster::nodes`]; added ones follow.
+/// A node of a [`SimulatedCluster`]. Real nodes have their index in [`Cluster::nodes`], and added nodes follow them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeIx(pub u32);
 
 impl NodeIx {
-    const fn at(self) -> usize {
+    const fn index(self) -> usize {
         self.0 as usize
     }
 }
 
-/// Who is where. Pods are known by what they ask for: the place in [`Cluster::specs`].
+/// The nodes of a cluster and the pods on each. Pods are identified only by their index in [`Cluster::specs`], so pods
+/// with the same spec are interchangeable.
 #[derive(Debug)]
 pub struct Ledger<'a> {
     cluster: &'a Cluster,
+    /// The specs of the cluster, followed by the caller's extra specs.
     specs: Vec<&'a PodSpec>,
-    kinds: Vec<Kind>,
-    off: Off,
-    resources: Resources,
+    /// What was computed in advance for each of `specs`.
+    spec_infos: Vec<SpecInfo>,
+    disabled_filters: DisabledFilters,
+    columns: Columns,
     pub(in crate::kubernetes) topology: Topology,
-    pub(in crate::kubernetes) statics: Statics<'a>,
+    pub(in crate::kubernetes) static_filters: StaticFilters<'a>,
     spreads: Spreads,
-    affinities: Affinities,
-    antis: Antis,
+    /// One counter for each distinct list of required pod affinity terms.
+    affinities: Vec<AffinityCounter>,
+    /// One counter for each distinct anti-affinity term.
+    anti_affinities: Vec<AntiAffinityCounter>,
+    /// The distinct host ports of all specs. The index of a port is its id.
     pub(in crate::kubernetes) ports: Vec<HostPort>,
-    /// The driver of each volume.
+    /// The CSI driver of each volume, by volume id.
     drivers: Vec<&'a str>,
-    /// Pods that use each volume, on any node.
-    pub(in crate::kubernetes) volume_uses: Vec<u32>,
+    /// How many pods in the whole cluster use each volume, by volume id.
+    pub(in crate::kubernetes) volume_users: Vec<u32>,
+    /// All nodes, including removed ones, so that a [`NodeIx`] stays valid.
     nodes: Vec<Node<'a>>,
+    /// The index of each real node.
     by_name: BTreeMap<NodeId, u32>,
-    /// The node that each pod of the cluster is bound to.
-    homes: Vec<Option<NodeIx>>,
-    /// What is free, node by node, [`Resources::len`] amounts each.
+    /// The node that each of [`Cluster::pods`] is bound to.
+    bound_nodes: Vec<Option<NodeIx>>,
+    /// Free resources: one row of [`Columns::len`] amounts per node.
     free: Vec<i64>,
-    /// What there is, likewise.
+    /// Allocatable resources, in the same layout as `free`.
     capacity: Vec<i64>,
     nominations: Vec<Nomination>,
-    log: Vec<moves::Op>,
+    /// The changes that [`Self::revert`] can undo, oldest first.
+    undo_log: Vec<mutations::Mutation>,
     /// How often a pod has been checked against a node.
     pub(in crate::kubernetes) checks: core::cell::Cell<u64>,
 }
 
-/// The scheduler means to place a waiting pod on a node once others have left it.
+/// A pending pod with a `nominatedNodeName`. The scheduler will bind it there once the preempted pods have terminated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Nomination {
-    /// The pod, by place in [`Cluster::pods`].
+    /// The index of the pod in [`Cluster::pods`].
     pub pod: u32,
-    /// What it asks for.
     pub spec: SpecIx,
     pub node: NodeIx,
-    /// It counts; no longer once it is withdrawn.
+    /// False after [`SimulatedCluster::withdraw_nomination`].
     pub active: bool,
 }
 
-/// Filters that are switched off.
+/// The filters that the policy turns off, with one bit for each [`Filter`].
 #[derive(Debug, Clone, Copy, Default)]
-struct Off(u16);
+struct DisabledFilters(u16);
 
-impl Off {
-    fn of(policy: &KubePolicy) -> Self {
+impl DisabledFilters {
+    fn from_policy(policy: &KubePolicy) -> Self {
         Self(policy.filters_off.iter().fold(0, |bits, &filter| bits | 1 << filter as u16))
     }
 }
 
 impl<'a> Ledger<'a> {
-    /// All nodes of the cluster with the pods that are bound to them. A pod whose node or spec is not there is left
-    /// out.
+    /// Copies all nodes of the cluster with the pods that are bound to them. Pods with an unknown node or spec are
+    /// skipped.
     pub fn new(cluster: &'a Cluster, policy: &KubePolicy) -> Self {
         Self::with(cluster, policy, &[])
     }
 
-    /// The same, with specs beside those of the cluster: they are numbered on from [`Cluster::specs`].
+    /// Like [`Self::new`], with additional specs whose indices continue after those of [`Cluster::specs`].
     pub fn with(cluster: &'a Cluster, policy: &KubePolicy, extra: &'a [PodSpec]) -> Self {
-        build::ledger(cluster, Off::of(policy), extra)
+        Self::build(cluster, DisabledFilters::from_policy(policy), extra)
     }
 
-    /// Nodes, removed ones too.
+    /// The number of nodes, including removed ones.
     pub fn len(&self) -> usize {
         self.nodes.len()
     }
 
-    /// No nodes at all.
+    /// Whether there are no nodes, not even removed ones.
     pub fn is_empty(&self) -> bool {
         self.nodes.is_empty()
     }
 
     /// Every node that has not been removed.
     pub fn nodes(&self) -> impl Iterator<Item = NodeIx> + '_ {
-        (0..).map(NodeIx).zip(&self.nodes).filter(|(_, node)| node.alive).map(|(ix, _)| ix)
+        (0..).map(NodeIx).zip(&self.nodes).filter(|(_, node)| node.is_present).map(|(index, _)| index)
     }
 
-    /// Has it not been removed?
+    /// Whether the node exists and has not been removed.
     pub fn is_there(&self, node: NodeIx) -> bool {
-        self.nodes.get(node.at()).is_some_and(|node| node.alive)
+        self.nodes.get(node.index()).is_some_and(|node| node.is_present)
     }
 
-    /// The node of the cluster with this name.
+    /// Finds a real node. Nodes from [`Self::add_node`] cannot be found by name.
     pub fn node(&self, name: &str) -> Option<NodeIx> {
-        self.by_name.get(name).map(|&ix| NodeIx(ix))
+        self.by_name.get(name).map(|&index| NodeIx(index))
     }
 
-    /// The node that a pod is bound to, by the pod's place in [`Cluster::pods`].
+    /// The node that a pod is bound to in the real cluster. `pod` is an index into [`Cluster::pods`].
     pub(in crate::kubernetes) fn home(&self, pod: u32) -> Option<NodeIx> {
-        self.homes[pod as usize]
+        self.bound_nodes[pod as usize]
     }
 
-    /// What a spec number stands for.
     pub fn spec(&self, spec: SpecIx) -> Option<&'a PodSpec> {
         self.specs.get(spec.index()).copied()
     }
 
-    /// What is on a node, in no order that means anything: what each asks for, and whether it is terminating.
+    /// The scheduling priority of a spec, or 0 if the spec is unknown.
+    pub(in crate::kubernetes) fn priority(&self, spec: SpecIx) -> i32 {
+        self.spec(spec).map_or(0, |spec| spec.priority)
+    }
+
+    /// Whether the spec has a topology spread constraint with `DoNotSchedule`.
+    pub(in crate::kubernetes) fn has_required_spread(&self, spec: SpecIx) -> bool {
+        self.spec(spec).is_some_and(|spec| !spec.spread.is_empty())
+    }
+
+    /// The spec of each pod on a node, and whether the pod is terminating. The order has no meaning.
     pub fn pods_on(&self, node: NodeIx) -> impl Iterator<Item = (SpecIx, bool)> + '_ {
-        let pods = self.nodes.get(node.at()).map_or(&[][..], |node| &node.pods[..]);
+        let pods = self.nodes.get(node.index()).map_or(&[][..], |node| &node.pods[..]);
         pods.iter().map(|pod| (pod.spec, pod.terminating))
     }
 
-    /// The resources of the columns, in their order: `cpu` (in thousandths), `memory` and `pods` first, the others by
-    /// name, in whole units.
+    /// The resource in each column of [`Self::free`], [`Self::capacity`] and [`Self::request`]. The first three are
+    /// `cpu` (in millicores), `memory` and `pods`. The others are sorted by name.
     pub fn resource_names(&self) -> &[Arc<str>] {
-        &self.resources.names
+        &self.columns.names
     }
 
-    /// What is free on a node, column by column; below zero if more is taken than there is. Nothing for a node that
-    /// is not there.
+    /// The free resources of a node, by column. An overcommitted resource is negative. The slice is empty for a removed
+    /// or unknown node.
     pub fn free(&self, node: NodeIx) -> &[i64] {
         self.row(&self.free, node)
     }
 
-    /// What a node has, column by column.
+    /// The allocatable resources of a node, by column.
     pub fn capacity(&self, node: NodeIx) -> &[i64] {
         self.row(&self.capacity, node)
     }
 
-    /// What a pod asks for, column by column. A column that it asks nothing of does not matter to it, even below
-    /// zero.
+    /// The requests of a pod, by column. A request of zero always fits, even if the resource is overcommitted.
     pub fn request(&self, spec: SpecIx) -> &[i64] {
-        let columns = self.resources.len();
+        let columns = self.columns.len();
         let start = spec.index() * columns;
-        self.resources.requests.get(start..start + columns).unwrap_or(&[])
+        self.columns.requests.get(start..start + columns).unwrap_or(&[])
     }
 
     fn row<'s>(&self, table: &'s [i64], node: NodeIx) -> &'s [i64] {
         if !self.is_there(node) {
             return &[];
         }
-        let columns = self.resources.len();
-        table.get(node.at() * columns..(node.at() + 1) * columns).unwrap_or(&[])
+        let columns = self.columns.len();
+        table.get(node.index() * columns..(node.index() + 1) * columns).unwrap_or(&[])
     }
 
-    /// Do only resources and what never changes about a node (labels, taints, cordon, features) decide about this
-    /// spec? Then it fits where [`Self::static_fit`] says yes and the columns have room, and it may be placed in binpack
-    /// ([`Self::place_many`]), nodes with nominations ([`Self::is_awaited`]) apart.
+    /// Whether the spec has no topology spread, pod affinity, host port or volume to check, and no
+    /// anti-affinity term selects it. Such a pod fits wherever it
+    /// [passes the static filters](Self::passes_static_filters) and its requests are free, so it can be bin-packed.
+    /// Nodes [with nominations](Self::has_nominations) are an exception.
     pub fn is_plain(&self, spec: SpecIx) -> bool {
-        self.kinds.get(spec.index()).is_some_and(|kind| kind.plain)
+        self.spec_infos.get(spec.index()).is_some_and(|info| info.is_bin_packable)
     }
 
-    /// Does the spec ask for a host or node by its name? Then no node stands for another.
+    /// Whether the spec selects nodes by name or hostname. Two nodes of one class may then give different results.
     pub(in crate::kubernetes) fn goes_by_name(&self, spec: SpecIx) -> bool {
-        self.kind(spec).is_some_and(|kind| self.statics.goes_by_name(kind.group))
+        self.kind(spec).is_some_and(|info| self.static_filters.selects_by_name(info.constraint_class))
     }
 
-    /// Specs of one number ask the same of a node's nature.
+    /// An id that specs share if they have the same node selector, node affinity, tolerations and required features.
     pub(in crate::kubernetes) fn nature(&self, spec: SpecIx) -> u32 {
-        self.kind(spec).map_or(u32::MAX, |kind| kind.group)
+        self.kind(spec).map_or(u32::MAX, |info| info.constraint_class)
     }
 
-    /// The value of a label of a node, made-up names of hosts among them.
+    /// The value of a node's label. An added node has a generated hostname label.
     pub(in crate::kubernetes) fn label(&self, node: NodeIx, key: &str) -> Option<&str> {
-        self.at(node).and_then(|node| node.label(key))
+        self.get_node(node).and_then(|node| node.label(key))
     }
 
-    /// Nodes of one number are alike to every selector, taint and feature.
-    pub(in crate::kubernetes) fn class(&self, node: NodeIx) -> u32 {
-        self.nodes.get(node.at()).map_or(u32::MAX, |node| node.class)
+    /// An id that nodes share if no node selector, toleration or required feature can distinguish them, except by name.
+    pub(in crate::kubernetes) fn node_class(&self, node: NodeIx) -> u32 {
+        self.nodes.get(node.index()).map_or(u32::MAX, |node| node.class)
     }
 
-    /// New nodes with equal answers are alike to every spread and affinity.
-    pub(in crate::kubernetes) fn topology_of(&self, node: NodeIx) -> Vec<u32> {
+    /// A value that is equal for two newly added nodes if no topology spread or pod affinity can distinguish them.
+    pub(in crate::kubernetes) fn topology_signature(&self, node: NodeIx) -> Vec<u32> {
+        // Every new node has its own hostname, so that label is left out.
         let keys = (0..).zip(&self.topology.keys).filter(|(_, key)| &***key != HOSTNAME);
-        let values = keys.map(|(key, _)| self.topology.value(node.at(), key));
-        let scopes = self.spreads.scopes.iter().map(|scope| u32::from(scope.counts(node.at())));
-        let daemons = self.pods_on(node).map(|(spec, _)| spec).filter(|&spec| self.kinds[spec].is_counted());
-        values.chain(scopes).chain(daemons.map(|spec| spec.0)).collect()
+        let domains = keys.map(|(key, _)| self.topology.domain(node.index(), key));
+        let scopes = self.spreads.scopes.iter().map(|scope| u32::from(scope.includes(node.index())));
+        let daemon_specs = self
+            .pods_on(node)
+            .map(|(spec, _)| spec)
+            .filter(|&spec| self.spec_infos[spec].affects_other_pods());
+        domains.chain(scopes).chain(daemon_specs.map(|spec| spec.0)).collect()
     }
 
-    /// Must the first of these pods run near one like the second?
-    pub(in crate::kubernetes) fn follows(&self, spec: SpecIx, leader: SpecIx) -> bool {
-        let terms = self.kind(spec).and_then(|kind| kind.affinity);
-        terms.zip(self.kind(leader)).is_some_and(|(terms, leader)| leader.in_affinities.contains(&terms))
+    /// Whether `spec` has a required pod affinity, all of whose terms select pods of `target`.
+    pub(in crate::kubernetes) fn follows(&self, spec: SpecIx, target: SpecIx) -> bool {
+        let Some(counter) = self.kind(spec).and_then(|info| info.affinity) else { return false };
+        self.kind(target).is_some_and(|target| target.matched_affinities.contains(&counter))
     }
 
-    /// How many domains with a node each spread rule of such a pod has.
+    /// For each required topology spread constraint of the spec, the number of domains that have an eligible node.
     pub(in crate::kubernetes) fn domains_with_nodes(&self, spec: SpecIx) -> Vec<u32> {
-        let rules = self.kind(spec).into_iter().flat_map(|kind| &kind.spread);
-        rules.map(|&(group, _)| self.spread(group).1.places()).collect()
+        let constraints = self.kind(spec).into_iter().flat_map(|info| &info.spread);
+        constraints.map(|spread| self.spread_scope(spread.counter).domain_count()).collect()
     }
 
-    /// Does a waiting pod count on this node after others have left it? Then its columns do not tell all.
+    /// Whether a pending pod is nominated to the node. [`Self::free`] does not subtract the requests of that pod.
     pub fn is_awaited(&self, node: NodeIx) -> bool {
-        self.nodes.get(node.at()).is_some_and(|node| node.awaited > 0)
+        self.nodes.get(node.index()).is_some_and(|node| node.nominations > 0)
     }
 
-    /// Pods that the scheduler has nominated to nodes. Their room counts for pods of no higher priority until they
-    /// are withdrawn, which is to be done before such a pod is itself judged or placed.
+    /// The pods that the scheduler has nominated to nodes. A nomination reserves room against pods of equal or lower
+    /// priority, so it must be withdrawn before the nominated pod itself is checked or placed.
     pub fn nominations(&self) -> &[Nomination] {
         &self.nominations
     }
 
-    pub(in crate::kubernetes) fn kind(&self, spec: SpecIx) -> Option<&Kind> {
-        self.kinds.get(spec.index())
+    pub(in crate::kubernetes) fn kind(&self, spec: SpecIx) -> Option<&SpecInfo> {
+        self.spec_infos.get(spec.index())
     }
 
-    pub(in crate::kubernetes) fn at(&self, node: NodeIx) -> Option<&Node<'a>> {
-        self.nodes.get(node.at()).filter(|node| node.alive)
+    /// Returns `None` for a removed or unknown node.
+    pub(in crate::kubernetes) fn get_node(&self, node: NodeIx) -> Option<&Node<'a>> {
+        self.nodes.get(node.index()).filter(|node| node.is_present)
     }
 
-    pub(in crate::kubernetes) const fn on(&self, filter: Filter) -> bool {
-        self.off.0 & (1 << filter as u16) == 0
+    pub(in crate::kubernetes) const fn is_enabled(&self, filter: Filter) -> bool {
+        self.disabled_filters.0 & (1 << filter as u16) == 0
     }
 
-    /// The driver of a volume, by the volume's number.
+    /// The CSI driver of the volume with this id.
     pub(in crate::kubernetes) fn driver(&self, volume: u32) -> &'a str {
         self.drivers[volume as usize]
     }
 
-    pub(in crate::kubernetes) fn spread(&self, group: u32) -> (&SpreadCount, &Scope) {
-        let count = &self.spreads.groups[group as usize];
-        (count, &self.spreads.scopes[count.scope as usize])
+    pub(in crate::kubernetes) fn spread_counter(&self, counter: u32) -> &SpreadCounter {
+        &self.spreads.counters[counter as usize]
     }
 
-    pub(in crate::kubernetes) fn affinity(&self, group: u32) -> &AffinityCount {
-        &self.affinities.0[group as usize]
+    /// The nodes on which a topology spread counter counts pods.
+    pub(in crate::kubernetes) fn spread_scope(&self, counter: u32) -> &SpreadScope {
+        &self.spreads.scopes[self.spread_counter(counter).scope as usize]
     }
 
-    pub(in crate::kubernetes) fn anti(&self, term: u32) -> &AntiCount {
-        &self.antis.0[term as usize]
+    pub(in crate::kubernetes) fn affinity_counter(&self, counter: u32) -> &AffinityCounter {
+        &self.affinities[counter as usize]
     }
 
-    /// A topology label by its number.
+    pub(in crate::kubernetes) fn anti_affinity_counter(&self, counter: u32) -> &AntiAffinityCounter {
+        &self.anti_affinities[counter as usize]
+    }
+
+    /// The name of the topology key with this id, or an empty string if the id is unknown.
     pub(in crate::kubernetes) fn topology_key(&self, key: u32) -> &str {
         self.topology.keys.get(key as usize).map_or("", |key| key)
     }

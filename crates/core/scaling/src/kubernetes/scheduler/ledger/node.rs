@@ -1,4 +1,5 @@
-//! One node of the ledger.
+//! The state of one node in a [`SimulatedCluster`](super::SimulatedCluster): its pods, and the ports and volumes they
+//! use.
 
 use crate::kubernetes::scheduler::fit::node_affinity::Place;
 use alloc::sync::Arc;
@@ -6,69 +7,78 @@ use alloc::vec::Vec;
 use ostler_model::SpecIx;
 use ostler_model::kube::{HOSTNAME, KubeNode};
 
-/// A node, with what is on it.
+/// A real or hypothetical node.
 #[derive(Debug)]
 pub(crate) struct Node<'a> {
-    /// What it is like.
-    pub(crate) facts: &'a KubeNode,
-    /// The name of a node that does not exist yet.
-    pub(crate) own_name: Option<Arc<str>>,
-    /// It has not been removed.
-    pub(crate) alive: bool,
-    /// Nodes that are alike to every selector are of one class.
+    /// The real Node object, or the template of a hypothetical node.
+    pub(crate) object: &'a KubeNode,
+    /// The unique name of a hypothetical node. `None` for a real node.
+    pub(crate) generated_name: Option<Arc<str>>,
+    /// False while the node is removed from the simulation.
+    pub(crate) is_present: bool,
+    /// Nodes of one class give the same results in the static filters, unless a pod selects nodes by name.
     pub(crate) class: u32,
-    /// What is on it.
-    pub(crate) pods: Vec<Placed>,
-    /// Ports that are taken, by number of the ledger, each with how many take it.
-    pub(crate) ports: Vec<(u32, u32)>,
-    /// Volumes that are in use on it, likewise.
-    pub(crate) volumes: Vec<(u32, u32)>,
-    /// Nominations that count here.
-    pub(crate) awaited: u32,
+    pub(crate) pods: Vec<PlacedPod>,
+    /// The host ports in use, sorted by id.
+    pub(crate) ports: Vec<UseCount>,
+    /// The volumes in use, sorted by id.
+    pub(crate) volumes: Vec<UseCount>,
+    /// The number of pending pods with an active nomination to this node.
+    pub(crate) nominations: u32,
 }
 
 /// A pod on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Placed {
+pub(crate) struct PlacedPod {
     pub(crate) spec: SpecIx,
     pub(crate) terminating: bool,
 }
 
+/// How many pods on a node use the host port or volume with this id.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct UseCount {
+    pub(crate) id: u32,
+    pods: u32,
+}
+
 impl<'a> Node<'a> {
-    pub(crate) fn new(facts: &'a KubeNode, own_name: Option<Arc<str>>, class: u32) -> Self {
+    pub(crate) fn new(object: &'a KubeNode, generated_name: Option<Arc<str>>, class: u32) -> Self {
         Self {
-            facts,
-            own_name,
-            alive: true,
+            object,
+            generated_name,
+            is_present: true,
             class,
             pods: Vec::new(),
             ports: Vec::new(),
             volumes: Vec::new(),
-            awaited: 0,
+            nominations: 0,
         }
     }
 
-    /// Is the label of the host's name one that we made up?
-    pub(crate) fn named_anew(&self) -> bool {
-        self.own_name.is_some() && !self.facts.labels.contains_key(HOSTNAME)
+    /// Whether the hostname label is the generated name, because the template has no hostname label.
+    pub(crate) fn has_generated_hostname(&self) -> bool {
+        self.generated_name.is_some() && !self.object.labels.contains_key(HOSTNAME)
     }
 }
 
 impl Place for Node<'_> {
     fn label(&self, key: &str) -> Option<&str> {
-        let given = self.facts.labels.get(key).map(|value| &**value);
-        given.or_else(|| self.own_name.as_deref().filter(|_| key == HOSTNAME))
+        match self.object.labels.get(key) {
+            Some(value) => Some(value),
+            None if key == HOSTNAME => self.generated_name.as_deref(),
+            None => None,
+        }
     }
 
     fn name(&self) -> Option<&str> {
-        Some(self.own_name.as_deref().unwrap_or(self.facts.id.as_str()))
+        Some(self.generated_name.as_deref().unwrap_or(self.object.id.as_str()))
     }
 }
 
-/// A node as the selectors of a volume see it: without a name.
-pub(crate) struct Nameless<'n, 'a>(pub(crate) &'n Node<'a>);
+/// A view of a node without its name. kube-scheduler matches the node affinity of a volume against labels only.
+pub(crate) struct LabelsOnly<'n, 'a>(pub(crate) &'n Node<'a>);
 
-impl Place for Nameless<'_, '_> {
+impl Place for LabelsOnly<'_, '_> {
     fn label(&self, key: &str) -> Option<&str> {
         self.0.label(key)
     }
@@ -78,22 +88,18 @@ impl Place for Nameless<'_, '_> {
     }
 }
 
-/// Counts `by` more of `what`; none left is no entry.
-pub(crate) fn count(list: &mut Vec<(u32, u32)>, what: u32, by: i64) {
-    let at = list.binary_search_by_key(&what, |&(one, _)| one);
-    match at {
-        Ok(at) => {
-            let left = i64::from(list[at].1) + by;
-            match u32::try_from(left) {
-                Ok(left) if left > 0 => list[at].1 = left,
-                _ => {
-                    list.remove(at);
-                }
+/// Adds `delta` to the count of `id` in a sorted list. An entry is removed when its count reaches zero.
+pub(crate) fn update_use_count(counts: &mut Vec<UseCount>, id: u32, delta: i64) {
+    match counts.binary_search_by_key(&id, |count| count.id) {
+        Ok(index) => match u32::try_from(i64::from(counts[index].pods) + delta) {
+            Ok(pods) if pods > 0 => counts[index].pods = pods,
+            _ => {
+                counts.remove(index);
             }
-        }
-        Err(at) => {
-            if let Ok(by @ 1..) = u32::try_from(by) {
-                list.insert(at, (what, by));
+        },
+        Err(index) => {
+            if let Ok(pods @ 1..) = u32::try_from(delta) {
+                counts.insert(index, UseCount { id, pods });
             }
         }
     }

@@ -1,4 +1,5 @@
-//! Preferred node affinity and soft topology spread. Neither says whether a pod fits.
+//! Evaluates preferred node affinity and soft (`ScheduleAnyway`) topology spread constraints. These never decide
+//! whether a pod fits. They break ties between nodes to launch or to remove.
 
 use super::{Ledger, NodeIx};
 use crate::kubernetes::scheduler::fit::node_affinity::term_holds;
@@ -6,63 +7,85 @@ use core::cmp::Reverse;
 use ostler_model::SpecIx;
 use ostler_model::kube::KubeNode;
 
-/// The smallest is the best: the weight of the preferred terms that hold, then the replicas in the same domains.
-pub(crate) type Dislike = (Reverse<u64>, u64);
+/// How badly a new node meets the preferences of some pods. The smallest value is the best node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct PreferencePenalty {
+    /// The total weight of the preferred node affinity terms that match the node.
+    matched_weight: Reverse<u64>,
+    /// The replicas that are already in the node's domains, summed over the soft topology spread constraints.
+    replicas_in_domain: u64,
+}
 
 impl Ledger<'_> {
+    /// Whether the spec has a preferred node affinity or a soft topology spread constraint.
     pub(crate) fn has_preferences(&self, spec: SpecIx) -> bool {
         self.spec(spec).is_some_and(|spec| !spec.preferences.is_empty() || !spec.soft_spread.is_empty())
     }
 
-    /// What these pods, each a spec and a count, think of a new node.
-    pub(crate) fn dislike(&self, pods: &[(SpecIx, u64)], node: &KubeNode) -> Dislike {
-        let weight = pods.iter().map(|&(spec, count)| self.weight(spec, node) * count);
-        let replicas = pods.iter().flat_map(|&(spec, _)| self.replicas_near(spec, node));
-        (Reverse(weight.sum()), replicas.map(u64::from).sum())
+    /// Rates a new node for `pods`, which are given as pairs of a spec and a count.
+    pub(crate) fn preference_penalty(&self, pods: &[(SpecIx, u64)], node: &KubeNode) -> PreferencePenalty {
+        let weights = pods.iter().map(|&(spec, count)| self.matched_weight(spec, node) * count);
+        let replicas = pods.iter().flat_map(|&(spec, _)| self.replicas_in_domains(spec, node));
+        PreferencePenalty {
+            matched_weight: Reverse(weights.sum()),
+            replicas_in_domain: replicas.map(u64::from).sum(),
+        }
     }
 
-    /// What pods would lose with their node: the weight of their preferred terms, and domains that have no other replica.
+    /// What the pods on a node would lose if it were removed. Returns the weight of their preferred terms that match
+    /// the node, and the number of soft topology spread domains in which one of them is the only replica.
     pub(crate) fn loss(&self, specs: impl Iterator<Item = SpecIx>, node: &KubeNode) -> (u64, usize) {
-        specs.fold((0, 0), |(weight, domains), spec| {
-            let alone = self.replicas_near(spec, node).filter(|&replicas| replicas == 1);
-            (weight + self.weight(spec, node), domains + alone.count())
-        })
+        let mut weight = 0;
+        let mut domains = 0;
+        for spec in specs {
+            weight += self.matched_weight(spec, node);
+            domains += self.replicas_in_domains(spec, node).filter(|&replicas| replicas == 1).count();
+        }
+        (weight, domains)
     }
 
-    /// The counts of the soft spread rules that such a pod has and is counted in.
+    /// The counter ids of the spec's soft topology spread constraints whose selector matches the spec itself.
     pub(crate) fn soft_spreads(&self, spec: SpecIx) -> impl Iterator<Item = u32> + '_ {
-        let rules = self.kind(spec).into_iter().flat_map(|kind| &kind.soft_spread);
-        rules.filter(|(_, counted)| *counted).map(|&(group, _)| group)
+        let soft = self.kind(spec).into_iter().flat_map(|info| &info.soft_spread);
+        soft.filter(|spread| spread.matches_self).map(|spread| spread.counter)
     }
 
-    /// The same for all of its spread rules.
+    /// Like [`Self::soft_spread_counters`], for both required and soft constraints.
     pub(crate) fn spreads(&self, spec: SpecIx) -> impl Iterator<Item = u32> + '_ {
-        let hard = self.kind(spec).into_iter().flat_map(|kind| &kind.spread);
-        hard.filter(|(_, counted)| *counted).map(|&(group, _)| group).chain(self.soft_spreads(spec))
+        let required = self.kind(spec).into_iter().flat_map(|info| &info.spread);
+        required
+            .filter(|spread| spread.matches_self)
+            .map(|spread| spread.counter)
+            .chain(self.soft_spreads(spec))
     }
 
-    /// How many domains have replicas of this count.
-    pub(crate) fn domains(&self, group: u32) -> usize {
-        self.spread(group).0.occupied()
+    /// The number of domains in which a topology spread counter has at least one pod.
+    pub(crate) fn domains(&self, counter: u32) -> usize {
+        self.spread_counter(counter).occupied_domains()
     }
 
-    /// Would one more replica on this node leave them all in one domain?
-    pub(crate) fn gathers(&self, group: u32, node: NodeIx) -> bool {
-        let (count, scope) = self.spread(group);
-        count.occupied() == 1 && count.pods(self.topology.value(node.at(), scope.key())) > 0
+    /// Whether all pods of a topology spread counter are in the node's domain, so that one more would not spread them.
+    pub(crate) fn gathers(&self, counter: u32, node: NodeIx) -> bool {
+        let key = self.spread_scope(counter).key();
+        let counter = self.spread_counter(counter);
+        counter.occupied_domains() == 1 && counter.pods_in(self.topology.domain(node.index(), key)) > 0
     }
 
-    fn weight(&self, spec: SpecIx, node: &KubeNode) -> u64 {
+    /// The total weight of the spec's preferred node affinity terms that match the node.
+    fn matched_weight(&self, spec: SpecIx, node: &KubeNode) -> u64 {
         let terms = self.spec(spec).into_iter().flat_map(|spec| &spec.preferences);
         terms.filter(|term| term_holds(&term.nodes, node)).map(|term| u64::from(term.weight)).sum()
     }
 
-    /// Replicas in the node's domain, rule by rule. A node without the label is the worst, as for the scheduler.
-    fn replicas_near(&self, spec: SpecIx, node: &KubeNode) -> impl Iterator<Item = u32> {
-        self.soft_spreads(spec).map(move |group| {
-            let (count, scope) = self.spread(group);
-            let value = node.labels.get(self.topology_key(scope.key()));
-            value.map_or(u32::MAX, |value| count.pods(self.topology.number(scope.key(), value)))
+    /// For each soft topology spread constraint, the replicas in the node's domain. A node without the topology label
+    /// gets `u32::MAX`, because kube-scheduler gives it the worst score.
+    fn replicas_in_domains(&self, spec: SpecIx, node: &KubeNode) -> impl Iterator<Item = u32> {
+        self.soft_spreads(spec).map(move |counter| {
+            let key = self.spread_scope(counter).key();
+            match node.labels.get(self.topology_key(key)) {
+                Some(value) => self.spread_counter(counter).pods_in(self.topology.domain_by_name(key, value)),
+                None => u32::MAX,
+            }
         })
     }
 }

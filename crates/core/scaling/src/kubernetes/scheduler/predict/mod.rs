@@ -1,7 +1,7 @@
-//! Predicts where kube-scheduler will place pods. Removals, replacements and launches all ask [`predict`].
+//! Predicts where kube-scheduler will place pods. Removals, replacements and launches are all checked with [`predict`].
 //!
-//! The scheduler does not know Ostler's plan. It takes one pod after the other, and gives each the node with the best
-//! score. Neither the order nor the score is known exactly, so a plan can be tried in several [`Variant`]s.
+//! The scheduler does not know Ostler's plan. It takes one pod at a time, and binds it to the feasible node with the
+//! best score. Neither the order nor the score is known exactly, so a plan can be tried in several [`Variant`]s.
 
 pub(in crate::kubernetes) mod score;
 
@@ -25,14 +25,15 @@ pub(in crate::kubernetes) enum Order {
     AsGiven,
     Reversed,
     /// The first pod of each spec, then the second of each, and so on.
-    InTurns,
+    RoundRobin,
 }
 
 /// A pod that needs a node.
 #[derive(Clone, Copy)]
 pub(in crate::kubernetes) struct PodMove {
     pub(in crate::kubernetes) spec: SpecIx,
-    /// Until its turn, the pod still runs on this node, and counts for the topology spread of the others.
+    /// The node that the pod runs on until it is scheduled, and on which it counts for the topology spread of other
+    /// pods. `None` for a pending pod.
     pub(in crate::kubernetes) from: Option<NodeIx>,
 }
 
@@ -40,12 +41,15 @@ pub(in crate::kubernetes) struct PodMove {
 #[derive(Debug, Clone, Copy)]
 pub struct Feasible {
     pub node: NodeIx,
-    /// How many `PreferNoSchedule` taints it has. These outweigh all other scores.
+    /// The number of `PreferNoSchedule` taints on the node. These outweigh all other scores.
     pub taints: usize,
 }
 
-/// Places the pods on the ledger, and returns the node of each. `filter` lists the nodes for the pod with a given
-/// index. A pod without any is tried again after the others, unless `filter` ends the prediction with an error.
+/// Places the pods in the simulation as the scheduler would, and returns the node of each, or `None` if it stays
+/// pending.
+///
+/// `filter` gets an index into `pods`, and appends the feasible nodes of that pod. A pod without any is retried after
+/// the other pods. An error from `filter` aborts the prediction.
 pub(in crate::kubernetes) fn predict<E>(
     sim: &mut Simulation<'_>,
     pods: &[PodMove],
@@ -53,11 +57,12 @@ pub(in crate::kubernetes) fn predict<E>(
     mut filter: impl FnMut(&Simulation<'_>, usize, &mut Vec<Feasible>) -> Result<(), E>,
 ) -> Result<Vec<Option<NodeIx>>, E> {
     let mut queue = variant.order.queue(pods);
-    let mut places = alloc::vec![None; pods.len()];
+    let mut chosen_nodes = alloc::vec![None; pods.len()];
     let mut feasible = Vec::new();
 
+    // Placing one pod can satisfy the affinity or topology spread of another, so repeat until a pass places nothing.
     loop {
-        let waiting = queue.len();
+        let pending_before = queue.len();
         for (index, PodMove { spec, from }) in core::mem::take(&mut queue) {
             if let Some(node) = from {
                 sim.ledger.unplace(spec, node);
@@ -65,47 +70,53 @@ pub(in crate::kubernetes) fn predict<E>(
 
             feasible.clear();
             filter(sim, index, &mut feasible)?;
-            places[index] = best(&sim.ledger, spec, &feasible, variant.score);
-            match places[index] {
-                Some(node) => _ = sim.ledger.place(spec, node),
-                None => queue.push((index, PodMove { spec, from: None })),
+            chosen_nodes[index] = best(&sim.ledger, spec, &feasible, variant.score);
+            if let Some(node) = chosen_nodes[index] {
+                sim.ledger.place(spec, node);
+            } else {
+                queue.push((index, PodMove { spec, from: None }));
             }
         }
-        if queue.len() == waiting {
-            return Ok(places);
+        if queue.len() == pending_before {
+            return Ok(chosen_nodes);
         }
     }
 }
 
 /// The node that the scheduler will most likely choose. `make oracle-kube` compares this with its real choice.
-pub fn likely_node(ledger: &Ledger<'_>, spec: SpecIx, nodes: &[Feasible]) -> Option<NodeIx> {
-    best(ledger, spec, nodes, score::scheduler)
+pub fn likely_node(cluster: &Ledger<'_>, spec: SpecIx, nodes: &[Feasible]) -> Option<NodeIx> {
+    best(cluster, spec, nodes, score::scheduler)
 }
 
-/// Of equal nodes, the first wins.
+/// The node with the highest score among those with the fewest `PreferNoSchedule` taints. The first node wins a tie.
 pub(in crate::kubernetes) fn best(
-    ledger: &Ledger<'_>,
+    cluster: &Ledger<'_>,
     spec: SpecIx,
     nodes: &[Feasible],
     score: Score,
 ) -> Option<NodeIx> {
-    let fewest_taints = nodes.iter().map(|one| one.taints).min()?;
-    let open = nodes.iter().filter(|one| one.taints == fewest_taints).map(|one| one.node);
-    open.min_by_key(|&node| Reverse(score(ledger, spec, node)))
+    let fewest_taints = nodes.iter().map(|feasible| feasible.taints).min()?;
+    let candidates =
+        nodes.iter().filter(|feasible| feasible.taints == fewest_taints).map(|feasible| feasible.node);
+    candidates.min_by_key(|&node| Reverse(score(cluster, spec, node)))
 }
 
 impl Order {
+    /// The pods in this order, each with its index in `pods`.
     fn queue(self, pods: &[PodMove]) -> Vec<(usize, PodMove)> {
         let mut queue: Vec<_> = pods.iter().copied().enumerate().collect();
         match self {
             Self::AsGiven => {}
             Self::Reversed => queue.reverse(),
-            Self::InTurns => {
-                let mut counts = BTreeMap::new();
-                let turn =
-                    |pod: &PodMove| *counts.entry(pod.spec).and_modify(|count| *count += 1).or_insert(0);
-                let turns: Vec<usize> = pods.iter().map(turn).collect();
-                queue.sort_by_key(|&(index, _)| turns[index]);
+            Self::RoundRobin => {
+                let mut seen_per_spec = BTreeMap::<SpecIx, usize>::new();
+                let mut rounds = Vec::with_capacity(pods.len());
+                for pod in pods {
+                    let seen = seen_per_spec.entry(pod.spec).or_default();
+                    rounds.push(*seen);
+                    *seen += 1;
+                }
+                queue.sort_by_key(|&(index, _)| rounds[index]);
             }
         }
         queue

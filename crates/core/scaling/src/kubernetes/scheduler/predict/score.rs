@@ -1,70 +1,104 @@
-//! Ways to score the node for a pod that moves.
+//! Functions that score a feasible node for a pod: a model of kube-scheduler's default scoring, random deviations from
+//! that model, and an ideal best fit. Amounts are fractions of the node's capacity, where `1 << 20` is the whole node.
 
 use crate::kubernetes::scheduler::ledger::{Ledger, NodeIx};
 use ostler_model::SpecIx;
 use ostler_model::kube::HOSTNAME;
 
-/// How good a node is for a pod; the highest wins.
+/// Scores a node for a pod. The highest score wins.
 pub(in crate::kubernetes) type Score = fn(&Ledger<'_>, SpecIx, NodeIx) -> i64;
 
-/// CPU and memory, in 2^-20 of the node.
-fn parts(amounts: &[i64], has: &[i64]) -> [i64; 2] {
-    [part(amounts[0], has[0]), part(amounts[1], has[1])]
+/// CPU and memory as fractions of a node's capacity.
+#[derive(Clone, Copy)]
+struct Fractions {
+    cpu: i64,
+    memory: i64,
 }
 
-fn part(amount: i64, has: i64) -> i64 {
-    let (amount, has) = (amount.min(has).max(0), has.max(1));
-    // Large plans spend much of their time here, and dividing integers takes several times as long.
-    (amount as f64 / has as f64 * f64::from(1 << 20)) as i64
+impl Fractions {
+    fn new(amounts: &[i64], capacity: &[i64]) -> Self {
+        Self { cpu: fraction(amounts[0], capacity[0]), memory: fraction(amounts[1], capacity[1]) }
+    }
+
+    fn dot(self, other: Self) -> i128 {
+        i128::from(self.cpu * other.cpu + self.memory * other.memory)
+    }
+
+    fn imbalance(self) -> i64 {
+        (self.cpu - self.memory).abs()
+    }
 }
 
-/// The best that could happen: the room has the proportions of the pod. This is the square of the cosine between them.
-pub(in crate::kubernetes) fn tightest(ledger: &Ledger<'_>, spec: SpecIx, node: NodeIx) -> i64 {
-    let has = ledger.capacity(node);
-    let (ask, free) = (parts(ledger.request(spec), has), parts(ledger.free(node), has));
-    let dot = |a: [i64; 2], b: [i64; 2]| i128::from(a[0] * b[0] + a[1] * b[1]);
-    (((dot(ask, free).pow(2) / dot(free, free).max(1)) << 20) / dot(ask, ask).max(1)) as i64
+/// `amount / capacity`, clamped to the range from 0 to `1 << 20`.
+fn fraction(amount: i64, capacity: i64) -> i64 {
+    let amount = amount.min(capacity).max(0);
+    // Large plans spend much of their time here, and integer division takes several times as long.
+    (amount as f64 / capacity.max(1) as f64 * f64::from(1 << 20)) as i64
 }
 
-/// What kube-scheduler does by default: it takes the node with the fewest replicas, and of those the emptiest.
-pub(in crate::kubernetes) fn scheduler(ledger: &Ledger<'_>, spec: SpecIx, node: NodeIx) -> i64 {
-    // Constraints of a pod's own replace the default ones, which spread it over hosts.
-    let mut own = ledger.spec(spec).into_iter().flat_map(|one| one.spread.iter().chain(&one.soft_spread));
-    let is_spread = own.clone().next().is_none() || own.any(|rule| &*rule.topology == HOSTNAME);
-    let replicas = ledger.pods_on(node).filter(|&(other, _)| is_spread && other == spec).count() as i64;
-    emptiness(ledger, spec, node) - (replicas << 20)
+/// The best case for packing: prefers the node whose free CPU and memory have the same ratio as the pod's requests. The
+/// score is the squared cosine of the angle between the two vectors.
+pub(in crate::kubernetes) fn tightest(cluster: &Ledger<'_>, spec: SpecIx, node: NodeIx) -> i64 {
+    let capacity = cluster.capacity(node);
+    let request = Fractions::new(cluster.request(spec), capacity);
+    let free = Fractions::new(cluster.free(node), capacity);
+    (((request.dot(free).pow(2) / free.dot(free).max(1)) << 20) / request.dot(request).max(1)) as i64
 }
 
-/// What the scheduler might do instead. It also weighs zones and images, and chooses among equal nodes at random.
+/// Models kube-scheduler's default profile: prefers the node with the fewest replicas of the pod, and then the
+/// emptiest.
+pub(in crate::kubernetes) fn scheduler(cluster: &Ledger<'_>, spec: SpecIx, node: NodeIx) -> i64 {
+    let replicas = if is_spread_over_hosts(cluster, spec) {
+        cluster.pods_on(node).filter(|&(other, _)| other == spec).count() as i64
+    } else {
+        0
+    };
+    least_allocated(cluster, spec, node) - (replicas << 20)
+}
+
+/// Whether the scheduler spreads the pod's replicas over hosts. The default topology spread constraints do so, but a
+/// pod's own constraints replace them.
+fn is_spread_over_hosts(cluster: &Ledger<'_>, spec: SpecIx) -> bool {
+    let Some(spec) = cluster.spec(spec) else { return true };
+    let uses_defaults = spec.spread.is_empty() && spec.soft_spread.is_empty();
+    uses_defaults || spec.spread.iter().chain(&spec.soft_spread).any(|spread| &*spread.topology == HOSTNAME)
+}
+
+/// Scores with noise, to test whether a plan survives a scheduler that deviates from the model. The real scheduler also
+/// weighs zones and images, and breaks ties at random.
 pub(in crate::kubernetes) const DEVIATIONS: [Score; 4] =
-    [deviating::<1>, deviating::<2>, deviating::<3>, deviating::<4>];
+    [with_noise::<1>, with_noise::<2>, with_noise::<3>, with_noise::<4>];
 
-/// Adds or takes up to half a node. That depends only on amounts, so that the same cluster gives the same plan.
-fn deviating<const SEED: i64>(ledger: &Ledger<'_>, spec: SpecIx, node: NodeIx) -> i64 {
-    let amounts = ledger.request(spec).iter().take(2).chain(ledger.free(node).iter().take(2));
-    let mix = |hash: i64, &amount: &i64| (hash.rotate_left(29) ^ amount).wrapping_mul(0x5851_f42d_4c95_7f2d);
-    emptiness(ledger, spec, node) + (amounts.fold(SEED, mix) >> 44)
+/// [`least_allocated`], plus or minus up to half a node. The noise is a hash of the requested and free amounts, so the
+/// same cluster always gives the same plan.
+fn with_noise<const SEED: i64>(cluster: &Ledger<'_>, spec: SpecIx, node: NodeIx) -> i64 {
+    let mut hash = SEED;
+    for &amount in cluster.request(spec).iter().take(2).chain(cluster.free(node).iter().take(2)) {
+        hash = (hash.rotate_left(29) ^ amount).wrapping_mul(0x5851_f42d_4c95_7f2d);
+    }
+    least_allocated(cluster, spec, node) + (hash >> 44)
 }
 
-/// The part of the node that stays free, with a bonus if the pod evens out CPU and memory.
-fn emptiness(ledger: &Ledger<'_>, spec: SpecIx, node: NodeIx) -> i64 {
-    let has = ledger.capacity(node);
-    let (ask, before) = (parts(ledger.request(spec), has), parts(ledger.free(node), has));
-    let after = [before[0] - ask[0], before[1] - ask[1]];
-    let evens_out = (before[0] - before[1]).abs() - (after[0] - after[1]).abs();
-    (after[0] + after[1]) / 2 + evens_out / 4
+/// The fraction of the node that stays free with the pod, plus a bonus if the pod balances the use of CPU and memory.
+fn least_allocated(cluster: &Ledger<'_>, spec: SpecIx, node: NodeIx) -> i64 {
+    let capacity = cluster.capacity(node);
+    let request = Fractions::new(cluster.request(spec), capacity);
+    let before = Fractions::new(cluster.free(node), capacity);
+    let after = Fractions { cpu: before.cpu - request.cpu, memory: before.memory - request.memory };
+    (after.cpu + after.memory) / 2 + (before.imbalance() - after.imbalance()) / 4
 }
 
 #[cfg(test)]
 mod tests {
-    use super::part;
+    use super::fraction;
 
     #[test]
-    fn a_part_is_the_same_for_nodes_of_any_size() {
-        for has in [4, 1 << 30, 1 << 43, 1 << 45, 1 << 62] {
-            let parts = [-1, has / 4, has, has + 1].map(|amount| part(amount, has));
-            assert_eq!(parts, [0, 1 << 18, 1 << 20, 1 << 20], "{has}");
+    fn a_fraction_is_the_same_for_nodes_of_any_size() {
+        for capacity in [4, 1 << 30, 1 << 43, 1 << 45, 1 << 62] {
+            let fractions =
+                [-1, capacity / 4, capacity, capacity + 1].map(|amount| fraction(amount, capacity));
+            assert_eq!(fractions, [0, 1 << 18, 1 << 20, 1 << 20], "{capacity}");
         }
-        assert_eq!([part(1, 0), part(1, -1)], [0, 0]);
+        assert_eq!([fraction(1, 0), fraction(1, -1)], [0, 0]);
     }
 }

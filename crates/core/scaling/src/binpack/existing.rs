@@ -1,0 +1,114 @@
+//! Packs requests into the free room of machines that already exist. The machines are filled one after another, each
+//! with the requests that best match the proportions of its free room.
+
+use super::{Bits, Group};
+use alloc::vec::Vec;
+
+/// A machine with free room.
+#[derive(Debug, Clone)]
+pub(crate) struct ExistingMachine {
+    /// The free amount of each resource. It is negative if the resource is overcommitted.
+    pub(crate) free: Vec<i64>,
+    /// Machines of one class accept the same groups. This is an index into `accepted_by_class` of [`fill_existing`].
+    pub(crate) class: usize,
+}
+
+/// Puts `count` requests of a group on a machine. Both are given by their index.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Assignment {
+    pub(crate) machine: usize,
+    pub(crate) group: usize,
+    pub(crate) count: u64,
+}
+
+/// Fills the machines in the given order. `accepted_by_class` has the groups that each class of machines accepts.
+/// `unplaced` has the number of requests of each group, and is reduced by those that are assigned.
+pub(crate) fn fill_existing(
+    groups: &[Group],
+    accepted_by_class: &[Bits<usize>],
+    machines: &[ExistingMachine],
+    unplaced: &mut [u64],
+) -> Vec<Assignment> {
+    let groups_by_class: Vec<Vec<usize>> =
+        accepted_by_class.iter().map(|accepted| accepted.iter().collect()).collect();
+    let smallest_by_class: Vec<Vec<i64>> =
+        groups_by_class.iter().map(|accepted| smallest_requests(groups, accepted)).collect();
+
+    let mut assignments: Vec<Assignment> = Vec::new();
+    let mut candidates: Vec<usize> = Vec::new();
+    let mut free: Vec<i64> = Vec::new();
+    for (index, machine) in machines.iter().enumerate() {
+        // Most full machines are skipped here, without looking at each group.
+        if !fits(&smallest_by_class[machine.class], &machine.free) {
+            continue;
+        }
+        free.clone_from(&machine.free);
+        candidates.clone_from(&groups_by_class[machine.class]);
+
+        loop {
+            candidates.retain(|&group| unplaced[group] > 0 && fits(&groups[group].ask, &free));
+            let Some(group) = best_match(groups, &candidates, &free, &machine.free) else { break };
+            let request = &groups[group].ask;
+
+            // Take only an eighth of what fits, because each addition shifts the proportions of the free room.
+            let count = (how_many_fit(request, &free).min(unplaced[group]) / 8).max(1);
+            for (free, request) in free.iter_mut().zip(request) {
+                *free -= request * count as i64;
+            }
+            unplaced[group] -= count;
+
+            match assignments.last_mut() {
+                Some(last) if last.machine == index && last.group == group => last.count += count,
+                _ => assignments.push(Assignment { machine: index, group, count }),
+            }
+        }
+    }
+    assignments
+}
+
+/// For each resource, the smallest request of the `accepted` groups, or `i64::MAX` if there are none.
+fn smallest_requests(groups: &[Group], accepted: &[usize]) -> Vec<i64> {
+    let resource_count = groups.first().map_or(0, |group| group.ask.len());
+    (0..resource_count)
+        .map(|resource| accepted.iter().map(|&group| groups[group].ask[resource]).min().unwrap_or(i64::MAX))
+        .collect()
+}
+
+/// Whether `free` covers the request. A request of zero fits even if the resource is overcommitted.
+fn fits(request: &[i64], free: &[i64]) -> bool {
+    request.iter().zip(free).all(|(&request, &free)| request <= 0 || request <= free)
+}
+
+/// How many times the request fits into `free`, or `u64::MAX` if nothing is requested.
+fn how_many_fit(request: &[i64], free: &[i64]) -> u64 {
+    let requested = request.iter().zip(free).filter(|(request, _)| **request > 0);
+    requested.map(|(request, free)| (free / request).unsigned_abs()).min().unwrap_or(u64::MAX)
+}
+
+/// The first of the candidates with the highest [`dot_product`].
+fn best_match(groups: &[Group], candidates: &[usize], free: &[i64], initially_free: &[i64]) -> Option<usize> {
+    candidates
+        .iter()
+        .copied()
+        .min_by_key(|&group| core::cmp::Reverse(dot_product(&groups[group].ask, free, initially_free)))
+}
+
+/// High for a large request that has the proportions of the free room. Amounts count as shares of `initially_free`.
+fn dot_product(request: &[i64], free: &[i64], initially_free: &[i64]) -> u64 {
+    let mut product = 0_u64;
+    for resource in 0..request.len() {
+        let total = initially_free[resource];
+        if total > 0 && request[resource] > 0 {
+            product += share(request[resource], total) * share(free[resource].max(0), total);
+        }
+    }
+    product
+}
+
+/// `amount / total`, with 20 fractional bits.
+fn share(amount: i64, total: i64) -> u64 {
+    let amount = amount.unsigned_abs();
+    // Large amounts, such as bytes, lose their low bits first, so that the shift cannot overflow.
+    let dropped_bits = 21_u32.saturating_sub(amount.leading_zeros());
+    ((amount >> dropped_bits) << 20) / (total.unsigned_abs() >> dropped_bits).max(1)
+}

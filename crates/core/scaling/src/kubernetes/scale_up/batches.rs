@@ -1,0 +1,102 @@
+//! Adds the machines that bin packing has chosen to the simulation, and places their pods.
+//!
+//! Bin packing ignores preferred node affinity and soft topology spread constraints. So each machine is switched to the
+//! offering that its pods prefer, among those with the same price and nearly the same size, such as one type in all
+//! zones.
+
+use super::existing_nodes::{MergedGroup, has_room};
+use super::pending::PendingGroup;
+use crate::binpack::{self, Batch, Kind};
+use crate::kubernetes::simulation::Simulation;
+use alloc::vec::Vec;
+use ostler_model::{LaunchCause, OfferingIx, SpecIx};
+
+/// Adds every machine of `batches`. Their loads refer to `merged_groups`, whose members refer to `groups`.
+pub(super) fn add_machines(
+    sim: &mut Simulation<'_>,
+    batches: &[Batch],
+    types: &[Kind],
+    merged_groups: &[MergedGroup],
+    groups: &mut [PendingGroup],
+    cause: LaunchCause,
+) {
+    // Count all machines against the limits first, so that a switch cannot take the quota that a later machine needs.
+    let mut limits = sim.supply.clone();
+    for batch in batches {
+        limits.take(batch.kind, batch.count);
+    }
+
+    let has_preferences = groups.iter().any(|group| sim.ledger.has_preferences(group.spec));
+    for batch in batches {
+        let alternatives =
+            if has_preferences { equivalent_offerings(batch, types, merged_groups) } else { Vec::new() };
+        for _ in 0..batch.count {
+            let mut offering = batch.kind;
+            if !alternatives.is_empty() {
+                limits.give_back(offering, 1);
+                let allowed = alternatives.iter().copied().filter(|&other| limits.left(other) > 0);
+                offering = most_preferred(sim, &next_pods(batch, merged_groups, groups), offering, allowed);
+                limits.take(offering, 1);
+            }
+
+            let node = sim.open(offering, cause);
+            for &(merged, count) in &batch.holds {
+                merged_groups[merged].place_on(sim, groups, node, count);
+            }
+        }
+    }
+}
+
+/// The offering whose node best meets the preferences of `pods`. `original` wins a tie.
+fn most_preferred(
+    sim: &Simulation<'_>,
+    pods: &[(SpecIx, u64)],
+    original: OfferingIx,
+    alternatives: impl Iterator<Item = OfferingIx>,
+) -> OfferingIx {
+    core::iter::once(original)
+        .chain(alternatives)
+        .min_by_key(|&offering| {
+            sim.ledger.preference_penalty(pods, &sim.problem.offerings[offering].template)
+        })
+        .unwrap_or(original)
+}
+
+/// The other offerings whose machines hold the batch's pods at the same price.
+fn equivalent_offerings(batch: &Batch, types: &[Kind], merged_groups: &[MergedGroup]) -> Vec<OfferingIx> {
+    let original = &types[batch.kind];
+    let mut total_request = alloc::vec![0; original.has.len()];
+    for &(merged, count) in &batch.holds {
+        for (total, request) in total_request.iter_mut().zip(&merged_groups[merged].requests.ask) {
+            *total += request * count as i64;
+        }
+    }
+
+    let mut equivalent = Vec::new();
+    for (offering, other) in OfferingIx::enumerate(types) {
+        if offering != batch.kind
+            && binpack::are_interchangeable(original, other)
+            && has_room(&total_request, &other.has)
+            && batch.holds.iter().all(|&(merged, _)| merged_groups[merged].requests.kinds.has(offering))
+        {
+            equivalent.push(offering);
+        }
+    }
+    equivalent
+}
+
+/// The pods that the next machine of the batch will get, as pairs of a spec and a count.
+fn next_pods(batch: &Batch, merged_groups: &[MergedGroup], groups: &[PendingGroup]) -> Vec<(SpecIx, u64)> {
+    let mut pods = Vec::new();
+    for &(merged, mut count) in &batch.holds {
+        for &member in &merged_groups[merged].members {
+            let group = &groups[member];
+            let taken = count.min(group.left());
+            if taken > 0 {
+                pods.push((group.spec, taken));
+                count -= taken;
+            }
+        }
+    }
+    pods
+}

@@ -1,0 +1,56 @@
+//! Finds the nodes whose free room must not count for `headroom: auto`.
+//!
+//! A large node may be kept only by a few pods that cannot be evicted. If its free room served as headroom, one Job
+//! after another would start there, and the node would never become empty. Small spare nodes are then cheaper.
+
+use super::probe::Probes;
+use crate::fleet::MachineIx;
+use crate::kubernetes::problem::Keep;
+use crate::kubernetes::scale_down::keep::{Facts, Sizes};
+use crate::kubernetes::simulation::Simulation;
+use crate::kubernetes::worth::Worth;
+use alloc::collections::BTreeSet;
+use ostler_model::SpecIx;
+
+/// The machines that only unevictable pods keep, and that waste more than one spare node for each pod of `headroom`
+/// would cost. `headroom` has pairs of a spec and a count.
+pub(super) fn costlier_than_spares(
+    sim: &mut Simulation<'_>,
+    templates: &mut Probes,
+    headroom: impl Iterator<Item = (SpecIx, u64)>,
+) -> BTreeSet<MachineIx> {
+    let input = sim.problem;
+    let mut price_of_spares = 0_u64;
+    for (spec, count) in headroom {
+        let cheapest =
+            templates.holds(sim, spec).iter().map(|offering| input.offerings[offering].price.0).min();
+        price_of_spares = price_of_spares.saturating_add(cheapest.unwrap_or(0).saturating_mul(count));
+    }
+
+    // Such a node only becomes empty and is removed if Ostler may both close nodes to new pods and scale down.
+    let mut machines = BTreeSet::new();
+    if price_of_spares == 0 || !input.policy.close || !input.policy.scale_down {
+        return machines;
+    }
+
+    let pod_costs = Worth::of(sim, templates);
+    let rules = Facts::of(sim, BTreeSet::new());
+    let counts = Sizes::of(sim);
+    for index in input.each_machine() {
+        let machine = sim.machine(index);
+        let keep_reason = rules.keep(index).or_else(|| rules.passing_blocker(index));
+        let is_kept_by_pods = matches!(keep_reason, Some(Keep::Blocked { .. }));
+        let is_above_minimum =
+            machine.offering.is_some_and(|offering| counts.keep_coming(offering).is_none());
+
+        // A machine wastes its price minus what its pods would cost on the cheapest new nodes.
+        if is_kept_by_pods
+            && is_above_minimum
+            && let Some(cost_of_pods) = pod_costs.of_overpriced(sim, index)
+            && machine.price.0 - cost_of_pods > price_of_spares
+        {
+            machines.insert(index);
+        }
+    }
+    machines
+}

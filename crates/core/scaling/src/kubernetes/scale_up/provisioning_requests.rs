@@ -1,0 +1,131 @@
+//! Reserves room for ProvisioningRequests. A request is handled like headroom, except that it is atomic: unless there
+//! is room for all of its pods, its reservations and its new machines are reverted.
+
+use super::headroom::{candidate_nodes, launch_for_headroom};
+use super::pending::PendingGroup;
+use super::probe::Probes;
+use super::seats::UnclaimedPlacements;
+use crate::kubernetes::headroom::{self, Claim, Kept, Source};
+use crate::kubernetes::simulation::Simulation;
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+use ostler_model::kube::{Provisioning, RequestStage};
+use ostler_model::{OfferingIx, SpecIx};
+
+/// The outcome for all ProvisioningRequests.
+#[derive(Default)]
+pub(super) struct Provisioned {
+    pub(super) reservations: Vec<Kept>,
+    /// One status for each request of the cluster, in the same order.
+    pub(super) statuses: Vec<Provisioning>,
+}
+
+/// Serves the requests one after another, in the order of the cluster's list.
+pub(super) fn reserve(
+    sim: &mut Simulation<'_>,
+    templates: &mut Probes,
+    planned: &mut UnclaimedPlacements,
+) -> Provisioned {
+    let cluster = sim.problem.cluster;
+    let mut provisioned = Provisioned::default();
+    for (index, request) in cluster.requests.iter().enumerate() {
+        let pod_sets = request.pod_sets.iter().filter(|(spec, _)| spec.index() < cluster.specs.len());
+        let groups = pod_sets.map(|&(spec, count)| PendingGroup::of_others(spec, count.into())).collect();
+        let claim = Claim { source: Source::Request(index), groups };
+
+        let mut status =
+            reserve_one(sim, templates, planned, request.stage, claim, &mut provisioned.reservations);
+        if matches!(status, Provisioning::NoCapacity) && can_never_fit(sim, templates, &request.pod_sets) {
+            status = Provisioning::Impossible;
+        }
+        provisioned.statuses.push(status);
+    }
+    provisioned
+}
+
+/// Places the pods of one request, and appends the room that it keeps to `reservations`.
+fn reserve_one(
+    sim: &mut Simulation<'_>,
+    templates: &mut Probes,
+    planned: &mut UnclaimedPlacements,
+    stage: RequestStage,
+    claim: Claim,
+    reservations: &mut Vec<Kept>,
+) -> Provisioning {
+    if stage == RequestStage::Expired {
+        return Provisioning::Expired;
+    }
+
+    let checkpoint = sim.mark();
+    let no_machines = BTreeSet::new();
+    let nodes = candidate_nodes(sim, &no_machines);
+    let mut status = Provisioning::Provisioned;
+    let placement = headroom::place(sim, alloc::vec![claim], &nodes, |sim, overflow| {
+        // The running nodes are not enough. Only a request that asks for a scale-up may use starting and new nodes.
+        if stage == RequestStage::ScaleUp {
+            status = Provisioning::Launching;
+            launch_for_headroom(sim, templates, planned, overflow);
+        }
+    });
+
+    // A request that is already booked keeps whatever room is left for it.
+    if !placement.missing.is_empty() && stage != RequestStage::Booked {
+        sim.back_to(&checkpoint);
+        return Provisioning::NoCapacity;
+    }
+    reservations.extend(placement.kept);
+    status
+}
+
+/// Whether waiting cannot help, because one pod set exceeds even an otherwise empty cluster at its maximum size.
+fn can_never_fit(sim: &mut Simulation<'_>, templates: &mut Probes, pod_sets: &[(SpecIx, u32)]) -> bool {
+    pod_sets
+        .iter()
+        .any(|&(spec, count)| max_pods(sim, templates, spec).is_some_and(|max| max < i64::from(count)))
+}
+
+/// An upper bound on the pods of a spec that the cluster could hold without other pods, with every offering at its
+/// maximum. `None` if no bound is known.
+fn max_pods(sim: &mut Simulation<'_>, templates: &mut Probes, spec: SpecIx) -> Option<i64> {
+    if sim.ledger.spec(spec)?.unjudged.is_some() {
+        return None;
+    }
+    let input = sim.problem;
+    let matching = templates.suits(sim, spec).clone();
+    let request = sim.ledger.request(spec);
+
+    // Count the nodes that could still be added.
+    let mut total = 0_i64;
+    for (offering, option) in OfferingIx::enumerate(&input.offerings) {
+        if !matching.has(offering) {
+            continue;
+        }
+        let has_unknown_size = option.template.allocatable.get("cpu").is_zero();
+        if option.max > 0 && has_unknown_size {
+            return None;
+        }
+        let existing = input
+            .machines
+            .iter()
+            .filter(|machine| machine.offering == Some(offering) && machine.node.is_some());
+        let additional = (i64::from(option.max) - existing.count() as i64).max(0);
+        total = total
+            .saturating_add(pods_per_node(request, &templates.free[offering]).saturating_mul(additional));
+    }
+
+    // Count the existing nodes. One that is unready, cordoned or draining may only reject the pod for now, so it counts
+    // too.
+    for node in &input.cluster.nodes {
+        let Some(index) = sim.ledger.node(node.id.as_str()) else { continue };
+        if !node.ready || node.unschedulable || node.draining || sim.ledger.static_fit(spec, index) {
+            total = total.saturating_add(pods_per_node(request, sim.ledger.capacity(index)));
+        }
+    }
+    Some(total)
+}
+
+/// How many times `request` fits into `capacity`, or `i64::MAX` if nothing is requested.
+fn pods_per_node(request: &[i64], capacity: &[i64]) -> i64 {
+    let requested = request.iter().zip(capacity).filter(|(request, _)| **request > 0);
+    requested.map(|(request, capacity)| (capacity / request).max(0)).min().unwrap_or(i64::MAX)
+}
