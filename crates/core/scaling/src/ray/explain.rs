@@ -1,83 +1,103 @@
-//! Why demand found no place, offering by offering.
+//! Explains why Ray demand stays pending: for each configured offering, the first reason why it cannot help.
 
+use super::context::Context;
+use super::demand::DemandId;
 use super::plan::Plan;
-use super::problem::{Decision, OfferingOption, Unplaced};
-use super::want::WantId;
-use super::world::World;
+use super::problem::{Decision, Unplaced};
 use crate::decision::Unfit;
 use crate::supply::Supply;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, OfferingId, OfferingIx, Quantity};
 
-/// Reports everything that is left.
-pub(super) fn unplaced(world: &World<'_>, plan: &Plan, decision: &mut Decision) {
-    let unproven = plan.unproven.iter().map(|&gang| ((LaunchCause::Gang, gang), 1));
-    for (id @ (cause, index), missing) in plan.missing().chain(unproven) {
-        let (list, count) = match cause {
+/// Adds the plan's pending tasks, placement groups (gangs) and `request_resources` calls (floors) to the decision. A
+/// gang also counts as pending while it waits for a launch that tests whether the provider has capacity again.
+pub(super) fn report_unplaced(ctx: &Context<'_>, plan: &Plan, decision: &mut Decision) {
+    let awaiting_probe = plan.gangs_awaiting_probe.iter().map(|&gang| (DemandId::gang(gang), 1));
+    for (demand, shortfall) in plan.shortfalls().chain(awaiting_probe) {
+        let (list, count) = match demand.cause {
             LaunchCause::Min => continue,
             LaunchCause::Floor => (&mut decision.unmet_floors, 1),
             LaunchCause::Gang => (&mut decision.unplaced_gangs, 1),
-            _ => (&mut decision.unplaced_tasks, missing),
+            _ => (&mut decision.unplaced_tasks, shortfall),
         };
-        list.push(Unplaced { index, count, why: why(world, plan, id) });
+        list.push(Unplaced { index: demand.index, count, why: reasons_by_offering(ctx, plan, demand) });
     }
 }
 
-/// The first part of the want that an offering cannot take. If it can take each part of a gang, the gang would need more of
-/// its machines than some limit allows.
-fn why(world: &World<'_>, plan: &Plan, id: WantId) -> Vec<(OfferingId, Unfit)> {
-    let parts = plan.left.get(&id).unwrap_or(&world.wants[&id][0]).iter().filter(|item| item.left > 0);
-    let (is_gang, mut supply) = (id.0 == LaunchCause::Gang, plan.ledger.supply.clone());
-    plan.withheld.iter().for_each(|(&offering, &count)| supply.give_back(offering, count));
-    let of_offering = |(offering, option): (OfferingIx, &OfferingOption)| {
-        let mut reasons = parts.clone().map(|part| unfit(world, &supply, offering, part.request));
-        let why = match reasons.find(|why| *why != Unfit::Strategy) {
-            None | Some(Unfit::PoolAtMax { .. })
-                if is_gang && world.problem.shortages.contains_key(&offering) =>
-            {
-                Some(Unfit::BackingOff)
-            }
-            None if is_gang && plan.waits(id) => {
-                supply.take_up_to(offering, world.problem.gangs[id.1].size().saturating_sub(1));
-                supply.blocker(offering).map(|why| as_configured(option, why))
-            }
-            why => why,
-        };
-        (option.offering.id.clone(), why.unwrap_or(Unfit::Strategy))
-    };
-    OfferingIx::enumerate(world.problem.configured()).map(of_offering).collect()
+/// For each configured offering, why it cannot serve the demand.
+fn reasons_by_offering(ctx: &Context<'_>, plan: &Plan, demand: DemandId) -> Vec<(OfferingId, Unfit)> {
+    let is_gang = demand.cause == LaunchCause::Gang;
+    let requests = plan.unplaced.get(&demand).map_or(ctx.first_alternative(demand), Vec::as_slice);
+
+    // Withheld launches are not requested yet, so they should not make a limit look reached.
+    let mut limits = plan.cluster.limits.clone();
+    for (&offering, &count) in &plan.withheld_launches {
+        limits.give_back(offering, count);
+    }
+
+    let mut reasons = Vec::with_capacity(ctx.input.configured().len());
+    for (offering, state) in OfferingIx::enumerate(ctx.input.configured()) {
+        let mut reason = requests
+            .iter()
+            .filter(|pending| pending.count > 0)
+            .find_map(|pending| why_not_on_offering(ctx, &limits, offering, pending.request));
+
+        let has_shortage = ctx.input.shortages.contains_key(&offering);
+        if is_gang && has_shortage && matches!(reason, None | Some(Unfit::PoolAtMax { .. })) {
+            reason = Some(Unfit::BackingOff);
+        } else if is_gang && reason.is_none() && plan.is_unplaced(demand) {
+            // Each bundle fits on its own, so the gang needs more machines than some limit allows. Find the limit that
+            // is reached before every bundle has a machine.
+            limits.take_up_to(offering, ctx.input.gangs[demand.index].size().saturating_sub(1));
+            reason = blocking_limit(ctx, &limits, offering);
+        }
+        reasons.push((state.offering.id.clone(), reason.unwrap_or(Unfit::Strategy)));
+    }
+    reasons
 }
 
-/// The supply counts the head toward its pool, and `max` does not.
-fn as_configured(option: &OfferingOption, why: Unfit) -> Unfit {
-    if let Unfit::PoolAtMax { .. } = why { Unfit::PoolAtMax { max: option.offering.max } } else { why }
+/// Why the request cannot get a new machine of the offering. `None` if it can.
+pub(super) fn why_not_on_offering(
+    ctx: &Context<'_>,
+    limits: &Supply,
+    offering: OfferingIx,
+    request_index: usize,
+) -> Option<Unfit> {
+    let state = &ctx.input.offerings[offering];
+    let spec = &ctx.templates[offering];
+    let request = &ctx.requests.all[request_index];
+
+    if ctx.head_offering() == Some(offering) && state.offering.max == 0 {
+        return Some(Unfit::HeadPool);
+    }
+    for &(resource, amount) in &request.amounts {
+        if spec.total[resource] < amount {
+            return Some(Unfit::TooLarge {
+                resource: ctx.resources.names().nth(resource).unwrap_or_default().to_string(),
+                asked: Quantity::ten_thousandths(amount),
+                has: Quantity::ten_thousandths(spec.total[resource]),
+                declared: None,
+            });
+        }
+    }
+    if ctx.label_classes[spec.label_class].is_reserved_against(request.resource_mask) {
+        return Some(Unfit::Reserved);
+    }
+    if ctx.selector_rank(request_index, spec.label_class).is_none() {
+        return Some(Unfit::Labels);
+    }
+    if state.backing_off {
+        return Some(Unfit::BackingOff);
+    }
+    blocking_limit(ctx, limits, offering)
 }
 
-/// `Strategy` if nothing speaks against one more machine of this offering.
-pub(super) fn unfit(world: &World<'_>, supply: &Supply, offering: OfferingIx, request: usize) -> Unfit {
-    let problem = world.problem;
-    let option = &problem.offerings[offering];
-    if world.head_pool() == Some(offering) && option.offering.max == 0 {
-        return Unfit::HeadPool;
+/// The limit that allows no further machine of the offering. An offering's maximum is reported as configured, because
+/// the one in `limits` also counts the head.
+fn blocking_limit(ctx: &Context<'_>, limits: &Supply, offering: OfferingIx) -> Option<Unfit> {
+    match limits.blocker(offering)? {
+        Unfit::PoolAtMax { .. } => Some(Unfit::PoolAtMax { max: ctx.input.offerings[offering].offering.max }),
+        other => Some(other),
     }
-    let (spec, wanted) = (&world.fresh[offering], &world.requests.all[request]);
-    if let Some(&(r, amount)) = wanted.need.iter().find(|(r, amount)| spec.total[*r] < *amount) {
-        return Unfit::TooLarge {
-            resource: world.names.all().nth(r).unwrap_or_default().to_string(),
-            asked: Quantity::ten_thousandths(amount),
-            has: Quantity::ten_thousandths(spec.total[r]),
-            declared: None,
-        };
-    }
-    if world.classes[spec.class].refuses(wanted.mask) {
-        return Unfit::Reserved;
-    }
-    if world.rank(request, spec.class).is_none() {
-        return Unfit::Labels;
-    }
-    if option.backing_off {
-        return Unfit::BackingOff;
-    }
-    supply.blocker(offering).map_or(Unfit::Strategy, |why| as_configured(option, why))
 }

@@ -1,67 +1,81 @@
-//! Finds records that are wrong. Each is corrected or ignored, and reported once.
+//! Lists the invalid records in the input of the Ray policy, so that the planner can report them. The other steps
+//! correct or ignore these records, so none of them prevents a decision.
 
-use super::bounds::Standing;
-use super::problem::{Fault, FaultKind, Machine, Up};
-use super::world::World;
+use super::context::Context;
+use super::problem::{Fault, FaultKind, Machine};
+use super::retained_fleet::RetainedFleet;
 use crate::fleet::Stage;
 use alloc::string::ToString;
 use alloc::vec::Vec;
-use ostler_model::{Bundle, Quantity, Resources};
+use ostler_model::{Quantity, Resources, Want};
 
-pub(super) fn faults(world: &World<'_>, standing: &Standing) -> Vec<Fault> {
-    let mut out = Vec::new();
-    for (n, machine) in world.problem.machines.iter().enumerate() {
-        of_machine(machine, world.is_configured(n), &mut out);
+/// The faults of machines, then that of the minimums, then those of demand.
+pub(super) fn find_faults(ctx: &Context<'_>, fleet: &RetainedFleet) -> Vec<Fault> {
+    let mut faults = Vec::new();
+    for (index, machine) in ctx.input.machines.iter().enumerate() {
+        check_machine(machine, ctx.is_configured(index), &mut faults);
     }
-    if standing.short {
-        // The last offering of the configuration with a minimum is the one that comes off worst.
-        let last = world.problem.offerings.iter().rfind(|option| option.offering.min > 0);
-        let last = last.map_or_else(Default::default, |option| option.offering.id.to_string());
-        out.push(Fault { record: last, kind: FaultKind::MinAboveMax });
+
+    if fleet.minimums_exceed_total {
+        // Minimums are filled in the order of the configuration, so the last offering with one is affected most.
+        let last = ctx.input.offerings.iter().rfind(|state| state.offering.min > 0);
+        let record = last.map(|state| state.offering.id.to_string()).unwrap_or_default();
+        faults.push(Fault { record, kind: FaultKind::MinAboveMax });
     }
-    of_demand(world, &mut out);
-    out
+
+    for demand in ctx.input.wants() {
+        check_demand(demand, &mut faults);
+    }
+    faults
 }
 
-fn of_machine(machine: &Machine, known: bool, out: &mut Vec<Fault>) {
-    let mut fault = |kind| out.push(Fault { record: machine.instance.to_string(), kind });
+fn check_machine(machine: &Machine, is_configured: bool, faults: &mut Vec<Fault>) {
+    // A machine that is being removed has no effect on the decision.
     if matches!(machine.stage, Stage::DrainRequested | Stage::Draining | Stage::Ending) {
         return;
     }
-    if !known {
-        fault(FaultKind::UnknownPool);
+    let fault = |kind| Fault { record: machine.instance.to_string(), kind };
+
+    if !is_configured {
+        faults.push(fault(FaultKind::UnknownPool));
     }
-    match (&machine.up, machine.stage) {
-        (None, Stage::Up) => fault(FaultKind::NoNode),
-        (Some(up), _) => {
-            if up.available.iter().any(|(name, amount)| amount > up.total.get(name)) {
-                fault(FaultKind::AvailableAboveTotal);
-            }
-            if is_negative(up) {
-                fault(FaultKind::NegativeAmount);
-            }
+    let Some(node) = &machine.up else {
+        if machine.stage == Stage::Up {
+            faults.push(fault(FaultKind::NoNode));
         }
-        _ => {}
+        return;
+    };
+    if node.available.iter().any(|(name, amount)| amount > node.total.get(name)) {
+        faults.push(fault(FaultKind::AvailableAboveTotal));
+    }
+    if has_negative_amount(&node.total) || has_negative_amount(&node.available) {
+        faults.push(fault(FaultKind::NegativeAmount));
     }
 }
 
-fn is_negative(up: &Up) -> bool {
-    below_zero(&up.total) || below_zero(&up.available)
+/// Checks a task, a placement group or a `request_resources` call.
+fn check_demand(demand: Want<'_>, faults: &mut Vec<Fault>) {
+    for bundle in demand.bundles {
+        // Only placement groups have an id, so other demand is named by its shape.
+        let fault = |kind| match demand.gang {
+            Some(gang) => Fault { record: gang.id.to_string(), kind },
+            None => Fault { record: bundle.shape.to_string(), kind },
+        };
+        if has_negative_amount(&bundle.shape.resources) {
+            faults.push(fault(FaultKind::NegativeAmount));
+        }
+        if bundle.count == 0 {
+            faults.push(fault(FaultKind::Empty));
+        }
+    }
+
+    if let Some(gang) = demand.gang
+        && gang.bundles.is_empty()
+    {
+        faults.push(Fault { record: gang.id.to_string(), kind: FaultKind::Empty });
+    }
 }
 
-fn below_zero(resources: &Resources) -> bool {
+fn has_negative_amount(resources: &Resources) -> bool {
     resources.iter().any(|(_, amount)| amount < Quantity::ZERO)
-}
-
-fn of_demand(world: &World<'_>, out: &mut Vec<Fault>) {
-    for want in world.problem.wants() {
-        for Bundle { shape, count } in want.bundles {
-            let record = || want.gang.map_or_else(|| shape.to_string(), |gang| gang.id.to_string());
-            let negative = below_zero(&shape.resources).then_some(FaultKind::NegativeAmount);
-            let kinds = negative.into_iter().chain((*count == 0).then_some(FaultKind::Empty));
-            out.extend(kinds.map(|kind| Fault { record: record(), kind }));
-        }
-        let empty = want.gang.filter(|gang| gang.bundles.is_empty());
-        out.extend(empty.map(|gang| Fault { record: gang.id.to_string(), kind: FaultKind::Empty }));
-    }
 }

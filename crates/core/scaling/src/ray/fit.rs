@@ -1,116 +1,171 @@
-//! Does it fit, and how often: a machine takes the requests of a list in order, as many of each as it can.
+//! Computes which requests of a batch fit on one machine.
+//!
+//! The algorithm is first fit decreasing: the batch is sorted with the hardest requests first, and the machine receives
+//! as many of each as it has room for. [`fill_machine`] is the innermost loop of the Ray policy, so it stops as soon as
+//! the machine is too full for every later request.
 
-use super::order::sorted;
+use super::context::Context;
+use super::order::merge_and_sort;
 use super::request::Request;
-use super::world::World;
 use alloc::vec::Vec;
 use ostler_model::LaunchCause;
 
-/// Requests to place: their number, and how many are left. In the order in which they are placed.
+/// A number of identical requests that still have to be placed.
 #[derive(Clone, Copy)]
-pub(super) struct Item {
+pub(super) struct PendingRequest {
+    /// An index into [`RequestTable::all`](super::request::RequestTable::all).
     pub(super) request: usize,
-    pub(super) left: u64,
-    /// The kind of want that they belong to.
+    pub(super) count: u64,
+    /// The kind of demand that the requests belong to.
     pub(super) cause: LaunchCause,
-    /// A machine takes one only, and none if it has a part of this gang.
-    pub(super) apart: Option<usize>,
+    /// The requests' gang, if each of its bundles must be on a different machine.
+    pub(super) spread_gang: Option<usize>,
 }
 
-/// What one machine takes: position of the item, and how many of it.
-pub(super) type Takes = Vec<(usize, u64)>;
+/// The requests that one machine receives: pairs of a position in [`RequestBatch::pending`] and a count.
+pub(super) type Load = Vec<(usize, u64)>;
 
-/// Requests to place together.
+/// Requests that are placed together. Placing them counts `pending` down.
 #[derive(Clone)]
-pub(super) struct Ask {
-    pub(super) items: Vec<Item>,
-    /// Positions of the items of which some are left, each with what every one from there on needs at least.
-    live: Vec<(usize, Need)>,
+pub(super) struct RequestBatch {
+    /// The requests in the order in which they are placed.
+    pub(super) pending: Vec<PendingRequest>,
+    /// The entries of `pending` whose count was above zero at the last [`Self::refresh`].
+    active: Vec<ActiveRequest>,
 }
 
-/// Amounts by resource number.
-type Need = Vec<(usize, i128)>;
+/// An entry of [`RequestBatch::pending`] that is not completely placed.
+#[derive(Clone)]
+struct ActiveRequest {
+    position: usize,
+    /// For each resource that this request and all later ones need, the smallest amount. A machine with less than
+    /// that fits none of them.
+    min_amounts: Vec<(usize, i128)>,
+}
 
-impl Ask {
-    pub(super) fn of(world: &World<'_>, items: impl IntoIterator<Item = Item>) -> Self {
-        let mut ask = Self { items: sorted(world, items), live: Vec::new() };
-        ask.refresh(world);
-        ask
+impl RequestBatch {
+    pub(super) fn new(ctx: &Context<'_>, requests: impl IntoIterator<Item = PendingRequest>) -> Self {
+        let mut batch = Self { pending: merge_and_sort(ctx, requests), active: Vec::new() };
+        batch.refresh(ctx);
+        batch
     }
-    /// Forgets items of which none are left.
-    pub(super) fn refresh(&mut self, world: &World<'_>) {
-        let mut live: Vec<(usize, Need)> = Vec::with_capacity(self.items.len());
-        for (position, item) in self.items.iter().enumerate().rev().filter(|(_, item)| item.left > 0) {
-            let need = &world.requests.all[item.request].need;
-            let least = live.last().map_or_else(|| need.clone(), |(_, later)| common(need, later));
-            live.push((position, least));
+
+    /// Rebuilds the list of active requests. This is required after a count was raised, and saves time after one
+    /// has reached zero.
+    pub(super) fn refresh(&mut self, ctx: &Context<'_>) {
+        let mut active: Vec<ActiveRequest> = Vec::with_capacity(self.pending.len());
+        for (position, pending) in self.pending.iter().enumerate().rev() {
+            if pending.count == 0 {
+                continue;
+            }
+            let amounts = &ctx.requests.all[pending.request].amounts;
+            let min_amounts = match active.last() {
+                Some(later) => common_minimum(amounts, &later.min_amounts),
+                None => amounts.clone(),
+            };
+            active.push(ActiveRequest { position, min_amounts });
         }
-        live.reverse();
-        self.live = live;
+        active.reverse();
+        self.active = active;
     }
-    pub(super) fn is_done(&self) -> bool {
-        self.items.iter().all(|item| item.left == 0)
+
+    pub(super) fn is_all_placed(&self) -> bool {
+        self.pending.iter().all(|pending| pending.count == 0)
     }
-    /// The kinds of wants that a machine serves.
-    pub(super) fn causes(&self, takes: &Takes) -> impl Iterator<Item = LaunchCause> {
-        takes.iter().map(|&(item, _)| self.items[item].cause)
+
+    /// The request at this position of `pending`.
+    pub(super) fn request<'c>(&self, ctx: &'c Context<'_>, position: usize) -> &'c Request {
+        &ctx.requests.all[self.pending[position].request]
+    }
+
+    /// The request index of each entry of a load.
+    pub(super) fn request_indices(&self, load: &Load) -> impl Iterator<Item = usize> {
+        load.iter().map(|&(position, _)| self.pending[position].request)
+    }
+
+    /// The kind of demand of each entry of a load.
+    pub(super) fn causes(&self, load: &Load) -> impl Iterator<Item = LaunchCause> {
+        load.iter().map(|&(position, _)| self.pending[position].cause)
+    }
+
+    /// Counts the requests of a load as placed, once for each of `machines`.
+    pub(super) fn mark_placed(&mut self, load: &Load, machines: u64) {
+        for &(position, count) in load {
+            self.pending[position].count -= count * machines;
+        }
     }
 }
 
-/// What both need at least.
-fn common(a: &[(usize, i128)], b: &[(usize, i128)]) -> Need {
-    let in_b = |r: usize| b.iter().find(|(other, _)| *other == r).map(|(_, amount)| *amount);
-    a.iter().filter_map(|&(r, amount)| Some((r, amount.min(in_b(r)?)))).collect()
+/// The smaller amount of each resource that occurs in both lists.
+fn common_minimum(first: &[(usize, i128)], second: &[(usize, i128)]) -> Vec<(usize, i128)> {
+    let mut common = Vec::new();
+    for &(resource, amount) in first {
+        if let Some(&(_, other_amount)) = second.iter().find(|&&(other, _)| other == resource) {
+            common.push((resource, amount.min(other_amount)));
+        }
+    }
+    common
 }
 
-/// Fills one machine; `free` becomes what is left on it, `takes` what it takes.
-pub(super) fn fill(world: &World<'_>, ask: &Ask, class: usize, free: &mut [i128], takes: &mut Takes) {
-    takes.clear();
-    let mut checked = false;
-    for &(position, ref least) in &ask.live {
-        let item = &ask.items[position];
-        if item.left == 0 {
+/// Fills one machine from the batch: overwrites `load` with the requests that fit, and subtracts them from `free`.
+pub(super) fn fill_machine(
+    ctx: &Context<'_>,
+    batch: &RequestBatch,
+    label_class: usize,
+    free: &mut [i128],
+    load: &mut Load,
+) {
+    load.clear();
+    let mut free_has_changed = true;
+    for active in &batch.active {
+        let pending = &batch.pending[active.position];
+        if pending.count == 0 {
             continue;
         }
-        if !checked && least.iter().any(|&(r, amount)| free[r] < amount) {
+
+        // Stop if no later request can fit. To save time, test this only once after each change of `free`.
+        if free_has_changed && active.min_amounts.iter().any(|&(resource, amount)| free[resource] < amount) {
             break;
         }
-        checked = true;
-        let request = &world.requests.all[item.request];
-        if !fits(request, free) || !suits(world, item, class) {
+        free_has_changed = false;
+
+        let request = &ctx.requests.all[pending.request];
+        if !fits(request, free) || !labels_allow(ctx, pending, label_class) {
             continue;
         }
-        let limit = if item.apart.is_some() { 1 } else { item.left };
-        let n = limit.min(times(request, free));
-        request.need.iter().for_each(|&(r, amount)| free[r] -= amount * i128::from(n));
-        takes.push((position, n));
-        if item.apart.is_some() {
+        let wanted = if pending.spread_gang.is_some() { 1 } else { pending.count };
+        let count = wanted.min(count_fitting(request, free));
+        request.subtract_from(free, count);
+        load.push((active.position, count));
+        free_has_changed = true;
+
+        // A machine receives only one bundle of a spread gang, and the batch holds nothing but that gang.
+        if pending.spread_gang.is_some() {
             break;
         }
-        checked = false;
     }
 }
 
-/// May it run on machines of this class?
-pub(super) fn suits(world: &World<'_>, item: &Item, class: usize) -> bool {
-    world.rank(item.request, class).is_some()
-        && item.apart.is_none_or(|gang| !world.classes[class].parts_of.contains(&gang))
+/// Whether selectors, reservations and STRICT_SPREAD allow the request on machines of this label class.
+pub(super) fn labels_allow(ctx: &Context<'_>, pending: &PendingRequest, label_class: usize) -> bool {
+    ctx.selector_rank(pending.request, label_class).is_some()
+        && pending.spread_gang.is_none_or(|gang| !ctx.label_classes[label_class].spread_gangs.contains(&gang))
 }
 
-/// Does one of it fit?
+/// Whether the request fits at least once into the free amounts.
 pub(super) fn fits(request: &Request, free: &[i128]) -> bool {
-    request.need.iter().all(|&(r, amount)| free[r] >= amount)
+    request.amounts.iter().all(|&(resource, amount)| free[resource] >= amount)
 }
 
-/// How many of it fit; without limit if it needs nothing.
-pub(super) fn times(request: &Request, free: &[i128]) -> u64 {
-    request.need.iter().map(|&(r, amount)| divide(free[r], amount)).min().unwrap_or(u64::MAX)
+/// How many times the request fits into the free amounts. A request without resources fits `u64::MAX` times.
+pub(super) fn count_fitting(request: &Request, free: &[i128]) -> u64 {
+    request.amounts.iter().map(|&(resource, amount)| divide(free[resource], amount)).min().unwrap_or(u64::MAX)
 }
 
-/// Division of amounts above zero; 64 bits are much faster and nearly always enough.
-fn divide(a: i128, b: i128) -> u64 {
-    match (u64::try_from(a), u64::try_from(b)) {
-        (Ok(a), Ok(b)) => a / b,
-        _ => u64::try_from(a / b).unwrap_or(u64::MAX),
+/// Divides two positive amounts. It uses 64-bit division if it can, which is much faster and nearly always enough.
+fn divide(dividend: i128, divisor: i128) -> u64 {
+    match (u64::try_from(dividend), u64::try_from(divisor)) {
+        (Ok(dividend), Ok(divisor)) => dividend / divisor,
+        _ => u64::try_from(dividend / divisor).unwrap_or(u64::MAX),
     }
 }

@@ -1,173 +1,275 @@
-//! Gangs: placed as a whole or not at all, the most constrained and largest first, versions in order.
+//! Places Ray's placement groups (gangs), each completely or not at all.
 //!
-//! A provider may give fewer machines than a group needs. The others would then wait until they are removed as idle, and
-//! be launched again. [`Shortage`] says what a group does instead.
+//! The most constrained and largest gangs come first. A gang's alternatives are tried in order, and the first one that
+//! fits is committed to the plan.
+//!
+//! A provider may launch fewer machines than a gang needs. The gang's other machines would then sit idle, be removed,
+//! and be launched again. [`Shortage`] describes how a gang avoids that.
 
-use super::book::{book, cheapen};
-use super::bounds::limit;
-use super::fit::{Ask, Item};
-use super::ledger::{FillOrder, View, slots};
-use super::pass::{Pick, Placed};
+use super::builder::{Heuristic, PlanBuilder};
+use super::cluster::{CapacityView, FillOrder, group_machines};
+use super::context::Context;
+use super::demand::DemandId;
+use super::downsize::downsize_all;
+use super::fit::{PendingRequest, RequestBatch};
+use super::placement::{Assignment, Placement};
 use super::plan::Plan;
 use super::problem::Shortage;
-use super::run::{Run, Way};
-use super::world::World;
 use crate::fleet::Stage;
 use crate::supply::Supply;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 use ostler_model::{Gang, LaunchCause, OfferingIx, Strategy};
 
-/// Places each of the chosen gangs that can be placed.
-pub(super) fn place_all(run: &mut Run<'_, '_>, is_chosen: impl Fn(usize) -> bool) {
-    let gangs = &run.world.problem.gangs;
-    let mut queue: Vec<usize> = (0..gangs.len()).filter(|&n| is_chosen(n)).collect();
-    queue.sort_by(|&a, &b| rank(&gangs[b]).cmp(&rank(&gangs[a])).then_with(|| gangs[a].id.cmp(&gangs[b].id)));
-    for n in queue {
-        place_one(run, n);
+/// A placement of all bundles of one gang, with the batch that it refers to.
+struct GangPlacement {
+    batch: RequestBatch,
+    placement: Placement,
+}
+
+/// Places the gangs whose index `is_selected` accepts, and records those that do not fit as unplaced.
+pub(super) fn place_gangs(builder: &mut PlanBuilder<'_, '_>, is_selected: impl Fn(usize) -> bool) {
+    let gangs = &builder.ctx.input.gangs;
+    let mut queue: Vec<usize> = (0..gangs.len()).filter(|&gang| is_selected(gang)).collect();
+    queue.sort_by_key(|&gang| (Reverse(difficulty(&gangs[gang])), &gangs[gang].id));
+    for gang in queue {
+        place_gang(builder, gang);
     }
 }
 
-/// Number of constraints, number of bundles.
-fn rank(gang: &Gang) -> (u64, u64) {
-    let strict = matches!(gang.strategy, Strategy::StrictPack | Strategy::StrictSpread);
-    (if strict { gang.size() } else { 0 }, gang.size())
+/// Ray's sort key for gangs: the number of bundles with a placement constraint, then the number of all bundles.
+fn difficulty(gang: &Gang) -> (u64, u64) {
+    let is_strict = matches!(gang.strategy, Strategy::StrictPack | Strategy::StrictSpread);
+    (if is_strict { gang.size() } else { 0 }, gang.size())
 }
 
-fn place_one(run: &mut Run<'_, '_>, gang: usize) {
-    let (world, id, mut supply) = (run.world, (LaunchCause::Gang, gang), supply(run));
-    if let Some((ask, placed)) = attempt(run, gang, Some(&supply)) {
-        if world.packed_accelerators(gang) != 0 {
-            let existing =
-                placed.picks.iter().filter(|pick| run.plan.ledger.slots[pick.slot].cause.is_none());
-            let new = placed.nodes().saturating_sub(existing.map(|pick| pick.count).sum());
-            run.plan.group_nodes.insert(gang, new);
+fn place_gang(builder: &mut PlanBuilder<'_, '_>, gang: usize) {
+    let ctx = builder.ctx;
+    let mut limits = limits_for_gangs(builder);
+
+    if let Some(GangPlacement { batch, placement }) = try_place_gang(builder, gang, Some(&limits)) {
+        if ctx.pack_accelerator_mask(gang) != 0 {
+            let existing_nodes = placement
+                .on_groups
+                .iter()
+                .filter(|assignment| builder.plan.cluster.groups[assignment.target].launch_cause.is_none())
+                .map(|assignment| assignment.count)
+                .sum();
+            builder
+                .plan
+                .pack_group_nodes
+                .insert(gang, placement.machine_count().saturating_sub(existing_nodes));
         }
-        return commit(run, &ask, placed, &[gang]);
+        commit_gangs(builder, &batch, placement, &[gang]);
+        return;
     }
-    run.plan.left.insert(id, world.wants[&id][0].clone());
-    let held = || world.problem.shortages.iter().filter(|(_, one)| **one == Shortage::Hold);
-    held().for_each(|(&offering, _)| supply.uncap(offering, limit(world, offering)));
-    if let Some((ask, placed)) = held().next().and_then(|_| attempt(run, gang, Some(&supply))) {
-        // Tasks may use the nodes meanwhile, so only a copy of the ledger is booked.
-        book(world, &mut run.plan.ledger.clone(), &mut run.plan.needed, &ask, &placed);
+
+    let demand = DemandId::gang(gang);
+    builder.plan.unplaced.insert(demand, ctx.first_alternative(demand).to_vec());
+
+    // If the gang would fit once the refused machines are requested again, it keeps the nodes that it has until then.
+    let mut will_retry = false;
+    for (&offering, &shortage) in &ctx.input.shortages {
+        if shortage == Shortage::Hold {
+            limits.uncap(offering, ctx.max_machines(offering));
+            will_retry = true;
+        }
+    }
+    if will_retry
+        && let Some(GangPlacement { batch, placement }) = try_place_gang(builder, gang, Some(&limits))
+    {
+        // Tasks may use the nodes meanwhile, so the placement is applied to a copy, only to mark them as needed.
+        builder.plan.cluster.clone().apply(ctx, &mut builder.plan.needed_by, &batch, &placement);
     }
 }
 
-/// What gangs may count on.
-pub(super) fn supply(run: &Run<'_, '_>) -> Supply {
-    let mut supply = run.plan.ledger.supply.clone();
-    for (&offering, shortage) in run.world.problem.shortages.iter().filter(|_| run.world.has_shortage()) {
-        let Shortage::Only(most) = *shortage else { continue };
-        let has = limit(run.world, offering).saturating_sub(supply.left_in_offering(offering));
-        supply.cap(offering, most.saturating_sub(has));
+/// The plan's current limits, lowered to the machine counts of [`Shortage::Only`].
+pub(super) fn limits_for_gangs(builder: &PlanBuilder<'_, '_>) -> Supply {
+    let ctx = builder.ctx;
+    let mut limits = builder.plan.cluster.limits.clone();
+    if !ctx.has_gangs_during_shortage() {
+        return limits;
     }
-    supply
+    for (&offering, &shortage) in &ctx.input.shortages {
+        if let Shortage::Only(max) = shortage {
+            let current = ctx.max_machines(offering).saturating_sub(limits.left_in_offering(offering));
+            limits.cap(offering, max.saturating_sub(current));
+        }
+    }
+    limits
 }
 
-/// Books the placement of these gangs. If it counts on a machine that a provider has refused and not given since,
-/// their other new machines wait for that one.
-pub(super) fn commit(run: &mut Run<'_, '_>, ask: &Ask, mut placed: Placed, gangs: &[usize]) {
-    let (world, plan) = (run.world, &mut run.plan);
-    let shortage = |offering: OfferingIx| world.problem.shortages.get(&offering);
-    let is_in_doubt = |&n: &usize| {
-        world.problem.machines[n].stage <= Stage::Requested
-            && world.offering_of[n].and_then(shortage).is_some()
-    };
-    // A plan that is made as if nothing were on its way launches the machines in doubt again.
-    let is_asked =
-        |offering| world.canonical.iter().any(|n| world.offering_of[*n] == Some(offering) && is_in_doubt(n));
-    let is_probe = |pick: &Pick<OfferingIx>| {
-        shortage(pick.slot).is_some_and(|one| *one == Shortage::Probe || is_asked(pick.slot))
-    };
-    let on_doubtful = |pick: &Pick| plan.ledger.slots[pick.slot].machines().iter().any(is_in_doubt);
-    if world.has_shortage() && (placed.fresh.iter().any(is_probe) || placed.picks.iter().any(on_doubtful)) {
-        let waits = |pick: &mut Pick<OfferingIx>| pick.cause(ask) == LaunchCause::Gang && !is_probe(pick);
-        let withheld: Vec<Pick<OfferingIx>> = placed.fresh.extract_if(.., waits).collect();
-        plan.unproven.extend(gangs.iter().filter(|_| !withheld.is_empty()));
-        for Pick { slot: offering, count, .. } in withheld {
+/// Commits the placement of these gangs to the plan.
+///
+/// If the placement depends on a probe, the gangs' other launches are withheld until the probe succeeds. A probe is a
+/// launch of an offering that the provider has refused, and has not launched since.
+pub(super) fn commit_gangs(
+    builder: &mut PlanBuilder<'_, '_>,
+    batch: &RequestBatch,
+    mut placement: Placement,
+    gangs: &[usize],
+) {
+    let ctx = builder.ctx;
+    let plan = &mut builder.plan;
+
+    if ctx.has_gangs_during_shortage() && depends_on_probe(ctx, plan, &placement) {
+        let must_wait = |launch: &mut Assignment<OfferingIx>| {
+            launch.launch_cause(batch) == LaunchCause::Gang && !launch_is_probe(ctx, launch.target)
+        };
+        let withheld: Vec<Assignment<OfferingIx>> = placement.on_new.extract_if(.., must_wait).collect();
+        if !withheld.is_empty() {
+            plan.gangs_awaiting_probe.extend(gangs);
+        }
+        for Assignment { target: offering, count, .. } in withheld {
             *plan.launches.entry((offering, LaunchCause::Gang)).or_default() += count;
-            *plan.withheld.entry(offering).or_default() += count;
-            plan.ledger.supply.take(offering, count);
+            *plan.withheld_launches.entry(offering).or_default() += count;
+            plan.cluster.limits.take(offering, count);
         }
     }
-    run.commit(ask, &placed);
+    builder.commit(batch, &placement);
 }
 
-/// The gangs that fit on the nodes that are up, each on its own.
-pub(super) fn startable(world: &World<'_>, plan: &Plan) -> Vec<usize> {
-    if world.problem.gangs.is_empty() {
+/// Whether the placement launches a probe, or uses a probe that is in flight.
+fn depends_on_probe(ctx: &Context<'_>, plan: &Plan, placement: &Placement) -> bool {
+    let mut used_machines =
+        placement.on_groups.iter().flat_map(|assignment| plan.cluster.groups[assignment.target].machines());
+    placement.on_new.iter().any(|launch| launch_is_probe(ctx, launch.target))
+        || used_machines.any(|&machine| is_probe_in_flight(ctx, machine))
+}
+
+/// Whether the machine is queued or requested, and its offering has a shortage.
+fn is_probe_in_flight(ctx: &Context<'_>, machine: usize) -> bool {
+    ctx.input.machines[machine].stage <= Stage::Requested
+        && ctx.offering_of[machine].is_some_and(|offering| ctx.input.shortages.contains_key(&offering))
+}
+
+/// Whether a planned launch of the offering is a probe.
+fn launch_is_probe(ctx: &Context<'_>, offering: OfferingIx) -> bool {
+    match ctx.input.shortages.get(&offering) {
+        None => false,
+        Some(Shortage::Probe) => true,
+        // In a plan that is built as if no machine were starting, a probe in flight appears as a launch again.
+        Some(Shortage::Hold | Shortage::Only(_)) => ctx
+            .machines_by_id
+            .iter()
+            .any(|&machine| ctx.offering_of[machine] == Some(offering) && is_probe_in_flight(ctx, machine)),
+    }
+}
+
+/// The gangs that fit on the running nodes, each without regard to the others.
+pub(super) fn startable_gangs(ctx: &Context<'_>, plan: &Plan) -> Vec<usize> {
+    if ctx.input.gangs.is_empty() {
         return Vec::new();
     }
-    let mut run =
-        Run::new(world, Way::Scored, &plan.standing, &slots(world, &plan.standing.stays, View::Free));
-    run.plan.ledger.slots.retain(|slot| slot.order != FillOrder::Coming);
-    (0..world.problem.gangs.len()).filter(|&gang| attempt(&run, gang, None).is_some()).collect()
+    let groups = group_machines(ctx, &plan.fleet.is_retained, CapacityView::Free);
+    let mut builder = PlanBuilder::new(ctx, Heuristic::Score, &plan.fleet, &groups);
+    builder.plan.cluster.groups.retain(|group| group.fill_order != FillOrder::Starting);
+    (0..ctx.input.gangs.len()).filter(|&gang| try_place_gang(&builder, gang, None).is_some()).collect()
 }
 
-/// The first version of the gang of which everything finds a place. The domains of a topology are equally good, so
-/// the cheapest of them is taken.
-fn attempt(run: &Run<'_, '_>, gang: usize, supply: Option<&Supply>) -> Option<(Ask, Placed)> {
-    let world = run.world;
-    let prefers_apart = world.problem.gangs[gang].strategy == Strategy::Spread;
-    let mut possible = world.wants[&(LaunchCause::Gang, gang)].iter().filter_map(|items| {
-        let apart =
-            || place_whole(run, items.iter().map(|item| Item { apart: Some(gang), ..*item }).collect(), None);
-        prefers_apart
-            .then(apart)
-            .flatten()
-            .or_else(|| on_fewest_nodes(run, items, world.packed_accelerators(gang), supply))
-    });
-    if world.problem.gangs[gang].topology.is_none() {
-        return possible.next();
+/// Places the first alternative of the gang that fits completely. Without `limits`, nothing is launched.
+fn try_place_gang(
+    builder: &PlanBuilder<'_, '_>,
+    gang: usize,
+    limits: Option<&Supply>,
+) -> Option<GangPlacement> {
+    let ctx = builder.ctx;
+    let mut feasible = ctx.demands[&DemandId::gang(gang)]
+        .iter()
+        .filter_map(|bundles| try_place_alternative(builder, gang, bundles, limits));
+    if ctx.input.gangs[gang].topology.is_none() {
+        return feasible.next();
     }
-    possible.min_by_key(|(_, placed)| (!placed.fresh.is_empty(), placed.cost(world)))
+
+    // With a topology, the alternatives are its domains. They are equally good, so the cheapest one wins.
+    feasible.min_by_key(|found| (!found.placement.on_new.is_empty(), found.placement.launch_cost(ctx)))
 }
 
-fn place_whole(run: &Run<'_, '_>, items: Vec<Item>, supply: Option<&Supply>) -> Option<(Ask, Placed)> {
-    let mut ask = Ask::of(run.world, items);
-    let placed = run.attempt(&mut ask, supply);
-    ask.is_done().then_some((ask, placed))
+fn try_place_alternative(
+    builder: &PlanBuilder<'_, '_>,
+    gang: usize,
+    bundles: &[PendingRequest],
+    limits: Option<&Supply>,
+) -> Option<GangPlacement> {
+    // SPREAD prefers one bundle for each node, but nothing is launched for that preference.
+    if builder.ctx.input.gangs[gang].strategy == Strategy::Spread {
+        let spread = bundles.iter().map(|bundle| PendingRequest { spread_gang: Some(gang), ..*bundle });
+        if let Some(found) = try_place_bundles(builder, spread, None) {
+            return Some(found);
+        }
+    }
+
+    let found = try_place_bundles(builder, bundles.iter().copied(), limits)?;
+    let accelerator_mask = builder.ctx.pack_accelerator_mask(gang);
+    match limits {
+        Some(limits) if accelerator_mask != 0 => {
+            Some(reduce_node_count(builder, bundles, accelerator_mask, limits, found))
+        }
+        _ => Some(found),
+    }
 }
 
-/// Tries machines with ever more of these accelerators, for as long as the bundles need several new ones. Fewer
-/// nodes are not worth more unused accelerators.
-fn on_fewest_nodes(
-    run: &Run<'_, '_>,
-    items: &[Item],
-    accelerators: u128,
-    supply: Option<&Supply>,
-) -> Option<(Ask, Placed)> {
-    let world = run.world;
-    let mut best = place_whole(run, items.to_vec(), supply)?;
-    let Some(supply) = supply.filter(|_| accelerators != 0) else { return Some(best) };
+/// Returns `None` unless every bundle is placed.
+fn try_place_bundles(
+    builder: &PlanBuilder<'_, '_>,
+    bundles: impl Iterator<Item = PendingRequest>,
+    limits: Option<&Supply>,
+) -> Option<GangPlacement> {
+    let mut batch = RequestBatch::new(builder.ctx, bundles);
+    let placement = builder.try_place(&mut batch, limits);
+    batch.is_all_placed().then_some(GangPlacement { batch, placement })
+}
 
-    let size = |offering: OfferingIx| world.amount(offering, accelerators);
-    let offerings = || OfferingIx::all(world.fresh.len());
-    let bought = |placed: &Placed| {
-        placed
-            .fresh
+/// Looks for a placement of a PACK group on fewer nodes than `best`, by trying machines with ever more accelerators.
+/// For example, eight bundles of one GPU should get one machine with 8 GPUs instead of two with 4. A placement that
+/// launches more accelerators in total is never chosen.
+fn reduce_node_count(
+    builder: &PlanBuilder<'_, '_>,
+    bundles: &[PendingRequest],
+    accelerator_mask: u128,
+    limits: &Supply,
+    mut best: GangPlacement,
+) -> GangPlacement {
+    let ctx = builder.ctx;
+    let accelerators = |offering: OfferingIx| ctx.total_amount(offering, accelerator_mask);
+    let launched_accelerators = |placement: &Placement| {
+        placement
+            .on_new
             .iter()
-            .map(|pick| size(pick.slot).saturating_mul(pick.count.into()))
+            .map(|launch| accelerators(launch.target).saturating_mul(launch.count.into()))
             .fold(0, i128::saturating_add)
     };
-    let mut large = supply.clone();
-    for too_small in offerings().map(size).collect::<BTreeSet<_>>() {
-        if matches!(best.1.fresh[..], [] | [Pick { count: 1, .. }]) {
+
+    let mut prefer_larger = limits.clone();
+    let machine_sizes: BTreeSet<i128> = ctx.offerings().map(accelerators).collect();
+    for too_small in machine_sizes {
+        // A placement with at most one new machine cannot be improved.
+        if matches!(best.placement.on_new[..], [] | [Assignment { count: 1, .. }]) {
             break;
         }
-        offerings()
-            .filter(|&offering| size(offering) == too_small)
-            .for_each(|offering| large.defer(offering, u64::MAX));
-        let Some((ask, mut placed)) = place_whole(run, items.to_vec(), Some(&large)) else { continue };
 
-        // The last machine may hold so little that a small one will do.
-        let mut left = supply.clone();
-        placed.fresh.iter().for_each(|pick| left.take(pick.slot, pick.count));
-        placed.fresh = cheapen(world, &mut left, &ask, placed.fresh);
-        if placed.nodes() < best.1.nodes() && bought(&placed) <= bought(&best.1) {
-            best = (ask, placed);
+        for offering in ctx.offerings().filter(|&offering| accelerators(offering) == too_small) {
+            prefer_larger.defer(offering, u64::MAX);
+        }
+        let Some(GangPlacement { batch, mut placement }) =
+            try_place_bundles(builder, bundles.iter().copied(), Some(&prefer_larger))
+        else {
+            continue;
+        };
+
+        // The last machine may hold so few bundles that a small one is enough.
+        let mut remaining_limits = limits.clone();
+        for launch in &placement.on_new {
+            remaining_limits.take(launch.target, launch.count);
+        }
+        placement.on_new = downsize_all(ctx, &mut remaining_limits, &batch, placement.on_new);
+
+        if placement.machine_count() < best.placement.machine_count()
+            && launched_accelerators(&placement) <= launched_accelerators(&best.placement)
+        {
+            best = GangPlacement { batch, placement };
         }
     }
-    Some(best)
+    best
 }

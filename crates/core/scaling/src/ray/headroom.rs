@@ -1,221 +1,286 @@
-//! Room that is kept free. It is placed after all work, so it only keeps idle machines and uses what the limits leave.
+//! Keeps free capacity (headroom) in a Ray cluster, so that future tasks can start at once.
+//!
+//! Headroom is placed like tasks, but after all real demand. [`keep_machines`] first puts it on machines that stay in
+//! any case, and then keeps idle machines for it, the cheapest first. [`launch_missing`] launches machines for the
+//! rest, within what the limits leave.
 
-use super::book::cheaper;
-use super::bounds::is_free_to_go;
-use super::explain::unfit;
-use super::fit::{Ask, Item, Takes, suits, times};
-use super::idle::is_unused;
-use super::ledger::warmth;
-use super::pass::{self, Pick};
-use super::plan::{Need, Plan};
+use super::builder::Heuristic;
+use super::cluster::MemberOrder;
+use super::consolidate::only_changes_spot_markets;
+use super::context::Context;
+use super::downsize::better_offering;
+use super::explain::why_not_on_offering;
+use super::fit::{Load, PendingRequest, RequestBatch, count_fitting, labels_allow};
+use super::idle::is_unused_past_timeout;
+use super::placement::{Assignment, place_on_new_machines};
+use super::plan::{NeededBy, Plan};
 use super::problem::Unplaced;
-use super::run::Way;
-use super::victims::is_busy;
-use super::world::World;
-use super::yielding::only_changes_markets;
-use crate::decision::Unfit;
 use crate::supply::Supply;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, OfferingIx};
 
-/// An idle machine is exchanged if one for at most this percentage of its price holds the same headroom.
-const EXCHANGE_PERCENT: u128 = 75;
+/// An idle machine is replaced if another that holds the same headroom costs less than this percentage of its price.
+const REPLACEMENT_PRICE_PERCENT: u128 = 75;
 
-/// Places for which machines should be launched.
-pub(super) struct Lack {
-    ask: Ask,
-    /// Which of the problem's headroom it is. `None` for all places that may be in any pool.
+/// Headroom that is placed together: one entry that is tied to a pool, or all entries that may be in any pool.
+pub(super) struct HeadroomBatch {
+    /// The headroom that has not been placed yet.
+    requests: RequestBatch,
+    /// The index in the input's list of headroom. `None` for the batch that may be in any pool.
     index: Option<usize>,
+    /// An offering of the pool that the headroom is tied to. `None` for the batch that may be in any pool.
     offering: Option<OfferingIx>,
 }
 
-/// A machine that stays for now, with what is free on it.
+/// A retained machine that may provide headroom.
 struct Host {
     machine: usize,
-    class: usize,
+    label_class: usize,
+    /// The amounts that neither pending work nor earlier headroom uses, by resource index.
     free: Vec<i128>,
-    is_coming: bool,
-    /// It would go if it held no headroom.
+    is_starting: bool,
+    /// Whether nothing but headroom would keep the machine.
     is_optional: bool,
-    /// Its part of the headroom that is being placed.
-    takes: Takes,
+    /// The machine's part of the batch that is being placed. It is recorded only for optional machines.
+    load: Load,
 }
 
-/// Marks the machines that are needed as headroom, and returns what is lacking.
-pub(super) fn keep(world: &World<'_>, plan: &mut Plan) -> Vec<Lack> {
-    if world.problem.headroom.is_empty() {
+/// Marks the machines that headroom needs in `plan`, and returns the headroom that does not fit on them.
+pub(super) fn keep_machines(ctx: &Context<'_>, plan: &mut Plan) -> Vec<HeadroomBatch> {
+    if ctx.input.headroom.is_empty() {
         return Vec::new();
     }
-    let mut hosts = hosts(world, plan);
-    let work = plan.served(world).into_iter().filter(|item| item.cause != LaunchCause::Floor);
-    for mut item in Ask::of(world, work).items {
-        for host in hosts.iter_mut().filter(|host| plan.needed[host.machine] == Need::Demand) {
-            if item.left == 0 {
-                break;
+    let mut hosts = find_hosts(ctx, plan);
+    subtract_pending_work(ctx, plan, &mut hosts);
+
+    let mut batches = headroom_batches(ctx);
+    for batch in &mut batches {
+        for host in &mut hosts {
+            host.load.clear();
+        }
+        batch.place_on_hosts(ctx, plan, &mut hosts, HostStage::Running);
+
+        // The headroom on a machine that should be replaced counts as missing, so that a cheaper one is launched. The
+        // old machine stays until the cheaper one is running, which is then the first choice.
+        let limits = batch.launch_limits(ctx, plan);
+        for host in &hosts {
+            if host.has_cheaper_replacement(ctx, &limits, &batch.requests) {
+                for &(position, count) in &host.load {
+                    batch.requests.pending[position].count += count;
+                }
             }
-            host.take(world, &mut item);
         }
+
+        batch.place_on_hosts(ctx, plan, &mut hosts, HostStage::Starting);
+        batch.requests.refresh(ctx);
     }
-    let mut lacks = wanted(world);
-    for lack in &mut lacks {
-        hosts.iter_mut().for_each(|host| host.takes.clear());
-        lack.place(world, plan, &mut hosts, false);
-        // Such a machine stays until the cheaper one is up, which is then the first choice.
-        let supply = lack.supply(world, plan);
-        let exchanged = hosts.iter().filter(|host| host.has_cheaper_stand_in(world, &supply, &lack.ask));
-        for (item, count) in exchanged.flat_map(|host| host.takes.clone()).collect::<Vec<_>>() {
-            lack.ask.items[item].left += count;
-        }
-        lack.place(world, plan, &mut hosts, true);
-        lack.ask.refresh(world);
-    }
-    lacks.retain(|lack| !lack.ask.is_done());
-    lacks
+    batches.retain(|batch| !batch.requests.is_all_placed());
+    batches
 }
 
-/// Launches machines for what is lacking, and returns the headroom of pools that cannot be had.
+/// Adds launches for the missing headroom to `plan`, and returns the headroom that its pool cannot provide.
 ///
-/// Launches for work go first. A later plan also sees what room they leave, so it does not buy that room again.
-pub(super) fn launch(world: &World<'_>, plan: &mut Plan, lacks: Vec<Lack>) -> Vec<Unplaced> {
-    let mut short = Vec::new();
-    for mut lack in lacks {
-        let mut supply = lack.supply(world, plan);
-        if !world.problem.is_launching && plan.launches.is_empty() {
-            for pick in pass::launch(world, Way::Packed, &mut supply, &mut lack.ask) {
-                *plan.launches.entry((pick.slot, LaunchCause::Headroom)).or_default() += pick.count;
+/// Nothing is launched while other launches are planned or queued. Those go first, and a later decision sees how much
+/// room they leave, so that the same room is not launched twice.
+pub(super) fn launch_missing(
+    ctx: &Context<'_>,
+    plan: &mut Plan,
+    missing: Vec<HeadroomBatch>,
+) -> Vec<Unplaced> {
+    let mut unplaced = Vec::new();
+    for mut batch in missing {
+        let mut limits = batch.launch_limits(ctx, plan);
+        if !ctx.input.is_launching && plan.launches.is_empty() {
+            for launch in place_on_new_machines(ctx, Heuristic::BinPacking, &mut limits, &mut batch.requests)
+            {
+                *plan.launches.entry((launch.target, LaunchCause::Headroom)).or_default() += launch.count;
             }
         }
-        short.extend(lack.explain(world, plan));
+        unplaced.extend(batch.explain_shortfall(ctx, plan));
     }
-    short
+    unplaced
 }
 
-/// The headroom of single pools comes first, because it has less choice.
-fn wanted(world: &World<'_>) -> Vec<Lack> {
-    let (mut lacks, mut anywhere) = (Vec::new(), Vec::new());
-    for (index, (headroom, &request)) in world.problem.headroom.iter().zip(&world.headroom).enumerate() {
-        let item = Item { request, left: headroom.places.count, cause: LaunchCause::Headroom, apart: None };
-        match headroom.offering {
-            None => anywhere.push(item),
-            offering => lacks.push(Lack { ask: Ask::of(world, [item]), index: Some(index), offering }),
+/// Splits the input's headroom into batches. Headroom that is tied to a pool comes first, because it has less choice.
+fn headroom_batches(ctx: &Context<'_>) -> Vec<HeadroomBatch> {
+    let mut batches = Vec::new();
+    let mut in_any_pool = Vec::new();
+    for (index, (headroom, &request)) in ctx.input.headroom.iter().zip(&ctx.headroom_requests).enumerate() {
+        let pending = PendingRequest {
+            request,
+            count: headroom.places.count,
+            cause: LaunchCause::Headroom,
+            spread_gang: None,
+        };
+        if headroom.offering.is_some() {
+            let requests = RequestBatch::new(ctx, [pending]);
+            batches.push(HeadroomBatch { requests, index: Some(index), offering: headroom.offering });
+        } else {
+            in_any_pool.push(pending);
         }
     }
-    lacks.push(Lack { ask: Ask::of(world, anywhere), index: None, offering: None });
-    lacks
+    batches.push(HeadroomBatch {
+        requests: RequestBatch::new(ctx, in_any_pool),
+        index: None,
+        offering: None,
+    });
+    batches
 }
 
-/// The cheapest first. Idle machines of former offerings are left out, because they are to go.
-fn hosts(world: &World<'_>, plan: &Plan) -> Vec<Host> {
-    let staying = || world.canonical.iter().copied().filter(|&n| plan.standing.stays[n]);
-    let mut sizes: BTreeMap<OfferingIx, u64> = BTreeMap::new();
-    staying()
-        .filter_map(|n| world.offering_of[n])
-        .for_each(|offering| *sizes.entry(offering).or_default() += 1);
-    let is_above_min =
-        |offering: OfferingIx| sizes[&offering] > u64::from(world.problem.offerings[offering].offering.min);
-    let host = |machine: usize| {
-        let (spec, free) = world.hosts[machine].clone()?;
-        let is_optional = plan.needed[machine] == Need::Nobody
-            && is_free_to_go(world, machine)
-            && !is_busy(world, machine)
-            && world.offering_of[machine].is_none_or(is_above_min);
-        let (class, is_coming) = (world.specs[spec].class, world.problem.machines[machine].stage.is_coming());
-        let host = Host { machine, class, free, is_coming, is_optional, takes: Vec::new() };
-        (!is_optional || world.is_configured(machine)).then_some(host)
-    };
-    let mut hosts: Vec<Host> = staying().filter_map(host).collect();
-    let cost = |machine: usize| world.offering_of[machine].map(|offering| world.cost(offering));
+/// The machines that may provide headroom, the cheapest first.
+fn find_hosts(ctx: &Context<'_>, plan: &Plan) -> Vec<Host> {
+    let retained = ctx.machines_by_id.iter().copied().filter(|&machine| plan.fleet.is_retained[machine]);
+    let mut counts: BTreeMap<OfferingIx, u64> = BTreeMap::new();
+    for offering in retained.clone().filter_map(|machine| ctx.offering_of[machine]) {
+        *counts.entry(offering).or_default() += 1;
+    }
+
+    let mut hosts = Vec::new();
+    for machine in retained {
+        let Some(capacity) = &ctx.capacities[machine] else { continue };
+        let is_above_minimum = ctx.offering_of[machine]
+            .is_none_or(|offering| counts[&offering] > u64::from(ctx.input.offerings[offering].offering.min));
+        let is_optional = plan.needed_by[machine] == NeededBy::Nothing
+            && ctx.is_removable(machine)
+            && !ctx.is_busy(machine)
+            && is_above_minimum;
+        // Headroom does not keep an idle machine whose offering is no longer configured.
+        if is_optional && !ctx.is_configured(machine) {
+            continue;
+        }
+        hosts.push(Host {
+            machine,
+            label_class: ctx.existing_specs[capacity.spec].label_class,
+            free: capacity.free.clone(),
+            is_starting: ctx.is_starting(machine),
+            is_optional,
+            load: Vec::new(),
+        });
+    }
+
     hosts.sort_by_key(|host| {
-        // Headroom resets the idle time of its machines, so the next plan would sort them differently by that.
-        let (may_go, distance, _) = warmth(world, host.machine);
-        let unused =
-            world.problem.machines[host.machine].up.as_ref().filter(|up| !up.busy).map(|up| up.unused);
-        (cost(host.machine), may_go, distance, unused)
+        let cost = ctx.offering_of[host.machine].map(|offering| ctx.cost(offering));
+        let order = MemberOrder::new(ctx, host.machine);
+        // Sort by the unused time, not the idle time. Headroom resets the idle time, which would change the next order.
+        let node = ctx.input.machines[host.machine].up.as_ref();
+        let unused = node.filter(|node| !node.busy).map(|node| node.unused);
+        (cost, order.is_unprotected, order.stages_until_running, unused)
     });
     hosts
 }
 
-/// Will this pool do where `only` is asked for? It will if it is the same, or another offering of it.
-fn is_of(world: &World<'_>, offering: Option<OfferingIx>, only: Option<OfferingIx>) -> bool {
-    let name = |offering: OfferingIx| world.problem.offerings[offering].offering.pool.name.as_str();
-    only.is_none() || offering.map(name) == only.map(name)
+/// Subtracts the tasks and gangs that `plan` places from the hosts that it needs for them. `request_resources` calls
+/// are skipped, because they use no capacity.
+fn subtract_pending_work(ctx: &Context<'_>, plan: &Plan, hosts: &mut [Host]) {
+    let work = plan.placed_requests(ctx).into_iter().filter(|pending| pending.cause != LaunchCause::Floor);
+    for mut pending in RequestBatch::new(ctx, work).pending {
+        for host in hosts.iter_mut().filter(|host| plan.needed_by[host.machine] == NeededBy::Demand) {
+            if pending.count == 0 {
+                break;
+            }
+            host.place(ctx, &mut pending);
+        }
+    }
 }
 
-impl Lack {
-    /// Each kind of place goes first to the machines that stay anyway, or for an earlier place.
-    fn place(&mut self, world: &World<'_>, plan: &mut Plan, hosts: &mut [Host], on_coming: bool) {
-        let offering = self.offering;
-        let may_hold = |host: &&mut Host| {
-            host.is_coming == on_coming && is_of(world, world.offering_of[host.machine], offering)
-        };
-        for (position, item) in self.ask.items.iter_mut().enumerate() {
-            for keeps_another in [false, true] {
-                for host in hosts.iter_mut().filter(may_hold) {
-                    let is_another = host.is_optional && plan.needed[host.machine] == Need::Nobody;
-                    let count = if is_another == keeps_another { host.take(world, item) } else { 0 };
+/// Which hosts a call of [`HeadroomBatch::place_on_hosts`] uses.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum HostStage {
+    Running,
+    Starting,
+}
+
+impl HeadroomBatch {
+    /// Whether machines of the offering may provide this headroom.
+    fn accepts(&self, ctx: &Context<'_>, offering: Option<OfferingIx>) -> bool {
+        let pool_name = |offering: OfferingIx| ctx.input.offerings[offering].offering.pool.name.as_str();
+        self.offering.is_none() || offering.map(pool_name) == self.offering.map(pool_name)
+    }
+
+    /// Places as much headroom as fits, and marks the optional hosts that receive some as needed.
+    fn place_on_hosts(&mut self, ctx: &Context<'_>, plan: &mut Plan, hosts: &mut [Host], stage: HostStage) {
+        for position in 0..self.requests.pending.len() {
+            // The first pass uses machines that stay in any case, or for earlier headroom. The second keeps more.
+            for keep_more in [false, true] {
+                for host in hosts.iter_mut() {
+                    let would_be_removed =
+                        host.is_optional && plan.needed_by[host.machine] == NeededBy::Nothing;
+                    if host.is_starting != (stage == HostStage::Starting)
+                        || would_be_removed != keep_more
+                        || !self.accepts(ctx, ctx.offering_of[host.machine])
+                    {
+                        continue;
+                    }
+
+                    let count = host.place(ctx, &mut self.requests.pending[position]);
                     if count > 0 && host.is_optional {
-                        plan.needed[host.machine] = Need::Headroom;
-                        host.takes.push((position, count));
+                        plan.needed_by[host.machine] = NeededBy::Headroom;
+                        host.load.push((position, count));
                     }
                 }
             }
         }
     }
 
-    /// What may be launched for it. Room that is a last resort is left to work.
-    fn supply(&self, world: &World<'_>, plan: &Plan) -> Supply {
-        let whole = &plan.standing.supply;
-        let mut supply = whole.preferred().unwrap_or_else(|| whole.clone());
-        for other in
-            OfferingIx::all(world.fresh.len()).filter(|&other| !is_of(world, Some(other), self.offering))
-        {
-            supply.cap(other, 0);
-        }
-        supply
-    }
-
-    /// `None` if the offering can give another machine for it.
-    fn explain(&self, world: &World<'_>, plan: &Plan) -> Option<Unplaced> {
-        let (index, offering) = self.index.zip(self.offering)?;
-        let item = self.ask.items.iter().find(|item| item.left > 0)?;
-        let mut supply = plan.standing.whole_supply();
-        plan.launches.iter().for_each(|(&(offering, _), &count)| supply.take(offering, count));
-
-        let mut why = Vec::new();
-        for (n, option) in OfferingIx::enumerate(world.problem.configured()) {
-            if is_of(world, Some(n), Some(offering)) {
-                let unfit =
-                    Some(unfit(world, &supply, n, item.request)).filter(|why| *why != Unfit::Strategy)?;
-                why.push((option.offering.id.clone(), unfit));
+    /// What may be launched for this headroom. Room that is a last resort is left to real demand.
+    fn launch_limits(&self, ctx: &Context<'_>, plan: &Plan) -> Supply {
+        let mut limits = plan.fleet.limits.preferred().unwrap_or_else(|| plan.fleet.limits.clone());
+        for offering in ctx.offerings() {
+            if !self.accepts(ctx, Some(offering)) {
+                limits.cap(offering, 0);
             }
         }
-        Some(Unplaced { index, count: item.left, why })
+        limits
+    }
+
+    /// Explains why the pool cannot provide the rest of this headroom. `None` if nothing is missing, if the headroom
+    /// is not tied to a pool, or if the pool can still launch a suitable machine.
+    fn explain_shortfall(&self, ctx: &Context<'_>, plan: &Plan) -> Option<Unplaced> {
+        let index = self.index?;
+        let pending = self.requests.pending.iter().find(|pending| pending.count > 0)?;
+        let mut limits = plan.fleet.limits_before_minimums();
+        for (&(offering, _), &count) in &plan.launches {
+            limits.take(offering, count);
+        }
+
+        let mut why = Vec::new();
+        for (offering, state) in OfferingIx::enumerate(ctx.input.configured()) {
+            if self.accepts(ctx, Some(offering)) {
+                let reason = why_not_on_offering(ctx, &limits, offering, pending.request)?;
+                why.push((state.offering.id.clone(), reason));
+            }
+        }
+        Some(Unplaced { index, count: pending.count, why })
     }
 }
 
 impl Host {
-    /// Takes as many as fit, and returns their number.
-    fn take(&mut self, world: &World<'_>, item: &mut Item) -> u64 {
-        if item.left == 0 || !suits(world, item, self.class) {
+    /// Moves as many of the pending requests onto this host as fit, and returns their number.
+    fn place(&mut self, ctx: &Context<'_>, pending: &mut PendingRequest) -> u64 {
+        if pending.count == 0 || !labels_allow(ctx, pending, self.label_class) {
             return 0;
         }
-        let request = &world.requests.all[item.request];
-        let most = if item.apart.is_some() { 1 } else { item.left };
-        let count = most.min(times(request, &self.free));
-        request.need.iter().for_each(|&(resource, amount)| self.free[resource] -= amount * i128::from(count));
-        item.left -= count;
+        let request = &ctx.requests.all[pending.request];
+        let wanted = if pending.spread_gang.is_some() { 1 } else { pending.count };
+        let count = wanted.min(count_fitting(request, &self.free));
+        request.subtract_from(&mut self.free, count);
+        pending.count -= count;
         count
     }
 
-    /// Until its idle timeout is over, a machine costs nothing extra.
-    fn has_cheaper_stand_in(&self, world: &World<'_>, supply: &Supply, ask: &Ask) -> bool {
-        let is_held = !self.takes.is_empty() && is_unused(world, self.machine);
-        let Some(offering) = world.offering_of[self.machine].filter(|_| is_held) else { return false };
-        let pick = Pick { slot: offering, count: 1, takes: self.takes.clone() };
-        let cost = |offering: OfferingIx| u128::from(world.cost(offering));
-        cheaper(world, supply, ask, &pick)
-            .filter(|&other| !only_changes_markets(world, [(offering, 1)].into(), [(other, 1)].into()))
-            .is_some_and(|other| cost(other) * 100 < cost(offering) * EXCHANGE_PERCENT)
+    /// Whether a much cheaper machine could provide this host's headroom.
+    fn has_cheaper_replacement(&self, ctx: &Context<'_>, limits: &Supply, batch: &RequestBatch) -> bool {
+        // Until its idle timeout has passed, the machine would stay without headroom too, so it costs nothing extra.
+        if self.load.is_empty() || !is_unused_past_timeout(ctx, self.machine) {
+            return false;
+        }
+        let Some(offering) = ctx.offering_of[self.machine] else { return false };
+        let assignment = Assignment { target: offering, count: 1, load: self.load.clone() };
+        let Some(replacement) = better_offering(ctx, limits, batch, &assignment) else { return false };
+
+        !only_changes_spot_markets(ctx, [(offering, 1)], &[(replacement, 1)])
+            && u128::from(ctx.cost(replacement)) * 100
+                < u128::from(ctx.cost(offering)) * REPLACEMENT_PRICE_PERCENT
     }
 }

@@ -1,10 +1,11 @@
-//! Machines that nothing needs: idle for longer than the timeout, or on their way for nothing.
+//! Finds the machines that a plan does not need, and gives a reason for keeping each of the others.
+//!
+//! For each offering, unneeded starting machines are cancelled first. Then running machines whose idle timeout has
+//! passed are removed, the longest idle first. Neither step takes an offering below its minimum.
 
-use super::bounds::is_free_to_go;
-use super::plan::{Need, Plan};
+use super::context::Context;
+use super::plan::{NeededBy, Plan};
 use super::problem::Keep;
-use super::victims::is_busy;
-use super::world::World;
 use crate::decision::Removal;
 use crate::fleet::{MachineIx, Stage};
 use alloc::collections::BTreeMap;
@@ -12,86 +13,148 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::{EndCause, Millis, OfferingId, OfferingIx};
 
-/// What goes beyond the bounds, and why each of the others stays.
-pub(super) struct Idle {
+/// The result of [`review`].
+#[derive(Default)]
+pub(super) struct IdleReview {
+    /// The idle and unneeded machines to remove. Removals that were decided before the review are not repeated.
     pub(super) removals: Vec<Removal>,
+    /// For each machine that is not removed, the reason to keep it.
     pub(super) kept: Vec<(MachineIx, Keep)>,
+    /// The offerings with unneeded starting machines, whose timer the planner should start or keep running.
     pub(super) pending_unneeded: Vec<OfferingId>,
 }
 
-pub(super) fn idle(world: &World<'_>, plan: &Plan) -> Idle {
-    let mut why: Vec<Option<Keep>> = (0..world.hosts.len()).map(|n| Some(reason(world, plan, n))).collect();
-    let gone = plan.standing.removals.iter().chain(&world.released);
-    gone.for_each(|removal| why[removal.machine] = None);
-    let mut offerings: BTreeMap<Option<OfferingIx>, Vec<usize>> = BTreeMap::new();
-    for &n in world.canonical.iter().filter(|&&n| plan.standing.stays[n]) {
-        offerings.entry(world.offering_of[n]).or_default().push(n);
+/// Decides for every machine whether it is removed as idle, given what `plan` needs.
+pub(super) fn review(ctx: &Context<'_>, plan: &Plan) -> IdleReview {
+    // The entry of a machine becomes `None` when the machine is removed.
+    let mut keep_reasons: Vec<Option<Keep>> =
+        (0..ctx.input.machines.len()).map(|machine| Some(keep_reason(ctx, plan, machine))).collect();
+    for removal in plan.fleet.removals.iter().chain(&ctx.assumed_removals) {
+        keep_reasons[removal.machine] = None;
     }
-    let launches = plan.by_offering(world.fresh.len());
-    let (mut removals, mut pending_unneeded) = (Vec::new(), Vec::new());
-    for (offering, members) in &offerings {
-        let option = offering.map(|offering| &world.problem.offerings[offering]);
-        let all = members.len() as u64 + offering.map_or(0, |offering| launches[offering]);
-        let spare = all.saturating_sub(option.map_or(0, |option| option.offering.min.into()));
-        let mut spare = usize::try_from(spare).unwrap_or(usize::MAX);
-        let coming = || members.iter().copied().filter(|&n| is_unneeded_coming(world, plan, n));
-        let timeout = world.problem.pending_idle_timeout;
-        let has_waited =
-            option.and_then(|option| option.pending_unneeded) > Some(timeout.unwrap_or_default());
-        let mut withdrawn: Vec<usize> =
-            coming().filter(|&n| has_waited && may_withdraw(world, n)).take(spare).collect();
-        spare -= withdrawn.len();
-        withdrawn.iter().for_each(|&n| why[n] = None);
 
-        let mut expired: Vec<usize> =
-            members.iter().copied().filter(|&n| why[n] == Some(Keep::Min)).collect();
-        expired
-            .sort_by_key(|&n| Reverse(world.problem.machines[n].up.as_ref().map_or(Millis(0), |up| up.idle)));
-        expired.truncate(spare);
-        // A queued launch is a worse minimum than a machine that is there, so it is withdrawn in its place.
-        let is_queued = |&n: &usize| world.problem.machines[n].stage == Stage::Queued && why[n].is_some();
-        let queued: Vec<usize> = coming().filter(is_queued).collect();
-        let swaps = queued.len().saturating_sub(spare - expired.len()).min(expired.len());
-        withdrawn.extend(&queued[..swaps]);
-        expired.truncate(expired.len() - swaps);
-        for (machines, cause) in [(withdrawn, EndCause::PendingIdle), (expired, EndCause::Idle)] {
-            machines.iter().for_each(|&n| why[n] = None);
-            removals.extend(machines.into_iter().map(|n| Removal { machine: MachineIx(n), cause }));
+    let mut machines_by_offering: BTreeMap<Option<OfferingIx>, Vec<usize>> = BTreeMap::new();
+    for &machine in &ctx.machines_by_id {
+        if plan.fleet.is_retained[machine] {
+            machines_by_offering.entry(ctx.offering_of[machine]).or_default().push(machine);
+        }
+    }
+
+    let launches = plan.launches_per_offering(ctx);
+    let mut review = IdleReview::default();
+    for (&offering, machines) in &machines_by_offering {
+        let launch_count = offering.map_or(0, |offering| launches[offering]);
+        review.review_offering(ctx, plan, offering, machines, launch_count, &mut keep_reasons);
+    }
+
+    for (machine, reason) in keep_reasons.into_iter().enumerate() {
+        if let Some(reason) = reason {
+            review.kept.push((MachineIx(machine), reason));
+        }
+    }
+    review
+}
+
+impl IdleReview {
+    /// Chooses the removals among the retained `machines` of one offering, and clears their `keep_reasons`.
+    fn review_offering(
+        &mut self,
+        ctx: &Context<'_>,
+        plan: &Plan,
+        offering: Option<OfferingIx>,
+        machines: &[usize],
+        launch_count: u64,
+        keep_reasons: &mut [Option<Keep>],
+    ) {
+        let state = offering.map(|offering| &ctx.input.offerings[offering]);
+        let minimum = state.map_or(0, |state| state.offering.min.into());
+        let above_minimum = (machines.len() as u64 + launch_count).saturating_sub(minimum);
+        let mut above_minimum = usize::try_from(above_minimum).unwrap_or(usize::MAX);
+        let unneeded_starting = machines.iter().copied().filter(|&machine| {
+            ctx.is_starting(machine)
+                && plan.needed_by[machine] == NeededBy::Nothing
+                && ctx.is_removable(machine)
+        });
+
+        // Cancel starting machines once they have been unneeded for longer than their timeout.
+        let pending_timeout = ctx.input.pending_idle_timeout;
+        let unneeded_for = state.and_then(|state| state.pending_unneeded);
+        let mut cancelled = Vec::new();
+        if unneeded_for.is_some_and(|duration| duration > pending_timeout.unwrap_or_default()) {
+            cancelled.extend(
+                unneeded_starting.clone().filter(|&machine| can_cancel(ctx, machine)).take(above_minimum),
+            );
+        }
+        above_minimum -= cancelled.len();
+        for &machine in &cancelled {
+            keep_reasons[machine] = None;
         }
 
-        // Without a timeout, the time matters only if a queued launch can be withdrawn.
-        let waits =
-            coming().any(|n| why[n].is_some() && (timeout.is_some() || spare > 0 && may_withdraw(world, n)));
-        pending_unneeded.extend(option.filter(|_| waits).map(|option| option.offering.id.clone()));
+        // Remove running machines whose idle timeout has passed. `keep_reason` has marked those as `Min`.
+        let mut expired: Vec<usize> =
+            machines.iter().copied().filter(|&machine| keep_reasons[machine] == Some(Keep::Min)).collect();
+        expired.sort_by_key(|&machine| {
+            Reverse(ctx.input.machines[machine].up.as_ref().map_or(Millis(0), |node| node.idle))
+        });
+        expired.truncate(above_minimum);
+
+        // A running machine serves the minimum better than a queued launch. So if the minimum would depend on queued
+        // launches, cancel those instead of removing running machines.
+        let queued: Vec<usize> = unneeded_starting
+            .clone()
+            .filter(|&machine| {
+                ctx.input.machines[machine].stage == Stage::Queued && keep_reasons[machine].is_some()
+            })
+            .collect();
+        let swap_count = queued.len().saturating_sub(above_minimum - expired.len()).min(expired.len());
+        cancelled.extend(&queued[..swap_count]);
+        expired.truncate(expired.len() - swap_count);
+
+        for machine in cancelled {
+            keep_reasons[machine] = None;
+            self.removals.push(Removal { machine: MachineIx(machine), cause: EndCause::PendingIdle });
+        }
+        for machine in expired {
+            keep_reasons[machine] = None;
+            self.removals.push(idle_removal(machine));
+        }
+
+        // Without a timeout, the timer matters only if there is a queued launch that could be cancelled.
+        let needs_timer = unneeded_starting.clone().any(|machine| {
+            keep_reasons[machine].is_some()
+                && (pending_timeout.is_some() || (above_minimum > 0 && can_cancel(ctx, machine)))
+        });
+        if needs_timer && let Some(state) = state {
+            self.pending_unneeded.push(state.offering.id.clone());
+        }
     }
-    let kept = why.into_iter().enumerate().filter_map(|(n, keep)| Some((MachineIx(n), keep?))).collect();
-    Idle { removals, kept, pending_unneeded }
 }
 
-/// A launch in progress cannot be cancelled. Its machine is removed once it exists, if there is a timeout for that.
-fn may_withdraw(world: &World<'_>, n: usize) -> bool {
-    let stage = world.problem.machines[n].stage;
-    stage == Stage::Queued || stage != Stage::Requested && world.problem.pending_idle_timeout.is_some()
+/// Whether a starting machine can be removed at its current stage.
+fn can_cancel(ctx: &Context<'_>, machine: usize) -> bool {
+    match ctx.input.machines[machine].stage {
+        Stage::Queued => true,
+        // A request to the provider cannot be recalled. Its machine is considered again once it exists.
+        Stage::Requested => false,
+        _ => ctx.input.pending_idle_timeout.is_some(),
+    }
 }
 
-fn is_unneeded_coming(world: &World<'_>, plan: &Plan, n: usize) -> bool {
-    world.problem.machines[n].stage.is_coming() && plan.needed[n] == Need::Nobody && is_free_to_go(world, n)
-}
-
-/// Why a machine stays. `Min` is said of machines that would go but for their offering's minimum.
-fn reason(world: &World<'_>, plan: &Plan, n: usize) -> Keep {
-    let machine = &world.problem.machines[n];
+/// Why a machine would be kept. A machine whose idle timeout has passed gets [`KeepReason::Min`], because only its
+/// offering's minimum can still keep it.
+fn keep_reason(ctx: &Context<'_>, plan: &Plan, index: usize) -> Keep {
+    let machine = &ctx.input.machines[index];
     if matches!(machine.stage, Stage::DrainRequested | Stage::Draining | Stage::Ending) {
         return Keep::Leaving;
     }
-    if world.is_head(n) {
+    if ctx.is_head(index) {
         return Keep::Head;
     }
-    match plan.needed[n] {
-        Need::Demand => return Keep::NeededByDemand,
-        Need::Floor => return Keep::NeededByFloor,
-        Need::Headroom => return Keep::Headroom,
-        Need::Nobody => {}
+    match plan.needed_by[index] {
+        NeededBy::Demand => return Keep::NeededByDemand,
+        NeededBy::Floor => return Keep::NeededByFloor,
+        NeededBy::Headroom => return Keep::Headroom,
+        NeededBy::Nothing => {}
     }
     if machine.keep {
         return Keep::Protected;
@@ -99,24 +162,36 @@ fn reason(world: &World<'_>, plan: &Plan, n: usize) -> Keep {
     if machine.stage.is_coming() {
         return Keep::Coming;
     }
-    let Some(up) = &machine.up else { return Keep::Protected };
-    if is_busy(world, n) {
+
+    // Without a report from Ray, it is unknown whether the machine is idle.
+    let Some(node) = &machine.up else { return Keep::Protected };
+    if node.busy {
         return Keep::Busy;
     }
-    match timeout(world, n) {
+    match idle_timeout(ctx, index) {
         None => Keep::NoTimeout,
-        Some(timeout) if up.idle > timeout => Keep::Min,
+        Some(timeout) if node.idle > timeout => Keep::Min,
         Some(_) => Keep::NotIdleLongEnough,
     }
 }
 
-pub(super) fn timeout(world: &World<'_>, n: usize) -> Option<Millis> {
-    let own = world.offering_of[n].and_then(|p| world.problem.offerings[p].offering.pool.idle_timeout);
-    own.or(world.problem.idle_timeout)
+/// The idle timeout of the machine's pool, or else that of the cluster. `None` means never.
+pub(super) fn idle_timeout(ctx: &Context<'_>, machine: usize) -> Option<Millis> {
+    let pool_timeout = ctx.offering_of[machine]
+        .and_then(|offering| ctx.input.offerings[offering].offering.pool.idle_timeout);
+    pool_timeout.or(ctx.input.idle_timeout)
 }
 
-/// Has nothing run on it for longer than the timeout, and may it go?
-pub(super) fn is_unused(world: &World<'_>, n: usize) -> bool {
-    let unused = world.problem.machines[n].up.as_ref().filter(|up| !up.busy).map(|up| up.unused);
-    is_free_to_go(world, n) && unused.zip(timeout(world, n)).is_some_and(|(unused, most)| unused > most)
+/// Whether a removable machine has run nothing for longer than its idle timeout. `request_resources` or headroom may
+/// still need it.
+pub(super) fn is_unused_past_timeout(ctx: &Context<'_>, machine: usize) -> bool {
+    let Some(node) = &ctx.input.machines[machine].up else { return false };
+    !node.busy
+        && ctx.is_removable(machine)
+        && idle_timeout(ctx, machine).is_some_and(|timeout| node.unused > timeout)
+}
+
+/// The removal of a machine with the cause [`EndCause::Idle`].
+pub(super) const fn idle_removal(machine: usize) -> Removal {
+    Removal { machine: MachineIx(machine), cause: EndCause::Idle }
 }

@@ -1,70 +1,106 @@
-//! Label sets that mean the same to every request are one class.
+//! Evaluates label selectors once for each machine, before placement begins.
+//!
+//! Machines that no request can tell apart by their labels get the same [`LabelClass`]. They can then be placed on as
+//! one group, even if they differ in labels that nothing selects, such as the node id.
 
 use super::problem::Problem;
-use super::request::{Requests, SelectorList};
+use super::request::{Request, RequestTable, SelectorList};
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 use ostler_model::{Labels, Strategy};
 
-/// What a label class means.
+/// Everything apart from free capacity that decides which requests may run on a machine.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Class {
-    /// By selector list: the index of the first selector that is met.
-    pub(super) met: Vec<Option<u32>>,
-    /// Strictly spread gangs that already have a part here.
-    pub(super) parts_of: Vec<usize>,
-    /// Work must ask for one of these resources, given as bits, unless there are none.
-    pub(super) reserved: u128,
+pub(super) struct LabelClass {
+    /// For each selector list, the position of the first selector that the labels match, if any.
+    first_match: Vec<Option<u32>>,
+    /// The STRICT_SPREAD gangs that already have a bundle on the machine.
+    pub(super) spread_gangs: Vec<usize>,
+    /// If this mask is not 0, the machine is reserved for requests that need one of these resources.
+    reserved_mask: u128,
 }
 
-impl Class {
-    /// Is it reserved for other work than that which asks for these resources?
-    pub(super) const fn refuses(&self, asked: u128) -> bool {
-        self.reserved != 0 && self.reserved & asked == 0
-    }
-}
-
-/// Gives label sets their class.
-pub(super) struct Classes {
-    pub(super) all: Vec<Class>,
-    known: BTreeMap<Class, usize>,
-    /// Labels that mark a part of a strictly spread gang, with the gang's index.
-    marks: Vec<(String, usize)>,
-    /// The class of labels that mean nothing to anyone.
-    plain: Option<usize>,
-}
-
-impl Classes {
-    pub(super) fn of(problem: &Problem) -> Self {
-        let gangs = problem.gangs.iter().enumerate();
-        let strict = gangs.filter(|(_, gang)| gang.strategy == Strategy::StrictSpread);
-        // Ray marks a node that holds a part of a placement group with this label.
-        let marks = strict.map(|(n, gang)| (alloc::format!("_PG_{}", gang.id), n)).collect();
-        Self { all: Vec::new(), known: BTreeMap::new(), marks, plain: None }
+impl LabelClass {
+    /// Whether the machine is reserved for resources of which `requested_mask` has none.
+    pub(super) const fn is_reserved_against(&self, requested_mask: u128) -> bool {
+        self.reserved_mask != 0 && self.reserved_mask & requested_mask == 0
     }
 
-    pub(super) fn number(&mut self, labels: &Labels, reserved: u128, requests: &Requests<'_>) -> usize {
-        let plain =
-            reserved == 0 && (labels.is_empty() || requests.lists.is_empty() && self.marks.is_empty());
-        if let (true, Some(class)) = (plain, self.plain) {
-            return class;
+    /// The position of the first of the request's selectors that the machine matches, so 0 is best. If the request
+    /// has several selector lists, the worst position counts. `None` if the request may not run on the machine.
+    pub(super) fn selector_rank(&self, request: &Request) -> Option<u32> {
+        if self.is_reserved_against(request.resource_mask) {
+            return None;
         }
-        let first = |list: &SelectorList| {
-            let met = list.selectors.iter().position(|selector| selector.matches(labels))?;
-            u32::try_from(met).ok()
+        let mut worst = 0;
+        for &list in &request.selector_lists {
+            worst = worst.max(self.first_match[list]?);
+        }
+        Some(worst)
+    }
+}
+
+/// Assigns a [`LabelClass`] to each set of labels.
+pub(super) struct LabelClassifier {
+    /// The distinct classes so far, by class index.
+    pub(super) classes: Vec<LabelClass>,
+    index_by_class: BTreeMap<LabelClass, usize>,
+    /// For each STRICT_SPREAD gang, the label that Ray puts on the nodes of its bundles, and the gang's index.
+    spread_labels: Vec<(String, usize)>,
+    /// The cached class of unreserved machines that have no labels, or whose labels nothing depends on.
+    unlabelled_class: Option<usize>,
+}
+
+impl LabelClassifier {
+    pub(super) fn new(input: &Problem) -> Self {
+        let spread_labels = input
+            .gangs
+            .iter()
+            .enumerate()
+            .filter(|(_, gang)| gang.strategy == Strategy::StrictSpread)
+            .map(|(index, gang)| (alloc::format!("_PG_{}", gang.id), index))
+            .collect();
+        Self { classes: Vec::new(), index_by_class: BTreeMap::new(), spread_labels, unlabelled_class: None }
+    }
+
+    /// Returns the class index of a machine, and adds the class if it is new. `requests` must be complete.
+    pub(super) fn classify(
+        &mut self,
+        labels: &Labels,
+        reserved_mask: u128,
+        requests: &RequestTable<'_>,
+    ) -> usize {
+        let labels_are_ignored = requests.selector_lists.is_empty() && self.spread_labels.is_empty();
+        let is_unlabelled = reserved_mask == 0 && (labels.is_empty() || labels_are_ignored);
+        if is_unlabelled && let Some(index) = self.unlabelled_class {
+            return index;
+        }
+
+        let class = LabelClass {
+            first_match: requests.selector_lists.iter().map(|list| first_match(list, labels)).collect(),
+            spread_gangs: self
+                .spread_labels
+                .iter()
+                .filter(|(label, _)| labels.contains_key(label.as_str()))
+                .map(|&(_, gang)| gang)
+                .collect(),
+            reserved_mask,
         };
-        let here = self.marks.iter().filter(|(mark, _)| labels.contains_key(mark.as_str()));
-        let parts_of = here.map(|(_, gang)| *gang).collect();
-        let class = Class { met: requests.lists.iter().map(first).collect(), parts_of, reserved };
-        let next = self.all.len();
-        let number = *self.known.entry(class.clone()).or_insert(next);
-        if number == next {
-            self.all.push(class);
+        let next_index = self.classes.len();
+        let index = *self.index_by_class.entry(class.clone()).or_insert(next_index);
+        if index == next_index {
+            self.classes.push(class);
         }
-        if plain {
-            self.plain = Some(number);
+        if is_unlabelled {
+            self.unlabelled_class = Some(index);
         }
-        number
+        index
     }
+}
+
+/// The position of the first selector in the list that matches the labels.
+fn first_match(list: &SelectorList, labels: &Labels) -> Option<u32> {
+    let position = list.selectors.iter().position(|selector| selector.matches(labels))?;
+    u32::try_from(position).ok()
 }

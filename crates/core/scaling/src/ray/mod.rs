@@ -1,94 +1,112 @@
-//! Decides for Ray clusters: every task, placement group and `request_resources` gets a place, at the lowest price.
+//! The default scaling policy for Ray: finds machines for all tasks, placement groups and `request_resources` calls
+//! at the lowest price. In the code, a placement group is a *gang*, and a `request_resources` call is a *floor*.
 //!
-//! The steps, each of which sees what the earlier ones placed: outdated machines go, pools are brought between their
-//! minimum and maximum, then come `request_resources` (on whole machines), placement groups and tasks (on what is free,
-//! then on new machines), then [`headroom`], and idle machines go last.
-//! Placing is greedy, so several plans are made, Ray's own among
-//! them, and the best is taken ([`choose`]). For what still waits there is a [`search`], and idle machines make [`room`].
-//! `docs/internals/ray-differences.md` says where and why this differs from Ray 2.60.0.
+//! A decision has these steps, each of which sees what the earlier ones placed:
 //!
-//! Equal machines and equal requests are one entry with a count, and no float decides.
+//! 1. Remove outdated machines, and bring each offering between its minimum and maximum ([`retained_fleet`]).
+//! 2. Place floors on the total capacity of machines. Then place gangs and tasks on free capacity, and the rest on
+//!    new machines ([`builder`]).
+//! 3. Because step 2 is greedy, repeat it with several heuristics, add the plan that Ray itself would make, and take
+//!    the best ([`best_plan`]). A backtracking [`search`] tries to place what is still pending.
+//! 4. Move floors to cheaper machines ([`consolidate`]), and keep [`headroom`].
+//! 5. Remove machines whose [`idle`] timeout has passed, or whose room under a limit is needed ([`make_room`]). If
+//!    there are any, start again without them.
+//!
+//! For speed, identical machines and identical requests are one entry with a count. All arithmetic is on integers.
+//! `docs/internals/ray-differences.md` explains where and why the result differs from that of Ray 2.60.0.
 #![deny(clippy::float_arithmetic)]
 
-mod anew;
-mod book;
-mod bounds;
-mod choose;
+mod baseline;
+mod best_plan;
+mod builder;
+mod cluster;
+mod consolidate;
+mod context;
+mod demand;
+mod downsize;
 mod explain;
 mod faults;
 mod fit;
 mod gang;
+mod greedy;
 mod headroom;
 mod idle;
 mod labels;
-mod ledger;
-mod mark;
-mod names;
+mod launch_cost;
+mod make_room;
 mod order;
 mod pack;
-mod pass;
+mod placement;
 mod plan;
 pub mod problem;
-mod purchase;
-mod race;
-mod rays;
+mod removal_order;
 mod request;
-mod room;
-mod run;
+mod resource_index;
+mod retained_fleet;
 mod score;
 mod search;
+mod starting;
 #[cfg(test)]
 mod tests;
-mod victims;
-mod want;
-mod world;
-mod yielding;
+mod usage;
 
 use crate::decision::Launch;
 use crate::fleet::Stage;
 use alloc::vec::Vec;
-use choose::Candidates;
+use best_plan::AllowedPlans;
+use context::{Context, SoftPreferences};
+use headroom::HeadroomBatch;
+use idle::IdleReview;
 use ostler_model::{InstanceId, LaunchCause, NodeKind, Price};
+use plan::Plan;
 use problem::{Decision, Machine, Problem};
 
-/// With more new machines than this, steps that examine each of them are skipped.
-const MOST_NEW: u64 = 100_000;
+/// If a plan launches more machines than this, the steps that handle new machines one at a time are skipped.
+const LAUNCHES_TO_EXAMINE_MAX: u64 = 100_000;
 
-/// To spare a custom resource, or the wait for a terminating machine, launches may cost so many times as much.
-const WORTH_OF_PREFERENCES: u64 = 2;
+/// Honouring the [`SoftPreferences`] may multiply the price of the launches by at most this factor.
+const PREFERENCE_PRICE_FACTOR_MAX: u64 = 2;
 
-/// Answers a problem. Total and deterministic; the order of the input decides only between requests and placement
-/// groups that are equal in all that they are sorted by.
-pub fn decide(problem: &Problem) -> Decision {
-    let decision = decide_by(problem, Candidates::All);
-    // A plan that adds to machines on their way may not find again how everything fits, and would launch more the next
-    // time. One that was made as if nothing were on its way is found again.
-    let adds = (1..=MOST_NEW).contains(&new_for_demand(&decision))
-        && problem.machines.iter().any(|machine| machine.stage.is_coming());
-    if adds && new_for_demand(&decide_by(&carried_out(problem, &decision), Candidates::All)) > 0 {
-        return decide_by(problem, Candidates::Repeatable);
+/// Decides which machines to launch and which to remove.
+///
+/// Every input gets a decision, and always the same one. The order of the input only breaks ties between requests or
+/// placement groups that have equal sort keys.
+pub fn decide(input: &Problem) -> Decision {
+    let decision = decide_within_price_factor(input, AllowedPlans::All);
+
+    // If a plan adds launches to machines that are still starting, the next decision may not find the same packing,
+    // and would launch even more. Simulate the next decision, and in that case fall back to a repeatable plan.
+    let adds_to_starting = (1..=LAUNCHES_TO_EXAMINE_MAX).contains(&count_demand_launches(&decision))
+        && input.machines.iter().any(|machine| machine.stage.is_coming());
+    if adds_to_starting {
+        let next = decide_within_price_factor(&input_after(input, &decision), AllowedPlans::All);
+        if count_demand_launches(&next) > 0 {
+            return decide_within_price_factor(input, AllowedPlans::Repeatable);
+        }
     }
     decision
 }
 
-fn new_for_demand(decision: &Decision) -> u64 {
-    let launches = decision
+/// The number of new machines, without those for minimums and headroom.
+fn count_demand_launches(decision: &Decision) -> u64 {
+    decision
         .launches
         .iter()
-        .filter(|launch| !matches!(launch.cause, LaunchCause::Min | LaunchCause::Headroom));
-    launches.fold(0, |sum, launch| sum.saturating_add(launch.count))
+        .filter(|launch| !matches!(launch.cause, LaunchCause::Min | LaunchCause::Headroom))
+        .map(|launch| launch.count)
+        .fold(0, u64::saturating_add)
 }
 
-/// The same problem once everything is launched and removed.
-fn carried_out(problem: &Problem, decision: &Decision) -> Problem {
-    let mut next = problem.clone();
+/// The input of the next decision, in which the launches of `decision` are queued and its removals are terminating.
+fn input_after(input: &Problem, decision: &Decision) -> Problem {
+    let mut next = input.clone();
     for removal in &decision.removals {
         next.machines[removal.machine].stage = Stage::Ending;
     }
     for launch in &decision.launches {
-        let offering = &problem.offerings[launch.offering].offering.id;
+        let offering = &input.offerings[launch.offering].offering.id;
         next.machines.extend((0..launch.count).map(|n| Machine {
-            // Behind all that exist.
+            // The tilde sorts these ids after those of the existing machines.
             instance: InstanceId::new(alloc::format!("~{}-{:?}-{n}", launch.offering.0, launch.cause)),
             offering: offering.clone(),
             kind: NodeKind::Worker,
@@ -101,70 +119,95 @@ fn carried_out(problem: &Problem, decision: &Decision) -> Problem {
     next
 }
 
-fn decide_by(problem: &Problem, candidates: Candidates) -> Decision {
-    let world = world::World::of(problem, true);
+/// Decides with the [`SoftPreferences`], unless ignoring them serves the same demand for less than half the price.
+fn decide_within_price_factor(input: &Problem, allowed: AllowedPlans) -> Decision {
+    let ctx = Context::new(input, SoftPreferences::Honour);
     let preferences_matter =
-        world.names.custom != 0 || problem.machines.iter().any(|machine| machine.stage == Stage::Ending);
-    let preferred = decide_in(world, candidates);
-    if !preferences_matter || price(problem, &preferred).is_zero() {
+        ctx.resources.custom_mask != 0 || input.machines.iter().any(|machine| machine.stage == Stage::Ending);
+    let preferred = decide_once(ctx, allowed);
+    if !preferences_matter || launch_price(input, &preferred).is_zero() {
         return preferred;
     }
 
-    let plain = decide_in(world::World::of(problem, false), candidates);
-    let is_far_cheaper = price(problem, &plain).times(WORTH_OF_PREFERENCES) < price(problem, &preferred);
-    let serves_the_same = plain.unplaced_tasks == preferred.unplaced_tasks
+    let plain = decide_once(Context::new(input, SoftPreferences::Ignore), allowed);
+    let is_far_cheaper =
+        launch_price(input, &plain).times(PREFERENCE_PRICE_FACTOR_MAX) < launch_price(input, &preferred);
+    let serves_same_demand = plain.unplaced_tasks == preferred.unplaced_tasks
         && plain.unplaced_gangs == preferred.unplaced_gangs
         && plain.unmet_floors == preferred.unmet_floors;
-    if is_far_cheaper && serves_the_same { plain } else { preferred }
+    if is_far_cheaper && serves_same_demand { plain } else { preferred }
 }
 
-fn price(problem: &Problem, decision: &Decision) -> Price {
-    decision.launches.iter().map(|one| problem.offerings[one.offering].offering.price.times(one.count)).sum()
+/// The hourly price of all machines that the decision launches.
+fn launch_price(input: &Problem, decision: &Decision) -> Price {
+    let price = |launch: &Launch| input.offerings[launch.offering].offering.price.times(launch.count);
+    decision.launches.iter().map(price).sum()
 }
 
-fn decide_in(mut world: world::World<'_>, candidates: Candidates) -> Decision {
-    let (mut plan, idle, lacks) = settle(&mut world, candidates);
-    let headroom_short = headroom::launch(&world, &mut plan, lacks);
+/// Runs the steps that the module's documentation lists, and converts the final plan to a [`Decision`].
+fn decide_once(mut ctx: Context<'_>, allowed: AllowedPlans) -> Decision {
+    let FinalPlan { mut plan, idle, missing_headroom } = plan_until_no_idle_removals(&mut ctx, allowed);
+    let headroom_short = headroom::launch_missing(&ctx, &mut plan, missing_headroom);
     let mut decision = Decision { headroom_short, ..Decision::default() };
-    for (&(offering, cause), &count) in &plan.launches {
-        let withheld = plan.withheld.get(&offering).filter(|_| cause == LaunchCause::Gang);
-        let count = count.saturating_sub(withheld.copied().unwrap_or(0));
-        decision.launches.extend((count > 0).then_some(Launch { offering, count, cause }));
+
+    for (&(offering, cause), &planned) in &plan.launches {
+        let mut count = planned;
+        if cause == LaunchCause::Gang
+            && let Some(&withheld) = plan.withheld_launches.get(&offering)
+        {
+            count = count.saturating_sub(withheld);
+        }
+        if count > 0 {
+            decision.launches.push(Launch { offering, count, cause });
+        }
     }
-    if world.has_prices && decision.launches.iter().any(|launch| purchase::is_for_work(launch.cause)) {
-        decision.quote = Some(plan.purchase.quote(&world));
+    if ctx.has_prices && decision.launches.iter().any(|launch| launch_cost::is_for_work(launch.cause)) {
+        decision.quote = Some(plan.launch_cost.quote(&ctx));
     }
-    decision.removals.extend_from_slice(&plan.standing.removals);
-    decision.removals.append(&mut world.released);
-    decision.faults = faults::faults(&world, &plan.standing);
-    explain::unplaced(&world, &plan, &mut decision);
-    decision.startable_gangs = gang::startable(&world, &plan);
+
+    decision.removals.extend_from_slice(&plan.fleet.removals);
+    decision.removals.append(&mut ctx.assumed_removals);
+
+    decision.faults = faults::find_faults(&ctx, &plan.fleet);
+    explain::report_unplaced(&ctx, &plan, &mut decision);
+    decision.startable_gangs = gang::startable_gangs(&ctx, &plan);
     decision.kept = idle.kept;
     decision.pending_unneeded = idle.pending_unneeded;
     decision
 }
 
-/// An idle machine that goes leaves its room to others, in this same decision: so it is made again without them,
-/// until none goes. Each round but the last lets at least one machine go.
-fn settle(
-    world: &mut world::World<'_>,
-    candidates: Candidates,
-) -> (plan::Plan, idle::Idle, Vec<headroom::Lack>) {
+/// A plan that leaves no further idle machine to remove.
+struct FinalPlan {
+    plan: Plan,
+    idle: IdleReview,
+    /// Headroom that does not fit on the machines that stay.
+    missing_headroom: Vec<HeadroomBatch>,
+}
+
+/// Plans repeatedly, and adds the idle machines of each round to [`Context::assumed_removals`].
+///
+/// Removing a machine frees room under the limits, which this same decision can use for another offering. The loop
+/// ends because every round but the last removes at least one machine.
+fn plan_until_no_idle_removals(ctx: &mut Context<'_>, allowed: AllowedPlans) -> FinalPlan {
     loop {
-        let plan = choose::best(world, candidates);
-        let mut plan = yielding::to_cheaper(world, candidates, plan);
-        let lacks = headroom::keep(world, &mut plan);
-        let mut idle = idle::idle(world, &plan);
+        let plan = best_plan::find(ctx, allowed);
+        let mut plan = consolidate::move_floors_to_cheaper_machines(ctx, allowed, plan);
+        let missing_headroom = headroom::keep_machines(ctx, &mut plan);
+
+        let mut idle = idle::review(ctx, &plan);
         if idle.removals.is_empty()
-            && let Some(mut removals) = room::make(world, candidates, &mut plan)
+            && let Some(early_removals) = make_room::find_early_removals(ctx, allowed, &mut plan)
         {
-            idle = idle::idle(world, &plan);
-            idle.removals.retain(|_| removals.is_empty());
-            idle.removals.append(&mut removals);
+            // Making room can change the plan, so the review is out of date.
+            idle = idle::review(ctx, &plan);
+            if !early_removals.is_empty() {
+                idle.removals = early_removals;
+            }
         }
+
         if idle.removals.is_empty() {
-            return (plan, idle, lacks);
+            return FinalPlan { plan, idle, missing_headroom };
         }
-        world.released.append(&mut idle.removals);
+        ctx.assumed_removals.append(&mut idle.removals);
     }
 }

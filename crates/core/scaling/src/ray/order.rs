@@ -1,35 +1,59 @@
-//! In which order requests are placed: the hard ones first.
+//! Sorts the requests of a batch for placement. The hardest come first, so that easier ones fill the room beside them.
 
-use super::fit::Item;
-use super::world::World;
+use super::context::Context;
+use super::fit::PendingRequest;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use core::cmp::{Ordering, Reverse};
+use core::cmp::Reverse;
+use ostler_model::Selector;
 
-/// Equal requests added up and put in order.
-pub(super) fn sorted(world: &World<'_>, wanted: impl IntoIterator<Item = Item>) -> Vec<Item> {
-    let (mut items, mut at): (Vec<Item>, BTreeMap<_, usize>) = Default::default();
-    for new in wanted.into_iter().filter(|item| item.left > 0) {
-        let position = *at.entry((new.request, new.cause, new.apart)).or_insert(items.len());
-        match items.get_mut(position) {
-            Some(item) => item.left = item.left.saturating_add(new.left),
-            None => items.push(new),
+/// Adds up identical requests, drops those with a count of zero, and sorts the rest with the hardest first.
+pub(super) fn merge_and_sort(
+    ctx: &Context<'_>,
+    requests: impl IntoIterator<Item = PendingRequest>,
+) -> Vec<PendingRequest> {
+    let mut merged: Vec<PendingRequest> = Vec::new();
+    let mut positions = BTreeMap::new();
+    for pending in requests.into_iter().filter(|pending| pending.count > 0) {
+        let key = (pending.request, pending.cause, pending.spread_gang);
+        let position = *positions.entry(key).or_insert(merged.len());
+        match merged.get_mut(position) {
+            Some(existing) => existing.count = existing.count.saturating_add(pending.count),
+            None => merged.push(pending),
         }
     }
-    items.sort_by(|a, b| hardest_first(world, a.request, b.request));
-    items
+
+    merged.sort_by_key(|pending| Reverse(Difficulty::new(ctx, pending.request)));
+    merged
 }
 
-/// Most labels asked for, then GPUs, then most resources, then the largest share of a machine.
-fn hardest_first(world: &World<'_>, a: usize, b: usize) -> Ordering {
-    let key = |n: usize| {
-        let r = &world.requests.all[n];
-        (r.terms, r.wants_gpu, r.need.len(), r.size, &r.need, Reverse(selectors(world, n)))
-    };
-    key(b).cmp(&key(a))
+/// How hard a request is to place. The fields are compared in order, and greater is harder.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Difficulty<'c> {
+    /// The number of terms in the first label selector.
+    selector_terms: usize,
+    wants_gpu: bool,
+    /// The number of different resources that the request needs.
+    resource_count: usize,
+    /// The largest fraction of a machine that the request needs of any one resource.
+    dominant_share: i128,
+    /// `amounts` and `selectors` only break ties, so that the order of the input does not matter.
+    amounts: &'c [(usize, i128)],
+    selectors: Reverse<Vec<&'c [Selector]>>,
 }
 
-fn selectors<'w>(world: &'w World<'_>, request: usize) -> Vec<&'w [ostler_model::Selector]> {
-    let lists = &world.requests.all[request].lists;
-    lists.iter().map(|&list| &*world.requests.lists[list].selectors).collect()
+impl<'c> Difficulty<'c> {
+    fn new(ctx: &'c Context<'_>, request: usize) -> Self {
+        let request = &ctx.requests.all[request];
+        let selectors =
+            request.selector_lists.iter().map(|&list| &*ctx.requests.selector_lists[list].selectors);
+        Self {
+            selector_terms: request.selector_terms,
+            wants_gpu: request.wants_gpu,
+            resource_count: request.amounts.len(),
+            dominant_share: request.dominant_share,
+            amounts: &request.amounts,
+            selectors: Reverse(selectors.collect()),
+        }
+    }
 }

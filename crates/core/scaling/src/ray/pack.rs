@@ -1,137 +1,192 @@
-//! New machines for requests at the lowest price, packed in the way that pods are.
+//! Chooses the cheapest new machines for a batch of Ray requests with [`binpack`], which also packs Kubernetes pods.
+//!
+//! The bin packer has no notion of preferences, so each round offers a request only the offerings that suit it best.
+//! If those reach their limits, the next round offers the next best.
 
-use super::fit::{Ask, fits};
-use super::pass::Pick;
-use super::world::World;
-use crate::binpack::{self, Batch, Choice, Group, Kind};
+use super::context::Context;
+use super::fit::{PendingRequest, RequestBatch, fits};
+use super::placement::Assignment;
+use crate::binpack;
 use crate::supply::Supply;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_model::{Millis, OfferingIx};
 
-/// The time to improve one packing. A decision makes several.
-pub(super) const SEARCH: Millis = Millis(200);
-/// Equal requests beyond this many wait for the next turn, so that sums stay within 64 bits.
-pub(super) const MOST_REQUESTS: u64 = 1 << 40;
-/// Amounts are brought below this power of two, for the same reason.
+/// The bin packer's budget for improving one packing. A decision makes several packings.
+pub(super) const SEARCH_BUDGET: Millis = Millis(200);
+/// At most this many identical requests are packed in one round, so that sums stay within 64 bits.
+pub(super) const REQUESTS_PER_ROUND_MAX: u64 = 1 << 40;
+/// Capacities are scaled down to at most this many bits, so that sums stay within 64 bits.
 const AMOUNT_BITS: u32 = 50;
 
-/// Machines for what is left in `ask`, taken from `supply`. A request goes to the offerings that suit it best;
-/// the next best have their turn once those are full.
-pub(super) fn pack(world: &World<'_>, supply: &mut Supply, ask: &mut Ask) -> Vec<Pick<OfferingIx>> {
-    let mut picks = Vec::new();
+/// Chooses new machines for as much of `batch` as possible, and reserves them in `limits`.
+pub(super) fn pack_batch(
+    ctx: &Context<'_>,
+    limits: &mut Supply,
+    batch: &mut RequestBatch,
+) -> Vec<Assignment<OfferingIx>> {
+    let mut launches = Vec::new();
     loop {
-        let batches = turn(world, supply, ask);
-        if batches.is_empty() {
-            return picks;
+        let packed = pack_one_round(ctx, limits, batch);
+        if packed.is_empty() {
+            return launches;
         }
-        for Batch { kind: slot, count, holds: takes } in batches {
-            supply.take(slot, count);
-            takes.iter().for_each(|&(item, each)| ask.items[item].left -= each * count);
-            picks.push(Pick { slot, count, takes });
+        for machines in packed {
+            let launch = Assignment { target: machines.kind, count: machines.count, load: machines.holds };
+            limits.take(launch.target, launch.count);
+            batch.mark_placed(&launch.load, launch.count);
+            launches.push(launch);
         }
-        ask.refresh(world);
+        batch.refresh(ctx);
     }
 }
 
-/// Batches by offering and item.
-fn turn(world: &World<'_>, supply: &Supply, ask: &Ask) -> Vec<Batch> {
-    let items: Vec<usize> = (0..ask.items.len()).filter(|&item| ask.items[item].left > 0).collect();
+/// Calls the bin packer once. The result refers to the input's offerings and to positions in `batch`.
+fn pack_one_round(ctx: &Context<'_>, limits: &Supply, batch: &RequestBatch) -> Vec<binpack::Batch> {
+    let positions: Vec<usize> =
+        (0..batch.pending.len()).filter(|&position| batch.pending[position].count > 0).collect();
     let mut offerings: Vec<OfferingIx> =
-        OfferingIx::all(world.fresh.len()).filter(|&offering| supply.left(offering) > 0).collect();
-    if items.is_empty() || offerings.is_empty() {
+        ctx.offerings().filter(|&offering| limits.left(offering) > 0).collect();
+    if positions.is_empty() || offerings.is_empty() {
         return Vec::new();
     }
-    // Of equals the first is taken.
-    offerings.sort_by_key(|&offering| Reverse(world.fresh[offering].standing));
-    let columns = Columns::of(world, items.iter().map(|&item| ask.items[item].request));
-    // One machine takes all of them.
-    let needs_nothing = |item: usize| world.requests.all[ask.items[item].request].need.is_empty();
-    let group = |&item: &usize| {
-        let request = ask.items[item].request;
-        let suits = |&offering: &OfferingIx| {
-            let spec = &world.fresh[offering];
-            let fits = fits(&world.requests.all[request], &spec.total);
-            let rank = world.rank(request, spec.class).filter(|_| fits)?;
-            let asked = world.requests.all[request].mask;
-            // With prices, work may share the machines of those that need the accelerators.
-            let wastes_accelerators = !world.has_prices && world.has_idle_accelerators(offering, asked);
-            Some((
-                rank,
-                wastes_accelerators,
-                world.has_idle_custom(offering, asked, world.elsewhere[request]),
-            ))
-        };
-        let best = offerings.iter().filter_map(suits).min();
-        Group {
-            ask: columns.needed(&world.requests.all[request].need),
-            count: if needs_nothing(item) { 1 } else { ask.items[item].left.min(MOST_REQUESTS) },
-            kinds: OfferingIx::all(offerings.len())
-                .filter(|&n| best.is_some() && suits(&offerings[n]) == best)
-                .collect(),
-        }
-    };
-    let groups: Vec<Group> = items.iter().map(group).collect();
-    let kind = |(n, &offering): (usize, &OfferingIx)| Kind {
-        has: columns.free(&world.fresh[offering].total),
-        price: world.cost(offering),
-        room: supply.left_in_offering(offering),
-        // Offerings that cost the same are filled one after the other.
-        priority: n as i32,
-        is_last_resort: false,
-        here: 0,
-    };
-    let kinds: Vec<Kind> = offerings.iter().enumerate().map(kind).collect();
-    let packed = binpack::pack(&binpack::Ask {
+    // The bin packer takes the first of equally good offerings.
+    offerings.sort_by_key(|&offering| Reverse(ctx.templates[offering].offering_rank));
+
+    let dimensions = Dimensions::new(ctx, positions.iter().map(|&position| batch.pending[position].request));
+    let groups: Vec<binpack::Group> = positions
+        .iter()
+        .map(|&position| request_group(ctx, &dimensions, &offerings, &batch.pending[position]))
+        .collect();
+    let machine_types: Vec<binpack::Kind> = offerings
+        .iter()
+        .enumerate()
+        .map(|(index, &offering)| binpack::Kind {
+            has: dimensions.scale_capacity(&ctx.templates[offering].total),
+            price: ctx.cost(offering),
+            room: limits.left_in_offering(offering),
+            // Distinct priorities make the bin packer fill offerings of equal cost one after the other.
+            priority: index as i32,
+            is_last_resort: false,
+            here: 0,
+        })
+        .collect();
+    let packing = binpack::pack(&binpack::Ask {
         groups: &groups,
-        kinds: &kinds,
-        supply: &supply.of_offerings(&offerings),
-        choice: Choice::Cost,
-        search: Some(if world.has_prices { SEARCH } else { Millis(0) }),
+        kinds: &machine_types,
+        supply: &limits.of_offerings(&offerings),
+        choice: binpack::Choice::Cost,
+        search: Some(if ctx.has_prices { SEARCH_BUDGET } else { Millis(0) }),
     });
-    let mut batches = packed.batches;
-    for batch in &mut batches {
-        batch.kind = offerings[batch.kind];
-        for (group, count) in &mut batch.holds {
-            *group = items[*group];
-            if needs_nothing(*group) {
-                *count = ask.items[*group].left;
+
+    // Translate the bin packer's indices back, and expand the requests that were packed as a single one.
+    let mut packed = packing.batches;
+    for machines in &mut packed {
+        machines.kind = offerings[machines.kind];
+        for (position, count) in &mut machines.holds {
+            *position = positions[*position];
+            if batch.request(ctx, *position).amounts.is_empty() {
+                *count = batch.pending[*position].count;
             }
         }
     }
-    batches
+    packed
 }
 
-/// The resources that are asked for, CPU and memory first, with the bits that are too fine to count.
-pub(super) struct Columns(Vec<(usize, u32)>);
+/// Describes identical requests to the bin packer, and restricts them to those of `offerings` that suit them best.
+fn request_group(
+    ctx: &Context<'_>,
+    dimensions: &Dimensions,
+    offerings: &[OfferingIx],
+    pending: &PendingRequest,
+) -> binpack::Group {
+    let request = &ctx.requests.all[pending.request];
+    let drawbacks = |offering: OfferingIx| Drawbacks::new(ctx, pending.request, offering);
+    let fewest = offerings.iter().copied().filter_map(drawbacks).min();
 
-impl Columns {
-    pub(super) fn of(world: &World<'_>, requests: impl Iterator<Item = usize>) -> Self {
-        let needs = requests.flat_map(|request| &world.requests.all[request].need);
-        let mut resources: Vec<usize> = needs.map(|(resource, _)| *resource).collect();
+    binpack::Group {
+        ask: dimensions.scale_request(&request.amounts),
+        // Any number of requests without resources fit on one machine, so they are packed as a single request.
+        count: if request.amounts.is_empty() { 1 } else { pending.count.min(REQUESTS_PER_ROUND_MAX) },
+        kinds: OfferingIx::all(offerings.len())
+            .filter(|&index| fewest.is_some() && drawbacks(offerings[index]) == fewest)
+            .collect(),
+    }
+}
+
+/// What speaks against running a request on an offering. The fields are compared in order, and less is better.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Drawbacks {
+    selector_rank: u32,
+    wastes_accelerators: bool,
+    wastes_custom_resource: bool,
+}
+
+impl Drawbacks {
+    /// Returns `None` if the request cannot run on the offering at all.
+    fn new(ctx: &Context<'_>, request: usize, offering: OfferingIx) -> Option<Self> {
+        let spec = &ctx.templates[offering];
+        if !fits(&ctx.requests.all[request], &spec.total) {
+            return None;
+        }
+        let mask = ctx.requests.all[request].resource_mask;
+        Some(Self {
+            selector_rank: ctx.selector_rank(request, spec.label_class)?,
+            // With prices, a request may share the machine of another request that needs the accelerators.
+            wastes_accelerators: !ctx.has_prices && ctx.wastes_accelerators(offering, mask),
+            wastes_custom_resource: ctx.wastes_custom_resource(
+                offering,
+                mask,
+                ctx.fits_plain_offering[request],
+            ),
+        })
+    }
+}
+
+/// Converts 128-bit amounts by resource index to the bin packer's 64-bit vectors. The vectors have only the requested
+/// resources, with CPU and memory first.
+pub(super) struct Dimensions(Vec<Dimension>);
+
+struct Dimension {
+    resource: usize,
+    /// How many low bits are dropped, so that the largest capacity has at most [`AMOUNT_BITS`] bits.
+    shift: u32,
+}
+
+impl Dimensions {
+    pub(super) fn new(ctx: &Context<'_>, requests: impl Iterator<Item = usize>) -> Self {
+        let amounts = requests.flat_map(|request| &ctx.requests.all[request].amounts);
+        let mut resources: Vec<usize> = amounts.map(|&(resource, _)| resource).collect();
         resources.sort_unstable();
         resources.dedup();
-        let first = [world.names.get("CPU"), world.names.get("memory")];
-        resources.sort_by_key(|&r| first.iter().position(|&one| one == Some(r)).unwrap_or(first.len()));
-        let too_fine = |r: usize| {
-            let most = world.fresh.iter().map(|spec| spec.total[r]).max().unwrap_or(0);
-            (i128::BITS - most.leading_zeros()).saturating_sub(AMOUNT_BITS)
-        };
-        Self(resources.into_iter().map(|r| (r, too_fine(r))).collect())
+        let leading = [ctx.resources.get("CPU"), ctx.resources.get("memory")];
+        resources.sort_by_key(|&resource| {
+            leading.iter().position(|&other| other == Some(resource)).unwrap_or(leading.len())
+        });
+
+        let mut dimensions = Vec::with_capacity(resources.len());
+        for resource in resources {
+            let max_capacity = ctx.templates.iter().map(|spec| spec.total[resource]).max().unwrap_or(0);
+            let shift = (i128::BITS - max_capacity.leading_zeros()).saturating_sub(AMOUNT_BITS);
+            dimensions.push(Dimension { resource, shift });
+        }
+        Self(dimensions)
     }
 
-    pub(super) fn free(&self, total: &[i128]) -> Vec<i64> {
-        self.0.iter().map(|&(r, bits)| (total[r] >> bits) as i64).collect()
+    /// Scales the capacity of a machine, rounding down.
+    pub(super) fn scale_capacity(&self, total: &[i128]) -> Vec<i64> {
+        self.0.iter().map(|dimension| (total[dimension.resource] >> dimension.shift) as i64).collect()
     }
 
-    /// Rounded up.
-    pub(super) fn needed(&self, need: &[(usize, i128)]) -> Vec<i64> {
-        let amount = |r: usize| need.iter().find(|(one, _)| *one == r).map_or(0, |(_, amount)| *amount);
-        let up = |&(r, bits): &(usize, u32)| {
-            let amount = amount(r);
-            let rounded = (amount >> bits) + i128::from(amount & ((1 << bits) - 1) != 0);
-            rounded.min(1 << (AMOUNT_BITS + 1)) as i64
-        };
-        self.0.iter().map(up).collect()
+    /// Scales the amounts of a request, rounding up. An amount that no machine has is capped, but still fits nowhere.
+    pub(super) fn scale_request(&self, amounts: &[(usize, i128)]) -> Vec<i64> {
+        let mut scaled = Vec::with_capacity(self.0.len());
+        for &Dimension { resource, shift } in &self.0 {
+            let amount =
+                amounts.iter().find(|&&(other, _)| other == resource).map_or(0, |&(_, amount)| amount);
+            let rounded_up = (amount >> shift) + i128::from(amount & ((1 << shift) - 1) != 0);
+            scaled.push(rounded_up.min(1 << (AMOUNT_BITS + 1)) as i64);
+        }
+        scaled
     }
 }

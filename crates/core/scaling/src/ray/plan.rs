@@ -1,162 +1,181 @@
-//! What one way of placing comes to, and what it costs.
+//! A [`Plan`] is one possible placement of all demand: what it launches, which machines it needs, what stays pending
+//! and what it costs. The policy builds several plans, and [`best_plan`](super::best_plan) compares them.
 
-use super::bounds::Standing;
-use super::fit::Item;
-use super::ledger::{Ledger, Slot};
-use super::purchase::Purchase;
-use super::want::WantId;
-use super::world::World;
+use super::cluster::{MachineGroup, SimulatedCluster};
+use super::context::Context;
+use super::demand::DemandId;
+use super::fit::PendingRequest;
+use super::launch_cost::LaunchCost;
+use super::retained_fleet::RetainedFleet;
+use super::usage::Usage;
 use alloc::collections::BTreeMap;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, OfferingIx};
 
-/// Who needs a machine.
+/// What a plan needs an existing machine for. If there are several needs, the greatest counts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Need {
-    Nobody,
+pub(super) enum NeededBy {
+    Nothing,
     Headroom,
+    /// A `request_resources` call.
     Floor,
+    /// A pending task or placement group.
     Demand,
 }
 
-impl Need {
-    pub(super) const fn of(cause: LaunchCause) -> Self {
+impl NeededBy {
+    pub(super) const fn from_cause(cause: LaunchCause) -> Self {
         match cause {
-            LaunchCause::Min => Self::Nobody,
+            LaunchCause::Min => Self::Nothing,
             LaunchCause::Floor => Self::Floor,
             _ => Self::Demand,
         }
     }
 }
 
-/// Where everything goes, and what has to be launched for it.
+/// One placement of all demand, with the launches that it takes.
 #[derive(Clone)]
 pub(super) struct Plan {
-    /// Who stays, and who goes for the bounds.
-    pub(super) standing: Rc<Standing>,
-    /// New machines by offering and cause.
+    /// The machines that the plan starts from.
+    pub(super) fleet: Rc<RetainedFleet>,
+    /// The number of new machines, by offering and cause.
     pub(super) launches: BTreeMap<(OfferingIx, LaunchCause), u64>,
-    pub(super) purchase: Purchase,
-    /// By machine.
-    pub(super) needed: Vec<Need>,
-    /// The first version of each want that waits, with the counts that have no place.
-    pub(super) left: BTreeMap<WantId, Vec<Item>>,
-    /// Gangs that wait for a provider to give a machine that it has refused.
-    pub(super) unproven: Vec<usize>,
-    /// Their other machines, by offering. These are among the `launches`, but are not requested yet.
-    pub(super) withheld: BTreeMap<OfferingIx, u64>,
-    /// Preferred label selectors that were passed over.
-    pub(super) passed_over: u64,
-    /// New machines with custom resources that nothing on them asks for, though all of it could go elsewhere.
-    pub(super) idle_custom: u64,
-    /// The cost of the new machines with accelerators that nothing on them asks for.
-    pub(super) idle_accelerators: u128,
-    /// How many new nodes each PACK group with accelerators uses. Where it goes on the others is up to Ray.
-    pub(super) group_nodes: BTreeMap<usize, u64>,
-    /// What the new machines cost.
+    pub(super) launch_cost: LaunchCost,
+    /// For each machine of the input, what the plan needs it for.
+    pub(super) needed_by: Vec<NeededBy>,
+    /// The demand that stays pending: the requests of its first alternative, with the counts that were not placed.
+    pub(super) unplaced: BTreeMap<DemandId, Vec<PendingRequest>>,
+    /// The gangs that wait until a provider launches a machine of an offering that it refused before.
+    pub(super) gangs_awaiting_probe: Vec<usize>,
+    /// The other machines of `gangs_awaiting_probe`, by offering. They are part of `launches`, but are not
+    /// requested yet.
+    pub(super) withheld_launches: BTreeMap<OfferingIx, u64>,
+    /// How many label selectors were skipped in favour of a later one, summed over all placed requests.
+    pub(super) skipped_selectors: u64,
+    /// The number of new machines that [waste a custom resource](Context::wastes_custom_resource).
+    pub(super) machines_wasting_custom: u64,
+    /// The cost of the new machines that [waste accelerators](Context::wastes_accelerators).
+    pub(super) wasted_accelerator_cost: u128,
+    /// For each PACK group with accelerators, the number of new nodes that it uses. Existing nodes do not count,
+    /// because Ray decides where the bundles run on those.
+    pub(super) pack_group_nodes: BTreeMap<usize, u64>,
+    /// The total price of `launches`, as of the last [`Self::update_totals`].
     pub(super) price: u128,
-    /// What they weigh: their size, where prices do not tell.
-    pub(super) weight: i128,
-    /// Room that is left.
-    pub(super) ledger: Ledger,
+    /// The total [size](Context::sizes) of `launches`, which decides between plans of equal price.
+    pub(super) size: i128,
+    /// The capacity and the limits that remain.
+    pub(super) cluster: SimulatedCluster,
 }
 
 impl Plan {
-    /// Only minimums are launched, and nothing has been placed.
-    pub(super) fn new(world: &World<'_>, standing: &Rc<Standing>, slots: Vec<Slot>) -> Self {
+    /// A plan that launches only the machines for minimums, and has placed nothing yet.
+    pub(super) fn new(ctx: &Context<'_>, fleet: &Rc<RetainedFleet>, groups: Vec<MachineGroup>) -> Self {
         Self {
-            standing: Rc::clone(standing),
-            launches: standing
-                .minimum
+            fleet: Rc::clone(fleet),
+            launches: fleet
+                .minimum_launches
                 .iter()
-                .map(|&(offering, n)| ((offering, LaunchCause::Min), n))
+                .map(|&(offering, count)| ((offering, LaunchCause::Min), count))
                 .collect(),
-            needed: alloc::vec![Need::Nobody; world.problem.machines.len()],
-            left: BTreeMap::new(),
-            unproven: Vec::new(),
-            withheld: BTreeMap::new(),
-            purchase: Purchase::within(standing),
-            passed_over: 0,
-            idle_custom: 0,
-            idle_accelerators: 0,
-            group_nodes: BTreeMap::new(),
+            needed_by: alloc::vec![NeededBy::Nothing; ctx.input.machines.len()],
+            unplaced: BTreeMap::new(),
+            gangs_awaiting_probe: Vec::new(),
+            withheld_launches: BTreeMap::new(),
+            launch_cost: LaunchCost::new(fleet),
+            skipped_selectors: 0,
+            machines_wasting_custom: 0,
+            wasted_accelerator_cost: 0,
+            pack_group_nodes: BTreeMap::new(),
             price: 0,
-            weight: 0,
-            ledger: Ledger { slots, supply: standing.supply.clone() },
+            size: 0,
+            cluster: SimulatedCluster { groups, limits: fleet.limits.clone() },
         }
     }
-    /// Counts what lies idle on `count` new machines. `touched`: resources that something on them asks for; `elsewhere`:
-    /// all of it could go to machines that have nothing special.
-    pub(super) fn judge(
-        &mut self,
-        world: &World<'_>,
-        offering: OfferingIx,
-        count: u64,
-        touched: u128,
-        elsewhere: bool,
-    ) {
-        if world.has_idle_custom(offering, touched, elsewhere) {
-            self.idle_custom += count;
+
+    /// Records the custom resources and accelerators that stay unused on `count` new machines with this usage.
+    pub(super) fn record_waste(&mut self, ctx: &Context<'_>, offering: OfferingIx, count: u64, usage: Usage) {
+        if ctx.wastes_custom_resource(offering, usage.resource_mask, usage.fits_plain_offering) {
+            self.machines_wasting_custom += count;
         }
-        if world.has_idle_accelerators(offering, touched) {
-            let cost = u128::from(world.cost(offering).max(1)) * u128::from(count);
-            self.idle_accelerators = self.idle_accelerators.saturating_add(cost);
+        if ctx.wastes_accelerators(offering, usage.resource_mask) {
+            let cost = u128::from(ctx.cost(offering).max(1)) * u128::from(count);
+            self.wasted_accelerator_cost = self.wasted_accelerator_cost.saturating_add(cost);
         }
     }
-    /// Adds up what is launched.
-    pub(super) fn add_up(&mut self, world: &World<'_>) {
-        (self.price, self.weight) = (0, 0);
+
+    /// Recomputes `price` and `size` from `launches`.
+    pub(super) fn update_totals(&mut self, ctx: &Context<'_>) {
+        self.price = 0;
+        self.size = 0;
         for (&(offering, _), &count) in &self.launches {
-            self.price = self.price.saturating_add(u128::from(world.price[offering]) * u128::from(count));
-            let weight = world.weight[offering].saturating_mul(i128::from(count));
-            self.weight = self.weight.saturating_add(weight);
+            self.price = self.price.saturating_add(u128::from(ctx.prices[offering]) * u128::from(count));
+            self.size = self.size.saturating_add(ctx.sizes[offering].saturating_mul(i128::from(count)));
         }
     }
-    /// New machines by offering, whatever for.
-    pub(super) fn by_offering(&self, offerings: usize) -> Vec<u64> {
-        let mut out = alloc::vec![0; offerings];
-        self.launches.iter().for_each(|((offering, _), n)| out[*offering] += n);
-        out
+
+    /// The number of new machines of each offering, whatever their cause.
+    pub(super) fn launches_per_offering(&self, ctx: &Context<'_>) -> Vec<u64> {
+        let mut counts = alloc::vec![0; ctx.templates.len()];
+        for (&(offering, _), count) in &self.launches {
+            counts[offering] += count;
+        }
+        counts
     }
-    /// How many of the new machines need room that is a last resort.
-    pub(super) fn deferred(&self) -> u64 {
-        let Some(mut preferred) = self.standing.supply.preferred() else { return 0 };
-        let launches = self.launches.iter().filter(|((_, cause), _)| *cause != LaunchCause::Min);
-        launches
-            .map(|(&(offering, _), &n)| n - preferred.take_up_to(offering, n))
-            .fold(0, u64::saturating_add)
+
+    /// How many new machines need room that the limits mark as a last resort. Launches for minimums do not count.
+    pub(super) fn last_resort_launches(&self) -> u64 {
+        let Some(mut preferred) = self.fleet.limits.preferred() else { return 0 };
+
+        let mut total: u64 = 0;
+        for (&(offering, cause), &count) in &self.launches {
+            if cause != LaunchCause::Min {
+                total = total.saturating_add(count - preferred.take_up_to(offering, count));
+            }
+        }
+        total
     }
-    pub(super) fn waits(&self, want: WantId) -> bool {
-        self.left.contains_key(&want)
+
+    pub(super) fn is_unplaced(&self, demand: DemandId) -> bool {
+        self.unplaced.contains_key(&demand)
     }
-    /// How much is missing of each want that waits, and of each minimum. A gang counts as one.
-    pub(super) fn missing(&self) -> impl Iterator<Item = (WantId, u64)> {
-        let count = |(&id, items): (&WantId, &Vec<Item>)| match id.0 {
-            LaunchCause::Gang => (id, 1),
-            _ => (id, items.iter().fold(0, |sum: u64, item| sum.saturating_add(item.left))),
-        };
-        let minimums =
-            self.standing.lacks.iter().map(|(&offering, &count)| ((LaunchCause::Min, offering.0), count));
-        minimums.chain(self.left.iter().map(count))
+
+    /// The number of machines that each unmet minimum is short of, followed by the number of pending requests of
+    /// each unplaced demand. A gang counts as one request.
+    pub(super) fn shortfalls(&self) -> impl Iterator<Item = (DemandId, u64)> {
+        let minimums = self
+            .fleet
+            .unmet_minimums
+            .iter()
+            .map(|(offering, &count)| (DemandId { cause: LaunchCause::Min, index: offering.0 }, count));
+        let demands = self.unplaced.iter().map(|(&demand, requests)| match demand.cause {
+            LaunchCause::Gang => (demand, 1),
+            _ => (demand, requests.iter().map(|pending| pending.count).fold(0, u64::saturating_add)),
+        });
+        minimums.chain(demands)
     }
-    /// All of that together.
-    pub(super) fn unplaced(&self) -> u64 {
-        self.missing().fold(0, |sum, (_, count)| sum.saturating_add(count))
+
+    /// The sum of all [`Self::shortfalls`].
+    pub(super) fn total_shortfall(&self) -> u64 {
+        self.shortfalls().map(|(_, count)| count).fold(0, u64::saturating_add)
     }
-    /// Does it place everything that `other` places?
+
+    /// Whether this plan places at least as much of every demand and minimum as `other`.
     pub(super) fn places_all_of(&self, other: &Self) -> bool {
-        let allowed: BTreeMap<WantId, u64> = other.missing().collect();
-        self.missing().all(|(want, count)| allowed.get(&want).is_some_and(|allowed| count <= *allowed))
+        let allowed: BTreeMap<DemandId, u64> = other.shortfalls().collect();
+        self.shortfalls().all(|(demand, count)| allowed.get(&demand).is_some_and(|&max| count <= max))
     }
-    /// The requests that have a place.
-    pub(super) fn served(&self, world: &World<'_>) -> Vec<Item> {
-        let mut served = Vec::new();
-        for (id, versions) in &world.wants {
-            let missing = |n: usize| self.left.get(id).map_or(0, |left| left[n].left);
-            let items = versions[0].iter().enumerate();
-            served.extend(items.map(|(n, item)| Item { left: item.left - missing(n), ..*item }));
+
+    /// The requests of the first alternative of every demand, with the counts that the plan has placed.
+    pub(super) fn placed_requests(&self, ctx: &Context<'_>) -> Vec<PendingRequest> {
+        let mut placed = Vec::new();
+        for (demand, alternatives) in &ctx.demands {
+            let unplaced = self.unplaced.get(demand);
+            for (position, pending) in alternatives[0].iter().enumerate() {
+                let unplaced_count = unplaced.map_or(0, |requests| requests[position].count);
+                placed.push(PendingRequest { count: pending.count - unplaced_count, ..*pending });
+            }
         }
-        served
+        placed
     }
 }

@@ -1,5 +1,5 @@
-//! The question about a Ray cluster, and its answer. Both [`ray`](crate::ray) and [`ray_exact`](crate::ray_exact)
-//! answer it.
+//! The input and the result of a scaling decision for a Ray cluster. Both policies, [`ray`](crate::ray) and
+//! [`ray_exact`](crate::ray_exact), use these types.
 
 use crate::decision::{Launch, Removal, Unfit};
 use crate::fleet::{MachineIx, Stage};
@@ -13,137 +13,140 @@ use ostler_model::{
 };
 use serde::{Deserialize, Serialize};
 
-/// Which machines should exist for this demand?
+/// The offerings, machines and demand of a Ray cluster, and the settings that a decision depends on.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Problem {
-    /// Offerings in the order of the configuration, which decides ties.
+    /// The offerings in the order of the configuration, which breaks ties.
     pub offerings: Vec<OfferingOption>,
-    /// How many offerings at the end of the list are no longer configured. They only describe their machines, and must
-    /// be backing off.
+    /// How many entries at the end of `offerings` are no longer configured. They only describe their remaining
+    /// machines, and must have `backing_off` set.
     pub former_offerings: usize,
-    /// The pool of the head. The head does not count toward its maximum.
+    /// The offering of the head node. The head does not count toward that offering's maximum.
     pub head_pool: Option<OfferingId>,
-    /// Machines at most over all pools, the head included; `None` is no limit.
+    /// The maximum number of machines in the cluster, including the head. `None` means no limit.
     pub max_machines: Option<u64>,
-    /// What the `limits` allow beside `machines`.
+    /// What the workload's `limits` on resources and prices still allow, given the existing `machines`.
     pub allowances: Vec<Allowance>,
-    /// Pools whose provider gave fewer machines than were asked for, by place in `pools`.
+    /// The offerings whose provider launched fewer machines than were requested.
     pub shortages: BTreeMap<OfferingIx, Shortage>,
-    /// Offerings that are asked for one machine at a time, because the last launch was refused.
+    /// The offerings whose last launch was refused. They launch a single machine, a probe, before any others.
     pub probed: BTreeSet<OfferingIx>,
-    /// Pools that are used only if no other will do, by place in `pools`.
+    /// The offerings that are used only for demand that no other offering can serve.
     pub last_resort: BTreeSet<OfferingIx>,
-    /// Offerings that launch machines only for work that asks for their accelerators or custom resources.
+    /// The pools that launch machines only for work that requests their accelerators or custom resources.
     pub reserved: BTreeSet<PoolName>,
-    /// What exists or is on its way, oldest first.
+    /// All machines, including those that are starting or being removed, oldest first.
     pub machines: Vec<Machine>,
-    /// Independent requests.
+    /// Pending tasks and actors, each of which can be placed on its own.
     pub tasks: Vec<Task>,
-    /// Requests placed as a whole.
+    /// Pending placement groups, each of which is placed completely or not at all.
     pub gangs: Vec<Gang>,
-    /// Capacity that must exist, free or not.
+    /// The `request_resources` calls: capacity that must exist, whether it is in use or not.
     pub floors: Vec<Floor>,
-    /// Room to keep free.
+    /// Capacity to keep free for future work.
     pub headroom: Vec<Headroom>,
-    /// Launches have just been decided or still wait for their turn, so none is added for headroom yet.
+    /// Whether launches have just been decided or are still queued. If so, nothing is launched for headroom yet.
     pub is_launching: bool,
-    /// A machine idle for strictly longer goes; `None` is never. An offering's own timeout overrides it.
+    /// A machine that has been idle for strictly longer than this is removed. `None` means never. A pool's own
+    /// timeout overrides this one.
     pub idle_timeout: Option<Millis>,
-    /// A machine on its way that nothing has needed for strictly longer is withdrawn. With `None`, only queued
-    /// launches are, and at once.
+    /// A starting machine that has been unneeded for strictly longer than this is removed. With `None`, only queued
+    /// launches are cancelled, without a timeout.
     pub pending_idle_timeout: Option<Millis>,
-    /// Remove machines that are `outdated`.
+    /// Whether to remove machines that are [`outdated`](Machine::outdated).
     pub replace_outdated: bool,
-    /// Take machines with GPUs last for demand that asks for none.
+    /// Whether machines with GPUs are the last choice for demand that requests no GPU.
     pub conserve_gpu: bool,
 }
 
 impl Problem {
-    /// All that is asked for.
+    /// All tasks, placement groups and `request_resources` calls, in a common form.
     pub fn wants(&self) -> impl Iterator<Item = Want<'_>> {
         Want::all(&self.tasks, &self.gangs, &self.floors)
     }
 
-    /// The offerings without the former ones.
+    /// The offerings that are still in the configuration.
     pub fn configured(&self) -> &[OfferingOption] {
         &self.offerings[..self.offerings.len().saturating_sub(self.former_offerings)]
     }
 }
 
-/// Equal places to keep free.
+/// Capacity to keep free for a number of identical tasks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Headroom {
+    /// The shape and number of the tasks that must fit.
     pub places: Task,
-    /// Their offering, by place in [`Problem::offerings`]; `None` is any.
+    /// An offering of the pool in which the tasks must fit. `None` means any pool.
     pub offering: Option<OfferingIx>,
 }
 
-/// An offering as an option: its shape and bounds, and how likely it is to be had.
+/// An offering, with the recent history of its launches.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OfferingOption {
     pub offering: Offering,
-    /// 1 if its launches never timed out, and less the more recently they did.
+    /// A score from 0 to 1. It is 1 if no launch ever timed out, and lower the more recently one did.
     pub availability: Quantity,
-    /// 0 after a time-out, recovering to 1 over [`ostler_model::Policy::availability_recovery`].
+    /// A score that is 0 after a launch timed out, and rises to 1 over
+    /// [`ostler_model::Policy::availability_recovery`].
     pub recoverable: Quantity,
-    /// Launch nothing of it now: the provider refused it or cannot be reached.
+    /// Whether launches are paused, because the provider refused one or cannot be reached.
     pub backing_off: bool,
-    /// For how long nothing has needed this offering's machines on their way (`None`: they are needed).
+    /// For how long the offering has had starting machines that nothing needs. `None` if all are needed.
     pub pending_unneeded: Option<Millis>,
 }
 
-/// What a placement group may expect of an offering whose provider refused to give more machines.
+/// How a placement group treats an offering whose provider refused to launch more machines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shortage {
     /// The refused machines will soon be requested again. Until then the group keeps the nodes that it has.
     Hold,
     /// The refused machines are requested first, and the group's other machines once these exist.
     Probe,
-    /// The group may count on only this many machines in the offering. Trying for more would launch these in vain again.
+    /// The group may count on only this many machines of the offering. Planning with more would again launch machines
+    /// for a group that cannot be completed.
     Only(u64),
 }
 
-/// A machine that exists or is on its way.
+/// A machine of the cluster, at any stage from a queued launch to termination.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Machine {
-    /// Our record of it.
+    /// The id of the machine's instance record.
     pub instance: InstanceId,
-    /// Its offering, which the configuration may no longer have.
+    /// The machine's offering, which may no longer be configured.
     pub offering: OfferingId,
-    /// Head or worker.
+    /// Whether the machine is the head or a worker.
     pub kind: NodeKind,
-    /// How far it is.
     pub stage: Stage,
-    /// Made in a way that the configuration no longer asks for.
+    /// Whether the machine was launched with a configuration that has changed since.
     pub outdated: bool,
-    /// Must not be removed: it is not managed by Ostler, or its provider cannot be reached.
+    /// Whether the machine must not be removed, because Ostler does not manage it or its provider cannot be reached.
     pub keep: bool,
-    /// What it has, once it is up.
+    /// The machine's Ray node. `None` if Ray reports no node for it.
     pub up: Option<Up>,
 }
 
-/// A machine that the workload sees.
+/// The resources and activity of a running node, as Ray reports them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Up {
-    /// The workload's id.
+    /// Ray's id of the node.
     pub node: NodeId,
-    /// Capacity. It is empty if the node takes no work.
+    /// The node's capacity. It is empty if the node accepts no work.
     pub total: Resources,
-    /// What of it is free.
+    /// The part of `total` that is free.
     pub available: Resources,
     pub labels: Labels,
-    /// How long nothing has run on it or needed it.
+    /// For how long the node has neither run anything nor been needed.
     pub idle: Millis,
-    /// How long nothing has run on it, whether or not `request_resources` needs it.
+    /// For how long the node has run nothing, whether or not `request_resources` needs it.
     pub unused: Millis,
-    /// The workload says that it is at work.
+    /// Whether Ray reports that the node is running work.
     pub busy: bool,
-    /// It has actors or bundles, so no limit and no new configuration removes it.
+    /// Whether the node has actors or bundles. If so, neither a limit nor a new configuration removes it.
     pub stateful: bool,
 }
 
 impl Machine {
-    /// Is its node up, and of no use?
+    /// Whether the machine's node is running, but has no capacity for work.
     pub fn takes_no_work(&self) -> bool {
         self.up.as_ref().is_some_and(|up| up.total.0.is_empty())
     }
@@ -152,100 +155,109 @@ impl Machine {
 /// What to launch, what to remove, and what cannot be placed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Decision {
-    /// New machines, offering by offering in the order of the configuration; counts above zero.
+    /// The new machines, ordered by offering. Every count is above zero.
     pub launches: Vec<Launch>,
     /// The cost of the new machines for tasks and placement groups. `None` if there are none, or no prices.
     pub quote: Option<crate::quote::Quote>,
-    /// Machines to end, each at most once.
+    /// The machines to remove, each at most once.
     pub removals: Vec<Removal>,
-    /// Independent requests that found no place, by index into `tasks`.
+    /// The entries of [`ScalingInput::tasks`] that could not be placed completely.
     pub unplaced_tasks: Vec<Unplaced>,
-    /// Gangs that found no place, by index into `gangs`.
+    /// The entries of [`ScalingInput::gangs`] that could not be placed.
     pub unplaced_gangs: Vec<Unplaced>,
-    /// Floors that cannot be met, by index into `floors`.
+    /// The entries of [`ScalingInput::floors`] that cannot be met.
     pub unmet_floors: Vec<Unplaced>,
-    /// Headroom that its pool cannot give, by index into `headroom`.
+    /// The entries of [`ScalingInput::headroom`] for which their pool cannot launch enough machines.
     pub headroom_short: Vec<Unplaced>,
-    /// Gangs that Ray should start at once, because each fits on the nodes that are up.
+    /// The indices of the placement groups that Ray should start at once, because each fits on the running nodes.
     pub startable_gangs: Vec<usize>,
-    /// Why each machine stays that does not go.
+    /// For each machine that is not removed, the reason to keep it.
     pub kept: Vec<(MachineIx, Keep)>,
-    /// Offerings whose machines on their way nothing needs, for the planner to remember since when.
+    /// The offerings with starting machines that nothing needs. The planner remembers since when, and passes the
+    /// duration back in [`OfferingState::pending_unneeded`].
     pub pending_unneeded: Vec<OfferingId>,
-    /// Records that are wrong.
+    /// The invalid records in the input.
     pub faults: Vec<Fault>,
 }
 
-/// Demand that found no place.
+/// Demand that could not be placed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unplaced {
-    /// Index into the list of the problem.
+    /// The index in the input's list of tasks, gangs, floors or headroom.
     pub index: usize,
-    /// How many of it (1 for gangs and floors).
+    /// The number of requests that were not placed. It is always 1 for a gang or a floor.
     pub count: u64,
-    /// Why no offering could help, offering by offering in the order of the configuration.
+    /// For each offering, in the order of the configuration, why it cannot serve the demand.
     pub why: Vec<(OfferingId, Unfit)>,
 }
 
-/// Why a machine stays.
+/// Why a machine of a Ray or Polars cluster is not removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Keep {
-    /// It is the head.
+    /// The machine is the head node.
     Head,
-    /// Something runs on it.
+    /// The machine is running work.
     Busy,
-    /// Waiting demand has its place here.
+    /// Pending tasks or placement groups are planned on the machine.
     NeededByDemand,
-    /// A floor has its place here.
+    /// A `request_resources` call counts on the machine's capacity.
     NeededByFloor,
-    /// It holds room that is kept free.
+    /// The machine provides headroom.
     Headroom,
-    /// Its pool would fall below its minimum.
+    /// The machine's pool would fall below its minimum.
     Min,
-    /// Idle, but not for long enough.
+    /// The machine is idle, but its idle timeout has not passed.
     NotIdleLongEnough,
-    /// No idle timeout is set.
+    /// The machine is idle, but no idle timeout is set.
     NoTimeout,
-    /// On its way.
+    /// The machine is still starting.
+    #[serde(rename = "coming")]
     Coming,
-    /// Protected, held, or not to be judged.
+
+    /// The machine is protected or held, or its state is unknown.
     Protected,
-    /// A label keeps it.
+    /// The machine's node has the label `ostler.dev/keep`.
+    #[serde(rename = "marked")]
     Marked,
-    /// The scheduler wants to keep it.
+
+    /// The Polars scheduler asked to keep the worker.
+    #[serde(rename = "kept")]
     Kept,
-    /// It counts toward the number of workers that was requested.
+
+    /// The worker counts toward the number that the Polars scheduler requested.
+    #[serde(rename = "counted")]
     Counted,
-    /// Already on its way out.
+
+    /// The machine is already draining or terminating.
+    #[serde(rename = "leaving")]
     Leaving,
 }
 
-/// A record that is wrong and was ignored or corrected.
+/// An invalid record in the input, which the policy ignored or corrected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fault {
-    /// Which record: an instance, a node, a pool.
+    /// The name of the record: an instance, an offering, a placement group or a request.
     pub record: String,
-    /// What is wrong with it.
     pub kind: FaultKind,
 }
 
-/// What is wrong with a record.
+/// What is wrong with an invalid record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FaultKind {
-    /// Its pool is no longer in the configuration.
+    /// The machine's offering is no longer in the configuration.
     UnknownPool,
-    /// More is free than there is; taken as it is reported.
+    /// A node reports more of a resource as available than it has in total. The amount is used as reported.
     AvailableAboveTotal,
-    /// An amount below zero; counted as zero.
+    /// An amount is negative. It counts as zero.
     NegativeAmount,
-    /// The record says running, the workload has no such node.
+    /// The instance record says that the machine is running, but Ray has no node for it.
     NoNode,
-    /// The minimums of the pools together are above the maximum over all pools.
+    /// The sum of the pools' minimums is above the maximum of the cluster.
     MinAboveMax,
-    /// A gang without bundles, or a request of zero count.
+    /// A placement group has no bundles, or a request has a count of zero.
     Empty,
-    /// Asks for what cannot be at once: one label with two values, or two placement strategies.
+    /// A request contradicts itself: it has one label with two values, or two placement strategies.
     Contradiction,
 }

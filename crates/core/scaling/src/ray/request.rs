@@ -1,114 +1,138 @@
-//! What is asked for, in the form that fitting needs: amounts by number, selectors by number.
+//! Stores each distinct resource request once, so that the rest of the Ray policy can refer to it by index. A request
+//! is what one task or bundle needs: amounts of resources, and label selectors.
 
-use super::names::Names;
+use super::fit::PendingRequest;
+use super::resource_index::{ResourceIndex, resource_bit};
+use super::score::fraction;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use ostler_model::{Selector, Shape};
 
-/// One distinct request.
+/// What one task or bundle needs from a machine.
 #[derive(Clone)]
 pub(super) struct Request {
-    /// Amounts above zero by resource number.
-    pub(super) need: Vec<(usize, i128)>,
-    /// Lists of selectors that must each have a selector that the machine meets.
-    pub(super) lists: Vec<usize>,
-    /// Resources asked for, as bits.
-    pub(super) mask: u128,
-    /// Asks for more than nothing of a GPU.
+    /// Pairs of a resource index and an amount above zero, sorted by resource.
+    pub(super) amounts: Vec<(usize, i128)>,
+    /// Indices into [`RequestTable::selector_lists`]. A machine must match one selector of each list. Only merged
+    /// requests have several lists.
+    pub(super) selector_lists: Vec<usize>,
+    /// One bit for each resource in `amounts`.
+    pub(super) resource_mask: u128,
+    /// Whether `amounts` includes the resource `GPU`.
     pub(super) wants_gpu: bool,
-    /// Terms in the first selector.
-    pub(super) terms: usize,
-    /// The largest share of any resource that the largest machine has, in 2⁻⁴⁰.
-    pub(super) size: i128,
+    /// The number of terms in the first label selector.
+    pub(super) selector_terms: usize,
+    /// The request's [`dominant_share`], which measures its size.
+    pub(super) dominant_share: i128,
 }
 
-/// A list of selectors, of which the first that a machine meets counts.
-pub(super) struct SelectorList {
-    /// The selectors, in order of preference.
-    pub(super) selectors: Vec<Selector>,
-    /// At least one of them says something.
-    pub(super) named: bool,
-}
-
-/// All distinct requests and selector lists of a problem.
-#[derive(Default)]
-pub(super) struct Requests<'a> {
-    /// By number.
-    pub(super) all: Vec<Request>,
-    /// By number.
-    pub(super) lists: Vec<SelectorList>,
-    shapes: BTreeMap<&'a Shape, usize>,
-    known_lists: BTreeMap<&'a [Selector], usize>,
-}
-
-impl<'a> Requests<'a> {
-    /// The number of a shape; `largest` is the most of each resource that any machine has.
-    pub(super) fn intern(&mut self, shape: &'a Shape, names: &Names<'_>, largest: &[i128]) -> usize {
-        if let Some(&known) = self.shapes.get(shape) {
-            return known;
+impl Request {
+    /// Subtracts `count` times this request from the free amounts of a machine.
+    pub(super) fn subtract_from(&self, free: &mut [i128], count: u64) {
+        for &(resource, amount) in &self.amounts {
+            free[resource] -= amount * i128::from(count);
         }
-        let request = self.make(shape, names, largest);
+    }
+}
+
+/// Alternative label selectors. The first one that a machine matches counts.
+pub(super) struct SelectorList {
+    /// The selectors in order of preference.
+    pub(super) selectors: Vec<Selector>,
+    /// Whether at least one selector is not empty.
+    pub(super) has_terms: bool,
+}
+
+/// All distinct requests and selector lists of the input.
+#[derive(Default)]
+pub(super) struct RequestTable<'a> {
+    /// The requests, by request index.
+    pub(super) all: Vec<Request>,
+    pub(super) selector_lists: Vec<SelectorList>,
+    index_by_shape: BTreeMap<&'a Shape, usize>,
+    index_by_selectors: BTreeMap<&'a [Selector], usize>,
+}
+
+impl<'a> RequestTable<'a> {
+    /// Returns the request index of a shape, and adds the request if it is new. `max_capacity` has the largest amount
+    /// of each resource over all offerings.
+    pub(super) fn intern(
+        &mut self,
+        shape: &'a Shape,
+        resources: &ResourceIndex<'_>,
+        max_capacity: &[i128],
+    ) -> usize {
+        if let Some(&index) = self.index_by_shape.get(shape) {
+            return index;
+        }
+
+        let mut amounts = Vec::new();
+        let mut resource_mask = 0;
+        for (name, amount) in shape.resources.iter() {
+            if amount.as_ten_thousandths() > 0
+                && let Some(resource) = resources.get(name)
+            {
+                amounts.push((resource, amount.as_ten_thousandths()));
+                resource_mask |= resource_bit(resource);
+            }
+        }
+        let request = Request {
+            resource_mask,
+            wants_gpu: amounts.iter().any(|&(resource, _)| Some(resource) == resources.gpu),
+            selector_terms: shape.selectors.first().map_or(0, |selector| selector.0.len()),
+            dominant_share: dominant_share(&amounts, max_capacity),
+            selector_lists: self.intern_selectors(&shape.selectors).into_iter().collect(),
+            amounts,
+        };
+
+        let index = self.all.len();
         self.all.push(request);
-        self.shapes.insert(shape, self.all.len() - 1);
-        self.all.len() - 1
+        self.index_by_shape.insert(shape, index);
+        index
     }
 
-    /// `count` of one and `count` of another on the same machine, as one request.
-    pub(super) fn merged(&mut self, parts: &[(usize, u64)], largest: &[i128]) -> Option<usize> {
-        let (&(first, _), _) = parts.split_first()?;
-        let mut need: BTreeMap<usize, i128> = BTreeMap::new();
-        let mut lists: Vec<usize> = Vec::new();
-        let mut request = self.all[first].clone();
-        for &(part, count) in parts {
-            let part = &self.all[part];
-            for &(r, amount) in &part.need {
-                let sum = need.entry(r).or_default();
-                *sum = sum.saturating_add(amount.saturating_mul(i128::from(count)));
+    /// Adds a request that needs all of `bundles` on one machine, and returns its index. Returns `None` if there are
+    /// no bundles.
+    pub(super) fn add_merged(&mut self, bundles: &[PendingRequest], max_capacity: &[i128]) -> Option<usize> {
+        let mut merged = self.all[bundles.first()?.request].clone();
+        let mut amounts: BTreeMap<usize, i128> = BTreeMap::new();
+        let mut selector_lists: Vec<usize> = Vec::new();
+        for bundle in bundles {
+            let request = &self.all[bundle.request];
+            for &(resource, amount) in &request.amounts {
+                let sum = amounts.entry(resource).or_default();
+                *sum = sum.saturating_add(amount.saturating_mul(i128::from(bundle.count)));
             }
-            request.mask |= part.mask;
-            request.wants_gpu |= part.wants_gpu;
-            lists.extend(&part.lists);
+            merged.resource_mask |= request.resource_mask;
+            merged.wants_gpu |= request.wants_gpu;
+            selector_lists.extend(&request.selector_lists);
         }
-        lists.sort_unstable();
-        lists.dedup();
-        request.need = need.into_iter().collect();
-        request.size = size(&request.need, largest);
-        request.lists = lists;
-        self.all.push(request);
+        selector_lists.sort_unstable();
+        selector_lists.dedup();
+
+        merged.amounts = amounts.into_iter().collect();
+        merged.dominant_share = dominant_share(&merged.amounts, max_capacity);
+        merged.selector_lists = selector_lists;
+        self.all.push(merged);
         Some(self.all.len() - 1)
     }
 
-    fn make(&mut self, shape: &'a Shape, names: &Names<'_>, largest: &[i128]) -> Request {
-        let amounts = shape.resources.iter().filter(|(_, amount)| amount.as_ten_thousandths() > 0);
-        let need: Vec<_> =
-            amounts.filter_map(|(name, a)| Some((names.get(name)?, a.as_ten_thousandths()))).collect();
-        Request {
-            mask: need.iter().fold(0, |mask, (r, _)| mask | bit(*r)),
-            wants_gpu: need.iter().any(|(r, _)| Some(*r) == names.gpu),
-            terms: shape.selectors.first().map_or(0, |s| s.0.len()),
-            size: size(&need, largest),
-            lists: self.list(&shape.selectors).into_iter().collect(),
-            need,
-        }
-    }
-
-    fn list(&mut self, selectors: &'a [Selector]) -> Option<usize> {
+    /// Returns the index of a selector list, and adds the list if it is new. Returns `None` for an empty list.
+    fn intern_selectors(&mut self, selectors: &'a [Selector]) -> Option<usize> {
         if selectors.is_empty() {
             return None;
         }
-        Some(*self.known_lists.entry(selectors).or_insert_with(|| {
-            let named = selectors.iter().any(|s| !s.0.is_empty());
-            self.lists.push(SelectorList { selectors: selectors.to_vec(), named });
-            self.lists.len() - 1
-        }))
+        let next_index = self.selector_lists.len();
+        let index = *self.index_by_selectors.entry(selectors).or_insert(next_index);
+        if index == next_index {
+            let has_terms = selectors.iter().any(|selector| !selector.0.is_empty());
+            self.selector_lists.push(SelectorList { selectors: selectors.to_vec(), has_terms });
+        }
+        Some(index)
     }
 }
 
-/// The bit of a resource. Beyond 128 different names the rest share no bit and simply do not count as matched.
-pub(super) const fn bit(resource: usize) -> u128 {
-    if resource < 128 { 1 << resource } else { 0 }
-}
-
-fn size(need: &[(usize, i128)], largest: &[i128]) -> i128 {
-    need.iter().map(|&(r, amount)| super::score::share(amount, largest[r])).max().unwrap_or(0)
+/// The largest fraction of `max_capacity` that a request needs of any one resource, in units of 2⁻⁴⁰.
+fn dominant_share(amounts: &[(usize, i128)], max_capacity: &[i128]) -> i128 {
+    amounts.iter().map(|&(resource, amount)| fraction(amount, max_capacity[resource])).max().unwrap_or(0)
 }

@@ -1,80 +1,92 @@
-//! How well a machine suits what it would take: the tuples that options are compared by. Integers only.
+//! Scores how well a machine suits the requests that it would receive. Greedy placement fills the machine with the
+//! best score first.
+//!
+//! The criteria are those that Ray documents, plus one for custom resources. Fractions are fixed-point integers, so
+//! that no result depends on floating-point rounding.
 
-use super::request::bit;
-use super::world::Spec;
+use super::context::MachineSpec;
+use super::resource_index::resource_bit;
+use super::usage::Usage;
 
-/// A share of one, in 2⁻⁴⁰: fine enough that no two amounts a person writes down fall together.
-pub(super) const WHOLE: i128 = 1 << 40;
+/// The fixed-point value of 1. Units of 2⁻⁴⁰ are fine enough to distinguish any amounts that people configure.
+const FIXED_POINT_ONE: i128 = 1 << 40;
 
-/// `part / whole` in 2⁻⁴⁰; above one if `part` is larger, and huge where there is nothing at all.
-pub(super) fn share(part: i128, whole: i128) -> i128 {
+/// `part / whole` in units of 2⁻⁴⁰. The result is above one if `part` is larger, and huge if `whole` is not positive.
+pub(super) fn fraction(part: i128, whole: i128) -> i128 {
     if whole <= 0 {
-        return WHOLE << 40;
+        return FIXED_POINT_ONE << 40;
     }
-    // Beyond 2⁶³ (9·10¹⁴ bytes) the lowest bits do not matter.
-    let beyond = 65_u32.saturating_sub(whole.leading_zeros());
-    let (part, whole) = ((part.max(0) >> beyond).min(1 << 80), (whole >> beyond).max(1));
+
+    // Scale `whole` down to 63 bits, so that nothing overflows. Beyond 2⁶³ (9·10¹⁴ bytes), the low bits do not matter.
+    let excess_bits = 65_u32.saturating_sub(whole.leading_zeros());
+    let part = (part.max(0) >> excess_bits).min(1 << 80);
+    let whole = (whole >> excess_bits).max(1);
     match (u64::try_from(part), u64::try_from(whole)) {
         (Ok(part), Ok(whole)) => ((u128::from(part) << 40) / u128::from(whole)) as i128,
         _ => (part << 40) / whole,
     }
 }
 
-/// The tuple; larger is better, from the first field on.
+/// The score of a filled machine. The fields are compared in order, and greater is better.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Score {
-    /// Preference of the label selectors that it meets.
-    label: i32,
-    /// Not a GPU machine, or its GPUs are wanted.
+    /// Higher if the machine matches an earlier label selector of its requests.
+    label_preference: i32,
     gpu_ok: bool,
-    /// Not a machine with custom resources that nothing here asks for.
-    suits: bool,
-    /// Types of resources on it that are asked for.
-    matched: u32,
-    /// The least used resource.
-    least: i128,
-    /// All of them on average.
+    custom_resources_ok: bool,
+    /// How many of the machine's resource types are requested.
+    requested_resource_types: u32,
+    utilization: Utilization,
+    /// Higher if the offering is more likely to be available, or has a higher priority.
+    offering_rank: u32,
+}
+
+/// The used fractions of a machine's resources, in units of 2⁻⁴⁰.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Utilization {
+    /// The utilization of the least used resource.
+    min: i128,
     mean: i128,
-    /// Likely to be had, and of high priority.
-    standing: u32,
 }
 
-/// What is on a candidate once it has taken what it can.
-pub(super) struct Filled<'a> {
-    pub(super) spec: &'a Spec,
+/// A machine as it would be after receiving all the requests that fit on it.
+pub(super) struct FilledMachine<'a> {
+    pub(super) spec: &'a MachineSpec,
+    /// The amounts that would stay free, by resource index.
     pub(super) free: &'a [i128],
-    pub(super) label: i32,
-    pub(super) suits: bool,
+    pub(super) usage: Usage,
+    /// False if work that needs no GPU would occupy a machine whose accelerators should be conserved.
     pub(super) gpu_ok: bool,
-    pub(super) touched: u128,
+    /// False if the machine would be launched with a custom resource that nothing on it requests.
+    pub(super) custom_resources_ok: bool,
 }
 
-/// Ray's documented score.
-pub(super) fn score(filled: &Filled<'_>) -> Score {
-    let spec = filled.spec;
-    let (least, mean) = shares(filled);
-    Score {
-        label: filled.label,
-        suits: filled.suits,
-        gpu_ok: filled.gpu_ok,
-        matched: (filled.touched & spec.has).count_ones(),
-        least,
-        mean,
-        standing: spec.standing,
-    }
-}
-
-/// Minimum and mean use over the resources that the offering declares: what else a node reports (its address, the
-/// object store, what groups hold) is the same for all and says nothing of waste.
-fn shares(filled: &Filled<'_>) -> (i128, i128) {
-    let (mut least, mut sum, mut n) = (i128::MAX, 0, 0);
-    for (r, (&total, &free)) in filled.spec.total.iter().zip(filled.free).enumerate() {
-        if total > 0 && filled.spec.declared & bit(r) != 0 {
-            let used = share(total - free, total);
-            least = least.min(used);
-            sum += used;
-            n += 1;
+impl FilledMachine<'_> {
+    pub(super) fn score(&self) -> Score {
+        Score {
+            label_preference: self.usage.label_preference,
+            gpu_ok: self.gpu_ok,
+            custom_resources_ok: self.custom_resources_ok,
+            requested_resource_types: (self.usage.resource_mask & self.spec.resource_mask).count_ones(),
+            utilization: self.utilization(),
+            offering_rank: self.spec.offering_rank,
         }
     }
-    if n == 0 { (0, 0) } else { (least, sum / n) }
+
+    /// The utilization of the resources that the offering declares. What a node reports beyond those (its address, the
+    /// object store, the resources of placement groups) is the same for all nodes, or says nothing about waste.
+    fn utilization(&self) -> Utilization {
+        let mut min = i128::MAX;
+        let mut sum = 0;
+        let mut count = 0;
+        for (resource, (&total, &free)) in self.spec.total.iter().zip(self.free).enumerate() {
+            if total > 0 && self.spec.declared_mask & resource_bit(resource) != 0 {
+                let used = fraction(total - free, total);
+                min = min.min(used);
+                sum += used;
+                count += 1;
+            }
+        }
+        if count == 0 { Utilization { min: 0, mean: 0 } } else { Utilization { min, mean: sum / count } }
+    }
 }

@@ -1,96 +1,150 @@
-//! Looks for room for what greedy placing has left waiting, with [`crate::search`].
+//! Uses the backtracking search of [`crate::search`] for Ray demand that greedy placement leaves pending.
+//!
+//! The search places a set of requests completely or not at all. [`place_leftovers`] therefore adds one pending demand
+//! at a time to what a plan already places, and keeps each addition for which the search finds a solution.
 
-use super::fit::{Ask, Item, suits};
+use super::builder::{Heuristic, PlanBuilder};
+use super::cluster::{CapacityView, MachineGroup, group_machines};
+use super::context::{Context, MachineSpec};
+use super::demand::DemandId;
+use super::fit::{PendingRequest, RequestBatch, labels_allow};
 use super::gang;
-use super::ledger::{Slot, View, slots};
-use super::pass::{Pick, Placed, spec};
+use super::placement::{Assignment, Placement};
 use super::plan::Plan;
-use super::run::{Run, Way};
-use super::world::{Spec, World};
-use crate::search::{Bin, Group, MOST_GROUPS, Source, search};
+use crate::search::{Bin, BinSource, REQUEST_GROUPS_MAX, RequestGroup, find_cheapest_packing};
 use crate::supply::Supply;
 use alloc::vec::Vec;
 use ostler_model::{LaunchCause, OfferingIx};
 
-/// The steps of the searches for all wants together.
-const STEPS: u32 = 100_000;
-/// With more kinds of existing machines, only new machines are searched for, and for one want at a time.
-const MOST_SLOTS: usize = 64;
+/// How many steps all searches of one [`place_leftovers`] call may take together.
+const SEARCH_STEPS: u32 = 100_000;
+/// With more groups of existing machines, [`place_leftovers`] is skipped. Only the searches for the new machines of
+/// single batches remain.
+const MACHINE_GROUPS_MAX: usize = 64;
 
-/// Places all wants anew and together, and adds those that wait in `plan`, as far as they fit.
-pub(super) fn improve(world: &World<'_>, mut plan: Plan) -> Plan {
-    if plan.left.is_empty() || world.wants.len() > MOST_GROUPS {
+/// Tries to place the demand that `plan` leaves pending, by rearranging all demand at once.
+pub(super) fn place_leftovers(ctx: &Context<'_>, mut plan: Plan) -> Plan {
+    if plan.unplaced.is_empty() || ctx.demands.len() > REQUEST_GROUPS_MAX {
         return plan;
     }
-    let (standing, waiting) = (plan.standing.clone(), plan.left.clone());
-    let view = if world.problem.floors.is_empty() { View::Free } else { View::Both };
-    let start = Run::new(world, Way::Scored, &standing, &slots(world, &standing.stays, view));
-    if start.plan.ledger.slots.len() > MOST_SLOTS {
+    let view = if ctx.input.floors.is_empty() { CapacityView::Free } else { CapacityView::FreeIncludingFull };
+    let groups = group_machines(ctx, &plan.fleet.is_retained, view);
+    let empty = PlanBuilder::new(ctx, Heuristic::Score, &plan.fleet, &groups);
+    if empty.plan.cluster.groups.len() > MACHINE_GROUPS_MAX {
         return plan;
     }
-    world.steps.set(STEPS);
-    let supply = gang::supply(&start);
-    for (id, items) in waiting {
-        // One task is progress too, if all of its kind wait.
-        let is_starved = id.0 == LaunchCause::Demand && items[0].left == world.wants[&id][0][0].left;
-        let all_but_one =
-            (is_starved && items[0].left > 1).then(|| Item { left: items[0].left - 1, ..items[0] });
-        let found = [None].into_iter().chain(all_but_one.map(Some)).find_map(|rest| {
-            let mut run = Run { plan: start.plan.clone(), ..start };
-            run.plan.left = plan.left.clone();
-            run.plan.left.remove(&id);
-            run.plan.left.extend(rest.map(|rest| (id, alloc::vec![rest])));
-            let ask = Ask::of(world, run.plan.served(world));
-            let placed = place(world, &run.plan.ledger.slots, &ask, &supply)?;
-            let gangs = (0..world.problem.gangs.len()).filter(|&n| !run.plan.waits((LaunchCause::Gang, n)));
-            let gangs: Vec<usize> = gangs.collect();
-            gang::commit(&mut run, &ask, placed, &gangs);
-            Some(run.finish())
-        });
-        plan = found.unwrap_or(plan);
+
+    ctx.search_steps_left.set(SEARCH_STEPS);
+    let limits = gang::limits_for_gangs(&empty);
+    for (demand, unplaced) in plan.unplaced.clone() {
+        let mut improved = replan_with(&empty, &plan, &limits, demand, None);
+
+        // If none of several identical tasks is placed, placing even one of them is progress.
+        if improved.is_none() && demand.cause == LaunchCause::Demand {
+            let tasks = unplaced[0];
+            if tasks.count == ctx.first_alternative(demand)[0].count && tasks.count > 1 {
+                let all_but_one = PendingRequest { count: tasks.count - 1, ..tasks };
+                improved = replan_with(&empty, &plan, &limits, demand, Some(all_but_one));
+            }
+        }
+        if let Some(improved) = improved {
+            plan = improved;
+        }
     }
     plan
 }
 
-/// Places all that is left of `ask` on these machines and on new ones, or nothing.
+/// Searches for a plan that places everything that `current` places, and also `demand` apart from `still_pending`.
+/// `empty` is a plan that has placed nothing yet.
+fn replan_with(
+    empty: &PlanBuilder<'_, '_>,
+    current: &Plan,
+    limits: &Supply,
+    demand: DemandId,
+    still_pending: Option<PendingRequest>,
+) -> Option<Plan> {
+    let ctx = empty.ctx;
+    let mut builder = empty.clone();
+    builder.plan.unplaced = current.unplaced.clone();
+    builder.plan.unplaced.remove(&demand);
+    if let Some(pending) = still_pending {
+        builder.plan.unplaced.insert(demand, alloc::vec![pending]);
+    }
+
+    let batch = RequestBatch::new(ctx, builder.plan.placed_requests(ctx));
+    let placement = place_all(ctx, &builder.plan.cluster.groups, &batch, limits)?;
+    let placed_gangs: Vec<usize> =
+        (0..ctx.input.gangs.len()).filter(|&gang| !builder.plan.is_unplaced(DemandId::gang(gang))).collect();
+    gang::commit_gangs(&mut builder, &batch, placement, &placed_gangs);
+    Some(builder.finish())
+}
+
+/// Places all of `batch` on `groups` and on new machines. `None` if the search finds no way within its budget.
 ///
-/// A machine has each resource twice: what is free for work, and its total for floors. It also has one place for each
-/// strictly spread gang.
-pub(super) fn place(world: &World<'_>, slots: &[Slot], ask: &Ask, supply: &Supply) -> Option<Placed> {
-    let items: Vec<(usize, &Item)> = ask.items.iter().enumerate().filter(|(_, item)| item.left > 0).collect();
-    if items.len() > MOST_GROUPS {
+/// To the search, a machine has three sets of dimensions: its free amounts, for tasks and gangs; its total amounts, for
+/// `request_resources`; and one unit for each STRICT_SPREAD gang, so that it receives at most one bundle of that gang.
+pub(super) fn place_all(
+    ctx: &Context<'_>,
+    groups: &[MachineGroup],
+    batch: &RequestBatch,
+    limits: &Supply,
+) -> Option<Placement> {
+    let active: Vec<(usize, &PendingRequest)> =
+        batch.pending.iter().enumerate().filter(|(_, pending)| pending.count > 0).collect();
+    if active.len() > REQUEST_GROUPS_MAX {
         return None;
     }
-    let width = world.names.len();
-    let group = |(_, item): &(usize, &Item)| {
-        let offset = if item.cause == LaunchCause::Floor { width } else { 0 };
-        let need = world.requests.all[item.request].need.iter().map(|&(r, amount)| (offset + r, amount));
-        let gang = items.iter().position(|(_, other)| item.apart.is_some() && other.apart == item.apart);
-        Group { need: need.chain(gang.map(|gang| (2 * width + gang, 1))).collect(), count: item.left }
-    };
-    let bin = |source, spec: &Spec, free: &[i128]| Bin {
+    let request_groups: Vec<RequestGroup> =
+        active.iter().map(|(_, pending)| request_group(ctx, pending, &active)).collect();
+
+    let bin = |source, spec: &MachineSpec, free: &[i128]| Bin {
         source,
-        free: [free, &spec.total, &[1; MOST_GROUPS][..items.len()]].concat(),
-        suits: items.iter().map(|(_, item)| suits(world, item, spec.class)).collect(),
+        free: [free, &spec.total, &[1; REQUEST_GROUPS_MAX][..active.len()]].concat(),
+        accepts: active.iter().map(|(_, pending)| labels_allow(ctx, pending, spec.label_class)).collect(),
     };
-    let existing =
-        slots.iter().map(|slot| bin(Source::Existing(slot.count), spec(world, slot.kind), &slot.free));
-    let new = OfferingIx::enumerate(&world.fresh);
-    let new = new.map(|(offering, spec)| {
-        bin(Source::Offering { offering, price: world.cost(offering) }, spec, &spec.total)
-    });
-    let (groups, bins): (Vec<Group>, Vec<Bin>) =
-        (items.iter().map(group).collect(), existing.chain(new).collect());
-    let mut steps = world.steps.get();
-    let loads = search(&groups, &bins, supply, &mut steps);
-    world.steps.set(steps);
-    let mut placed = Placed::default();
-    for (bin, counts) in loads? {
-        let takes = items.iter().map(|(n, _)| *n).zip(counts).filter(|(_, count)| *count > 0).collect();
-        match bin.checked_sub(slots.len()) {
-            None => placed.picks.push(Pick { slot: bin, count: 1, takes }),
-            Some(offering) => placed.fresh.push(Pick { slot: OfferingIx(offering), count: 1, takes }),
+    let mut bins = Vec::with_capacity(groups.len() + ctx.templates.len());
+    for group in groups {
+        bins.push(bin(BinSource::Existing { count: group.count }, group.spec(ctx), &group.free));
+    }
+    for (offering, spec) in OfferingIx::enumerate(&ctx.templates) {
+        bins.push(bin(BinSource::Offering { offering, price: ctx.cost(offering) }, spec, &spec.total));
+    }
+
+    let mut steps_left = ctx.search_steps_left.get();
+    let machines = find_cheapest_packing(&request_groups, &bins, limits, &mut steps_left);
+    ctx.search_steps_left.set(steps_left);
+
+    let mut placement = Placement::default();
+    for machine in machines? {
+        let positions = active.iter().map(|&(position, _)| position);
+        let load = positions.zip(machine.counts).filter(|&(_, count)| count > 0).collect();
+        match machine.bin.checked_sub(groups.len()) {
+            None => placement.on_groups.push(Assignment { target: machine.bin, count: 1, load }),
+            Some(offering) => {
+                placement.on_new.push(Assignment { target: OfferingIx(offering), count: 1, load })
+            }
         }
     }
-    Some(placed)
+    Some(placement)
+}
+
+/// Converts one of the `active` requests to the dimensions that [`place_all`] describes.
+fn request_group(
+    ctx: &Context<'_>,
+    pending: &PendingRequest,
+    active: &[(usize, &PendingRequest)],
+) -> RequestGroup {
+    let resource_count = ctx.resources.len();
+    let offset = if pending.cause == LaunchCause::Floor { resource_count } else { 0 };
+    let resources = ctx.requests.all[pending.request]
+        .amounts
+        .iter()
+        .map(|&(resource, amount)| (offset + resource, amount));
+
+    // All bundles of a spread gang share one dimension, which is numbered after the first of them.
+    let spread_unit = active
+        .iter()
+        .position(|(_, other)| pending.spread_gang.is_some() && other.spread_gang == pending.spread_gang)
+        .map(|first_bundle| (2 * resource_count + first_bundle, 1));
+    RequestGroup { amounts: resources.chain(spread_unit).collect(), count: pending.count }
 }

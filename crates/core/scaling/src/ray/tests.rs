@@ -1,4 +1,4 @@
-//! The rules one by one.
+//! Tests each rule of the default Ray policy on a small cluster.
 
 use super::decide;
 use super::problem::{Keep, Machine, OfferingOption, Problem, Up};
@@ -29,11 +29,11 @@ fn offering(id: &str, has: &str, min: u32, max: u32) -> OfferingOption {
     OfferingOption { offering, availability, recoverable, backing_off: false, pending_unneeded: None }
 }
 
-fn wants(count: u64, needs: &str) -> Task {
+fn tasks_needing(count: u64, needs: &str) -> Task {
     Task { shape: Shape { resources: resources(needs), selectors: Vec::new() }, count }
 }
 
-fn coming(id: &str, offering: &str, stage: Stage) -> Machine {
+fn starting(id: &str, offering: &str, stage: Stage) -> Machine {
     let (kind, outdated, keep) = (NodeKind::Worker, false, false);
     Machine { instance: id.into(), offering: offering.into(), kind, stage, outdated, keep, up: None }
 }
@@ -49,34 +49,37 @@ fn running(id: &str, offering: &str, has: &str, idle_s: u64) -> Machine {
         busy: idle_s == 0,
         stateful: false,
     };
-    Machine { up: Some(up), ..coming(id, offering, Stage::Up) }
+    Machine { up: Some(up), ..starting(id, offering, Stage::Up) }
 }
 
-fn problem(offerings: Vec<OfferingOption>, machines: Vec<Machine>, tasks: Vec<Task>) -> Problem {
+fn scaling_input(offerings: Vec<OfferingOption>, machines: Vec<Machine>, tasks: Vec<Task>) -> Problem {
     let idle_timeout = Some(Millis::secs(300));
     Problem { offerings, machines, tasks, idle_timeout, conserve_gpu: true, ..Problem::default() }
 }
 
-/// `1 A` for each offering that is launched, `-i` for each machine that goes.
-fn says(problem: &Problem) -> String {
-    let decision = decide(problem);
+/// Summarizes the decision: `1 A` for one launch of the offering `A`, and `-i` for the removal of the machine `i`.
+fn decide_as_text(scaling_input: &Problem) -> String {
+    let decision = decide(scaling_input);
     let launches = decision
         .launches
         .iter()
-        .map(|l| alloc::format!("{} {}", l.count, problem.offerings[l.offering].offering.id));
+        .map(|l| alloc::format!("{} {}", l.count, scaling_input.offerings[l.offering].offering.id));
     let removals =
-        decision.removals.iter().map(|r| alloc::format!("-{}", problem.machines[r.machine].instance));
+        decision.removals.iter().map(|r| alloc::format!("-{}", scaling_input.machines[r.machine].instance));
     launches.chain(removals).collect::<Vec<_>>().join(", ")
 }
 
-/// The specification: "suppose a task requires 2 GPUs and two node types are available: A: [GPU: 6],
+/// From Ray's documentation: "suppose a task requires 2 GPUs and two node types are available: A: [GPU: 6],
 /// B: [GPU: 2, TPU: 1]. The autoscaler should select node type A."
 #[test]
 fn the_example_of_the_specification() {
     for order in [["A", "B"], ["B", "A"]] {
         let has = |id: &str| if id == "A" { "GPU 6" } else { "GPU 2, TPU 1" };
         let offerings = order.iter().map(|id| offering(id, has(id), 0, 5)).collect();
-        assert_eq!(says(&problem(offerings, Vec::new(), [wants(1, "GPU 2")].into())), "1 A");
+        assert_eq!(
+            decide_as_text(&scaling_input(offerings, Vec::new(), [tasks_needing(1, "GPU 2")].into())),
+            "1 A"
+        );
     }
 }
 
@@ -90,7 +93,7 @@ fn priced(id: &str, has: &str, price: u64) -> OfferingOption {
 fn the_cheapest_plan_wins() {
     let launches = |small, large| {
         let offerings = [priced("small", "CPU 4", small), priced("large", "CPU 16", large)];
-        says(&problem(offerings.into(), Vec::new(), [wants(16, "CPU 1")].into()))
+        decide_as_text(&scaling_input(offerings.into(), Vec::new(), [tasks_needing(16, "CPU 1")].into()))
     };
     assert_eq!(launches(100, 300), "1 large");
     assert_eq!(launches(100, 500), "4 small");
@@ -99,7 +102,8 @@ fn the_cheapest_plan_wins() {
 #[test]
 fn launches_come_with_a_lower_bound() {
     let offerings = [priced("small", "CPU 4", 100_000), priced("large", "CPU 16", 300_000)];
-    let decision = super::decide(&problem(offerings.into(), Vec::new(), [wants(36, "CPU 1")].into()));
+    let decision =
+        super::decide(&scaling_input(offerings.into(), Vec::new(), [tasks_needing(36, "CPU 1")].into()));
     let quote = decision.quote.expect("there are prices");
     assert_eq!((quote.machines, quote.cost, quote.bound), (3, Price(700_000), Price(700_000)));
 }
@@ -108,7 +112,7 @@ fn launches_come_with_a_lower_bound() {
 fn plain_tasks_get_no_gpu_machine_at_any_price() {
     let launches = |gpu| {
         let offerings = [priced("plain", "CPU 8", 300), priced("gpu", "CPU 8, GPU 1", gpu)];
-        says(&problem(offerings.into(), Vec::new(), [wants(8, "CPU 1")].into()))
+        decide_as_text(&scaling_input(offerings.into(), Vec::new(), [tasks_needing(8, "CPU 1")].into()))
     };
     assert_eq!(launches(200), "1 plain");
     assert_eq!(launches(300), "1 plain");
@@ -119,7 +123,10 @@ fn at_equal_prices_the_score_decides() {
     for order in [["A", "B"], ["B", "A"]] {
         let has = |id: &str| if id == "A" { "GPU 6" } else { "GPU 2, TPU 1" };
         let offerings = order.iter().map(|id| priced(id, has(id), 100)).collect();
-        assert_eq!(says(&problem(offerings, Vec::new(), [wants(1, "GPU 2")].into())), "1 A");
+        assert_eq!(
+            decide_as_text(&scaling_input(offerings, Vec::new(), [tasks_needing(1, "GPU 2")].into())),
+            "1 A"
+        );
     }
 }
 
@@ -130,55 +137,74 @@ fn a_machine_with_a_custom_resource_that_nothing_asks_for_is_the_last_choice() {
         let offerings = || {
             Vec::from([priced("plain", "CPU 16", 2 * price), priced("licensed", "CPU 4, license 1", price)])
         };
-        let launches = |offerings, tasks: &[Task]| says(&problem(offerings, Vec::new(), tasks.to_vec()));
-        assert_eq!(launches(offerings(), &[wants(1, "CPU 1")]), "1 plain");
-        assert_eq!(launches(offerings(), &[wants(1, "CPU 1, license 1")]), "1 licensed");
-        assert_eq!(launches(offerings(), &[wants(1, "CPU 1, license 1"), wants(3, "CPU 1")]), "1 licensed");
+        let launches =
+            |offerings, tasks: &[Task]| decide_as_text(&scaling_input(offerings, Vec::new(), tasks.to_vec()));
+        assert_eq!(launches(offerings(), &[tasks_needing(1, "CPU 1")]), "1 plain");
+        assert_eq!(launches(offerings(), &[tasks_needing(1, "CPU 1, license 1")]), "1 licensed");
+        assert_eq!(
+            launches(offerings(), &[tasks_needing(1, "CPU 1, license 1"), tasks_needing(3, "CPU 1")]),
+            "1 licensed"
+        );
         let mut full = offerings();
         full[0].offering.max = 0;
-        assert_eq!(launches(full, &[wants(1, "CPU 1")]), "1 licensed");
+        assert_eq!(launches(full, &[tasks_needing(1, "CPU 1")]), "1 licensed");
     }
 }
 
 #[test]
 fn sparing_a_custom_resource_may_at_most_double_the_price() {
     let offerings = [priced("plain", "CPU 16", 201), priced("licensed", "CPU 4, license 1", 100)];
-    assert_eq!(says(&problem(offerings.into(), Vec::new(), [wants(1, "CPU 1")].into())), "1 licensed");
+    assert_eq!(
+        decide_as_text(&scaling_input(offerings.into(), Vec::new(), [tasks_needing(1, "CPU 1")].into())),
+        "1 licensed"
+    );
 }
 
 #[test]
-fn the_most_expensive_idle_machine_goes_first() {
+fn the_most_expensive_idle_machine_is_removed_first() {
     let machines = [running("cheap", "a", "CPU 4", 900), running("dear", "b", "CPU 4", 10)];
-    let mut asked =
-        problem([priced("a", "CPU 4", 100), priced("b", "CPU 4", 200)].into(), machines.into(), Vec::new());
-    (asked.idle_timeout, asked.max_machines) = (None, Some(1));
-    assert_eq!(says(&asked), "-dear");
-    asked.offerings.iter_mut().for_each(|option| option.offering.price = Price::ZERO);
-    assert_eq!(says(&asked), "-cheap");
+    let mut input = scaling_input(
+        [priced("a", "CPU 4", 100), priced("b", "CPU 4", 200)].into(),
+        machines.into(),
+        Vec::new(),
+    );
+    (input.idle_timeout, input.max_machines) = (None, Some(1));
+    assert_eq!(decide_as_text(&input), "-dear");
+    input.offerings.iter_mut().for_each(|option| option.offering.price = Price::ZERO);
+    assert_eq!(decide_as_text(&input), "-cheap");
 }
 
 #[test]
 fn request_resources_keeps_the_cheapest_idle_machine() {
     let machines = [running("dear", "b", "CPU 4", 900), running("cheap", "a", "CPU 8", 900)];
-    let mut asked =
-        problem([priced("a", "CPU 8", 100), priced("b", "CPU 4", 200)].into(), machines.into(), Vec::new());
-    asked.floors = [Floor { tasks: [wants(4, "CPU 1")].into() }].into();
-    assert_eq!(says(&asked), "-dear");
+    let mut input = scaling_input(
+        [priced("a", "CPU 8", 100), priced("b", "CPU 4", 200)].into(),
+        machines.into(),
+        Vec::new(),
+    );
+    input.floors = [Floor { tasks: [tasks_needing(4, "CPU 1")].into() }].into();
+    assert_eq!(decide_as_text(&input), "-dear");
 }
 
 #[test]
 fn demand_that_fits_on_existing_machines_launches_nothing() {
     let offerings = || [offering("a", "CPU 4", 0, 5)].into();
-    let there = [running("i-1", "a", "CPU 4", 0), coming("i-2", "a", Stage::Requested)];
-    assert_eq!(says(&problem(offerings(), there.to_vec(), [wants(8, "CPU 1")].into())), "");
-    assert_eq!(says(&problem(offerings(), there.to_vec(), [wants(9, "CPU 1")].into())), "1 a");
+    let there = [running("i-1", "a", "CPU 4", 0), starting("i-2", "a", Stage::Requested)];
+    assert_eq!(
+        decide_as_text(&scaling_input(offerings(), there.to_vec(), [tasks_needing(8, "CPU 1")].into())),
+        ""
+    );
+    assert_eq!(
+        decide_as_text(&scaling_input(offerings(), there.to_vec(), [tasks_needing(9, "CPU 1")].into())),
+        "1 a"
+    );
 }
 
 #[test]
-fn idle_goes_strictly_after_the_timeout_and_not_below_the_minimum() {
+fn idle_machines_are_removed_strictly_after_the_timeout_and_not_below_the_minimum() {
     let with = |min, idle| {
         let machines = [running("i-1", "a", "CPU 4", idle), running("i-2", "a", "CPU 4", idle + 1)].into();
-        says(&problem([offering("a", "CPU 4", min, 5)].into(), machines, Vec::new()))
+        decide_as_text(&scaling_input([offering("a", "CPU 4", min, 5)].into(), machines, Vec::new()))
     };
     assert_eq!(with(0, 299), "");
     assert_eq!(with(0, 300), "-i-2");
@@ -188,20 +214,21 @@ fn idle_goes_strictly_after_the_timeout_and_not_below_the_minimum() {
 }
 
 #[test]
-fn above_the_maximum_queued_launches_go_first_and_busy_machines_last() {
+fn above_the_maximum_queued_launches_are_removed_first_and_busy_machines_last() {
     let machines = || {
         let mut all = [
             running("busy", "a", "CPU 4", 0),
             running("idle", "a", "CPU 4", 10),
-            coming("installing", "a", Stage::Installing),
-            coming("allocated", "a", Stage::Allocated),
-            coming("requested", "a", Stage::Requested),
-            coming("queued", "a", Stage::Queued),
+            starting("installing", "a", Stage::Installing),
+            starting("allocated", "a", Stage::Allocated),
+            starting("requested", "a", Stage::Requested),
+            starting("queued", "a", Stage::Queued),
         ];
         all[5].keep = false;
         all.to_vec()
     };
-    let with = |max| says(&problem([offering("a", "CPU 4", 0, max)].into(), machines(), Vec::new()));
+    let with =
+        |max| decide_as_text(&scaling_input([offering("a", "CPU 4", 0, max)].into(), machines(), Vec::new()));
     assert_eq!(with(5), "-queued");
     assert_eq!(with(3), "-queued, -requested, -allocated");
     assert_eq!(with(1), "-queued, -requested, -allocated, -installing, -idle");
@@ -213,70 +240,73 @@ fn the_head_and_protected_machines_stay() {
     let mut machines = [running("i-1", "a", "CPU 4", 900), running("head", "h", "CPU 4", 900)];
     machines[0].keep = true;
     machines[1].kind = NodeKind::Head;
-    let mut asked = problem(
+    let mut input = scaling_input(
         [offering("a", "CPU 4", 0, 0), offering("h", "CPU 4", 0, 0)].into(),
         machines.to_vec(),
         Vec::new(),
     );
-    (asked.head_pool, asked.max_machines) = (Some("h".into()), Some(1));
-    let decision = decide(&asked);
+    (input.head_pool, input.max_machines) = (Some("h".into()), Some(1));
+    let decision = decide(&input);
     assert!(decision.removals.is_empty());
     assert_eq!(decision.kept, [(MachineIx(0), Keep::Protected), (MachineIx(1), Keep::Head)]);
 }
 
 #[test]
 fn a_pool_that_backs_off_leaves_the_demand_to_another() {
-    let mut asked = problem(
+    let mut input = scaling_input(
         [offering("a", "CPU 4", 1, 5), offering("b", "CPU 8", 0, 5)].into(),
         Vec::new(),
-        [wants(2, "CPU 4")].into(),
+        [tasks_needing(2, "CPU 4")].into(),
     );
-    asked.offerings[0].backing_off = true;
-    assert_eq!(says(&asked), "1 b");
-    asked.offerings[1].offering.max = 0;
-    let decision = decide(&asked);
+    input.offerings[0].backing_off = true;
+    assert_eq!(decide_as_text(&input), "1 b");
+    input.offerings[1].offering.max = 0;
+    let decision = decide(&input);
     assert!(decision.launches.is_empty());
     let why = decision.unplaced_tasks[0].why.iter().map(|(_, why)| why.clone()).collect::<Vec<_>>();
     assert_eq!(why, [Unfit::BackingOff, Unfit::PoolAtMax { max: 0 }]);
 }
 
 #[test]
-fn unneeded_launches_are_withdrawn_after_their_timeout() {
-    let mut asked = problem(
+fn unneeded_launches_are_cancelled_after_their_timeout() {
+    let mut input = scaling_input(
         [offering("a", "CPU 4", 0, 5)].into(),
-        [coming("i-1", "a", Stage::Allocated)].into(),
+        [starting("i-1", "a", Stage::Allocated)].into(),
         Vec::new(),
     );
-    asked.pending_idle_timeout = Some(Millis::secs(60));
-    assert_eq!(decide(&asked).pending_unneeded.iter().map(ToString::to_string).collect::<Vec<_>>(), ["a"]);
-    asked.offerings[0].pending_unneeded = Some(Millis::secs(60));
-    assert_eq!(says(&asked), "");
-    asked.offerings[0].pending_unneeded = Some(Millis::secs(61));
-    assert_eq!(decide(&asked).removals[0].cause, EndCause::PendingIdle);
-    assert!(decide(&asked).pending_unneeded.is_empty());
+    input.pending_idle_timeout = Some(Millis::secs(60));
+    assert_eq!(decide(&input).pending_unneeded.iter().map(ToString::to_string).collect::<Vec<_>>(), ["a"]);
+    input.offerings[0].pending_unneeded = Some(Millis::secs(60));
+    assert_eq!(decide_as_text(&input), "");
+    input.offerings[0].pending_unneeded = Some(Millis::secs(61));
+    assert_eq!(decide(&input).removals[0].cause, EndCause::PendingIdle);
+    assert!(decide(&input).pending_unneeded.is_empty());
 }
 
 #[test]
-fn an_idle_machine_that_goes_makes_room_for_others() {
+fn removing_an_idle_machine_makes_room_for_others() {
     let machines = [running("i-1", "a", "CPU 4", 900)].into();
-    let mut asked = problem(
+    let mut input = scaling_input(
         [offering("a", "CPU 4", 0, 5), offering("g", "GPU 1", 0, 5)].into(),
         machines,
-        [wants(1, "GPU 1")].into(),
+        [tasks_needing(1, "GPU 1")].into(),
     );
-    asked.max_machines = Some(1);
-    assert_eq!(says(&asked), "1 g, -i-1");
+    input.max_machines = Some(1);
+    assert_eq!(decide_as_text(&input), "1 g, -i-1");
 }
 
 #[test]
-fn absurd_input_is_answered() {
+fn huge_amounts_and_counts_do_not_overflow() {
     let huge = "CPU 170141183460469231731687303715";
-    let mut asked =
-        problem([offering("a", huge, 0, u32::MAX)].into(), Vec::new(), [wants(u64::MAX, huge)].into());
-    asked.tasks.push(wants(0, ""));
-    asked.tasks.push(wants(u64::MAX, ""));
-    asked.max_machines = Some(0);
-    assert!(decide(&asked).launches.is_empty());
-    asked.max_machines = None;
-    assert_eq!(decide(&asked).launches[0].count, u64::from(u32::MAX));
+    let mut input = scaling_input(
+        [offering("a", huge, 0, u32::MAX)].into(),
+        Vec::new(),
+        [tasks_needing(u64::MAX, huge)].into(),
+    );
+    input.tasks.push(tasks_needing(0, ""));
+    input.tasks.push(tasks_needing(u64::MAX, ""));
+    input.max_machines = Some(0);
+    assert!(decide(&input).launches.is_empty());
+    input.max_machines = None;
+    assert_eq!(decide(&input).launches[0].count, u64::from(u32::MAX));
 }

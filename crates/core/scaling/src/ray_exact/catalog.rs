@@ -1,165 +1,188 @@
-//! All demand, once: names become numbers, equal requests become one run with a count.
+//! Indexes all demand for the `ray-exact` policy. Resource names, labels and request shapes become ids. Requests are
+//! sorted in Ray's order, and consecutive identical ones are merged into a [`RequestRun`] with a count.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::decision::{Demand, Record};
 use super::input::{Amounts, Input, Request};
-use super::intern::{List, Names};
-use super::labels::{Label, Labels};
+use super::intern::NameInterner;
+use super::labels::{Label, LabelTable};
 use super::order::{self, SortKey};
-use super::screen::LeftOut;
+use super::validate::ExcludedRecords;
 
-/// Every node has 1.0 of each resource whose name starts so.
-const IMPLICIT: &str = "node:__internal_implicit_resource_";
+/// Every node has one unit of each resource whose name has this prefix. Ray calls it `IMPLICIT_RESOURCE_PREFIX`.
+const IMPLICIT_PREFIX: &str = "node:__internal_implicit_resource_";
 
-/// What demand names. Resources that no request names are none of its business.
+/// The resources, labels and shapes that occur in requests. Resources that no request names have no id.
 #[derive(Debug)]
 pub(super) struct Catalog<'a> {
-    resources: Names<'a>,
-    /// By resource: what a node has of it that does not name it, 1.0 or 0.0.
-    pub(super) defaults: Vec<f64>,
-    pub(super) labels: Labels<'a>,
+    resources: NameInterner<'a>,
+    /// By resource id, the amount of a node that does not list the resource: 1.0 if it is implicit, and otherwise 0.0.
+    pub(super) default_amounts: Vec<f64>,
+    pub(super) labels: LabelTable<'a>,
+    /// The shapes, by shape id. Each run has its own, so two ids may have equal shapes.
     pub(super) shapes: Vec<Shape>,
 }
 
-/// What one request needs. Two shapes may be equal.
+/// What one request needs from a node.
 #[derive(Debug, PartialEq)]
 pub(super) struct Shape {
-    /// Resource and amount; zeros are kept.
-    pub(super) needs: List<(u32, f64)>,
-    /// It names GPU, be it 0 of it.
+    /// Pairs of a resource id and an amount, sorted by id. Amounts of zero are kept.
+    pub(super) amounts: Box<[(u32, f64)]>,
+    /// Whether the request names the resource `GPU`, even with an amount of zero.
     pub(super) names_gpu: bool,
+    /// The id of the request's list of label selectors. `None` if it has no selectors.
     pub(super) selectors: Option<u32>,
-    /// Its selectors hold for every node.
-    pub(super) any_node: bool,
-    /// Not on a node with one of these labels; leaves them on the node that it takes.
-    pub(super) apart: List<Label>,
+    /// Whether the selectors match every node.
+    matches_any_node: bool,
+    /// The request avoids nodes that have one of these labels, and adds them to the node that it is placed on.
+    pub(super) anti_affinity: Box<[Label]>,
 }
 
 impl Shape {
-    /// It asks for nothing but resources.
-    pub(super) fn is_plain(&self) -> bool {
-        self.any_node && self.apart.is_empty()
+    /// Whether resources alone decide where the request fits.
+    pub(super) fn ignores_labels(&self) -> bool {
+        self.matches_any_node && self.anti_affinity.is_empty()
     }
 }
 
-/// Equal requests that follow each other in the order in which they are tried.
+/// Identical requests that are consecutive in Ray's order.
 #[derive(Debug)]
-pub(super) struct Run {
+pub(super) struct RequestRun {
+    /// An index into [`Catalog::shapes`].
     pub(super) shape: u32,
     pub(super) count: u64,
-    /// Where they come from, in order, with how many each.
-    pub(super) sources: Vec<(Demand, u64)>,
+    /// The demands that the requests belong to, in order, each with its number of requests.
+    pub(super) demands: Vec<(Demand, u64)>,
 }
 
-/// Demand in the order in which it is tried.
+impl RequestRun {
+    /// The demands that the last `count` requests of the run belong to, each with its share, the last one first.
+    pub(super) fn demands_of_last(&self, count: u64) -> Vec<(Demand, u64)> {
+        let mut remaining = count;
+        let mut shares = Vec::new();
+        for &(demand, demand_count) in self.demands.iter().rev() {
+            let share = demand_count.min(remaining);
+            remaining -= share;
+            if share > 0 {
+                shares.push((demand, share));
+            }
+        }
+        shares
+    }
+}
+
+/// All demand, in the order in which Ray tries to place it.
 #[derive(Debug)]
-pub(super) struct Ordered {
-    pub(super) constraint: Vec<Run>,
-    /// By gang, in order.
-    pub(super) gangs: Vec<(usize, Vec<Run>)>,
-    pub(super) requests: Vec<Run>,
+pub(super) struct SortedDemand {
+    /// The requests of the cluster resource constraint.
+    pub(super) constraint: Vec<RequestRun>,
+    /// The index and the bundles of each gang.
+    pub(super) gangs: Vec<(usize, Vec<RequestRun>)>,
+    /// The requests of tasks and actors.
+    pub(super) requests: Vec<RequestRun>,
 }
 
 impl<'a> Catalog<'a> {
-    pub(super) fn build(input: &Input<'a>, left_out: &LeftOut) -> (Self, Ordered) {
+    /// Indexes and sorts all demand that is not excluded.
+    pub(super) fn build(input: &Input<'a>, excluded: &ExcludedRecords) -> (Self, SortedDemand) {
         let mut catalog = Self {
-            resources: Names::default(),
-            defaults: Vec::new(),
-            labels: Labels::new(),
+            resources: NameInterner::default(),
+            default_amounts: Vec::new(),
+            labels: LabelTable::new(),
             shapes: Vec::new(),
         };
-        let kept = |demand: &Demand| !left_out.has(Record::Demand(*demand));
-        let constraint = catalog.runs(named(&input.constraint, Demand::Constraint).filter(|r| kept(&r.0)));
+
+        let constraint =
+            catalog.sort_into_runs(included_requests(&input.constraint, Demand::Constraint, excluded));
         let mut gangs = Vec::new();
-        for gang in order::gangs(&input.gangs).into_iter().filter(|&gang| kept(&Demand::Gang(gang))) {
-            let bundles = order::merged(&input.gangs[gang]);
-            let runs = catalog.runs(bundles.iter().map(|bundle| (Demand::Gang(gang), bundle)));
+        for gang in order::sort_gangs(&input.gangs) {
+            if excluded.contains(Record::Demand(Demand::Gang(gang))) {
+                continue;
+            }
+            let bundles = order::merge_affine_bundles(&input.gangs[gang]);
+            let runs = catalog.sort_into_runs(bundles.iter().map(|bundle| (Demand::Gang(gang), bundle)));
             gangs.push((gang, runs));
         }
-        let requests = catalog.runs(named(&input.requests, Demand::Request).filter(|r| kept(&r.0)));
-        (catalog, Ordered { constraint, gangs, requests })
+        let requests = catalog.sort_into_runs(included_requests(&input.requests, Demand::Request, excluded));
+        (catalog, SortedDemand { constraint, gangs, requests })
     }
 
-    pub(super) fn resources(&self) -> usize {
+    pub(super) fn resource_count(&self) -> usize {
         self.resources.len()
     }
 
-    pub(super) fn resource(&self, name: &str) -> Option<u32> {
-        self.resources.find(name)
+    /// The id of a resource. `None` if no request names it.
+    pub(super) fn resource_id(&self, name: &str) -> Option<u32> {
+        self.resources.get(name)
     }
 
-    fn runs<'r>(&mut self, requests: impl Iterator<Item = (Demand, &'r Request<'a>)>) -> Vec<Run>
+    /// Sorts requests in Ray's order, and merges consecutive ones that have the same shape.
+    fn sort_into_runs<'r>(
+        &mut self,
+        requests: impl Iterator<Item = (Demand, &'r Request<'a>)>,
+    ) -> Vec<RequestRun>
     where
         'a: 'r,
     {
         let mut sorted: Vec<_> = requests
             .filter(|(_, request)| request.count > 0)
-            .map(|(demand, request)| (SortKey::of(request), demand, request))
+            .map(|(demand, request)| (SortKey::new(request), demand, request))
             .collect();
-        sorted.sort_by(|a, b| a.0.cmp(&b.0));
-        let mut runs: Vec<Run> = Vec::new();
+        sorted.sort_by(|(first_key, ..), (second_key, ..)| first_key.cmp(second_key));
+
+        let mut runs: Vec<RequestRun> = Vec::new();
         for (_, demand, request) in sorted {
-            let shape = self.shape(request);
-            let source = (demand, request.count);
-            match runs.last_mut() {
-                Some(last) if self.shapes[last.shape as usize] == shape => {
-                    last.count += request.count;
-                    last.sources.push(source);
-                }
-                _ => {
-                    let number = self.shapes.len() as u32;
-                    self.shapes.push(shape);
-                    runs.push(Run { shape: number, count: request.count, sources: Vec::from([source]) });
-                }
+            let shape = self.intern_shape(request);
+            if let Some(last) = runs.last_mut()
+                && self.shapes[last.shape as usize] == shape
+            {
+                last.count += request.count;
+                last.demands.push((demand, request.count));
+                continue;
             }
+            let demands = Vec::from([(demand, request.count)]);
+            runs.push(RequestRun { shape: self.shapes.len() as u32, count: request.count, demands });
+            self.shapes.push(shape);
         }
         runs
     }
 
-    fn shape(&mut self, request: &Request<'a>) -> Shape {
+    /// Converts a request to its shape, and gives ids to its resources and labels.
+    fn intern_shape(&mut self, request: &Request<'a>) -> Shape {
         Shape {
-            needs: self.needs(&request.resources),
-            names_gpu: request.resources.iter().any(|amount| amount.0 == "GPU"),
-            selectors: self.labels.selectors(request),
-            any_node: request.selectors.is_empty() || request.selectors.iter().any(|rules| rules.is_empty()),
-            apart: self.labels.apart(request),
+            amounts: self.intern_amounts(&request.resources),
+            names_gpu: request.resources.iter().any(|&(name, _)| name == "GPU"),
+            selectors: self.labels.intern_selectors(request),
+            matches_any_node: request.selectors.is_empty() || request.selectors.iter().any(Vec::is_empty),
+            anti_affinity: self.labels.intern_anti_affinity(request),
         }
     }
 
-    fn needs(&mut self, amounts: &Amounts<'a>) -> List<(u32, f64)> {
-        let mut needs = Vec::new();
+    fn intern_amounts(&mut self, amounts: &Amounts<'a>) -> Box<[(u32, f64)]> {
+        let mut interned = Vec::new();
         for &(name, amount) in amounts {
-            let resource = self.resources.number(name);
-            if resource as usize == self.defaults.len() {
-                self.defaults.push(if name.starts_with(IMPLICIT) { 1.0 } else { 0.0 });
+            let resource = self.resources.intern(name);
+            if resource as usize == self.default_amounts.len() {
+                self.default_amounts.push(if name.starts_with(IMPLICIT_PREFIX) { 1.0 } else { 0.0 });
             }
-            needs.push((resource, amount));
+            interned.push((resource, amount));
         }
-        needs.sort_unstable_by_key(|need| need.0);
-        needs.into_boxed_slice()
+        interned.sort_unstable_by_key(|&(resource, _)| resource);
+        interned.into_boxed_slice()
     }
 }
 
-fn named<'r, 'a>(
+/// The requests that are not excluded, each with the [`Demand`] that `to_demand` makes of its index.
+fn included_requests<'r, 'a>(
     requests: &'r [Request<'a>],
-    demand: fn(usize) -> Demand,
+    to_demand: fn(usize) -> Demand,
+    excluded: &ExcludedRecords,
 ) -> impl Iterator<Item = (Demand, &'r Request<'a>)> {
-    requests.iter().enumerate().map(move |(index, request)| (demand(index), request))
-}
-
-impl Run {
-    /// Which of the sources are left when only the last `count` are.
-    pub(super) fn last(&self, count: u64) -> Vec<(Demand, u64)> {
-        let mut rest = count;
-        let mut left = Vec::new();
-        for &(demand, of) in self.sources.iter().rev() {
-            let some = of.min(rest);
-            rest -= some;
-            if some > 0 {
-                left.push((demand, some));
-            }
-        }
-        left
-    }
+    requests
+        .iter()
+        .enumerate()
+        .map(move |(index, request)| (to_demand(index), request))
+        .filter(|&(demand, _)| !excluded.contains(Record::Demand(demand)))
 }

@@ -1,4 +1,4 @@
-//! What was decided, and what is remembered for the next time.
+//! The result of the `ray-exact` policy in Ray's own terms, and the state that it keeps between decisions.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -7,122 +7,115 @@ use core::fmt;
 
 use super::input::State;
 
-/// What to launch and what to end, and what stays without a place. Indices are into the lists of the
+/// The nodes to launch and to terminate, and the demand that is infeasible. All indices refer to the lists of the
 /// [`Input`](super::Input).
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Decision {
-    /// In the order of Ray's launch requests: one for each pool.
+    /// At most one entry for each node type, in the order of Ray's launch requests.
     pub launches: Vec<Launch>,
-    /// In the order of Ray's termination requests.
+    /// The nodes to terminate, in the order of Ray's termination requests.
     pub terminations: Vec<Termination>,
-    /// Requests that no node took.
+    /// The requests that fit on no existing or new node.
     pub infeasible_requests: Vec<Unplaced>,
-    /// Gangs that were not placed, in the order in which they were tried.
+    /// The gangs that were not placed, in the order in which they were tried.
     pub infeasible_gangs: Vec<usize>,
-    /// The cluster cannot be made to hold the constraint; nothing was launched for it.
+    /// Whether the cluster cannot grow to hold the cluster resource constraint. If so, nothing is launched for it.
     pub infeasible_constraint: bool,
-    /// Which node took what, in the order of choice.
+    /// Which node received which demand, in the order in which the nodes were chosen.
     pub placed: Vec<Placed>,
-    /// Records on which Ray raises an error. They were left out, the decision is about the rest.
+    /// The records on which Ray would raise an exception. The decision was made without them.
     pub faults: Vec<Fault>,
 }
 
-/// New nodes of a pool.
+/// New nodes of one type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Launch {
-    /// Index of the pool.
+    /// The index of the node type.
     pub pool: usize,
     pub count: u64,
 }
 
-/// The end of one node.
+/// The termination of one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Termination {
-    /// Index of the instance; `None` where Ray ends a node that it was only about to launch.
+    /// The index of the instance. `None` if Ray terminates a node that it was only about to launch.
     pub instance: Option<usize>,
     pub cause: Cause,
-    /// Its state; `None` for a node that was only about to be launched.
+    /// The status of the instance. `None` if there is no instance.
     pub state: Option<State>,
 }
 
-/// Why a node ends, with what Ray tells about it.
+/// Why a node is terminated, with the details that Ray reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
-    /// `IDLE`: nothing needed it for longer than the timeout.
-    Idle {
-        /// For how long, milliseconds.
-        idle_ms: i64,
-    },
-    /// `MAX_NUM_NODE_PER_TYPE`: its pool has more nodes than it may.
+    /// Ray's `IDLE`: nothing has needed the node for longer than its timeout.
+    Idle { idle_ms: i64 },
+    /// Ray's `MAX_NUM_NODE_PER_TYPE`: the node's type has too many nodes.
     MaxNodesPerPool {
-        /// Nodes at most of this pool, the head included.
+        /// The maximum of the node type, including the head.
         max: u64,
     },
-    /// `MAX_NUM_NODES`: there are more nodes than there may be.
+    /// Ray's `MAX_NUM_NODES`: the cluster has too many nodes.
     MaxNodes {
-        /// Nodes at most, the head included.
+        /// The maximum of the cluster, including the head.
         max: u64,
     },
-    /// `OUTDATED`: launched with another configuration, or of a pool that is gone.
+    /// Ray's `OUTDATED`: the node was launched with another configuration, or its type is no longer configured.
     Outdated,
 }
 
-/// Some of a group of equal requests that no node took.
+/// The part of an entry of [`Input::requests`](super::Input::requests) that fits on no node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Unplaced {
-    /// Index of the request.
+    /// The index of the entry.
     pub request: usize,
-    /// How many of it.
     pub count: u64,
 }
 
-/// Requests that a node took.
+/// A number of requests of one demand that were placed on one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Placed {
     pub node: NodeRef,
-    /// What it took.
     pub demand: Demand,
-    /// How many of it.
+    /// The number of requests. Bundles that must share a node count as one.
     pub count: u64,
 }
 
 /// A node that exists, or one that the decision launches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NodeRef {
-    /// Index of the instance.
+    /// The index of an instance.
     Instance(usize),
-    /// A number of its own, and the index of its pool.
+    /// A number that identifies a new node within the decision, and the index of its node type.
     New(usize, usize),
 }
 
-/// A piece of demand.
+/// Identifies one demand of the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Demand {
-    /// Index of the request.
+    /// The index of a request of tasks or actors.
     Request(usize),
-    /// Index of the gang; bundles that have to be together count as one.
+    /// The index of a gang.
     Gang(usize),
-    /// Index of the request within the constraint.
+    /// The index of a request within the cluster resource constraint.
     Constraint(usize),
 }
 
-/// A record on which Ray raises an error, so that its whole round is lost.
+/// A record on which Ray would raise an exception, and so decide nothing in that round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fault {
-    /// Which one: left out, and all else decided as if it were not there.
     pub record: Record,
-    /// What is wrong with it.
     pub code: FaultCode,
 }
 
 /// A record of the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Record {
-    /// Index of the pool.
+    /// The index of a node type.
     Pool(usize),
-    /// Index of the instance.
+    /// The index of an instance.
     Instance(usize),
-    /// A request, a gang or a part of the constraint.
+    /// A request, a gang, or a part of the cluster resource constraint.
     Demand(Demand),
 }
 
@@ -131,11 +124,11 @@ pub enum Record {
 pub enum FaultCode {
     /// `min_workers` is above `max_workers`.
     MinAboveMax,
-    /// A node runs whose pool the configuration does not have.
+    /// A running node has a type that is not configured.
     PoolUnknown,
-    /// A node has more free than it has, or less than nothing.
+    /// A node's utilization of some resource is below 0 or above 1.
     UsedOutOfRange,
-    /// An amount is negative or not a number.
+    /// An amount is not finite, or a request has a negative amount.
     AmountInvalid,
     /// A bundle of a gang has more than one placement constraint.
     ConstraintsTooMany,
@@ -144,7 +137,7 @@ pub enum FaultCode {
 }
 
 impl FaultCode {
-    /// The stable code for people and logs.
+    /// The stable code that appears in messages and logs.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::MinAboveMax => "RAY-MIN-ABOVE-MAX",
@@ -163,10 +156,10 @@ impl fmt::Display for FaultCode {
     }
 }
 
-/// What the scheduler remembers between decisions: since when nodes on their way have not been needed.
+/// The state that the scheduler keeps between decisions: since when pending nodes have been unneeded.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Memory {
-    /// By pool: entry `k` is since when (seconds, clock of [`PendingIdle`](super::PendingIdle)) more than `k` of its
-    /// nodes on their way have not been needed without a break.
+    /// For each node type, one timer for each unneeded pending node. Entry `k` is the time since which more than `k`
+    /// such nodes have been unneeded without a break, in seconds on the clock of [`PendingIdle`](super::PendingIdle).
     pub unneeded_since_s: BTreeMap<String, Vec<f64>>,
 }

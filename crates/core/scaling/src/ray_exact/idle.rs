@@ -1,51 +1,59 @@
-//! Nodes that nothing needs any more.
+//! The last step of Ray's scheduler: terminates the nodes that have been idle for longer than their timeout.
+//!
+//! The GCS reports the idle time of running nodes. For pending nodes, which are not running yet, this module keeps
+//! timers in [`Memory`].
 
 use alloc::borrow::ToOwned;
 use alloc::vec::Vec;
 
-use super::bounds::ending_key;
+use super::context::{Entry, NodeStatus, ScheduleContext, SchedulingNode};
 use super::decision::{Cause, Memory};
 use super::input::State;
-use super::world::{Entry, Fate, Node, World};
+use super::limits::TerminationRank;
 
-/// Ends nodes idle for longer than their timeout, longest first, down to the minimum of their pool. Nodes that are to
-/// be launched count to the minimum.
-pub(super) fn end_idle(world: &mut World<'_, '_>) {
-    let mut count = world.shape();
-    for entry in candidates(world) {
-        let node = &mut world.nodes[entry.node as usize];
-        let (kind_of, idle_ms) = (node.kind_of, node.idle_ms);
-        let min = world.pool(kind_of).map_or(0, |pool| pool.min_workers);
-        if count[kind_of as usize] > min {
-            count[kind_of as usize] -= 1;
-            world.nodes[entry.node as usize].fate = Fate::End(Cause::Idle { idle_ms });
+/// Terminates unneeded workers whose idle timeout has passed, in the order of [`TerminationRank`]. No node type falls
+/// below its `min_workers`, toward which the nodes to launch count too.
+pub(super) fn terminate_idle(ctx: &mut ScheduleContext<'_, '_>) {
+    let mut counts = ctx.node_counts_by_type();
+    let mut expired: Vec<Entry> = ctx
+        .entries
+        .iter()
+        .copied()
+        .filter(|&entry| {
+            is_unneeded_worker(ctx, ctx.node(entry)) && is_past_idle_timeout(ctx, ctx.node(entry))
+        })
+        .collect();
+    expired.sort_by_cached_key(|&entry| TerminationRank::new(ctx, entry));
+
+    for entry in expired {
+        let node_type = ctx.node(entry).node_type;
+        let min_workers = ctx.type_config(node_type).map_or(0, |config| config.min_workers);
+        if counts[node_type as usize] > min_workers {
+            counts[node_type as usize] -= 1;
+            let node = &mut ctx.nodes[entry.node as usize];
+            node.status = NodeStatus::ToTerminate(Cause::Idle { idle_ms: node.idle_ms });
         }
     }
 }
 
-/// Workers that took nothing and are over their timeout, in the order of ending.
-fn candidates(world: &World<'_, '_>) -> Vec<Entry> {
-    let over = |node: &Node| timeout_s(world, node).is_some_and(|s| node.idle_ms as f64 > s * 1000.0);
-    let ends = |entry: &&Entry| {
-        let node = &world.nodes[entry.node as usize];
-        node.fate == Fate::Keep && !node.head && over(node) && world.untouched(node)
+/// Whether the node is a worker that is kept so far, but has received no requests in this decision.
+fn is_unneeded_worker(ctx: &ScheduleContext<'_, '_>, node: &SchedulingNode) -> bool {
+    node.status == NodeStatus::Schedulable && !node.is_head && !ctx.has_placed_requests(node)
+}
+
+fn is_past_idle_timeout(ctx: &ScheduleContext<'_, '_>, node: &SchedulingNode) -> bool {
+    let timeout_s = if cancellation_order(node).is_some() {
+        ctx.input.pending_idle.map(|pending_idle| pending_idle.timeout_s)
+    } else {
+        ctx.type_config(node.node_type).and_then(|config| config.idle_timeout_s).or(ctx.input.idle_timeout_s)
     };
-    let mut entries: Vec<Entry> = world.list.iter().filter(ends).copied().collect();
-    entries.sort_by_cached_key(|&entry| ending_key(world, entry));
-    entries
+    timeout_s.is_some_and(|timeout_s| node.idle_ms as f64 > timeout_s * 1000.0)
 }
 
-fn timeout_s(world: &World<'_, '_>, node: &Node) -> Option<f64> {
-    if pending_rank(node).is_some() {
-        return world.input.pending_idle.map(|pending| pending.timeout_s);
-    }
-    world.pool(node.kind_of).and_then(|pool| pool.idle_timeout_s).or(world.input.idle_timeout_s)
-}
-
-/// Nodes on their way that can be ended without a drain, the cheapest first. A request to the provider cannot be
-/// taken back, so `Requested` is none of them.
-fn pending_rank(node: &Node) -> Option<u8> {
-    match node.state? {
+/// For a pending node that can be terminated without a drain, a key that is lowest for the cheapest to cancel. `None`
+/// for all other nodes, including `Requested` ones, because a request to the provider cannot be recalled.
+fn cancellation_order(node: &SchedulingNode) -> Option<u8> {
+    match node.instance_status? {
         State::Queued => Some(0),
         State::Allocated => Some(1),
         State::Installing => Some(2),
@@ -53,49 +61,52 @@ fn pending_rank(node: &Node) -> Option<u8> {
     }
 }
 
-/// Gives nodes on their way that nothing needs an idle time, the longest to the cheapest to end. Times are kept by
-/// number, not by node: which of several equal nodes demand takes is chance.
-pub(super) fn time_pending(world: &mut World<'_, '_>, memory: &mut Memory) {
-    let Some(pending) = world.input.pending_idle else { return };
-    let mut unneeded = alloc::vec![Vec::new(); world.type_count];
-    for entry in &world.list {
-        let node = &world.nodes[entry.node as usize];
-        if let Some(rank) = pending_rank(node)
-            && node.fate == Fate::Keep
-            && !node.head
-            && world.untouched(node)
-        {
-            unneeded[node.kind_of as usize].push((rank, entry.node));
+/// Sets the idle time of unneeded pending nodes from the timers in `memory`, and starts or drops timers as needed.
+///
+/// Timers belong to a node type, not to a node, because it is arbitrary which of several equal nodes receives demand.
+/// The oldest timer is applied to the node that is cheapest to cancel.
+pub(super) fn update_pending_timers(ctx: &mut ScheduleContext<'_, '_>, memory: &mut Memory) {
+    let Some(pending_idle) = ctx.input.pending_idle else { return };
+
+    let mut unneeded_by_type = alloc::vec![Vec::new(); ctx.type_count];
+    for &entry in &ctx.entries {
+        let node = ctx.node(entry);
+        if cancellation_order(node).is_some() && is_unneeded_worker(ctx, node) {
+            unneeded_by_type[node.node_type as usize].push(entry);
         }
     }
-    let mut before = core::mem::take(&mut memory.unneeded_since_s);
-    for (kind_of, mut nodes) in unneeded.into_iter().enumerate() {
-        let Some(name) = world.pool(kind_of as u32).map(|pool| pool.name).filter(|_| !nodes.is_empty())
-        else {
+
+    let mut old_timers = core::mem::take(&mut memory.unneeded_since_s);
+    for (node_type, mut entries) in unneeded_by_type.into_iter().enumerate() {
+        let Some(config) = ctx.type_config(node_type as u32) else { continue };
+        if entries.is_empty() {
             continue;
-        };
-        nodes.sort_by_key(|node| node.0);
-        let mut since = before.remove(name).unwrap_or_default();
-        since.resize(nodes.len(), pending.now_s);
-        for ((_, node), since_s) in nodes.into_iter().zip(&since) {
-            world.nodes[node as usize].idle_ms = ((pending.now_s - since_s) * 1000.0) as i64;
         }
-        memory.unneeded_since_s.insert(name.to_owned(), since);
+        entries.sort_by_key(|&entry| cancellation_order(ctx.node(entry)));
+
+        let mut timers = old_timers.remove(config.name).unwrap_or_default();
+        timers.resize(entries.len(), pending_idle.now_s);
+        for (entry, since_s) in entries.into_iter().zip(&timers) {
+            ctx.nodes[entry.node as usize].idle_ms = ((pending_idle.now_s - since_s) * 1000.0) as i64;
+        }
+        memory.unneeded_since_s.insert(config.name.to_owned(), timers);
     }
 }
 
-/// Forgets the times of nodes on their way that end for being idle: the rest must not inherit them.
-pub(super) fn forget_ended(world: &World<'_, '_>, memory: &mut Memory) {
-    if world.input.pending_idle.is_none() {
+/// Drops the oldest timer for each pending node that is terminated as idle, so that no other node inherits it.
+pub(super) fn drop_timers_of_terminated(ctx: &ScheduleContext<'_, '_>, memory: &mut Memory) {
+    if ctx.input.pending_idle.is_none() {
         return;
     }
-    for node in world.list.iter().map(|entry| &world.nodes[entry.node as usize]) {
-        let idle = matches!(node.fate, Fate::End(Cause::Idle { .. })) && pending_rank(node).is_some();
-        let pool = world.pool(node.kind_of).filter(|_| idle);
-        if let Some(since) = pool.and_then(|pool| memory.unneeded_since_s.get_mut(pool.name))
-            && !since.is_empty()
+    for &entry in &ctx.entries {
+        let node = ctx.node(entry);
+        if matches!(node.status, NodeStatus::ToTerminate(Cause::Idle { .. }))
+            && cancellation_order(node).is_some()
+            && let Some(config) = ctx.type_config(node.node_type)
+            && let Some(timers) = memory.unneeded_since_s.get_mut(config.name)
+            && !timers.is_empty()
         {
-            since.remove(0);
+            timers.remove(0);
         }
     }
 }

@@ -1,194 +1,189 @@
-//! What a decision is made from: the cluster as Ray's scheduler is told of it. Amounts are `f64` as on Ray's wire.
+//! The input of the `ray-exact` policy: a cluster in the form in which Ray's scheduler receives it. Amounts are `f64`,
+//! as in Ray's protobuf messages.
 
 use alloc::vec::Vec;
 
-/// Resource names with amounts: CPUs, GPUs, bytes, or units of a custom resource. A name stands in it once.
+/// Resource names with their amounts: CPUs, GPUs, bytes, or units of a custom resource. Each name occurs once.
 ///
-/// Of a pool the order is that of the configuration: Ray adds up the mean of a node's score in this order.
+/// A node type's resources must be in the order of the configuration, because Ray sums up the score in that order.
 pub type Amounts<'a> = Vec<(&'a str, f64)>;
 
 /// Everything that one decision depends on, apart from [`Memory`](super::Memory).
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Input<'a> {
-    /// Pools (node types) in the order of the configuration, which decides ties. Names are distinct.
+    /// The node types in the order of the configuration, which breaks ties. Their names are distinct.
     pub pools: Vec<NodeType<'a>>,
-    /// The pool of the head: it may hold one node more than its `max_workers`, the head itself.
+    /// The name of the head's node type. That type may have one node more than its `max_workers`.
     pub head_pool: &'a str,
-    /// Nodes at most over all pools, the head included (`max_workers + 1`); `None` is no limit, and so, when nodes
-    /// are to be removed, is 0.
+    /// The maximum number of nodes including the head, which is the cluster's `max_workers + 1`. `None` means no
+    /// limit. A value of 0 prevents launches for demand, but terminates nothing.
     pub max_nodes: Option<u64>,
-    /// Seconds after which an idle node goes; `None` is never.
+    /// The seconds after which an idle node is terminated. `None` means never.
     pub idle_timeout_s: Option<f64>,
-    /// The timeout of nodes on their way that nothing needs; `None` is never.
+    /// The timeout for pending nodes that nothing needs. `None` means that they are never terminated as idle.
     pub pending_idle: Option<PendingIdle>,
-    /// `true` (Ray's default) keeps nodes whose launch configuration is not the pool's any more.
+    /// Whether to keep nodes whose launch configuration differs from that of their type. Ray's default is `true`.
     pub disable_launch_config_check: bool,
-    /// `false` (Ray's way) forgets with which configuration a node was launched until it runs, so the check ends all that
-    /// are on their way.
+    /// Whether the launch configuration of pending nodes is known. In Ray it is not, so with the check enabled Ray
+    /// terminates every pending node as outdated.
     pub knows_launch_config: bool,
-    /// `true` (Ray's default, `AUTOSCALER_CONSERVE_GPU_NODES`) takes GPU nodes last for demand that names no GPU.
+    /// Whether GPU nodes are the last choice for demand that requests no GPU. This is Ray's
+    /// `AUTOSCALER_CONSERVE_GPU_NODES`, which is `true` by default.
     pub conserve_gpu_nodes: bool,
-    /// What exists or is on its way, oldest first.
+    /// The running and pending instances, oldest first.
     pub instances: Vec<Instance<'a>>,
-    /// Demand of tasks and actors.
+    /// The requests of pending tasks and actors.
     pub requests: Vec<Request<'a>>,
-    /// Demand of placement groups: each is placed as a whole or not at all.
+    /// The pending placement groups. Each is placed completely or not at all.
     pub gangs: Vec<Gang<'a>>,
-    /// What `request_resources` asks the cluster to be able to hold; empty is none.
+    /// The cluster resource constraint: what `request_resources` asks the cluster to be able to hold. It may be empty.
     pub constraint: Vec<Request<'a>>,
-    /// By pool, 0 to 1: how likely the provider has it. Not named: 1.
+    /// By node type, a score from 0 to 1 for how likely the provider is to have capacity. The default is 1.
     pub availabilities: Vec<(&'a str, f64)>,
-    /// By pool, 0 to 1: the same, recovering with time after an allocation timed out. Not named: 1.
+    /// By node type, a score from 0 to 1 that recovers over time after an allocation timed out. The default is 1.
     pub recoverable_availabilities: Vec<(&'a str, f64)>,
 }
 
 impl Input<'_> {
-    /// Nodes at most of a pool: its workers, and the head where it is the head's pool.
-    pub fn max_nodes_of(&self, pool: &NodeType<'_>) -> u64 {
-        pool.max_workers.saturating_add(u64::from(pool.name == self.head_pool))
+    /// The maximum number of nodes of a type: its `max_workers`, plus one if it is the head's type.
+    pub fn max_nodes_of(&self, node_type: &NodeType<'_>) -> u64 {
+        node_type.max_workers.saturating_add(u64::from(node_type.name == self.head_pool))
     }
 }
 
-/// The idle timeout of nodes that are not up yet, and the clock it is measured on.
+/// The idle timeout for nodes that are not running yet, and the current time.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct PendingIdle {
-    /// Seconds without need after which such a node goes.
+    /// A pending node that has been unneeded for longer than this many seconds is terminated.
     pub timeout_s: f64,
-    /// Now, seconds on a monotonic clock.
+    /// The current time in seconds, on a monotonic clock.
     pub now_s: f64,
 }
 
-/// A pool: nodes of one type, with bounds.
+/// An entry of `available_node_types` in Ray's cluster configuration.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct NodeType<'a> {
     pub name: &'a str,
-    /// What each node of it has.
+    /// The resources of one node.
     pub resources: Amounts<'a>,
-    /// Labels of each node of it.
+    /// The labels of each node, as pairs of a key and a value.
     pub labels: Vec<(&'a str, &'a str)>,
-    /// Workers at least.
     pub min_workers: u64,
-    /// Workers at most.
     pub max_workers: u64,
     /// Overrides [`Input::idle_timeout_s`].
     pub idle_timeout_s: Option<f64>,
-    /// Among equal scores the higher priority wins.
+    /// Among node types with equal scores, the higher priority wins.
     pub priority: i64,
-    /// What its nodes are launched with; empty is not checked.
+    /// The hash of the type's current launch configuration. If it is empty, no node of the type counts as outdated.
     pub launch_config_hash: &'a str,
 }
 
-/// The states of an instance that the scheduler tells apart.
+/// The statuses of an instance that Ray's scheduler distinguishes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
-    /// `QUEUED`
+    /// Ray's `QUEUED`.
     Queued,
-    /// `REQUESTED`
+    /// Ray's `REQUESTED`.
     Requested,
-    /// `ALLOCATED`
+    /// Ray's `ALLOCATED`.
     Allocated,
-    /// `RAY_INSTALLING`
+    /// Ray's `RAY_INSTALLING`.
     Installing,
-    /// `RAY_RUNNING`
+    /// Ray's `RAY_RUNNING`.
     Running,
-    /// `RAY_STOP_REQUESTED`: for Ray a whole empty node.
+    /// Ray's `RAY_STOP_REQUESTED`. The scheduler treats the instance as an empty node.
     StopRequested,
-    /// Every other state: for the scheduler there is no such node.
+    /// Any other status. The scheduler ignores the instance.
     Other,
 }
 
-/// Head or worker.
+/// The role of a node in its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// The one that runs the GCS: never removed.
+    /// The node that runs the GCS. It is never terminated.
     Head,
-    /// Any other.
     Worker,
 }
 
-/// A record of the instance manager.
+/// An instance as Ray's instance manager records it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Instance<'a> {
-    /// Its pool, which the configuration may no longer have.
+    /// The name of the instance's node type, which may no longer be configured.
     pub pool: &'a str,
-    /// How far it is.
     pub state: State,
-    /// Head or worker.
     pub kind: Kind,
-    /// What it was launched with. Counts for running nodes only: Ray forgets it before.
+    /// The hash of the configuration that the instance was launched with. It is read only for running instances,
+    /// unless [`Input::knows_launch_config`] is set.
     pub launch_config_hash: &'a str,
-    /// Whether the record has a Ray node id: without one a node goes first.
+    /// Whether the instance has a Ray node id. Instances without one are terminated first.
     pub has_ray_node_id: bool,
-    /// What the GCS says of it; counts for running nodes only.
+    /// The instance's node as the GCS reports it. It is read only for running instances.
     pub node: Option<Node<'a>>,
 }
 
 /// A node as the GCS reports it.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Node<'a> {
-    /// Milliseconds without work; 0 is busy.
+    /// The milliseconds since the node last had work, or 0 if it is busy.
     pub idle_ms: i64,
-    /// What it has.
+    /// The node's capacity.
     pub total: Amounts<'a>,
-    /// What of it is free. What is used up may be missing.
+    /// The free part of `total`. A resource that is used up may be missing.
     pub available: Amounts<'a>,
     pub labels: Vec<(&'a str, &'a str)>,
-    /// Labels of the placement groups on it; they overlay `labels`.
+    /// The labels of the placement groups on the node. They override `labels`.
     pub dynamic_labels: Vec<(&'a str, &'a str)>,
 }
 
-/// Equal requests: each has to fit on one node.
+/// A number of identical resource requests, each of which must fit on a single node.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Request<'a> {
-    /// What one of them needs.
+    /// What one request needs.
     pub resources: Amounts<'a>,
     pub count: u64,
-    /// Which nodes will do, in order of preference; none is any.
+    /// Alternative label selectors, in order of preference. An empty list allows any node.
     pub selectors: Vec<Selector<'a>>,
-    /// Together with, or apart from, its own kind.
+    /// Whether the requests must share a node with the other bundles of their placement group, or must not.
     pub placement: Vec<Placement<'a>>,
 }
 
-/// Rules that must all hold for the labels of a node. No rules hold for every node.
+/// Constraints that must all hold for the labels of a node. An empty selector matches every node.
 pub type Selector<'a> = Vec<Rule<'a>>;
 
-/// One rule of a selector.
+/// A constraint on the value of one label.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Rule<'a> {
-    /// The label.
     pub key: &'a str,
-    /// How it is compared.
     pub operator: Operator,
-    /// With what.
     pub values: Vec<&'a str>,
 }
 
-/// How a label is compared.
+/// How a label's value is compared with the values of a constraint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operator {
     /// The node has the label, with one of the values.
     In,
-    /// The node does not have the label with one of the values.
+    /// The node lacks the label, or has it with another value.
     NotIn,
-    /// Not known to Ray: never holds.
+    /// An operator that Ray does not know. It matches no node.
     Unknown,
 }
 
-/// A placement constraint. Label and value name the placement group.
+/// A placement constraint. Its two fields are the key and the value of a label that identifies the placement group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Placement<'a> {
-    /// All on one node (`STRICT_PACK`).
+    /// All bundles must be on one node (`STRICT_PACK`).
     Affinity(&'a str, &'a str),
-    /// Each on a node of its own (`STRICT_SPREAD`).
+    /// Each bundle must be on a different node (`STRICT_SPREAD`).
     AntiAffinity(&'a str, &'a str),
 }
 
-/// A placement group.
+/// A placement group, which Ray's autoscaler calls a gang resource request.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Gang<'a> {
-    /// Its bundles: those of the first bundle selector where there is one (Ray tries no fallback).
+    /// The bundles. If the message has bundle selectors, these are from the first, because Ray tries no fallback.
     pub bundles: Vec<Request<'a>>,
-    /// Whether the message has the bundles in its old field `requests` too: Ray puts gangs in order by this field
-    /// alone, so a gang without it comes last.
+    /// Whether the message also has the bundles in its legacy field `requests`. Ray sorts gangs by that field alone,
+    /// so a gang without it comes last.
     pub in_requests_field: bool,
 }

@@ -1,80 +1,78 @@
-//! Equal things get equal numbers, so that they can be compared and grouped by number.
+//! Interners give equal values equal ids, so that the `ray-exact` policy can compare and group values by id. Ids count
+//! up from 0 in the order in which the values are first seen.
 
-use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::rc::Rc;
 use alloc::vec::Vec;
 
-/// Lists of `T`, numbered from 0 in the order in which they were first seen.
+/// Interns slices of `T`, and can return the slice for an id.
 #[derive(Debug)]
-pub(super) struct Interner<T> {
-    numbers: BTreeMap<Rc<[T]>, u32>,
-    items: Vec<Rc<[T]>>,
+pub(super) struct SliceInterner<T> {
+    ids: BTreeMap<Rc<[T]>, u32>,
+    slices: Vec<Rc<[T]>>,
 }
 
-impl<T: Ord + Clone> Interner<T> {
+impl<T: Ord + Clone> SliceInterner<T> {
     pub(super) fn new() -> Self {
-        Self { numbers: BTreeMap::new(), items: Vec::new() }
+        Self { ids: BTreeMap::new(), slices: Vec::new() }
     }
 
-    pub(super) fn number(&mut self, item: &[T]) -> u32 {
-        if let Some(&number) = self.numbers.get(item) {
-            return number;
+    /// Returns the id of the slice, and stores a copy if it is new.
+    pub(super) fn intern(&mut self, slice: &[T]) -> u32 {
+        if let Some(&id) = self.ids.get(slice) {
+            return id;
         }
-        let (number, item) = (self.items.len() as u32, Rc::<[T]>::from(item));
-        self.numbers.insert(item.clone(), number);
-        self.items.push(item);
-        number
+        let id = self.slices.len() as u32;
+        let slice = Rc::<[T]>::from(slice);
+        self.ids.insert(slice.clone(), id);
+        self.slices.push(slice);
+        id
     }
 
-    pub(super) fn get(&self, number: u32) -> &[T] {
-        &self.items[number as usize]
+    pub(super) fn resolve(&self, id: u32) -> &[T] {
+        &self.slices[id as usize]
     }
 }
 
-/// Names, numbered from 0 in the order in which they were first seen.
+/// Interns borrowed strings.
 #[derive(Debug, Default)]
-pub(super) struct Names<'a> {
-    numbers: BTreeMap<&'a str, u32>,
+pub(super) struct NameInterner<'a> {
+    ids: BTreeMap<&'a str, u32>,
 }
 
-impl<'a> Names<'a> {
-    pub(super) fn number(&mut self, name: &'a str) -> u32 {
-        let next = self.numbers.len() as u32;
-        *self.numbers.entry(name).or_insert(next)
+impl<'a> NameInterner<'a> {
+    pub(super) fn intern(&mut self, name: &'a str) -> u32 {
+        let next_id = self.ids.len() as u32;
+        *self.ids.entry(name).or_insert(next_id)
     }
 
-    pub(super) fn find(&self, name: &str) -> Option<u32> {
-        self.numbers.get(name).copied()
+    /// The id of a name. `None` if it was never interned.
+    pub(super) fn get(&self, name: &str) -> Option<u32> {
+        self.ids.get(name).copied()
     }
 
     pub(super) fn len(&self) -> usize {
-        self.numbers.len()
+        self.ids.len()
     }
 }
 
-/// A small map from a number triple or so to the next free number.
+/// Interns small values that are cheap to compare.
 #[derive(Debug)]
-pub(super) struct Keys<K> {
-    numbers: BTreeMap<K, u32>,
+pub(super) struct KeyInterner<K> {
+    ids: BTreeMap<K, u32>,
 }
 
-impl<K: Ord> Keys<K> {
+impl<K: Ord> KeyInterner<K> {
     pub(super) fn new() -> Self {
-        Self { numbers: BTreeMap::new() }
+        Self { ids: BTreeMap::new() }
     }
 
-    /// The number of `key`, and whether it is new.
-    pub(super) fn number(&mut self, key: K) -> (u32, bool) {
-        let next = self.numbers.len() as u32;
-        let number = *self.numbers.entry(key).or_insert(next);
-        (number, number == next)
+    pub(super) fn intern(&mut self, key: K) -> u32 {
+        let next_id = self.ids.len() as u32;
+        *self.ids.entry(key).or_insert(next_id)
     }
 
     pub(super) fn len(&self) -> usize {
-        self.numbers.len()
+        self.ids.len()
     }
 }
-
-/// A list that is built once.
-pub(super) type List<T> = Box<[T]>;

@@ -1,152 +1,178 @@
-//! Labels of nodes, as far as demand asks for them, and how well they match selectors.
+//! Interns node labels and label selectors for the `ray-exact` policy, and caches how well they match.
 //!
-//! Only keys that a selector or a placement constraint names are kept: nodes that differ in others are equal here.
+//! A node's label set keeps only the keys that some selector or placement constraint names. Nodes that differ in other
+//! labels get the same set.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::input::{Operator, Placement, Request, Selector};
-use super::intern::{Interner, List, Names};
+use super::intern::{NameInterner, SliceInterner};
 
-/// A key and a value, as numbers.
+/// The id of a label's key, and the id of its value.
 pub(super) type Label = (u32, u32);
 
-/// All that demand says about labels, and the sets of labels that nodes have.
+/// Marks an entry of [`LabelTable::score_cache`] that has not been computed.
+const NOT_CACHED: i32 = -1;
+
+/// The selectors of all requests, and the label sets of all nodes.
 #[derive(Debug)]
-pub(super) struct Labels<'a> {
-    keys: Names<'a>,
-    values: Names<'a>,
-    selectors: Interner<Conjunction>,
-    sets: Interner<Label>,
-    /// By set and selectors, filled when asked for: -1 is not known yet.
-    matches: Vec<Vec<i32>>,
+pub(super) struct LabelTable<'a> {
+    keys: NameInterner<'a>,
+    values: NameInterner<'a>,
+    selector_lists: SliceInterner<InternedSelector>,
+    /// The label sets, each sorted by key.
+    sets: SliceInterner<Label>,
+    /// The results of [`Self::selector_score`], by label set and then by selector list.
+    score_cache: Vec<Vec<i32>>,
 }
 
-type Conjunction = List<Rule>;
+/// Constraints that must all hold for a node.
+type InternedSelector = Box<[InternedConstraint]>;
 
+/// A constraint on one label, with ids in place of strings.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Rule {
+struct InternedConstraint {
     key: u32,
-    operator: Op,
-    values: List<u32>,
+    comparison: Comparison,
+    values: Box<[u32]>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Op {
+enum Comparison {
     In,
     NotIn,
+    /// The constraint has an operator that Ray does not know, and matches no node.
     Never,
 }
 
-impl<'a> Labels<'a> {
+impl InternedConstraint {
+    fn matches(&self, labels: &[Label]) -> bool {
+        let value = labels.iter().find(|&&(key, _)| key == self.key).map(|&(_, value)| value);
+        let is_listed = value.is_some_and(|value| self.values.contains(&value));
+        match self.comparison {
+            Comparison::In => is_listed,
+            Comparison::NotIn => !is_listed,
+            Comparison::Never => false,
+        }
+    }
+}
+
+impl<'a> LabelTable<'a> {
     pub(super) fn new() -> Self {
         Self {
-            keys: Names::default(),
-            values: Names::default(),
-            selectors: Interner::new(),
-            sets: Interner::new(),
-            matches: Vec::new(),
+            keys: NameInterner::default(),
+            values: NameInterner::default(),
+            selector_lists: SliceInterner::new(),
+            sets: SliceInterner::new(),
+            score_cache: Vec::new(),
         }
     }
 
-    /// The number of a request's selectors; `None` where it has none at all.
-    pub(super) fn selectors(&mut self, request: &Request<'a>) -> Option<u32> {
+    /// Returns the id of the request's list of selectors, or `None` if the list is empty.
+    pub(super) fn intern_selectors(&mut self, request: &Request<'a>) -> Option<u32> {
         if request.selectors.is_empty() {
             return None;
         }
-        let list: List<Conjunction> = request.selectors.iter().map(|s| self.conjunction(s)).collect();
-        Some(self.selectors.number(&list))
+        let mut list = Vec::with_capacity(request.selectors.len());
+        for selector in &request.selectors {
+            list.push(self.intern_selector(selector));
+        }
+        Some(self.selector_lists.intern(&list))
     }
 
-    fn conjunction(&mut self, selector: &Selector<'a>) -> Conjunction {
-        let rules = selector.iter().map(|rule| Rule {
-            key: self.keys.number(rule.key),
-            operator: match rule.operator {
-                Operator::In => Op::In,
-                Operator::NotIn => Op::NotIn,
-                Operator::Unknown => Op::Never,
-            },
-            values: rule.values.iter().map(|value| self.values.number(value)).collect(),
-        });
-        rules.collect()
+    fn intern_selector(&mut self, selector: &Selector<'a>) -> InternedSelector {
+        let mut constraints = Vec::with_capacity(selector.len());
+        for constraint in selector {
+            constraints.push(InternedConstraint {
+                key: self.keys.intern(constraint.key),
+                comparison: match constraint.operator {
+                    Operator::In => Comparison::In,
+                    Operator::NotIn => Comparison::NotIn,
+                    Operator::Unknown => Comparison::Never,
+                },
+                values: constraint.values.iter().map(|value| self.values.intern(value)).collect(),
+            });
+        }
+        constraints.into_boxed_slice()
     }
 
-    /// The labels by which a request keeps away from its own kind.
-    pub(super) fn apart(&mut self, request: &Request<'a>) -> List<Label> {
+    /// Returns the labels of the request's anti-affinity constraints.
+    pub(super) fn intern_anti_affinity(&mut self, request: &Request<'a>) -> Box<[Label]> {
         let mut labels = Vec::new();
-        for placement in &request.placement {
-            if let Placement::AntiAffinity(key, value) = *placement {
-                labels.push((self.keys.number(key), self.values.number(value)));
+        for constraint in &request.placement {
+            if let Placement::AntiAffinity(key, value) = *constraint {
+                labels.push((self.keys.intern(key), self.values.intern(value)));
             }
         }
         labels.into_boxed_slice()
     }
 
-    /// The set of a node's labels; later ones overlay earlier ones. All demand has to be known by now.
-    pub(super) fn set<'l>(&mut self, labels: impl Iterator<Item = &'l (&'a str, &'a str)>) -> u32
+    /// Returns the id of a node's label set. Later labels override earlier ones with the same key.
+    ///
+    /// All requests must have been interned before, because keys that are not known yet are dropped.
+    pub(super) fn intern_node_labels<'l>(
+        &mut self,
+        labels: impl Iterator<Item = &'l (&'a str, &'a str)>,
+    ) -> u32
     where
         'a: 'l,
     {
         if self.keys.len() == 0 {
-            return self.set_number(&[]);
+            return self.intern_set(&[]);
         }
         let mut set = BTreeMap::new();
         for &(key, value) in labels {
-            if let Some(key) = self.keys.find(key) {
-                set.insert(key, self.values.number(value));
+            if let Some(key) = self.keys.get(key) {
+                set.insert(key, self.values.intern(value));
             }
         }
-        self.set_number(&set.into_iter().collect::<Vec<_>>())
+        self.intern_set(&set.into_iter().collect::<Vec<_>>())
     }
 
-    fn set_number(&mut self, labels: &[Label]) -> u32 {
-        let number = self.sets.number(labels);
-        if number as usize == self.matches.len() {
-            self.matches.push(Vec::new());
+    fn intern_set(&mut self, labels: &[Label]) -> u32 {
+        let id = self.sets.intern(labels);
+        if id as usize == self.score_cache.len() {
+            self.score_cache.push(Vec::new());
         }
-        number
+        id
     }
 
-    /// Whether the set has one of these labels.
-    pub(super) fn has_any(&self, set: u32, labels: &[Label]) -> bool {
-        let set = self.sets.get(set);
+    /// Whether the label set with this id has any of `labels`.
+    pub(super) fn contains_any(&self, set: u32, labels: &[Label]) -> bool {
+        let set = self.sets.resolve(set);
         labels.iter().any(|label| set.contains(label))
     }
 
-    /// The set with these labels added; `None` if it has one of the keys with another value.
-    pub(super) fn with(&mut self, set: u32, labels: &[Label]) -> Option<u32> {
-        let mut all: BTreeMap<u32, u32> = self.sets.get(set).iter().copied().collect();
+    /// Returns the id of the label set with `labels` added. `None` if the set has one of the keys with another value.
+    pub(super) fn extend_set(&mut self, set: u32, labels: &[Label]) -> Option<u32> {
+        let mut extended: BTreeMap<u32, u32> = self.sets.resolve(set).iter().copied().collect();
         for &(key, value) in labels {
-            if *all.entry(key).or_insert(value) != value {
+            if *extended.entry(key).or_insert(value) != value {
                 return None;
             }
         }
-        Some(self.set_number(&all.into_iter().collect::<Vec<_>>()))
+        Some(self.intern_set(&extended.into_iter().collect::<Vec<_>>()))
     }
 
-    /// 0 if no selector of the list holds, the length of the list if the first does, one less for each further one.
-    pub(super) fn preference(&mut self, selectors: u32, set: u32) -> i32 {
-        let known = &mut self.matches[set as usize];
-        if known.len() <= selectors as usize {
-            known.resize(selectors as usize + 1, -1);
+    /// How well a label set matches a list of selectors. With three selectors, matching the first gives 3, matching
+    /// only the last gives 1, and matching none gives 0.
+    pub(super) fn selector_score(&mut self, selector_list: u32, set: u32) -> i32 {
+        let cache = &mut self.score_cache[set as usize];
+        let index = selector_list as usize;
+        if cache.len() <= index {
+            cache.resize(index + 1, NOT_CACHED);
         }
-        if known[selectors as usize] < 0 {
-            let list = self.selectors.get(selectors);
-            let first = list.iter().position(|all| all.iter().all(|rule| rule.holds(self.sets.get(set))));
-            known[selectors as usize] = first.map_or(0, |at| (list.len() - at) as i32);
-        }
-        known[selectors as usize]
-    }
-}
 
-impl Rule {
-    fn holds(&self, set: &[Label]) -> bool {
-        let value = set.iter().find(|label| label.0 == self.key).map(|label| label.1);
-        let among = value.is_some_and(|value| self.values.contains(&value));
-        match self.operator {
-            Op::In => among,
-            Op::NotIn => !among,
-            Op::Never => false,
+        if cache[index] == NOT_CACHED {
+            let selectors = self.selector_lists.resolve(selector_list);
+            let labels = self.sets.resolve(set);
+            let first_match = selectors
+                .iter()
+                .position(|selector| selector.iter().all(|constraint| constraint.matches(labels)));
+            cache[index] = first_match.map_or(0, |position| (selectors.len() - position) as i32);
         }
+        cache[index]
     }
 }

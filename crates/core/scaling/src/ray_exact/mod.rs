@@ -1,33 +1,38 @@
-//! Decisions exactly as the scheduler of Ray 2.60.0's autoscaler v2 makes them, at a cost that grows with what differs.
+//! The `ray-exact` policy: decides exactly as the scheduler of Ray 2.60.0's autoscaler v2 does, quirks included. The
+//! default policy, [`crate::ray`], fixes those quirks. Unlike in Ray, the running time grows with the number of
+//! distinct nodes and requests, not with their total.
 //!
-//! The order of steps is Ray's: outdated nodes end, pools are filled to their minimum, nodes over the maximum of their
-//! pool and then of the cluster end, the constraint is placed, gangs, plain requests, and what is idle then ends. Each
-//! step sees what those before it placed. All oddities are kept; `ray` beside this module repairs them.
+//! The steps are Ray's, and each sees what the earlier ones placed:
 //!
-//! Amounts are doubles, and are added, subtracted and compared in Ray's order, since a sum of doubles depends on it.
-//! Only where Ray itself goes by the order of a protobuf map, which differs from process to process, the order of
-//! names is taken: for the sum by which requests are sorted, and for means over what a running node has.
+//! 1. Terminate outdated nodes, and fill each node type up to `min_workers`.
+//! 2. Terminate nodes above the maximum of their node type, then above that of the cluster.
+//! 3. Place the cluster resource constraint (`request_resources`), then placement groups (gangs), then other requests.
+//! 4. Terminate idle nodes.
 //!
-//! Where Ray raises an error, and so decides nothing, the record that it stumbles over is left out, and named among
-//! the [`Decision::faults`].
+//! Amounts are `f64`. They are added, subtracted and compared in Ray's order, because rounding depends on it. In two
+//! places Ray follows the order of a protobuf map, which differs between processes: the sum by which requests are
+//! sorted, and means over a running node's resources. There, this module uses alphabetical order.
+//!
+//! Where Ray would raise an exception and decide nothing, this module excludes the offending record, and lists it in
+//! [`Decision::faults`].
 
 pub mod adapter;
-mod bounds;
 mod catalog;
-mod class;
-mod contest;
+mod context;
 mod decision;
 mod demand;
 mod idle;
 mod input;
 mod intern;
 mod labels;
+mod limits;
+mod node_fit;
+mod node_state;
 mod order;
+mod scheduler;
 mod score;
-mod screen;
-mod store;
-mod trial;
-mod world;
+mod score_class;
+mod validate;
 
 #[cfg(test)]
 mod tests;
@@ -43,74 +48,83 @@ pub use input::{
 };
 
 use catalog::Catalog;
-use screen::{LeftOut, screen};
-use world::{Fate, World};
+use context::{NodeStatus, ScheduleContext};
+use validate::ExcludedRecords;
 
-/// So many records are left out one by one, as somebody would who mends Ray's errors one after the other; after that
-/// all those at once on which a round fails, so that a bad input cannot take forever.
-const ONE_BY_ONE: usize = 32;
+/// Up to this many faults, records are excluded one at a time, as if somebody fixed Ray's errors one after the other.
+/// After that, all records on which an attempt fails are excluded together, so that a bad input cannot take forever.
+const SINGLE_EXCLUSIONS_MAX: usize = 32;
 
-/// Decides what to launch and what to end.
+/// Decides which nodes to launch and which to terminate.
 ///
-/// Gives also what to remember for the next decision; that matters with [`Input::pending_idle`] only.
+/// Also returns the [`Memory`] for the next decision, which matters only if [`Input::pending_idle`] is set.
 pub fn decide(input: &Input<'_>, memory: &Memory) -> (Decision, Memory) {
-    let mut faults = screen(input);
-    let mut left_out = LeftOut::default();
-    faults.iter().for_each(|fault| left_out.add(fault.record));
+    let mut faults = validate::find_faults(input);
+    let mut excluded = ExcludedRecords::default();
+    excluded.add_all(&faults);
+
+    // Some faults show only during scheduling. Each of those starts the decision again without the record.
     loop {
-        let mut remembered = memory.clone();
-        match decide_without(input, &left_out, &mut remembered) {
-            Ok(decision) => return (Decision { faults, ..decision }, remembered),
-            Err(mut found) => {
-                if faults.len() < ONE_BY_ONE {
-                    found.truncate(1);
+        let mut next_memory = memory.clone();
+        match try_decide(input, &excluded, &mut next_memory) {
+            Ok(decision) => return (Decision { faults, ..decision }, next_memory),
+            Err(mut new_faults) => {
+                if faults.len() < SINGLE_EXCLUSIONS_MAX {
+                    new_faults.truncate(1);
                 }
-                found.iter().for_each(|fault| left_out.add(fault.record));
-                faults.extend(found);
+                excluded.add_all(&new_faults);
+                faults.extend(new_faults);
             }
         }
     }
 }
 
-fn decide_without(
+/// Runs Ray's steps without the excluded records. Fails with the records on which Ray would raise an exception.
+fn try_decide(
     input: &Input<'_>,
-    left_out: &LeftOut,
+    excluded: &ExcludedRecords,
     memory: &mut Memory,
 ) -> Result<Decision, Vec<Fault>> {
-    let (catalog, ordered) = Catalog::build(input, left_out);
-    let mut world = World::build(input, catalog, left_out);
+    let (catalog, sorted_demand) = Catalog::build(input, excluded);
+    let mut ctx = ScheduleContext::new(input, catalog, excluded);
     let mut decision = Decision::default();
-    bounds::end_outdated(&mut world);
-    bounds::fill_to_min(&mut world);
-    bounds::end_over_pool_max(&mut world);
-    bounds::end_over_max(&mut world);
-    demand::place(&mut world, &ordered, &mut decision)?;
-    idle::time_pending(&mut world, memory);
-    idle::end_idle(&mut world);
-    idle::forget_ended(&world, memory);
-    read_off(world, &mut decision);
+
+    limits::terminate_outdated(&mut ctx);
+    limits::enforce_min_workers(&mut ctx);
+    limits::enforce_max_per_type(&mut ctx);
+    limits::enforce_max_nodes(&mut ctx);
+
+    demand::place_all(&mut ctx, &sorted_demand, &mut decision)?;
+
+    idle::update_pending_timers(&mut ctx, memory);
+    idle::terminate_idle(&mut ctx);
+    idle::drop_timers_of_terminated(&ctx, memory);
+
+    collect_results(ctx, &mut decision);
     Ok(decision)
 }
 
-/// Reads the decision off the list.
-fn read_off(world: World<'_, '_>, decision: &mut Decision) {
-    let mut launch_of = alloc::vec![None; world.type_count];
-    for entry in &world.list {
-        let node = &world.nodes[entry.node as usize];
-        match node.fate {
-            Fate::Keep => {}
-            Fate::Launch => {
-                let at = *launch_of[node.kind_of as usize].get_or_insert_with(|| {
-                    decision.launches.push(Launch { pool: node.kind_of as usize, count: 0 });
-                    decision.launches.len() - 1
-                });
-                decision.launches[at].count += 1;
+/// Copies the launches, terminations and placements from the final node list into `decision`.
+fn collect_results(ctx: ScheduleContext<'_, '_>, decision: &mut Decision) {
+    // For each node type, the position of its entry in `decision.launches`.
+    let mut launch_positions = alloc::vec![None; ctx.type_count];
+    for &entry in &ctx.entries {
+        let node = ctx.node(entry);
+        match node.status {
+            NodeStatus::Schedulable => {}
+            NodeStatus::ToLaunch => {
+                let node_type = node.node_type as usize;
+                let position = *launch_positions[node_type].get_or_insert(decision.launches.len());
+                if position == decision.launches.len() {
+                    decision.launches.push(Launch { pool: node_type, count: 0 });
+                }
+                decision.launches[position].count += 1;
             }
-            Fate::End(cause) => {
+            NodeStatus::ToTerminate(cause) => {
                 let instance = node.instance.map(|index| index as usize);
-                decision.terminations.push(Termination { instance, cause, state: node.state });
+                decision.terminations.push(Termination { instance, cause, state: node.instance_status });
             }
         }
     }
-    decision.placed = world.placed;
+    decision.placed = ctx.placed;
 }

@@ -1,113 +1,131 @@
-//! The order in which requests are tried, and gangs merged: what Ray does to demand before it looks for nodes.
+//! Prepares demand as Ray's scheduler does before it looks for nodes: sorts requests and placement groups (gangs), and
+//! merges the bundles that must share a node.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use core::cmp::Ordering;
+use core::cmp::{Ordering, Reverse};
 
 use super::input::{Amounts, Gang, Operator, Placement, Request, Selector};
 
-/// Ray's sort key, the greatest first: number of placement constraints, length of the first selector, number of
-/// resources (zeros count), their sum (bytes and CPUs added up), and the amounts by name.
-///
-/// Ray adds up in the order of a protobuf map, which differs from process to process; here it is the order of names.
+/// Ray's sort key for requests. Ray places the greatest first, and compares the number of placement constraints, the
+/// length of the first selector, the number of resources, the sum of their amounts, and finally the amounts by name.
 #[derive(Debug)]
 pub(super) struct SortKey<'a> {
-    placements: usize,
-    first_selector: usize,
-    sum: f64,
+    constraint_count: usize,
+    first_selector_len: usize,
+    /// The sum of all amounts, whatever their units. Ray adds them in the order of a protobuf map, which differs
+    /// between processes. Here, the order is alphabetical.
+    amount_sum: f64,
+    /// The amounts sorted by name, including those of zero.
     amounts: Amounts<'a>,
 }
 
 impl<'a> SortKey<'a> {
-    pub(super) fn of(request: &Request<'a>) -> Self {
+    pub(super) fn new(request: &Request<'a>) -> Self {
         let mut amounts = request.resources.clone();
-        amounts.sort_by(|a, b| a.0.cmp(b.0));
+        amounts.sort_by_key(|&(name, _)| name);
         Self {
-            placements: request.placement.len(),
-            first_selector: request.selectors.first().map_or(0, |selector| selector.len()),
-            sum: amounts.iter().map(|amount| amount.1).sum::<f64>() + 0.0,
+            constraint_count: request.placement.len(),
+            first_selector_len: request.selectors.first().map_or(0, Vec::len),
+            // Adding 0.0 turns -0.0 into 0.0.
+            amount_sum: amounts.iter().map(|&(_, amount)| amount).sum::<f64>() + 0.0,
             amounts,
         }
     }
 
-    /// `Less` is tried first. Requests of an equal key keep their order.
+    /// Returns `Less` if this request is placed before the other.
     pub(super) fn cmp(&self, other: &Self) -> Ordering {
-        let counts = |key: &Self| (key.placements, key.first_selector, key.amounts.len());
+        let counts = |key: &Self| (key.constraint_count, key.first_selector_len, key.amounts.len());
         counts(other)
             .cmp(&counts(self))
-            .then_with(|| other.sum.total_cmp(&self.sum))
-            .then_with(|| cmp_amounts(&other.amounts, &self.amounts))
+            .then_with(|| other.amount_sum.total_cmp(&self.amount_sum))
+            .then_with(|| compare_amounts(&other.amounts, &self.amounts))
     }
 }
 
-fn cmp_amounts(a: &Amounts<'_>, b: &Amounts<'_>) -> Ordering {
-    let pairs = a.iter().zip(b.iter());
-    let first = pairs.map(|(a, b)| a.0.cmp(b.0).then(a.1.total_cmp(&b.1))).find(|order| order.is_ne());
-    first.unwrap_or(Ordering::Equal)
+/// Compares two lists of equal length lexicographically.
+fn compare_amounts(first: &Amounts<'_>, second: &Amounts<'_>) -> Ordering {
+    for ((first_name, first_amount), (second_name, second_amount)) in first.iter().zip(second) {
+        let ordering = first_name.cmp(second_name).then(first_amount.total_cmp(second_amount));
+        if ordering.is_ne() {
+            return ordering;
+        }
+    }
+    Ordering::Equal
 }
 
-/// Gangs in the order in which they are tried: most placement constraints first, then most bundles.
-pub(super) fn gangs(gangs: &[Gang<'_>]) -> Vec<usize> {
-    let size = |gang: &Gang<'_>| {
-        let bundles = gang.bundles.iter().filter(|_| gang.in_requests_field);
-        bundles.fold((0, 0), |(constraints, count), bundle| {
-            (constraints + bundle.count * bundle.placement.len() as u64, count + bundle.count)
-        })
-    };
+/// The indices of the gangs in the order in which Ray places them: most placement constraints first, then most bundles.
+pub(super) fn sort_gangs(gangs: &[Gang<'_>]) -> Vec<usize> {
     let mut order: Vec<usize> = (0..gangs.len()).collect();
-    order.sort_by_key(|&gang| core::cmp::Reverse(size(&gangs[gang])));
+    order.sort_by_key(|&gang| Reverse(gang_sort_key(&gangs[gang])));
     order
 }
 
-/// The bundles of a gang with those that have to be together merged into one, at the end. Amounts add up in the order
-/// of the bundles.
-pub(super) fn merged<'a>(gang: &Gang<'a>) -> Vec<Request<'a>> {
+/// The number of placement constraints and the number of bundles, as far as they are in the legacy field `requests`.
+fn gang_sort_key(gang: &Gang<'_>) -> (u64, u64) {
+    if !gang.in_requests_field {
+        return (0, 0);
+    }
+    let constraint_count =
+        gang.bundles.iter().map(|bundle| bundle.count * bundle.placement.len() as u64).sum();
+    let bundle_count = gang.bundles.iter().map(|bundle| bundle.count).sum();
+    (constraint_count, bundle_count)
+}
+
+/// The bundles of a gang, after merging those with the same affinity and the same selectors into one request. The
+/// merged requests come last.
+pub(super) fn merge_affine_bundles<'a>(gang: &Gang<'a>) -> Vec<Request<'a>> {
     let mut requests = Vec::new();
-    let mut groups: Vec<Request<'a>> = Vec::new();
-    let mut group_of = BTreeMap::new();
+    let mut merged: Vec<Request<'a>> = Vec::new();
+    let mut merged_index_by_key = BTreeMap::new();
     for bundle in gang.bundles.iter().filter(|bundle| bundle.count > 0) {
         let Some(&Placement::Affinity(label, value)) = bundle.placement.first() else {
             requests.push(bundle.clone());
             continue;
         };
-        let key = (label, value, selector_key(&bundle.selectors));
-        let group = *group_of.entry(key).or_insert_with(|| {
-            groups.push(Request { resources: Vec::new(), count: 1, ..bundle.clone() });
-            groups.len() - 1
-        });
+
+        let selectors: Vec<_> = bundle.selectors.iter().map(selector_key).collect();
+        let index = *merged_index_by_key.entry((label, value, selectors)).or_insert(merged.len());
+        if index == merged.len() {
+            merged.push(Request { resources: Vec::new(), count: 1, ..bundle.clone() });
+        }
+        // Add the bundles one at a time, because multiplying would round differently from Ray.
         for _ in 0..bundle.count {
-            add(&mut groups[group].resources, &bundle.resources);
+            add_amounts(&mut merged[index].resources, &bundle.resources);
         }
     }
-    requests.extend(groups);
+    requests.extend(merged);
     requests
 }
 
-type RuleKey<'a> = (&'a str, u8, Vec<&'a str>);
-
-/// Selectors that differ in the order of values only are the same.
-fn selector_key<'a>(selectors: &[Selector<'a>]) -> Vec<Vec<RuleKey<'a>>> {
-    let operator = |operator| match operator {
-        Operator::In => 0,
-        Operator::NotIn => 1,
-        Operator::Unknown => 2,
-    };
-    let sorted = |values: &Vec<&'a str>| {
-        let mut values = values.clone();
-        values.sort_unstable();
-        values
-    };
-    let rules = |selector: &Selector<'a>| {
-        selector.iter().map(|rule| (rule.key, operator(rule.operator), sorted(&rule.values))).collect()
-    };
-    selectors.iter().map(rules).collect()
+/// A label constraint in a form that can be compared, and that does not depend on the order of its values.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ConstraintKey<'a> {
+    label: &'a str,
+    operator: u8,
+    sorted_values: Vec<&'a str>,
 }
 
-fn add<'a>(total: &mut Amounts<'a>, more: &Amounts<'a>) {
-    for &(name, amount) in more {
-        match total.iter_mut().find(|known| known.0 == name) {
-            Some(known) => known.1 += amount,
-            None => total.push((name, amount)),
+fn selector_key<'a>(selector: &Selector<'a>) -> Vec<ConstraintKey<'a>> {
+    let mut keys = Vec::with_capacity(selector.len());
+    for constraint in selector {
+        let operator = match constraint.operator {
+            Operator::In => 0,
+            Operator::NotIn => 1,
+            Operator::Unknown => 2,
+        };
+        let mut sorted_values = constraint.values.clone();
+        sorted_values.sort_unstable();
+        keys.push(ConstraintKey { label: constraint.key, operator, sorted_values });
+    }
+    keys
+}
+
+fn add_amounts<'a>(totals: &mut Amounts<'a>, amounts: &Amounts<'a>) {
+    for &(name, amount) in amounts {
+        match totals.iter_mut().find(|(other, _)| *other == name) {
+            Some((_, total)) => *total += amount,
+            None => totals.push((name, amount)),
         }
     }
 }

@@ -1,103 +1,120 @@
-//! How well a node does with the requests that it would take. Greater is better; the first of equals in the list wins.
+//! Ray's score of a node with the requests that it would receive, reproduced down to the floating-point rounding. The
+//! node with the greatest score is chosen, and among equal scores the first in the node list.
 
-use super::class::{Term, Terms};
+use super::score_class::{Term, UtilizationTerms};
 
-/// Ray's score, compared from the first field on.
+/// Ray's score. The fields are compared in order, and greater is better.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Score {
-    /// How early in its list the selector stands that holds, of the first request for which one does.
-    pub(super) preference: i32,
-    /// It is no GPU node, or some request names GPU.
+    /// For the first request with a matching label selector, how early in its list that selector is. Otherwise 0.
+    pub(super) selector_score: i32,
+    /// False if GPU nodes are conserved, the node has GPUs, and none of its requests names the resource `GPU`.
     pub(super) gpu_ok: bool,
-    /// How many resources that the node has are asked for.
-    pub(super) resources: u32,
-    /// The least of `v * u^3` over what the node has.
-    pub(super) least: Real,
-    pub(super) mean: Real,
-    /// Place in (recoverable availability, priority, availability).
-    pub(super) rank: u32,
+    /// How many of the node's resource types are requested.
+    pub(super) requested_resource_types: u32,
+    pub(super) utilization: UtilizationScore,
+    /// The rank of the node type by recoverable availability, then priority, then availability.
+    pub(super) type_rank: u32,
 }
 
-/// A float in its order. There is no NaN here, and no -0.0.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Real(pub(super) f64);
+/// The minimum and the mean of `total * utilization³` over a node's resources.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct UtilizationScore {
+    min: OrderedFloat,
+    mean: OrderedFloat,
+}
 
-impl Ord for Real {
+/// An `f64` that implements `Ord`. The value must be neither NaN nor -0.0, so that the order is the usual one.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct OrderedFloat(pub(super) f64);
+
+impl Ord for OrderedFloat {
     fn cmp(&self, other: &Self) -> core::cmp::Ordering {
         self.0.total_cmp(&other.0)
     }
 }
 
-impl PartialOrd for Real {
+impl PartialOrd for OrderedFloat {
     fn partial_cmp(&self, other: &Self) -> Option<core::cmp::Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Real {
+impl PartialEq for OrderedFloat {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Real {}
+impl Eq for OrderedFloat {}
 
-/// The least and the mean of a node's items; `None` if a share in use is below 0 or above 1, where Ray fails.
-pub(super) fn least_and_mean(
-    terms: &Terms,
+/// Evaluates the terms for a node with these free amounts, by resource id. Returns `None` if a utilization is below 0
+/// or above 1, in which case Ray raises an exception.
+pub(super) fn utilization_score(
+    terms: &UtilizationTerms,
     free: &[f64],
-    taken: impl Fn(u32) -> bool,
-) -> Option<(Real, Real)> {
-    let (mut sum, mut least, mut count) = (0.0, terms.least_fixed, terms.count);
-    for term in &terms.items {
+    is_requested: impl Fn(u32) -> bool,
+) -> Option<UtilizationScore> {
+    if terms.is_out_of_range {
+        return None;
+    }
+
+    let mut sum = 0.0;
+    let mut min = terms.min_constant;
+    let mut count = terms.count;
+    for term in &terms.terms {
         match *term {
-            Term::Fixed(item) => sum += item,
-            Term::Of { resource, total, once_taken } => {
-                if once_taken {
-                    if !taken(resource) {
+            Term::Constant(value) => sum += value,
+            Term::Variable { resource, total, only_if_requested } => {
+                if only_if_requested {
+                    if !is_requested(resource) {
                         continue;
                     }
                     count += 1;
                 }
-                let used = (total - free[resource as usize]) / total;
-                if !(0.0..=1.0).contains(&used) {
+                let utilization = (total - free[resource as usize]) / total;
+                if !(0.0..=1.0).contains(&utilization) {
                     return None;
                 }
-                let item = total * cubed(used);
-                sum += item;
-                least = least.min(item);
+                let value = total * cubed(utilization);
+                sum += value;
+                min = min.min(value);
             }
         }
     }
-    match count {
-        _ if terms.invalid => None,
-        0 => Some((Real(0.0), Real(0.0))),
-        // adding 0.0 turns -0.0 into 0.0
-        _ => Some((Real(least + 0.0), Real(sum / f64::from(count) + 0.0))),
+
+    if count == 0 {
+        return Some(UtilizationScore { min: OrderedFloat(0.0), mean: OrderedFloat(0.0) });
     }
+    // Adding 0.0 turns -0.0 into 0.0.
+    Some(UtilizationScore { min: OrderedFloat(min + 0.0), mean: OrderedFloat(sum / f64::from(count) + 0.0) })
 }
 
-/// `u` to the third, rounded once.
+/// Computes `x³` with a single rounding, to match Ray, which calls C's `pow(x, 3)`.
 ///
-/// Ray takes C's `pow(u, 3)`. `u * u * u` rounds twice and is off in one case of four, a portable `pow` in one of ten.
-/// The exact product in two parts, rounded at the end, is what glibc gives but for one case in a thousand (where
-/// glibc rounds wrongly); for shares like 1/2 or 3/8, all agree.
-pub(super) fn cubed(u: f64) -> f64 {
-    let (square, square_rest) = product(u, u);
-    let (cube, cube_rest) = product(square, u);
-    cube + (cube_rest + square_rest * u)
+/// `x * x * x` rounds twice, and differs from glibc in one case out of four. A portable `pow` differs in one out of
+/// ten. This function differs in one out of a thousand, where glibc rounds incorrectly. For values such as 1/2 or 3/8,
+/// all methods agree.
+pub(super) fn cubed(x: f64) -> f64 {
+    let (square, square_error) = two_product(x, x);
+    let (cube, cube_error) = two_product(square, x);
+    cube + (cube_error + square_error * x)
 }
 
-/// The product in two parts whose sum is exact (T. J. Dekker, 1971), for factors of a moderate size.
-fn product(a: f64, b: f64) -> (f64, f64) {
-    let ((a_high, a_low), (b_high, b_low)) = (halves(a), halves(b));
+/// Returns the rounded product and its rounding error, whose sum is the exact product (T. J. Dekker, 1971). The factors
+/// must be of moderate size, so that nothing overflows or underflows.
+fn two_product(a: f64, b: f64) -> (f64, f64) {
+    let (a_high, a_low) = split(a);
+    let (b_high, b_low) = split(b);
     let product = a * b;
     (product, ((a_high * b_high - product) + a_high * b_low + a_low * b_high) + a_low * b_low)
 }
 
-fn halves(a: f64) -> (f64, f64) {
-    const SPLIT: f64 = 134_217_729.0; // 2^27 + 1
-    let scaled = a * SPLIT;
-    let high = scaled - (scaled - a);
-    (high, a - high)
+/// Splits a value into a high and a low part of at most 26 significant bits each, so that their products are exact.
+fn split(value: f64) -> (f64, f64) {
+    /// 2²⁷ + 1.
+    const SPLIT_FACTOR: f64 = 134_217_729.0;
+    let scaled = value * SPLIT_FACTOR;
+    let high = scaled - (scaled - value);
+    (high, value - high)
 }

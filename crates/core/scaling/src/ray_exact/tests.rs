@@ -1,4 +1,4 @@
-//! What Ray does, one rule a test. A cluster in words goes in, the decision in words comes out.
+//! Tests each rule of Ray's scheduler. A test describes a cluster as text, and compares the decision as text.
 
 use alloc::format;
 use alloc::string::String;
@@ -8,10 +8,14 @@ use expect_test::{Expect, expect};
 
 use super::*;
 
-/// Lines: `max N`, `idle SECONDS`, `check`,
-/// `pool NAME AMOUNTS [min=N] [max=N] [hash=H] [prio=N] [label:KEY=VALUE]`, `node POOL TOTAL | FREE [idle=MS] [hash=H]`,
-/// `pending POOL STATE`, `want COUNT AMOUNTS [in:KEY=VALUE] [else]`, `hold COUNT AMOUNTS`,
-/// `gang pack|spread|any COUNT AMOUNTS`. A pool has at most 10 workers if it does not say.
+/// Decides for the cluster that `text` describes, and compares the result with `decision`. The text has these lines:
+///
+/// - Settings: `max N`, `idle SECONDS`, and `check`, which enables the check of the launch configuration.
+/// - A node type: `pool NAME AMOUNTS [min=N] [max=N] [hash=H] [prio=N] [label:KEY=VALUE]`. The default `max` is 10.
+/// - An instance: `node POOL TOTAL | FREE [idle=MS] [hash=H]`, or `pending POOL STATE`.
+/// - Tasks: `want COUNT AMOUNTS [in:KEY=VALUE] [else]`, where `else` adds a fallback that matches any node.
+/// - The cluster resource constraint: `hold COUNT AMOUNTS`.
+/// - A placement group: `gang pack|spread|any COUNT AMOUNTS`.
 fn check(text: &str, decision: Expect) {
     let input = parse(text);
     decision.assert_eq(&render(&input, &decide(&input, &Memory::default()).0));
@@ -41,7 +45,7 @@ fn number(text: &str) -> f64 {
     text.parse().unwrap()
 }
 
-/// The words `KEY=VALUE` whose key starts so, without it.
+/// The words of the form `KEY=VALUE` whose key has the prefix `start`, with that prefix removed.
 fn words<'a>(text: &'a str, start: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
     let pairs = text.split_whitespace().filter_map(|word| word.split_once('='));
     pairs.filter_map(move |(key, value)| Some((key.strip_prefix(start)?, value)))
@@ -128,8 +132,8 @@ fn render(input: &Input<'_>, decision: &Decision) -> String {
     lines.join("\n")
 }
 
-/// The example of the specification: 2 GPUs are asked for, and A's least item, 2/6 of GPU in use, beats B's, where the
-/// TPU lies idle. Both have one of the resources asked for.
+/// The example in Ray's documentation, in which 2 GPUs are requested. A wins, because its least used resource is the
+/// GPU at 2/6, while B's is an unused TPU. Both have one requested resource type.
 #[test]
 fn six_gpus_beat_two_beside_an_idle_tpu() {
     check("pool a GPU=6\n pool b GPU=2 TPU=1\n want 1 GPU=2", expect!["launch 1 a"]);
@@ -174,7 +178,7 @@ fn free_nodes_come_before_new_ones_and_a_stopping_one_counts_as_free() {
 }
 
 #[test]
-fn bounds_hold_before_demand() {
+fn minimums_and_maximums_apply_before_demand() {
     check("pool a CPU=4 min=2\n pending a queued", expect!["launch 1 a"]);
     check(
         "pool a CPU=4 max=1\n node a CPU=4 | CPU=4 idle=5\n pending a requested\n want 3 CPU=4",
@@ -200,7 +204,7 @@ fn new_nodes_of_one_minimum_are_one_object() {
 }
 
 #[test]
-fn idle_nodes_end_down_to_the_minimum() {
+fn idle_nodes_are_terminated_down_to_the_minimum() {
     check(
         "idle 60\n pool a CPU=4 min=1\n node a CPU=4 | CPU=4 idle=60001\n node a CPU=4 | CPU=4 idle=70000",
         expect!["end 1 Idle { idle_ms: 70000 }"],
@@ -210,7 +214,7 @@ fn idle_nodes_end_down_to_the_minimum() {
 }
 
 #[test]
-fn outdated_nodes_end_and_those_not_up_yet_always_are() {
+fn outdated_nodes_are_terminated_and_pending_ones_always_count_as_outdated() {
     check(
         "check\n pool a CPU=4 hash=new\n node a CPU=4 | CPU=4 hash=new\n node a CPU=4 | CPU=4 hash=old\n pending a queued",
         expect![[r#"
@@ -242,13 +246,13 @@ fn a_record_on_which_ray_fails_is_left_out() {
             left 1 of 1
             without Instance(0): RAY-USED-OUT-OF-RANGE"#]],
     );
-    // placed demand brings it back into range, and Ray does not notice
+    // The placed demand brings the utilization back into range, so Ray does not notice the fault.
     check("pool a CPU=4\n node a CPU=4 | CPU=6\n want 6 CPU=1", expect![""]);
 }
 
-/// Times of nodes on their way are kept by number, and forgotten as they end.
+/// The timers of pending nodes belong to their node type, and are dropped when the nodes are terminated.
 #[test]
-fn unneeded_nodes_on_their_way_end_after_their_own_timeout() {
+fn unneeded_pending_nodes_are_terminated_after_their_own_timeout() {
     let text = "pool a CPU=4\n pending a queued\n pending a queued";
     let at = |now_s, memory: &Memory| {
         let pending_idle = Some(PendingIdle { timeout_s: 10.0, now_s });

@@ -1,0 +1,457 @@
+//! Converts the input of the Ray policy to a form in which placement is fast.
+//!
+//! Resource names, requests and label sets become indices, and identical machines share one [`MachineSpec`]. Amounts
+//! are integers in ten-thousandths of a unit. A set of resources is a *mask*, with one [bit](resource_bit) for each.
+//! Every step of the policy reads the resulting [`Context`]. A *gang* is a placement group, and a *floor* is a
+//! `request_resources` call.
+
+use super::demand::{self, DemandId};
+use super::fit::{PendingRequest, fits};
+use super::idle::is_unused_past_timeout;
+use super::labels::{LabelClass, LabelClassifier};
+use super::problem::{OfferingOption, Problem};
+use super::request::{Request, RequestTable};
+use super::resource_index::{ResourceIndex, requested_shapes, resource_bit};
+use crate::decision::Removal;
+use crate::fleet::Stage;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::cell::Cell;
+use ostler_model::{LaunchCause, NodeKind, OfferingId, OfferingIx, Strategy};
+
+/// The properties of a machine that placing requests does not change.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct MachineSpec {
+    /// `None` if the input does not list the machine's offering.
+    pub(super) offering: Option<OfferingIx>,
+    /// The capacity, by resource index.
+    pub(super) total: Vec<i128>,
+    /// The resources of which the machine has more than zero.
+    pub(super) resource_mask: u128,
+    /// The part of `resource_mask` that the offering declares. Utilization is measured over these resources.
+    pub(super) declared_mask: u128,
+    /// An index into [`Context::label_classes`].
+    pub(super) label_class: usize,
+    /// The offering's rank by recoverable availability, then priority, then availability. Higher is better.
+    pub(super) offering_rank: u32,
+}
+
+/// What an existing or starting machine has to offer to pending requests.
+pub(super) struct Capacity {
+    /// An index into [`Context::existing_specs`].
+    pub(super) spec: usize,
+    /// The free amounts, by resource index.
+    pub(super) free: Vec<i128>,
+}
+
+/// Whether plans may cost more to avoid two things: launching machines whose custom resources nothing requests, and
+/// waiting for the room of a terminating machine.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SoftPreferences {
+    Honour,
+    Ignore,
+}
+
+/// The input of one decision, indexed for placement. A machine is identified by its index in `input.machines`.
+pub(super) struct Context<'a> {
+    pub(super) input: &'a Problem,
+    pub(super) soft_preferences: SoftPreferences,
+    pub(super) resources: ResourceIndex<'a>,
+
+    pub(super) requests: RequestTable<'a>,
+    /// For each task, gang and floor, the alternative lists of requests that satisfy it, in order of preference.
+    pub(super) demands: BTreeMap<DemandId, Vec<Vec<PendingRequest>>>,
+    /// The request index of each entry of `input.headroom`.
+    pub(super) headroom_requests: Vec<usize>,
+    /// For each request, whether it [fits a plain offering](Self::has_plain_offering).
+    pub(super) fits_plain_offering: Vec<bool>,
+    /// Requests for these resources are bin-packed before the others: the custom resources and, if there are no
+    /// prices and GPUs are conserved, the accelerators.
+    pub(super) packed_first_mask: u128,
+
+    /// For each offering, the spec of a new machine.
+    pub(super) templates: Vec<MachineSpec>,
+    /// Whether any offering has a price.
+    pub(super) has_prices: bool,
+    /// For each offering, the hourly price of one machine. All are zero if there are no prices.
+    pub(super) prices: Vec<u64>,
+    /// For each offering, the [size](machine_size) of one machine. It stands in for missing or equal prices.
+    pub(super) sizes: Vec<i128>,
+
+    pub(super) label_classes: Vec<LabelClass>,
+    /// The distinct specs of the running and starting machines.
+    pub(super) existing_specs: Vec<MachineSpec>,
+    /// For each machine, its capacity. `None` if no request may be placed on the machine.
+    pub(super) capacities: Vec<Option<Capacity>>,
+    /// For each machine, its offering. `None` if the input does not list that offering.
+    pub(super) offering_of: Vec<Option<OfferingIx>>,
+    /// All machines, sorted by instance id. Iterating in this order makes the result independent of the input's order.
+    pub(super) machines_by_id: Vec<usize>,
+
+    /// Machines that plans treat as removed: those that earlier rounds chose, and those of a what-if plan.
+    pub(super) assumed_removals: Vec<Removal>,
+    /// How many steps the backtracking searches of the current plan may still take.
+    pub(super) search_steps_left: Cell<u32>,
+}
+
+impl<'a> Context<'a> {
+    pub(super) fn new(input: &'a Problem, soft_preferences: SoftPreferences) -> Self {
+        // The order is reversed so that the first of two offerings with the same id wins.
+        let offerings_by_id: BTreeMap<&OfferingId, OfferingIx> = OfferingIx::all(input.offerings.len())
+            .rev()
+            .map(|offering| (&input.offerings[offering].offering.id, offering))
+            .collect();
+        let mut machines_by_id: Vec<usize> = (0..input.machines.len()).collect();
+        machines_by_id.sort_by_key(|&machine| &input.machines[machine].instance);
+
+        let mut ctx = Self {
+            input,
+            soft_preferences,
+            resources: ResourceIndex::new(input),
+            requests: RequestTable::default(),
+            demands: BTreeMap::new(),
+            headroom_requests: Vec::new(),
+            fits_plain_offering: Vec::new(),
+            packed_first_mask: 0,
+            templates: Vec::new(),
+            has_prices: input.offerings.iter().any(|state| state.offering.price.0 > 0),
+            prices: input.offerings.iter().map(|state| state.offering.price.0).collect(),
+            sizes: Vec::new(),
+            label_classes: Vec::new(),
+            existing_specs: Vec::new(),
+            capacities: Vec::new(),
+            offering_of: input
+                .machines
+                .iter()
+                .map(|machine| offerings_by_id.get(&machine.offering).copied())
+                .collect(),
+            machines_by_id,
+            assumed_removals: Vec::new(),
+            search_steps_left: Cell::new(0),
+        };
+
+        // Label classes depend on the selectors of all requests, so demand is indexed first.
+        ctx.index_demand();
+        let mut classifier = LabelClassifier::new(input);
+        ctx.index_offerings(&mut classifier);
+        ctx.index_machines(&mut classifier);
+        ctx.label_classes = classifier.classes;
+
+        let weights = size_weights(&ctx.resources);
+        ctx.sizes = ctx.templates.iter().map(|spec| machine_size(&spec.total, &weights)).collect();
+        ctx.packed_first_mask = if ctx.has_prices { ctx.resources.custom_mask } else { ctx.conserved_mask() };
+        ctx.fits_plain_offering =
+            ctx.requests.all.iter().map(|request| ctx.has_plain_offering(request)).collect();
+        ctx
+    }
+
+    /// Fills `requests`, `demands` and `headroom_requests`.
+    fn index_demand(&mut self) {
+        let max_capacity = max_capacity(self.input, &self.resources);
+        for shape in requested_shapes(self.input) {
+            self.requests.intern(shape, &self.resources, &max_capacity);
+        }
+        for demand in self.input.wants() {
+            let alternatives =
+                demand::alternatives(demand, &mut self.requests, &self.resources, &max_capacity);
+            self.demands.insert(DemandId { cause: demand.cause, index: demand.index }, alternatives);
+        }
+        for headroom in &self.input.headroom {
+            let request = self.requests.intern(&headroom.places.shape, &self.resources, &max_capacity);
+            self.headroom_requests.push(request);
+        }
+    }
+
+    /// Fills `templates`.
+    fn index_offerings(&mut self, classifier: &mut LabelClassifier) {
+        for (offering, state) in OfferingIx::enumerate(&self.input.offerings) {
+            let total = self.resources.amounts(&state.offering.resources);
+            let declared_mask = positive_mask(&total);
+            let reserved_mask = self.reserved_mask(Some(offering), declared_mask);
+            self.templates.push(MachineSpec {
+                offering: Some(offering),
+                total,
+                resource_mask: declared_mask,
+                declared_mask,
+                label_class: classifier.classify(&state.offering.labels, reserved_mask, &self.requests),
+                offering_rank: offering_rank(self.input, state),
+            });
+        }
+    }
+
+    /// Fills `capacities` and `existing_specs`.
+    fn index_machines(&mut self, classifier: &mut LabelClassifier) {
+        let mut spec_indices: BTreeMap<MachineSpec, usize> = BTreeMap::new();
+        for machine in 0..self.input.machines.len() {
+            let Some((spec, free)) = self.spec_and_free(machine, classifier) else {
+                self.capacities.push(None);
+                continue;
+            };
+            let next_index = spec_indices.len();
+            let spec = *spec_indices.entry(spec).or_insert(next_index);
+            self.capacities.push(Some(Capacity { spec, free }));
+        }
+
+        let mut specs: Vec<(MachineSpec, usize)> = spec_indices.into_iter().collect();
+        specs.sort_unstable_by_key(|&(_, index)| index);
+        self.existing_specs = specs.into_iter().map(|(spec, _)| spec).collect();
+    }
+
+    /// The spec and the free amounts of a machine. `None` if no request may be placed on it.
+    fn spec_and_free(
+        &self,
+        index: usize,
+        classifier: &mut LabelClassifier,
+    ) -> Option<(MachineSpec, Vec<i128>)> {
+        let machine = &self.input.machines[index];
+        let offering = self.offering_of[index];
+
+        // A starting machine counts as an empty machine of its offering.
+        if machine.stage.is_coming() {
+            let spec = self.templates[offering?].clone();
+            let free = spec.total.clone();
+            return Some((spec, free));
+        }
+        if machine.stage != Stage::Up {
+            return None;
+        }
+
+        let node = machine.up.as_ref()?;
+        let total = self.resources.amounts(&node.total);
+        // `available` is not capped at the total, so that a briefly inconsistent report causes no launch.
+        let free = self.resources.amounts(&node.available);
+        let resource_mask = positive_mask(&total);
+
+        // Ray runs any work on a reserved node. Once the node is due for removal, other work is no reason to keep it.
+        let reserved_mask =
+            if is_unused_past_timeout(self, index) { self.reserved_mask(offering, resource_mask) } else { 0 };
+        let template = offering.map(|offering| &self.templates[offering]);
+        let spec = MachineSpec {
+            offering,
+            total,
+            resource_mask,
+            declared_mask: template.map_or(resource_mask, |template| template.declared_mask & resource_mask),
+            label_class: classifier.classify(&node.labels, reserved_mask, &self.requests),
+            offering_rank: template.map_or(0, |template| template.offering_rank),
+        };
+        Some((spec, free))
+    }
+
+    /// The custom resources and accelerators in `resource_mask` if the offering's pool is reserved, and otherwise 0.
+    fn reserved_mask(&self, offering: Option<OfferingIx>, resource_mask: u128) -> u128 {
+        let pool = offering.map(|offering| &self.input.offerings[offering].offering.pool);
+        if pool.is_some_and(|pool| self.input.reserved.contains(&pool.name)) {
+            resource_mask & (self.resources.custom_mask | self.resources.accelerator_mask)
+        } else {
+            0
+        }
+    }
+
+    /// The resources whose machines should be left to the work that requests them.
+    fn conserved_mask(&self) -> u128 {
+        let accelerators = if self.input.conserve_gpu { self.resources.accelerator_mask } else { 0 };
+        self.resources.custom_mask | accelerators
+    }
+
+    /// Whether the request fits an offering that has no [conserved](Self::conserved_mask) resource beyond those that it
+    /// requests. Always false with [`SoftPreferences::Ignore`], so that no custom resource counts as wasted.
+    fn has_plain_offering(&self, request: &Request) -> bool {
+        if self.soft_preferences == SoftPreferences::Ignore {
+            return false;
+        }
+        let unwanted_mask = self.conserved_mask() & !request.resource_mask;
+        self.templates.iter().zip(self.input.configured()).any(|(spec, state)| {
+            state.offering.max > 0
+                && spec.resource_mask & unwanted_mask == 0
+                && fits(request, &spec.total)
+                && self.label_classes[spec.label_class].selector_rank(request).is_some()
+        })
+    }
+
+    /// The indices of all offerings, including former ones.
+    pub(super) fn offerings(&self) -> impl Iterator<Item = OfferingIx> + Clone + use<> {
+        (0..self.templates.len()).map(OfferingIx)
+    }
+
+    /// Whether the configured pools differ in their `priority`.
+    pub(super) fn has_priorities(&self) -> bool {
+        self.input
+            .configured()
+            .windows(2)
+            .any(|pair| pair[0].offering.pool.priority != pair[1].offering.pool.priority)
+    }
+
+    /// The `priority` of the offering's pool. Higher is preferred.
+    pub(super) fn priority(&self, offering: OfferingIx) -> i32 {
+        self.input.offerings[offering].offering.pool.priority
+    }
+
+    /// The mask of the accelerators that a gang requests, or 0 if its strategy is not PACK. The accelerators of a PACK
+    /// group work together, which is much faster within one node.
+    pub(super) fn pack_accelerator_mask(&self, gang: usize) -> u128 {
+        if self.input.gangs[gang].strategy != Strategy::Pack {
+            return 0;
+        }
+        let mut mask = 0;
+        for pending in self.first_alternative(DemandId::gang(gang)) {
+            mask |= self.requests.all[pending.request].resource_mask;
+        }
+        mask & self.resources.accelerator_mask
+    }
+
+    /// The sum of the amounts that a new machine of the offering has of the resources in `mask`.
+    pub(super) fn total_amount(&self, offering: OfferingIx, mask: u128) -> i128 {
+        let amounts = self.templates[offering].total.iter().enumerate();
+        amounts.filter(|&(resource, _)| mask & resource_bit(resource) != 0).map(|(_, amount)| amount).sum()
+    }
+
+    /// Whether a gang is pending while a provider has refused to launch machines.
+    pub(super) fn has_gangs_during_shortage(&self) -> bool {
+        !self.input.shortages.is_empty() && !self.input.gangs.is_empty()
+    }
+
+    /// The price of one machine of the offering. If no offering has a price, its size in ten-thousandths of a CPU.
+    pub(super) fn cost(&self, offering: OfferingIx) -> u64 {
+        if self.has_prices {
+            self.prices[offering]
+        } else {
+            (self.sizes[offering] >> 20).clamp(1, 1 << 36) as u64
+        }
+    }
+
+    /// Whether a new machine of the offering has a custom resource that its work does not request, although all of
+    /// that work would fit on plain offerings.
+    pub(super) fn wastes_custom_resource(
+        &self,
+        offering: OfferingIx,
+        requested_mask: u128,
+        fits_plain_offering: bool,
+    ) -> bool {
+        fits_plain_offering
+            && self.templates[offering].resource_mask & self.resources.custom_mask & !requested_mask != 0
+    }
+
+    /// Whether a new machine of the offering has a kind of accelerator that its work does not request. Always false
+    /// if `conserve_gpu` is off.
+    pub(super) fn wastes_accelerators(&self, offering: OfferingIx, requested_mask: u128) -> bool {
+        self.input.conserve_gpu
+            && self.templates[offering].resource_mask & self.resources.accelerator_mask & !requested_mask != 0
+    }
+
+    /// The preferred list of requests that satisfies the demand.
+    pub(super) fn first_alternative(&self, demand: DemandId) -> &[PendingRequest] {
+        &self.demands[&demand][0]
+    }
+
+    /// All tasks, all gangs or all floors, each with its first alternative.
+    pub(super) fn demands_of_kind(
+        &self,
+        cause: LaunchCause,
+    ) -> impl DoubleEndedIterator<Item = (DemandId, &[PendingRequest])> {
+        let range = DemandId { cause, index: 0 }..=DemandId { cause, index: usize::MAX };
+        self.demands.range(range).map(|(&demand, alternatives)| (demand, &alternatives[0][..]))
+    }
+
+    /// The requests of [`Self::demands_of_kind`] as one sequence.
+    pub(super) fn requests_of_kind(&self, cause: LaunchCause) -> impl Iterator<Item = PendingRequest> {
+        self.demands_of_kind(cause).flat_map(|(_, requests)| requests).copied()
+    }
+
+    /// Whether the machine's offering is still in the configuration.
+    pub(super) fn is_configured(&self, machine: usize) -> bool {
+        self.offering_of[machine].is_some_and(|offering| offering.0 < self.input.configured().len())
+    }
+
+    pub(super) fn is_head(&self, machine: usize) -> bool {
+        self.input.machines[machine].kind == NodeKind::Head
+    }
+
+    /// Whether the machine has been decided on or launched, but its node is not running yet.
+    pub(super) fn is_starting(&self, machine: usize) -> bool {
+        self.input.machines[machine].stage.is_coming()
+    }
+
+    /// Whether Ray reports that the machine is running work.
+    pub(super) fn is_busy(&self, machine: usize) -> bool {
+        self.input.machines[machine].up.as_ref().is_some_and(|node| node.busy)
+    }
+
+    /// Whether the machine is a worker that is not protected, and has no actors or bundles.
+    pub(super) fn is_removable(&self, machine: usize) -> bool {
+        let machine = &self.input.machines[machine];
+        machine.kind == NodeKind::Worker
+            && !machine.keep
+            && !machine.up.as_ref().is_some_and(|node| node.stateful)
+    }
+
+    /// The offering of the head node, if the input lists it.
+    pub(super) fn head_offering(&self) -> Option<OfferingIx> {
+        let head = self.input.head_pool.as_ref()?;
+        OfferingIx::find(&self.input.offerings, |state| state.offering.id == *head)
+    }
+
+    /// How many machines the offering may have. Its `max` counts only workers, so the head's offering may have one
+    /// more.
+    pub(super) fn max_machines(&self, offering: OfferingIx) -> u64 {
+        let has_head = self.head_offering() == Some(offering);
+        u64::from(self.input.offerings[offering].offering.max) + u64::from(has_head)
+    }
+
+    /// [`LabelClass::selector_rank`] for the indices of a request and a label class.
+    pub(super) fn selector_rank(&self, request: usize, label_class: usize) -> Option<u32> {
+        self.label_classes[label_class].selector_rank(&self.requests.all[request])
+    }
+}
+
+/// The size of a machine, in 2⁻²⁰ ten-thousandths of a CPU. The machine itself counts as two CPUs, for its system
+/// processes and because more machines fragment the free capacity.
+fn machine_size(total: &[i128], weights: &[i128]) -> i128 {
+    let mut size: i128 = 20_000 << 20;
+    for (amount, &weight) in total.iter().zip(weights) {
+        size = size.saturating_add(amount.saturating_mul(weight) >> 20);
+    }
+    size
+}
+
+/// What one unit of each resource adds to a machine's size, in 2⁻⁴⁰ CPUs. 8 GiB of memory count as one CPU and an
+/// accelerator as 16, which is about what clouds charge. Other resources mark a machine, and cost nothing.
+fn size_weights(resources: &ResourceIndex<'_>) -> Vec<i128> {
+    let mut weights = alloc::vec![0; resources.len()];
+    if let Some(cpu) = resources.get("CPU") {
+        weights[cpu] = 1 << 40;
+    }
+    if let Some(memory) = resources.get("memory") {
+        weights[memory] = (1 << 40) >> 33;
+    }
+    for (resource, weight) in weights.iter_mut().enumerate() {
+        if resources.accelerator_mask & resource_bit(resource) != 0 {
+            *weight = 16 << 40;
+        }
+    }
+    weights
+}
+
+/// For each resource, the largest amount that any offering has.
+fn max_capacity(input: &Problem, resources: &ResourceIndex<'_>) -> Vec<i128> {
+    let max_amount = |name| {
+        input.offerings.iter().map(|state| state.offering.resources.get(name).as_ten_thousandths()).max()
+    };
+    resources.names().map(|name| max_amount(name).unwrap_or(0)).collect()
+}
+
+/// The number of offerings that rank below this one by recoverable availability, then priority, then availability.
+fn offering_rank(input: &Problem, state: &OfferingOption) -> u32 {
+    let key = |state: &OfferingOption| (state.recoverable, state.offering.pool.priority, state.availability);
+    input.offerings.iter().filter(|other| key(other) < key(state)).count() as u32
+}
+
+/// The mask of the resources whose amount is above zero.
+fn positive_mask(amounts: &[i128]) -> u128 {
+    let mut mask = 0;
+    for (resource, &amount) in amounts.iter().enumerate() {
+        if amount > 0 {
+            mask |= resource_bit(resource);
+        }
+    }
+    mask
+}

@@ -1,0 +1,141 @@
+//! Tracks what a plan launches for tasks and placement groups, to report its cost as a [`Quote`]. The quote includes a
+//! lower bound on the cost of any machines that hold the same requests, which the bin packer proves.
+
+use super::cluster::SimulatedCluster;
+use super::context::Context;
+use super::fit::{Load, RequestBatch};
+use super::pack::{Dimensions, REQUESTS_PER_ROUND_MAX, SEARCH_BUDGET};
+use super::placement::Placement;
+use super::retained_fleet::RetainedFleet;
+use crate::binpack;
+use crate::quote::Quote;
+use alloc::collections::BTreeMap;
+use alloc::rc::Rc;
+use alloc::vec::Vec;
+use ostler_model::{LaunchCause, Millis, OfferingIx, Price};
+
+/// The new machines of a plan that are for tasks and placement groups, and the requests on them.
+///
+/// If the plan was built as if no machine were starting, this includes the starting machines that it uses.
+#[derive(Clone)]
+pub(super) struct LaunchCost {
+    /// The fleet that the plan was built on. Its limits also apply to the lower bound.
+    fleet: Rc<RetainedFleet>,
+    machine_count: u64,
+    /// The hourly price of the machines together.
+    price: Price,
+    /// By request index, how many requests are known to be on the machines.
+    request_counts: BTreeMap<usize, u64>,
+}
+
+/// Whether a launch is for tasks or placement groups, and not for a minimum, `request_resources` or headroom.
+pub(super) const fn is_for_work(cause: LaunchCause) -> bool {
+    matches!(cause, LaunchCause::Demand | LaunchCause::Gang)
+}
+
+impl LaunchCost {
+    pub(super) fn new(fleet: &Rc<RetainedFleet>) -> Self {
+        Self {
+            fleet: Rc::clone(fleet),
+            machine_count: 0,
+            price: Price::ZERO,
+            request_counts: BTreeMap::new(),
+        }
+    }
+
+    /// Counts new machines, if they are [for work](is_for_work).
+    pub(super) fn add_machines(
+        &mut self,
+        ctx: &Context<'_>,
+        cause: LaunchCause,
+        offering: OfferingIx,
+        count: u64,
+    ) {
+        if is_for_work(cause) {
+            self.machine_count = self.machine_count.saturating_add(count);
+            self.price += Price(ctx.prices[offering]).times(count);
+        }
+    }
+
+    /// Counts requests on machines that are launched for `cause`, if those are [for work](is_for_work).
+    pub(super) fn add_requests(&mut self, cause: LaunchCause, request: usize, count: u64) {
+        if is_for_work(cause) {
+            let total = self.request_counts.entry(request).or_default();
+            *total = total.saturating_add(count).min(REQUESTS_PER_ROUND_MAX);
+        }
+    }
+
+    /// Counts the new machines of a placement, and its requests on those and on machines that were planned earlier.
+    /// The placement must not have been applied to `cluster` yet.
+    pub(super) fn add_placement(
+        &mut self,
+        ctx: &Context<'_>,
+        cluster: &SimulatedCluster,
+        batch: &RequestBatch,
+        placement: &Placement,
+    ) {
+        for assignment in &placement.on_groups {
+            if let Some(cause) = cluster.groups[assignment.target].launch_cause {
+                self.add_load(cause, batch, &assignment.load, assignment.count);
+            }
+        }
+        for launch in &placement.on_new {
+            let cause = launch.launch_cause(batch);
+            self.add_machines(ctx, cause, launch.target, launch.count);
+            self.add_load(cause, batch, &launch.load, launch.count);
+        }
+    }
+
+    fn add_load(&mut self, cause: LaunchCause, batch: &RequestBatch, load: &Load, machines: u64) {
+        for &(position, count) in load {
+            self.add_requests(cause, batch.pending[position].request, count.saturating_mul(machines));
+        }
+    }
+
+    /// The cost of the machines, with a lower bound. The bound ignores preferences and placement strategies, which
+    /// can only make it lower.
+    pub(super) fn quote(&self, ctx: &Context<'_>) -> Quote {
+        let dimensions = Dimensions::new(ctx, self.request_counts.keys().copied());
+        let groups: Vec<binpack::Group> = self
+            .request_counts
+            .iter()
+            .map(|(&request, &count)| binpack::Group {
+                ask: dimensions.scale_request(&ctx.requests.all[request].amounts),
+                count,
+                kinds: ctx
+                    .offerings()
+                    .filter(|&offering| {
+                        ctx.selector_rank(request, ctx.templates[offering].label_class).is_some()
+                    })
+                    .collect(),
+            })
+            .collect();
+        let machine_types: Vec<binpack::Kind> = ctx
+            .offerings()
+            .map(|offering| binpack::Kind {
+                has: dimensions.scale_capacity(&ctx.templates[offering].total),
+                price: ctx.prices[offering],
+                room: self.fleet.limits.left_in_offering(offering),
+                ..binpack::Kind::default()
+            })
+            .collect();
+        let packing_input = binpack::Ask {
+            groups: &groups,
+            kinds: &machine_types,
+            supply: &self.fleet.limits,
+            choice: binpack::Choice::Cost,
+            search: Some(SEARCH_BUDGET),
+        };
+
+        // The proof starts from a packing that holds every request. If a quick packing does not, there is no bound.
+        let mut quote =
+            Quote { machines: self.machine_count, cost: self.price, bound: Price::ZERO, caveat: None };
+        let quick_packing = binpack::pack(&binpack::Ask { search: Some(Millis(0)), ..packing_input });
+        if quick_packing.unplaced() == 0 {
+            let proven = binpack::quote(&packing_input, quick_packing.batches).0;
+            quote.bound = proven.bound;
+            quote.caveat = proven.caveat;
+        }
+        quote
+    }
+}

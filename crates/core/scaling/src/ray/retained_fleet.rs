@@ -1,0 +1,213 @@
+//! Applies the configuration to the machines of a Ray cluster, before any demand is placed.
+//!
+//! Outdated machines are removed first, then those above an offering's maximum, then those above the cluster's maximum.
+//! Finally, each offering is filled up to its minimum. Machines that are draining or terminating count toward neither
+//! minimums nor maximums.
+
+use super::context::{Context, SoftPreferences};
+use super::removal_order;
+use crate::decision::Removal;
+use crate::fleet::{MachineIx, Stage};
+use crate::supply::Supply;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use ostler_model::{EndCause, OfferingIx};
+
+/// The starting point of every plan: the machines that stay, and how many more may be launched.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct RetainedFleet {
+    /// For each machine, whether it is running or starting, and is not being removed.
+    pub(super) is_retained: Vec<bool>,
+    /// The machines to remove because they are outdated or above a limit.
+    pub(super) removals: Vec<Removal>,
+    /// How many machines of each offering are launched to reach its minimum.
+    pub(super) minimum_launches: Vec<(OfferingIx, u64)>,
+    /// How many machines each offering is still below its minimum after `minimum_launches`.
+    pub(super) unmet_minimums: BTreeMap<OfferingIx, u64>,
+    /// Whether the cluster's maximum prevents an offering from reaching its minimum.
+    pub(super) minimums_exceed_total: bool,
+    /// What may be launched in addition to `minimum_launches`.
+    pub(super) limits: Supply,
+}
+
+impl RetainedFleet {
+    pub(super) fn new(ctx: &Context<'_>) -> Self {
+        let input = ctx.input;
+
+        // The weighted limits already include every machine, so start by counting all of them.
+        let mut limits =
+            Supply::new(ctx.offerings().map(|offering| ctx.max_machines(offering)), input.max_machines);
+        for &offering in &ctx.offering_of {
+            limits.take(offering, 1);
+        }
+        let mut fleet = Self {
+            is_retained: alloc::vec![true; input.machines.len()],
+            removals: Vec::new(),
+            minimum_launches: Vec::new(),
+            unmet_minimums: BTreeMap::new(),
+            minimums_exceed_total: false,
+            limits: limits.within(&input.allowances),
+        };
+
+        for (index, machine) in input.machines.iter().enumerate() {
+            let is_running = machine.stage == Stage::Up && machine.up.is_some();
+            if !is_running && !machine.stage.is_coming() {
+                fleet.exclude(ctx, index);
+            }
+        }
+        for removal in &ctx.assumed_removals {
+            fleet.exclude(ctx, removal.machine.0);
+        }
+
+        fleet.remove_outdated(ctx);
+        for offering in ctx.offerings() {
+            fleet.remove_excess(
+                ctx,
+                Some(offering),
+                fleet.limits.over_in_offering(offering),
+                EndCause::MaxPerPool,
+            );
+        }
+        fleet.remove_excess(ctx, None, fleet.limits.over_in_total(), EndCause::MaxTotal);
+        fleet.cancel_launches_above_weighted_limits(ctx);
+
+        // The head counts toward the cluster's maximum even if it is not among the machines.
+        if input.head_pool.is_some() && !(0..input.machines.len()).any(|machine| ctx.is_head(machine)) {
+            fleet.limits.take(None, 1);
+        }
+        for (offering, state) in OfferingIx::enumerate(&input.offerings) {
+            if state.backing_off {
+                fleet.limits.cap(offering, 0);
+            }
+        }
+        for &offering in &input.last_resort {
+            fleet.limits.defer(offering, u64::MAX);
+        }
+
+        fleet.launch_minimums(ctx);
+        fleet
+    }
+
+    /// The number of retained machines of the offering.
+    pub(super) fn count(&self, ctx: &Context<'_>, offering: OfferingIx) -> u64 {
+        (0..self.is_retained.len())
+            .filter(|&machine| self.is_retained[machine] && ctx.offering_of[machine] == Some(offering))
+            .count() as u64
+    }
+
+    /// The limits as they were before `minimum_launches` were reserved.
+    pub(super) fn limits_before_minimums(&self) -> Supply {
+        let mut limits = self.limits.clone();
+        for &(offering, count) in &self.minimum_launches {
+            limits.give_back(offering, count);
+        }
+        limits
+    }
+
+    /// The fleet as if the `starting` machines, which are listed by offering, had never been launched.
+    pub(super) fn without_starting(&self, ctx: &Context<'_>, starting: &[Vec<usize>]) -> Self {
+        let mut fleet =
+            Self { minimum_launches: Vec::new(), limits: self.limits_before_minimums(), ..self.clone() };
+        for &machine in starting.iter().flatten() {
+            fleet.is_retained[machine] = false;
+            fleet.limits.give_back(ctx.offering_of[machine], 1);
+        }
+        fleet.launch_minimums(ctx);
+
+        // The starting machines do exist, so the real shortfall of the minimums is unchanged.
+        Self { unmet_minimums: self.unmet_minimums.clone(), ..fleet }
+    }
+
+    /// Removes machines with an older configuration, and starting machines whose offering is no longer configured.
+    fn remove_outdated(&mut self, ctx: &Context<'_>) {
+        if !ctx.input.replace_outdated {
+            return;
+        }
+        for (index, machine) in ctx.input.machines.iter().enumerate() {
+            if !self.is_retained[index] || !ctx.is_removable(index) {
+                continue;
+            }
+            if machine.stage.is_coming() && !ctx.is_configured(index) {
+                self.remove(ctx, index, EndCause::PoolGone);
+            } else if machine.outdated {
+                self.remove(ctx, index, EndCause::Outdated);
+            }
+        }
+    }
+
+    /// Removes up to `excess` machines of one offering, or of any offering if it is `None`.
+    fn remove_excess(
+        &mut self,
+        ctx: &Context<'_>,
+        offering: Option<OfferingIx>,
+        excess: u64,
+        cause: EndCause,
+    ) {
+        if excess == 0 {
+            return;
+        }
+        let candidates = ctx.machines_by_id.iter().copied().filter(|&machine| {
+            self.is_retained[machine] && (offering.is_none() || ctx.offering_of[machine] == offering)
+        });
+        let sorted = removal_order::sort_removable(ctx, candidates);
+        for machine in removal_order::choose_excess(ctx, self, &sorted, excess) {
+            self.remove(ctx, machine, cause);
+        }
+    }
+
+    /// Cancels queued launches that exceed a weighted limit, newest first. A weighted limit removes no existing
+    /// machine, but a launch above it could never be sent.
+    fn cancel_launches_above_weighted_limits(&mut self, ctx: &Context<'_>) {
+        for &machine in ctx.machines_by_id.iter().rev() {
+            if ctx.input.machines[machine].stage == Stage::Queued
+                && ctx.offering_of[machine].is_some_and(|offering| self.limits.is_overdrawn(offering))
+                && self.is_retained[machine]
+                && ctx.is_removable(machine)
+            {
+                self.remove(ctx, machine, EndCause::MaxTotal);
+            }
+        }
+    }
+
+    fn remove(&mut self, ctx: &Context<'_>, machine: usize, cause: EndCause) {
+        self.exclude(ctx, machine);
+        self.removals.push(Removal { machine: MachineIx(machine), cause });
+    }
+
+    /// Takes a machine out of the fleet, and frees its room under the limits.
+    fn exclude(&mut self, ctx: &Context<'_>, machine: usize) {
+        self.is_retained[machine] = false;
+        self.limits.give_back(ctx.offering_of[machine], 1);
+
+        // A launch into the freed room has to wait until the machine is gone, which makes that room a last resort.
+        let delays_launch = match ctx.input.machines[machine].stage {
+            Stage::Queued => false,
+            Stage::Ending => ctx.soft_preferences == SoftPreferences::Honour,
+            _ => true,
+        };
+        if delays_launch && let Some(offering) = ctx.offering_of[machine] {
+            self.limits.defer(offering, 1);
+        }
+    }
+
+    /// Plans launches up to each offering's minimum, in the order of the configuration, as far as the limits allow.
+    fn launch_minimums(&mut self, ctx: &Context<'_>) {
+        for (offering, state) in OfferingIx::enumerate(&ctx.input.offerings) {
+            if state.offering.min == 0 {
+                continue;
+            }
+            let missing = u64::from(state.offering.min).saturating_sub(self.count(ctx, offering));
+            if self.limits.left_in_total() < missing.min(self.limits.left_in_offering(offering)) {
+                self.minimums_exceed_total = true;
+            }
+
+            let launched = self.limits.take_up_to(offering, missing);
+            if launched > 0 {
+                self.minimum_launches.push((offering, launched));
+            }
+            if launched < missing {
+                self.unmet_minimums.insert(offering, missing - launched);
+            }
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! Explains to users why the `ray-exact` policy left a request pending. Ray's scheduler gives no reasons, so this
+//! module checks the request against each offering afterwards.
+
+use crate::decision::Unfit;
+use crate::fleet::Stage;
+use crate::ray::problem::Problem;
+use crate::supply::Supply;
+use alloc::string::ToString;
+use alloc::vec::Vec;
+use ostler_model::{NodeKind, OfferingId, OfferingIx, Shape};
+
+/// For each offering, the first reason why it cannot serve a request of this shape. `launch_counts` has the number of
+/// machines of each offering that the decision launches.
+pub(super) fn reasons_by_offering(
+    input: &Problem,
+    launch_counts: &[u64],
+    shape: &Shape,
+) -> Vec<(OfferingId, Unfit)> {
+    let limits = limits_after_launches(input, launch_counts);
+    OfferingIx::enumerate(&input.offerings)
+        .map(|(offering, state)| {
+            (state.offering.id.clone(), why_not_on_offering(input, &limits, offering, shape))
+        })
+        .collect()
+}
+
+/// The maximums, with the head, the workers that Ray counts, and the new machines reserved.
+fn limits_after_launches(input: &Problem, launch_counts: &[u64]) -> Supply {
+    let mut limits =
+        Supply::new(input.offerings.iter().map(|state| state.offering.max.into()), input.max_machines);
+
+    // The head counts only toward the cluster's maximum.
+    limits.take(None, 1);
+    for machine in &input.machines {
+        if machine.stage <= Stage::DrainRequested && machine.kind == NodeKind::Worker {
+            limits.take(OfferingIx::find(&input.offerings, |state| state.offering.id == machine.offering), 1);
+        }
+    }
+    for (offering, &count) in OfferingIx::enumerate(launch_counts) {
+        limits.take(offering, count);
+    }
+    limits
+}
+
+fn why_not_on_offering(input: &Problem, limits: &Supply, index: OfferingIx, shape: &Shape) -> Unfit {
+    let state = &input.offerings[index];
+    let offering = &state.offering;
+
+    for (resource, asked) in shape.resources.iter() {
+        let has = offering.resources.get(resource);
+        if asked > has {
+            return Unfit::TooLarge { resource: resource.to_string(), asked, has, declared: None };
+        }
+    }
+    if !shape.selectors.is_empty()
+        && !shape.selectors.iter().any(|selector| selector.matches(&offering.labels))
+    {
+        return Unfit::Labels;
+    }
+
+    if state.backing_off {
+        return Unfit::BackingOff;
+    }
+    if offering.max == 0 && input.head_pool.as_ref() == Some(&offering.id) {
+        return Unfit::HeadPool;
+    }
+    if limits.left_in_offering(index) == 0 {
+        return Unfit::PoolAtMax { max: offering.max };
+    }
+    if let Some(max) = input.max_machines
+        && limits.left_in_total() == 0
+    {
+        return Unfit::TotalAtMax { max };
+    }
+
+    // The request would fit on its own, so it must be part of a group that does not fit as a whole.
+    Unfit::Strategy
+}

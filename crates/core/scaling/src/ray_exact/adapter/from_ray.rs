@@ -1,0 +1,210 @@
+//! Converts a decision of [`ray_exact`](crate::ray_exact), which is in Ray's own terms, to the [`Decision`] that the
+//! planner expects. Ray gives no cause for a launch and no reason for keeping a node, so this module derives both from
+//! where Ray placed the demand.
+
+use super::explain::reasons_by_offering;
+use super::to_ray::to_seconds;
+use crate::decision::{Launch, Removal};
+use crate::fleet::{MachineIx, Stage};
+use crate::ray::problem::{Decision, Fault, FaultKind, Keep, Machine, Problem, Unplaced};
+use crate::ray_exact as ray;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::ToString;
+use alloc::vec::Vec;
+use ostler_model::{EndCause, LaunchCause, NodeKind, OfferingIx, Shape};
+
+/// Converts the decision. `memory` is the one that came with it.
+pub(super) fn from_ray_decision(
+    input: &Problem,
+    ray_input: &ray::Input<'_>,
+    ray_decision: &ray::Decision,
+    memory: &ray::Memory,
+) -> Decision {
+    let removals = removals(input, ray_decision);
+    let mut decision = Decision {
+        launches: launches(ray_decision),
+        kept: keep_reasons(input, ray_input, ray_decision, &removals),
+        removals,
+        pending_unneeded: input
+            .offerings
+            .iter()
+            .map(|state| &state.offering.id)
+            .filter(|id| memory.unneeded_since_s.get(id.as_str()).is_some_and(|timers| !timers.is_empty()))
+            .cloned()
+            .collect(),
+        faults: ray_decision.faults.iter().map(|fault| convert_fault(input, fault)).collect(),
+        ..Decision::default()
+    };
+    add_unplaced(input, ray_decision, &mut decision);
+    decision
+}
+
+/// Adds the infeasible demand to `decision`. A gang or a constraint is explained by its first request.
+fn add_unplaced(input: &Problem, ray_decision: &ray::Decision, decision: &mut Decision) {
+    let mut launch_counts = alloc::vec![0; input.offerings.len()];
+    for launch in &ray_decision.launches {
+        launch_counts[launch.pool] += launch.count;
+    }
+    let unplaced = |index: usize, count: u64, shape: Option<&Shape>| Unplaced {
+        index,
+        count,
+        why: shape.map(|shape| reasons_by_offering(input, &launch_counts, shape)).unwrap_or_default(),
+    };
+
+    for infeasible in &ray_decision.infeasible_requests {
+        let shape = input.tasks.get(infeasible.request).map(|task| &task.shape);
+        decision.unplaced_tasks.push(unplaced(infeasible.request, infeasible.count, shape));
+    }
+    for &index in &ray_decision.infeasible_gangs {
+        let shape = input.gangs.get(index).and_then(|gang| gang.bundles.first()).map(|bundle| &bundle.shape);
+        decision.unplaced_gangs.push(unplaced(index, 1, shape));
+    }
+    if ray_decision.infeasible_constraint {
+        let shape = input.floors.first().and_then(|floor| floor.tasks.first()).map(|task| &task.shape);
+        decision.unmet_floors.push(unplaced(0, 1, shape));
+    }
+}
+
+/// Ray's launches by offering and cause. A new node's cause is the first demand that it received. A node that received
+/// none is for the minimum.
+fn launches(ray_decision: &ray::Decision) -> Vec<Launch> {
+    let mut causes_by_node: BTreeMap<usize, (usize, LaunchCause)> = BTreeMap::new();
+    for placed in &ray_decision.placed {
+        if let ray::NodeRef::New(node, offering) = placed.node {
+            let cause = match placed.demand {
+                ray::Demand::Request(_) => LaunchCause::Demand,
+                ray::Demand::Gang(_) => LaunchCause::Gang,
+                ray::Demand::Constraint(_) => LaunchCause::Floor,
+            };
+            causes_by_node.entry(node).or_insert((offering, cause));
+        }
+    }
+
+    // Count every launch toward the minimum at first, and then move those with demand to their cause.
+    let mut counts: BTreeMap<(usize, LaunchCause), u64> = BTreeMap::new();
+    for launch in &ray_decision.launches {
+        counts.insert((launch.pool, LaunchCause::Min), launch.count);
+    }
+    for (offering, cause) in causes_by_node.into_values() {
+        // Ray can place demand on a new node that it also terminates. Such a node is not among the launches.
+        if let Some(for_minimum) = counts.get_mut(&(offering, LaunchCause::Min))
+            && *for_minimum > 0
+        {
+            *for_minimum -= 1;
+            *counts.entry((offering, cause)).or_insert(0) += 1;
+        }
+    }
+
+    counts
+        .into_iter()
+        .filter(|&(_, count)| count > 0)
+        .map(|((offering, cause), count)| Launch { offering: OfferingIx(offering), count, cause })
+        .collect()
+}
+
+/// Ray's terminations of existing machines, each at most once.
+fn removals(input: &Problem, ray_decision: &ray::Decision) -> Vec<Removal> {
+    let mut removals: Vec<Removal> = Vec::new();
+    for termination in &ray_decision.terminations {
+        let Some(machine) = termination.instance.map(MachineIx) else { continue };
+        let cause = match termination.cause {
+            ray::Cause::Idle { .. } if termination.state == Some(ray::State::Running) => EndCause::Idle,
+            // A machine that is terminated as idle, but is not running, is still starting.
+            ray::Cause::Idle { .. } => EndCause::PendingIdle,
+            ray::Cause::MaxNodesPerPool { .. } => EndCause::MaxPerPool,
+            ray::Cause::MaxNodes { .. } => EndCause::MaxTotal,
+            ray::Cause::Outdated => {
+                let offering = &input.machines[machine].offering;
+                let is_listed = input.offerings.iter().any(|state| state.offering.id == *offering);
+                if is_listed { EndCause::Outdated } else { EndCause::PoolGone }
+            }
+        };
+        if !removals.iter().any(|removal| removal.machine == machine) {
+            removals.push(Removal { machine, cause });
+        }
+    }
+    removals
+}
+
+/// For each machine that is not removed, the reason to keep it.
+fn keep_reasons(
+    input: &Problem,
+    ray_input: &ray::Input<'_>,
+    ray_decision: &ray::Decision,
+    removals: &[Removal],
+) -> Vec<(MachineIx, Keep)> {
+    let mut needs: BTreeMap<usize, Keep> = BTreeMap::new();
+    for placed in &ray_decision.placed {
+        if let ray::NodeRef::Instance(machine) = placed.node {
+            let need = match placed.demand {
+                ray::Demand::Constraint(_) => Keep::NeededByFloor,
+                ray::Demand::Request(_) | ray::Demand::Gang(_) => Keep::NeededByDemand,
+            };
+            needs.entry(machine).or_insert(need);
+        }
+    }
+
+    let removed: BTreeSet<usize> = removals.iter().map(|removal| removal.machine.0).collect();
+    input
+        .machines
+        .iter()
+        .enumerate()
+        .filter(|(index, _)| !removed.contains(index))
+        .map(|(index, machine)| {
+            (MachineIx(index), keep_reason(ray_input, machine, needs.get(&index).copied()))
+        })
+        .collect()
+}
+
+/// Why Ray keeps a machine. `need` is the reason that follows from the first demand on the machine, if it has any.
+fn keep_reason(ray_input: &ray::Input<'_>, machine: &Machine, need: Option<Keep>) -> Keep {
+    if machine.kind == NodeKind::Head {
+        return Keep::Head;
+    }
+    if matches!(machine.stage, Stage::DrainRequested | Stage::Draining | Stage::Ending) {
+        return Keep::Leaving;
+    }
+    if machine.stage.is_coming() {
+        return need.unwrap_or(Keep::Coming);
+    }
+    if machine.up.as_ref().is_some_and(|node| node.busy) {
+        return Keep::Busy;
+    }
+    if let Some(need) = need {
+        return need;
+    }
+    let Some(node) = &machine.up else { return Keep::Protected };
+
+    let node_type = ray_input.pools.iter().find(|node_type| node_type.name == machine.offering.as_str());
+    match node_type.and_then(|node_type| node_type.idle_timeout_s).or(ray_input.idle_timeout_s) {
+        None => Keep::NoTimeout,
+        // Ray keeps a node beyond its timeout only for `min_workers`.
+        Some(timeout_s) if to_seconds(node.idle) > timeout_s => Keep::Min,
+        Some(_) => Keep::NotIdleLongEnough,
+    }
+}
+
+/// Replaces the index in a fault with a name that users recognize.
+fn convert_fault(input: &Problem, fault: &ray::Fault) -> Fault {
+    let record = match fault.record {
+        ray::Record::Pool(index) => {
+            input.offerings.get(index).map(|state| alloc::format!("pool {}", state.offering.id))
+        }
+        ray::Record::Instance(index) => input.machines.get(index).map(|machine| machine.instance.to_string()),
+        ray::Record::Demand(ray::Demand::Request(index)) => {
+            input.tasks.get(index).map(|task| alloc::format!("request {}", task.shape))
+        }
+        ray::Record::Demand(ray::Demand::Gang(index)) => {
+            input.gangs.get(index).map(|gang| alloc::format!("gang {}", gang.id))
+        }
+        ray::Record::Demand(ray::Demand::Constraint(index)) => Some(alloc::format!("floor request {index}")),
+    };
+    let kind = match fault.code {
+        ray::FaultCode::MinAboveMax => FaultKind::MinAboveMax,
+        ray::FaultCode::PoolUnknown => FaultKind::UnknownPool,
+        ray::FaultCode::UsedOutOfRange => FaultKind::AvailableAboveTotal,
+        ray::FaultCode::AmountInvalid => FaultKind::NegativeAmount,
+        ray::FaultCode::ConstraintsTooMany | ray::FaultCode::LabelConflict => FaultKind::Contradiction,
+    };
+    Fault { record: record.unwrap_or_default(), kind }
+}

@@ -1,0 +1,156 @@
+//! Interns the scheduling state of nodes for the `ray-exact` policy. Nodes in equal states get the same id, so that
+//! the scheduler can evaluate one of them in place of all.
+
+use alloc::vec::Vec;
+
+use super::intern::{KeyInterner, SliceInterner};
+use super::score_class::ScoreClass;
+
+/// Everything that decides which requests a node can receive, and how it scores. Each field is an id.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct NodeState {
+    /// The node's [`ScoreClass`].
+    pub(super) class: u32,
+    /// The node's label set in the [`LabelTable`](super::labels::LabelTable).
+    pub(super) labels: u32,
+    /// The node's free amounts.
+    pub(super) free: u32,
+    /// The list of the distinct shapes that were placed on the node, in order.
+    pub(super) placed_shapes: u32,
+}
+
+/// The id of the empty list of placed shapes.
+pub(super) const NO_SHAPES: u32 = 0;
+
+/// A [`NodeState`] with its ids resolved, apart from that of the labels.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ResolvedState<'t> {
+    pub(super) class: &'t ScoreClass,
+    pub(super) labels: u32,
+    /// The free amounts by resource id, as the bits of `f64` values.
+    pub(super) free: &'t [u64],
+    pub(super) placed_shapes: &'t [u32],
+}
+
+/// All node states of a decision, and the values that they refer to.
+#[derive(Debug)]
+pub(super) struct NodeStateTable {
+    /// The score classes, by class id.
+    classes: Vec<ScoreClass>,
+    /// By class id, whether the class is one of running nodes.
+    is_running_class: Vec<bool>,
+    running_class_keys: SliceInterner<u64>,
+    /// The class id for each id of `running_class_keys`.
+    running_class_by_key: Vec<u32>,
+
+    free_amounts: SliceInterner<u64>,
+    shape_lists: SliceInterner<u32>,
+
+    /// The states, by state id.
+    states: Vec<NodeState>,
+    state_ids: KeyInterner<NodeState>,
+    /// The [equivalence id](Self::equivalence_id) of each state.
+    equivalence_by_state: Vec<u32>,
+    equivalence_ids: KeyInterner<NodeState>,
+}
+
+impl NodeStateTable {
+    pub(super) fn new() -> Self {
+        // The empty list is interned first, so that its id is `NO_SHAPES`.
+        let mut shape_lists = SliceInterner::new();
+        shape_lists.intern(&[]);
+        Self {
+            classes: Vec::new(),
+            is_running_class: Vec::new(),
+            running_class_keys: SliceInterner::new(),
+            running_class_by_key: Vec::new(),
+            free_amounts: SliceInterner::new(),
+            shape_lists,
+            states: Vec::new(),
+            state_ids: KeyInterner::new(),
+            equivalence_by_state: Vec::new(),
+            equivalence_ids: KeyInterner::new(),
+        }
+    }
+
+    /// Adds a score class without looking for an equal one, and returns its id.
+    pub(super) fn add_class(&mut self, class: ScoreClass, is_running: bool) -> u32 {
+        self.classes.push(class);
+        self.is_running_class.push(is_running);
+        self.classes.len() as u32 - 1
+    }
+
+    /// Returns the class id of running nodes with this key. `build_class` is called only if the key is new.
+    pub(super) fn intern_running_class(
+        &mut self,
+        key: &[u64],
+        build_class: impl FnOnce() -> ScoreClass,
+    ) -> u32 {
+        let key_id = self.running_class_keys.intern(key) as usize;
+        if key_id == self.running_class_by_key.len() {
+            let class = self.add_class(build_class(), true);
+            self.running_class_by_key.push(class);
+        }
+        self.running_class_by_key[key_id]
+    }
+
+    /// Returns the id for [`NodeState::free`].
+    pub(super) fn intern_free(&mut self, free: &[f64]) -> u32 {
+        // Adding 0.0 turns -0.0 into 0.0, so that both have the same bits.
+        let bits: Vec<u64> = free.iter().map(|amount| (amount + 0.0).to_bits()).collect();
+        self.free_amounts.intern(&bits)
+    }
+
+    /// Returns the id for [`NodeState::placed_shapes`].
+    pub(super) fn intern_shapes(&mut self, shapes: &[u32]) -> u32 {
+        self.shape_lists.intern(shapes)
+    }
+
+    /// Returns the id of a state, and adds the state if it is new.
+    pub(super) fn intern(&mut self, state: NodeState) -> u32 {
+        let id = self.state_ids.intern(state);
+        if id as usize == self.states.len() {
+            let placed_shapes =
+                if self.is_running_class[state.class as usize] { state.placed_shapes } else { u32::MAX };
+            self.states.push(state);
+            self.equivalence_by_state.push(self.equivalence_ids.intern(NodeState { placed_shapes, ..state }));
+        }
+        id
+    }
+
+    pub(super) fn get(&self, id: u32) -> NodeState {
+        self.states[id as usize]
+    }
+
+    pub(super) fn resolve(&self, id: u32) -> ResolvedState<'_> {
+        let state = self.get(id);
+        ResolvedState {
+            class: &self.classes[state.class as usize],
+            labels: state.labels,
+            free: self.free_amounts.resolve(state.free),
+            placed_shapes: self.shape_lists.resolve(state.placed_shapes),
+        }
+    }
+
+    /// Whether the state is that of a running node, and not of a pending or new one.
+    pub(super) fn is_running(&self, id: u32) -> bool {
+        self.is_running_class[self.get(id).class as usize]
+    }
+
+    /// Of the nodes with the same equivalence id, the scheduler evaluates only the first in the node list.
+    ///
+    /// Running nodes are equivalent only if their states are equal. For other nodes, Ray ignores which shapes were
+    /// placed on them.
+    pub(super) fn equivalence_id(&self, id: u32) -> usize {
+        self.equivalence_by_state[id as usize] as usize
+    }
+
+    pub(super) fn state_count(&self) -> usize {
+        self.states.len()
+    }
+
+    /// The number of distinct equivalence ids.
+    pub(super) fn equivalence_count(&self) -> usize {
+        self.equivalence_ids.len()
+    }
+}
