@@ -1,4 +1,5 @@
-//! What every policy answers: machines to launch, machines to end, and why demand has no place.
+//! The parts that the decisions of all scaling policies have in common: machines to launch, machines to remove, and the
+//! reasons why demand cannot be placed.
 
 use crate::fleet::MachineIx;
 use alloc::boxed::Box;
@@ -9,140 +10,133 @@ use serde::{Deserialize, Serialize};
 /// `count` new machines of one offering.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Launch {
-    /// Its place in the question's list of offerings.
+    /// An index into the offerings of the policy's input.
     pub offering: OfferingIx,
     pub count: u64,
-    /// What they are for.
     pub cause: LaunchCause,
 }
 
-/// A machine to end.
+/// A machine to remove.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Removal {
     pub machine: MachineIx,
     pub cause: EndCause,
 }
 
-/// Why a shape does not fit on a machine, or a pool may not give one.
+/// Why a pod or a Ray request cannot run on a node, or why an offering cannot launch a machine for it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Unfit {
-    /// Asks for more of a resource than a whole machine has.
+    /// The request needs more of a resource than an empty machine has.
     TooLarge {
         resource: String,
-        /// What is asked for.
+        /// The requested amount.
         asked: Quantity,
-        /// What an empty machine of the pool has.
+        /// The amount that an empty machine of the offering has.
         has: Quantity,
-        /// What the pool declares, if that would be enough and its nodes have been observed to have less.
+        /// The amount that the pool declares, if that would be enough but its nodes were observed to have less.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         declared: Option<Box<Quantity>>,
     },
-    /// A whole machine would do, were it not for what its DaemonSets take.
+    /// The pod would fit on an empty machine, but not beside the machine's DaemonSet pods.
     TakenByDaemons {
         resource: String,
-        /// What is asked for.
+        /// The requested amount.
         asked: Quantity,
-        /// What an empty machine of the pool has.
+        /// The amount that an empty machine of the offering has.
         has: Quantity,
-        /// What the pool declares, if that would be enough and its nodes have been observed to have less.
+        /// The amount that the pool declares, if that would be enough but its nodes were observed to have less.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         declared: Option<Box<Quantity>>,
-        /// What their pods take of it.
+        /// The amount that the DaemonSet pods request together.
         taken: Quantity,
-        /// Which, those that take the most first.
+        /// The names of the DaemonSets, with the largest request first.
         daemons: String,
     },
-    /// None of the acceptable labels are on the pool's machines.
+    /// The offering's labels match none of the request's label selectors.
     Labels,
-    /// It was not run on a machine of the pool that should do.
+    /// The request should fit, but the scheduler did not place it on a machine of the offering.
     NotTaken,
-    /// The pool is at its maximum.
-    PoolAtMax {
-        /// The maximum.
-        max: u32,
-    },
-    /// All pools together are at the maximum.
+    /// The offering has reached its maximum number of machines.
+    PoolAtMax { max: u32 },
+    /// The cluster has reached its maximum number of machines.
     TotalAtMax {
-        /// The maximum, the head included.
+        /// The maximum, including the head of a Ray cluster.
         max: u64,
     },
     /// Another machine would exceed one of the workload's `limits`.
     AtLimit { limit: Total },
-    /// The provider refused a moment ago.
+    /// Launches of the offering are paused, because the provider refused one recently.
     BackingOff,
-    /// Its parts fit one by one, but not as the strategy wants them.
+    /// Each bundle of a placement group fits on its own, but not all of them as the group's strategy requires.
     Strategy,
-    /// The head's pool gives no workers.
+    /// The offering is that of the Ray head, and allows no workers.
     HeadPool,
-    /// The pool is reserved for work that asks for its accelerators or custom resources.
+    /// The pool is reserved for work that requests its accelerators or custom resources.
     Reserved,
-    /// It has accelerators that the work does not request, and a type without them is about to be tried again.
+    /// The offering has accelerators that the work does not request, and one with fewer is about to be tried again.
     AwaitsRetry,
-    /// The pools of its group together are at the maximum.
-    GroupAtMax {
-        /// The maximum.
-        max: u32,
-    },
-    /// Not enough of a resource is free.
+    /// The offerings of the pool have together reached the pool's maximum number of machines.
+    GroupAtMax { max: u32 },
+    /// The node does not have enough of a resource free.
     NoRoom {
         resource: String,
-        /// What is asked for.
+        /// The requested amount.
         asked: Quantity,
-        /// What is free, below zero if more is taken than there is.
+        /// The free amount, which is negative if the node is overcommitted.
         free: Quantity,
     },
     /// The node is cordoned.
     Unschedulable,
-    /// The node has a taint that the pod does not bear.
+    /// The node has a taint that the pod does not tolerate.
     Taint {
-        /// The taint, as kubectl writes it.
+        /// The taint, in the format of kubectl.
         taint: String,
     },
-    /// The node is not what the pod's node selector or required node affinity asks for.
+    /// The node does not match the pod's node selector or required node affinity.
     NodeSelector {
-        /// A label that is asked for and that the node does not have so; empty if there is no single one.
+        /// The key of a label that does not match. It is empty if no single label is the cause.
         label: String,
-        /// What the pod asks of it: `fast`, or `NotIn a, b`.
+        /// The pod's requirement for that label, such as `fast` or `NotIn a, b`.
         #[serde(default, skip_serializing_if = "String::is_empty")]
         wanted: String,
     },
-    /// A port of the host is taken.
+    /// A host port that the pod needs is in use.
     Port { port: u16 },
-    /// No pod of those that it must be with is in the node's place.
+    /// The node's topology domain has no pod that satisfies the pod's required affinity.
     Affinity {
-        /// The label of the place.
+        /// The topology key of the affinity term.
         topology: String,
     },
-    /// A pod that it must not be with is in the node's place, or one there must not be with it.
+    /// The pod's required anti-affinity, or that of another pod, rules out the node's topology domain.
     AntiAffinity {
-        /// The label of the place.
+        /// The topology key of the anti-affinity term.
         topology: String,
     },
-    /// Its like would lie too unevenly.
+    /// The pod would violate a topology spread constraint.
     Spread {
-        /// The label of the place.
+        /// The topology key of the constraint.
         topology: String,
     },
-    /// A volume cannot be reached from the node.
+    /// One of the pod's volumes cannot be reached from the node.
     VolumePlace {
-        /// The volume or claim.
+        /// The name of the volume or claim.
         volume: String,
     },
-    /// The node has as many volumes attached as it can.
+    /// The node has reached its limit of attached volumes for this CSI driver.
     VolumeLimit { driver: String },
-    /// A volume is in use by a pod that does not share it.
+    /// One of the pod's volumes is in use by another pod, and cannot be shared.
     VolumeInUse { volume: String },
-    /// A claim of the pod is not what it could be placed with.
+    /// One of the pod's volume claims is missing, or is in a state in which the pod cannot be scheduled.
     VolumeMissing {
-        /// What is missing.
+        /// A description of what is missing.
         what: String,
     },
-    /// The node does not declare something that the pod needs.
+    /// The node does not declare a feature that the pod needs.
     Feature { feature: String },
-    /// Nobody here can say whether it fits.
+    /// Ostler cannot simulate whether the pod fits.
     CannotJudge {
-        /// Because of this.
+        /// A description of what Ostler cannot simulate.
         what: String,
     },
 }

@@ -1,9 +1,9 @@
-//! What the policies have in common about machines.
+//! How all scaling policies refer to a machine, and the stages of a machine's lifecycle that they distinguish.
 
 use alloc::vec::Vec;
 use core::ops::{Index, IndexMut};
 
-/// The place of a machine in the list of a question. All lists with an entry for each machine are indexed by it.
+/// The index of a machine in a policy's input. Every list with one entry for each machine is indexed by it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MachineIx(pub usize);
 
@@ -20,36 +20,36 @@ impl<T> IndexMut<MachineIx> for Vec<T> {
     }
 }
 
-/// How far a machine is, in the order of its life.
+/// The stage of a machine's lifecycle. Earlier stages compare as less.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Stage {
-    /// Not requested from the provider yet.
+    /// The launch is decided, but has not been sent to the provider.
     Queued,
-    /// Requested; the provider does not list it yet.
+    /// The launch has been sent, but the provider does not list the machine yet.
     Requested,
-    /// Exists; its node is not up yet.
+    /// The machine exists, but its node is not running yet.
     Allocated,
-    /// Being prepared.
+    /// The workload's software is being installed on the machine.
     Installing,
-    /// Its Kubernetes node is ready, but may still get the labels and lose the taints that make it like its offering.
+    /// The Kubernetes node is ready, but may still gain labels or lose taints before it matches its offering.
     Settling,
-    /// Its node is up. A Kubernetes node that is no longer ready is up too, and takes no pods.
+    /// The node is running. A Kubernetes node that is no longer ready stays in this stage, but receives no pods.
     Up,
-    /// The workload was asked to drain it.
+    /// The workload has been asked to drain the node.
     DrainRequested,
-    /// Takes no more work; what runs on it is leaving.
+    /// The node accepts no new work, and its current work is finishing or being evicted.
     Draining,
-    /// Takes no part in placement. It still counts toward the limits.
+    /// The machine is being terminated. Nothing is placed on it, but it still counts toward the limits.
     Ending,
 }
 
 impl Stage {
-    /// On its way: it will be a node like any other of its offering.
+    /// Whether the machine is still starting, and is expected to become an ordinary node of its offering.
     pub const fn is_coming(self) -> bool {
         matches!(self, Self::Queued | Self::Requested | Self::Allocated | Self::Installing | Self::Settling)
     }
 
-    /// Drains, and its node is still there.
+    /// Whether a drain has been requested or is in progress, so that the node still exists.
     pub const fn is_leaving(self) -> bool {
         matches!(self, Self::DrainRequested | Self::Draining)
     }

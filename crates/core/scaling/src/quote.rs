@@ -1,4 +1,5 @@
-//! What new machines cost, and how far that can be from the cheapest possible.
+//! The cost of the machines that a plan launches, and a proven lower bound on that cost. Together they show users how
+//! far the plan can be from the cheapest possible one.
 
 use core::fmt;
 use ostler_model::Price;
@@ -7,42 +8,44 @@ use serde::{Deserialize, Serialize};
 /// The cost of the machines that one plan launches for demand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quote {
-    /// How many machines.
+    /// The number of machines.
     pub machines: u64,
-    /// Their cost per hour.
+    /// The hourly price of all the machines.
     pub cost: Price,
-    /// No machines that hold the same demand cost less. Zero if nothing was proven.
+    /// A lower bound on the price of any machines that hold the same demand. It is zero if none was proven.
     pub bound: Price,
-    /// Why the bound is missing, or may be much too low.
+    /// Why the bound is missing or may be far too low. `None` if the search finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub caveat: Option<Caveat>,
 }
 
-/// Why the search for a cheaper plan and a bound did not finish.
+/// Why the search for a cheaper plan and a lower bound did not finish.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Caveat {
-    /// A suitable pool has no price.
+    /// An offering that suits the demand has no price.
     MissingPrice,
-    /// A suitable pool has a price that no machine has.
+    /// An offering that suits the demand has an implausibly high price.
     AbsurdPrice,
-    /// The demand has too many shapes.
+    /// The demand has too many different requests.
     TooLarge,
-    /// The steps were used up.
+    /// The search used up its budget of steps.
     OutOfTime,
 }
 
 impl fmt::Display for Quote {
-    /// `0.42 per hour, at most 0.6 % above the cheapest possible`
+    /// Writes, for example, `0.42 per hour, at most 0.6 % gap_permille the cheapest possible`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} per hour, ", Price(self.cost.0.saturating_add(50) / 100 * 100))?;
+        let rounded_cost = Price(self.cost.0.saturating_add(50) / 100 * 100);
+        write!(f, "{rounded_cost} per hour, ")?;
+
         if self.bound.is_zero() {
             f.write_str("no lower bound proven")?;
         } else if self.bound >= self.cost {
             f.write_str("the cheapest possible")?;
         } else {
-            let above = (u128::from((self.cost - self.bound).0) * 1000).div_ceil(self.bound.0.into());
-            write!(f, "at most {}.{} % above the cheapest possible", above / 10, above % 10)?;
+            let gap_permille = (u128::from((self.cost - self.bound).0) * 1000).div_ceil(self.bound.0.into());
+            write!(f, "at most {}.{} % above the cheapest possible", gap_permille / 10, gap_permille % 10)?;
         }
         f.write_str(match self.caveat {
             None => "",

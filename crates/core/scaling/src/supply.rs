@@ -1,62 +1,69 @@
-//! What may still be launched, by every limit: the maximums of offerings, of pools and of the whole cluster, and
-//! the `limits` on resources and prices. A policy takes each machine from the supply and gives it back if it changes its
-//! mind, so its answer always fits, and work that needs several machines gets all of them or none.
+//! Tracks how many more machines may be launched under every limit: the maximums of offerings, of pools and of the
+//! cluster, and the workload's `limits` on resources and prices.
+//!
+//! A policy reserves each machine that it plans, and releases the machine if it revises the plan. So a decision never
+//! exceeds a limit, and work that needs several machines gets either all of them or none.
 
 use crate::decision::Unfit;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::{EndCause, OfferingIx, PoolIx, Pools, Total};
 
-/// The limits, and what counts toward each.
+/// The limits on launches, and the machines that count toward each of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Supply {
-    offerings: Vec<Room>,
-    /// `None` for a plain pool, which has only the maximum of its offering.
-    pools: Vec<Option<Count>>,
-    total: Count,
-    allowances: Vec<Allowance>,
+    offerings: Vec<OfferingLimit>,
+    /// The maximum of each pool. `None` for a plain pool, which is limited only by the maximum of its one offering.
+    pools: Vec<Option<Counter>>,
+    /// The maximum of the whole cluster.
+    total: Counter,
+    weighted_limits: Vec<Allowance>,
 }
 
-/// A limit of which the machines of each offering take a different amount.
+/// A limit on a sum, such as CPUs or the hourly price, to which each offering's machines add a different amount.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Allowance {
-    /// The setting.
+    /// The entry of the workload's `limits` that this stands for.
     pub limit: Total,
-    /// What the existing machines leave. It is negative if the limit is exceeded.
+    /// The amount that the counted machines leave. It is negative if they exceed the limit.
     pub left: i128,
-    /// What one machine takes, by offering. Offerings beyond the end of the list take nothing.
+    /// For each offering, the amount that one machine uses. Offerings beyond the end of the list use none.
     pub each: Arc<[i128]>,
 }
 
+/// The limits that are specific to one offering.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Room {
-    own: Count,
+struct OfferingLimit {
+    machines: Counter,
+    /// The pool whose maximum the offering shares. `None` if it shares none.
     pool: Option<PoolIx>,
-    /// The part of the room that is used only if no other offering will do.
-    deferred: u64,
+    /// How many of the machines that may still be launched are a last resort.
+    last_resort: u64,
 }
 
+/// A number of machines and its maximum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Count {
-    /// `u64::MAX` is no limit.
+struct Counter {
+    /// `u64::MAX` means no limit.
     max: u64,
     count: u64,
 }
 
 impl Supply {
-    /// Takes the maximum of each offering, and that of all together. No machine counts yet.
+    /// Creates limits from the maximum of each offering and that of the cluster. No machine is counted yet.
     pub fn new(maximums: impl IntoIterator<Item = u64>, total: Option<u64>) -> Self {
-        let offerings =
-            maximums.into_iter().map(|max| Room { own: Count::of(max), pool: None, deferred: 0 }).collect();
         Self {
-            offerings,
+            offerings: maximums
+                .into_iter()
+                .map(|max| OfferingLimit { machines: Counter::new(max), pool: None, last_resort: 0 })
+                .collect(),
             pools: Vec::new(),
-            total: Count::of(total.unwrap_or(u64::MAX)),
-            allowances: Vec::new(),
+            total: Counter::new(total.unwrap_or(u64::MAX)),
+            weighted_limits: Vec::new(),
         }
     }
 
-    /// Adds the maximums of pools, before any machine is counted.
+    /// Adds the maximums that the offerings of each pool share. Call this before any machine is reserved.
     #[must_use]
     pub fn in_pools(mut self, pools: &Pools) -> Self {
         for (index, (pool, offerings)) in PoolIx::enumerate(pools.iter()) {
@@ -65,7 +72,7 @@ impl Supply {
                 continue;
             }
 
-            self.pools.push(Some(Count::of(pool.max.map_or(u64::MAX, u64::from))));
+            self.pools.push(Some(Counter::new(pool.max.map_or(u64::MAX, u64::from))));
             for &offering in offerings {
                 self.offerings[offering].pool = Some(index);
             }
@@ -73,240 +80,298 @@ impl Supply {
         self
     }
 
-    /// Adds weighted limits. They already include the machines that have been counted so far.
+    /// Sets the weighted limits. They must already account for the machines that have been reserved so far.
     #[must_use]
-    pub fn within(self, allowances: &[Allowance]) -> Self {
-        Self { allowances: allowances.to_vec(), ..self }
+    pub fn within(self, weighted_limits: &[Allowance]) -> Self {
+        Self { weighted_limits: weighted_limits.to_vec(), ..self }
     }
 
-    /// Counts machines, whether or not there is room. Those without an offering count only toward the total.
+    /// Counts machines toward the limits, even if that exceeds one. Machines without an offering count only toward the
+    /// cluster's maximum.
     pub fn take(&mut self, offering: impl Into<Option<OfferingIx>>, machines: u64) {
-        self.change(offering.into(), machines.into());
+        self.adjust(offering.into(), machines.into());
     }
 
-    /// Takes machines out of the count.
+    /// Stops counting machines that were reserved.
     pub fn give_back(&mut self, offering: impl Into<Option<OfferingIx>>, machines: u64) {
-        self.change(offering.into(), -i128::from(machines));
+        self.adjust(offering.into(), -i128::from(machines));
     }
 
-    /// Takes as many of the machines as there is room for, and returns their number.
+    /// Reserves as many of the wanted machines as the limits allow, and returns their number.
     pub fn take_up_to(&mut self, offering: OfferingIx, wanted: u64) -> u64 {
         let machines = wanted.min(self.left(offering));
         self.take(offering, machines);
         machines
     }
 
-    /// Is there room for all of these together? Each is an offering and a number of machines.
+    /// Whether the limits allow all of these launches together. Each is an offering and a number of machines.
     pub fn allows(&self, launches: impl IntoIterator<Item = (OfferingIx, u64)>) -> bool {
-        let mut supply = self.clone();
-        launches.into_iter().all(|(offering, count)| supply.take_up_to(offering, count) == count)
-    }
-
-    fn change(&mut self, offering: Option<OfferingIx>, by: i128) {
-        self.total.change(by);
-        let Some(offering) = offering else { return };
-        self.offerings[offering].own.change(by);
-        if let Some(count) = self.offerings[offering].pool.and_then(|pool| self.pools[pool].as_mut()) {
-            count.change(by);
+        let mut limits = self.clone();
+        for (offering, count) in launches {
+            if limits.take_up_to(offering, count) < count {
+                return false;
+            }
         }
-        self.allowances.iter_mut().for_each(|allowance| allowance.take(offering, by));
+        true
     }
 
-    /// Lets an offering add at most this many machines, and returns its former maximum for [`Self::uncap`].
+    /// Adds a number of machines, which may be negative, to every limit that they count toward.
+    fn adjust(&mut self, offering: Option<OfferingIx>, machines: i128) {
+        self.total.adjust(machines);
+        let Some(offering) = offering else { return };
+
+        self.offerings[offering].machines.adjust(machines);
+        if let Some(pool) = self.offerings[offering].pool
+            && let Some(counter) = &mut self.pools[pool]
+        {
+            counter.adjust(machines);
+        }
+        for limit in &mut self.weighted_limits {
+            limit.take(offering, machines);
+        }
+    }
+
+    /// Lowers the offering's maximum so that it allows at most `more` further machines. Returns the previous maximum,
+    /// which [`Self::set_max`] can restore.
     pub(crate) fn cap(&mut self, offering: OfferingIx, more: u64) -> u64 {
-        let Count { max, count } = self.offerings[offering].own;
-        self.offerings[offering].own.max = max.min(count.saturating_add(more));
+        let Counter { max, count } = self.offerings[offering].machines;
+        self.offerings[offering].machines.max = max.min(count.saturating_add(more));
         max
     }
 
+    /// Replaces the offering's own maximum.
     pub(crate) fn uncap(&mut self, offering: OfferingIx, max: u64) {
-        self.offerings[offering].own.max = max;
+        self.offerings[offering].machines.max = max;
     }
 
-    /// Makes room in the offering a last resort: machines that are terminating still occupy it, or the offering is unreliable.
+    /// Marks room for this many machines of the offering as a last resort, to be used only if no other offering can
+    /// serve the demand. Policies do that if terminating machines still occupy the room, or the offering is unreliable.
     pub(crate) fn defer(&mut self, offering: OfferingIx, machines: u64) {
-        self.offerings[offering].deferred = self.offerings[offering].deferred.saturating_add(machines);
+        let limit = &mut self.offerings[offering];
+        limit.last_resort = limit.last_resort.saturating_add(machines);
     }
 
-    /// The supply without the room that is a last resort, if there is such room.
+    /// The limits without the room that is a last resort. `None` if there is no such room.
     pub(crate) fn preferred(&self) -> Option<Self> {
-        self.offerings.iter().any(|room| room.deferred > 0).then(|| {
-            let mut supply = self.clone();
-            for (offering, room) in OfferingIx::enumerate(&self.offerings) {
-                supply.cap(offering, room.own.left().saturating_sub(room.deferred));
-            }
-            supply
-        })
+        if self.offerings.iter().all(|limit| limit.last_resort == 0) {
+            return None;
+        }
+        let mut limits = self.clone();
+        for (offering, limit) in OfferingIx::enumerate(&self.offerings) {
+            limits.cap(offering, limit.machines.remaining().saturating_sub(limit.last_resort));
+        }
+        Some(limits)
     }
 
-    /// The supply of these offerings only, numbered in this order.
+    /// The limits for these offerings only, which are renumbered by their position in the slice.
     pub(crate) fn of_offerings(&self, offerings: &[OfferingIx]) -> Self {
-        let pick = |one: &Allowance| Allowance {
-            each: offerings.iter().map(|&offering| one.each(offering)).collect(),
-            ..one.clone()
+        let select = |limit: &Allowance| Allowance {
+            each: offerings.iter().map(|&offering| limit.weight(offering)).collect(),
+            ..limit.clone()
         };
         Self {
             offerings: offerings.iter().map(|&offering| self.offerings[offering]).collect(),
             pools: self.pools.clone(),
             total: self.total,
-            allowances: self.allowances.iter().map(pick).collect(),
+            weighted_limits: self.weighted_limits.iter().map(select).collect(),
         }
     }
 
-    /// How many more machines the offering may have.
+    /// How many more machines of the offering all limits together allow.
     pub fn left(&self, offering: OfferingIx) -> u64 {
-        let counted = self.left_in_offering(offering).min(self.left_in_pool(offering));
-        self.allowances.iter().fold(counted, |left, allowance| left.min(allowance.room(offering)))
+        let by_maximums = self.left_in_offering(offering).min(self.left_in_pool(offering));
+        self.weighted_limits.iter().map(|limit| limit.room(offering)).fold(by_maximums, u64::min)
     }
 
-    /// An upper bound on what further machines can add up to, if one of each offering adds so much.
-    pub(crate) fn most(&self, gains: &(impl Iterator<Item = (OfferingIx, i128)> + Clone)) -> i128 {
-        let open = || gains.clone().filter(|&(offering, gain)| gain > 0 && self.left(offering) > 0);
-        let all = |(offering, gain): (OfferingIx, i128)| gain.saturating_mul(self.left(offering).into());
-        let by_offerings = open().map(all).fold(0, i128::saturating_add);
-        let by_total = open().map(|(_, gain)| gain.saturating_mul(self.total.left().into())).max();
-        let by_limit = |one: &Allowance| {
-            let at_its_rate = |(offering, gain): (OfferingIx, i128)| {
-                gain.checked_mul(one.left)?.checked_div(one.each(offering))
-            };
-            open().map(|gain| at_its_rate(gain).unwrap_or(i128::MAX)).max()
-        };
-        self.allowances.iter().filter_map(by_limit).chain(by_total).fold(by_offerings, i128::min)
-    }
-
-    /// The same by the offering's own maximum only.
+    /// How many more machines the offering's own maximum allows.
     pub(crate) fn left_in_offering(&self, offering: OfferingIx) -> u64 {
-        self.offerings[offering].own.left()
+        self.offerings[offering].machines.remaining()
     }
 
-    /// The same by the maximums that it shares with other offerings.
+    /// How many more machines of the offering the maximums of its pool and of the cluster allow.
     pub(crate) fn left_in_pool(&self, offering: OfferingIx) -> u64 {
-        self.pool_count(offering).map_or(u64::MAX, Count::left).min(self.total.left())
+        self.pool_counter(offering).map_or(u64::MAX, Counter::remaining).min(self.total.remaining())
     }
 
-    /// The same by the maximum over all offerings only.
+    /// How many more machines the cluster's maximum allows.
     pub(crate) const fn left_in_total(&self) -> u64 {
-        self.total.left()
+        self.total.remaining()
     }
 
-    /// The limit that allows no further machine of the offering.
+    /// An upper bound on the capacity that further launches can add, where `capacities` has the capacity of one machine
+    /// of each offering. Each limit gives a bound of its own, and the lowest is returned.
+    pub(crate) fn most(&self, capacities: &(impl Iterator<Item = (OfferingIx, i128)> + Clone)) -> i128 {
+        let launchable =
+            capacities.clone().filter(|&(offering, capacity)| capacity > 0 && self.left(offering) > 0);
+
+        // At best, every offering launches all the machines that it may.
+        let mut bound = launchable
+            .clone()
+            .map(|(offering, capacity)| capacity.saturating_mul(self.left(offering).into()))
+            .fold(0, i128::saturating_add);
+
+        // At best, all machines that the cluster's maximum allows are of the largest offering.
+        if let Some(largest) = launchable.clone().map(|(_, capacity)| capacity).max() {
+            bound = bound.min(largest.saturating_mul(self.total.remaining().into()));
+        }
+
+        // At best, a weighted limit is spent entirely on the offering with the most capacity for its weight.
+        for limit in &self.weighted_limits {
+            let if_spent_on = |(offering, capacity): (OfferingIx, i128)| {
+                let product = capacity.checked_mul(limit.left);
+                product.and_then(|product| product.checked_div(limit.weight(offering))).unwrap_or(i128::MAX)
+            };
+            if let Some(best) = launchable.clone().map(if_spent_on).max() {
+                bound = bound.min(best);
+            }
+        }
+        bound
+    }
+
+    /// The first limit that allows no further machine of the offering. `None` if another one may be launched.
     pub fn blocker(&self, offering: OfferingIx) -> Option<Unfit> {
         self.blockers(offering).next()
     }
 
+    /// All limits that allow no further machine of the offering: its own maximum, then the weighted limits, then the
+    /// maximum of its pool, then that of the cluster.
     pub(crate) fn blockers(&self, offering: OfferingIx) -> impl Iterator<Item = Unfit> {
-        let own = self.offerings[offering].own;
-        let max = |count: Count| u32::try_from(count.max).unwrap_or(u32::MAX);
-        let pool = self.pool_count(offering).filter(|pool| pool.left() == 0);
-
-        (own.left() == 0)
-            .then(|| Unfit::PoolAtMax { max: max(own) })
-            .into_iter()
-            .chain(self.all_reached(offering).map(|limit| Unfit::AtLimit { limit }))
-            .chain(pool.map(|pool| Unfit::GroupAtMax { max: max(pool) }))
-            .chain((self.total.left() == 0).then_some(Unfit::TotalAtMax { max: self.total.max }))
+        let max_as_u32 = |max: u64| u32::try_from(max).unwrap_or(u32::MAX);
+        let own = self.offerings[offering]
+            .machines
+            .reached_max()
+            .map(|max| Unfit::PoolAtMax { max: max_as_u32(max) });
+        let weighted = self.reached_weighted_limits(offering).map(|limit| Unfit::AtLimit { limit });
+        let pool = self
+            .pool_counter(offering)
+            .and_then(Counter::reached_max)
+            .map(|max| Unfit::GroupAtMax { max: max_as_u32(max) });
+        let total = self.total.reached_max().map(|max| Unfit::TotalAtMax { max });
+        own.into_iter().chain(weighted).chain(pool).chain(total)
     }
 
-    /// The weighted limit that another machine of the offering would exceed.
+    /// The first weighted limit that another machine of the offering would exceed.
     pub fn reached(&self, offering: OfferingIx) -> Option<Total> {
-        self.all_reached(offering).next()
+        self.reached_weighted_limits(offering).next()
     }
 
-    fn all_reached(&self, offering: OfferingIx) -> impl Iterator<Item = Total> {
-        self.allowances.iter().filter(move |one| one.room(offering) == 0).map(|one| one.limit.clone())
+    fn reached_weighted_limits(&self, offering: OfferingIx) -> impl Iterator<Item = Total> {
+        self.weighted_limits
+            .iter()
+            .filter(move |weighted| weighted.room(offering) == 0)
+            .map(|weighted| weighted.limit.clone())
     }
 
-    /// Do the offering's machines help to exceed a weighted limit? That stops launches, but removes nothing.
+    /// Whether the offering's machines count toward a weighted limit that is exceeded. An exceeded weighted limit stops
+    /// launches, but removes no machine.
     pub fn is_overdrawn(&self, offering: OfferingIx) -> bool {
-        self.allowances.iter().any(|one| one.left < 0 && one.each(offering) > 0)
+        self.weighted_limits.iter().any(|limit| limit.left < 0 && limit.weight(offering) > 0)
     }
 
-    /// Does a machine of `other` take at most as much of each weighted limit as one of `offering`?
+    /// Whether a machine of `other` uses at most as much of every weighted limit as a machine of `offering`.
     pub(crate) fn weighs_no_more(&self, other: OfferingIx, offering: OfferingIx) -> bool {
-        self.allowances.iter().all(|one| one.each(other) <= one.each(offering))
+        self.weighted_limits.iter().all(|limit| limit.weight(other) <= limit.weight(offering))
     }
 
-    /// Could machines of `offering` always be exchanged for those of `other`, up to `count` of these?
+    /// Whether the limits always allow replacing up to `count` planned machines of `offering` with machines of `other`.
     pub(crate) fn can_replace(&self, offering: OfferingIx, other: OfferingIx, count: u64) -> bool {
+        let other_pool = self.offerings[other].pool;
         self.left_in_offering(other) >= count
-            && [None, self.offerings[offering].pool].contains(&self.offerings[other].pool)
+            && (other_pool.is_none() || other_pool == self.offerings[offering].pool)
             && self.weighs_no_more(other, offering)
     }
 
-    /// Does `other` have room whenever `offering` has, because they are in one pool whose maximum comes first?
+    /// Whether `other` can be launched in place of `offering` until the maximum of `offering`'s pool is reached. Always
+    /// false for an offering of a plain pool.
     pub(crate) fn shares_room(&self, offering: OfferingIx, other: OfferingIx) -> bool {
-        self.pool_count(offering).is_some_and(|pool| self.can_replace(offering, other, pool.left()))
+        self.pool_counter(offering).is_some_and(|pool| self.can_replace(offering, other, pool.remaining()))
     }
 
-    /// Every maximum: the offerings that count toward it, and how many more machines it allows.
+    /// For the maximum of each offering, each pool and the cluster: the offerings that count toward it, and how many
+    /// more machines it allows.
     pub(crate) fn maximums<P: FromIterator<OfferingIx>>(&self) -> Vec<(P, u64)> {
-        let all = || OfferingIx::all(self.offerings.len());
-        let own = all().map(|offering| (P::from_iter([offering]), self.left_in_offering(offering)));
-        let members = |pool| all().filter(|&offering| self.offerings[offering].pool == Some(pool)).collect();
-        let shared = PoolIx::enumerate(&self.pools)
-            .filter_map(|(pool, count)| count.map(|count| (members(pool), count.left())));
-        own.chain(shared).chain([(all().collect(), self.total.left())]).collect()
+        let offerings = OfferingIx::all(self.offerings.len());
+        let mut maximums = Vec::with_capacity(self.offerings.len() + self.pools.len() + 1);
+        for offering in offerings.clone() {
+            maximums.push((P::from_iter([offering]), self.left_in_offering(offering)));
+        }
+        for (pool, counter) in PoolIx::enumerate(&self.pools) {
+            if let Some(counter) = counter {
+                let members =
+                    offerings.clone().filter(|&offering| self.offerings[offering].pool == Some(pool));
+                maximums.push((members.collect(), counter.remaining()));
+            }
+        }
+        maximums.push((offerings.collect(), self.total.remaining()));
+        maximums
     }
 
-    fn pool_count(&self, offering: OfferingIx) -> Option<Count> {
+    fn pool_counter(&self, offering: OfferingIx) -> Option<Counter> {
         self.pools[self.offerings[offering].pool?]
     }
 
-    /// Which maximum a machine of this offering helps to exceed.
+    /// The cause for removing a machine of the offering, if it counts toward a maximum that is exceeded.
     pub(crate) fn exceeded(&self, offering: OfferingIx) -> Option<EndCause> {
-        let pool = self.pool_count(offering).is_some_and(|pool| pool.over() > 0);
-        if self.over_in_offering(offering) > 0 || pool {
+        let exceeds_pool = self.pool_counter(offering).is_some_and(|pool| pool.excess() > 0);
+        if self.over_in_offering(offering) > 0 || exceeds_pool {
             return Some(EndCause::MaxPerPool);
         }
-        (self.total.over() > 0).then_some(EndCause::MaxTotal)
+        (self.total.excess() > 0).then_some(EndCause::MaxTotal)
     }
 
-    /// How many machines of the offering are too many by its own maximum.
+    /// By how many machines the offering exceeds its own maximum.
     pub(crate) fn over_in_offering(&self, offering: OfferingIx) -> u64 {
-        self.offerings[offering].own.over()
+        self.offerings[offering].machines.excess()
     }
 
-    /// The same by the maximum over all offerings.
+    /// By how many machines the cluster exceeds its maximum.
     pub(crate) const fn over_in_total(&self) -> u64 {
-        self.total.over()
+        self.total.excess()
     }
 }
 
 impl Allowance {
-    /// How many more machines of the offering it allows.
+    /// How many more machines of the offering this limit allows. It is `u64::MAX` if they use none of it.
     pub fn room(&self, offering: OfferingIx) -> u64 {
-        let room = self.left.max(0).checked_div(self.each(offering));
-        room.and_then(|room| u64::try_from(room).ok()).unwrap_or(u64::MAX)
+        let machines = self.left.max(0).checked_div(self.weight(offering));
+        machines.and_then(|machines| u64::try_from(machines).ok()).unwrap_or(u64::MAX)
     }
 
-    /// What one machine of the offering takes of what is left, in millionths.
+    /// The fraction of the remaining amount that one machine of the offering uses, in millionths.
     pub(crate) fn share(&self, offering: OfferingIx) -> i128 {
-        self.each(offering).saturating_mul(1_000_000) / self.left.max(1)
+        self.weight(offering).saturating_mul(1_000_000) / self.left.max(1)
     }
 
+    /// Counts machines of the offering toward this limit. A negative number releases them.
     pub(crate) fn take(&mut self, offering: OfferingIx, machines: i128) {
-        self.left = self.left.saturating_sub(self.each(offering).saturating_mul(machines));
+        self.left = self.left.saturating_sub(self.weight(offering).saturating_mul(machines));
     }
 
-    fn each(&self, offering: OfferingIx) -> i128 {
+    /// The amount that one machine of the offering uses.
+    fn weight(&self, offering: OfferingIx) -> i128 {
         self.each.get(offering.0).copied().unwrap_or(0)
     }
 }
 
-impl Count {
-    const fn of(max: u64) -> Self {
+impl Counter {
+    const fn new(max: u64) -> Self {
         Self { max, count: 0 }
     }
 
-    fn change(&mut self, by: i128) {
-        self.count = (i128::from(self.count) + by).clamp(0, u64::MAX.into()) as u64;
+    fn adjust(&mut self, machines: i128) {
+        self.count = (i128::from(self.count) + machines).clamp(0, u64::MAX.into()) as u64;
     }
 
-    const fn left(self) -> u64 {
+    const fn remaining(self) -> u64 {
         if self.max == u64::MAX { u64::MAX } else { self.max.saturating_sub(self.count) }
     }
 
-    const fn over(self) -> u64 {
+    const fn excess(self) -> u64 {
         self.count.saturating_sub(self.max)
+    }
+
+    /// The maximum, if it allows no further machine.
+    fn reached_max(self) -> Option<u64> {
+        (self.remaining() == 0).then_some(self.max)
     }
 }

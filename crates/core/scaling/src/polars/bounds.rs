@@ -1,52 +1,60 @@
-//! The limits over all offerings, as the scheduler sees them.
+//! Computes the minimum and the maximum number of workers of a whole Polars cluster. The Polars scheduler sees only
+//! these two numbers, and not the limits of individual offerings.
 
-use super::grow::lightest_first;
-use super::{Answer, Question, count, supply};
+use super::scale_up::offerings_by_limit_usage;
+use super::{Answer, Offering, Question, launch_limits, retained_by_offering, saturating_u32};
 use ostler_model::OfferingIx;
 
-/// The fewest and the most workers that there may be; `min` is never above `max`.
+/// The range of the number of workers in a cluster. `min` is never above `max`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {
-    /// The fewest.
     pub min: u32,
-    /// The most.
     pub max: u32,
 }
 
 impl Bounds {
-    /// The sums over all offerings, within the bound and the `limits` over all of them.
-    pub fn of(question: &Question) -> Self {
-        let min = least(question);
-        Self { min, max: sum(question, |offering| offering.max).min(within_limits(question)).max(min) }
+    /// Sums up the offerings' minimums and maximums, within the cluster's maximum and the workload's `limits`.
+    pub fn of(input: &Question) -> Self {
+        let min = min_workers(input);
+        let max = capped_sum(input, |offering| offering.max).min(max_within_weighted_limits(input));
+        Self { min, max: max.max(min) }
     }
 }
 
-/// The minimums together. Where they are above a maximum, the maximum wins, as everywhere.
-pub(super) fn least(question: &Question) -> u32 {
-    sum(question, |offering| offering.min.min(offering.max))
+/// The sum of the offerings' minimums. Where a minimum is above a maximum, the maximum wins.
+pub(super) fn min_workers(input: &Question) -> u32 {
+    capped_sum(input, |offering| offering.min.min(offering.max))
 }
 
-fn sum(question: &Question, bound: fn(&super::Offering) -> u32) -> u32 {
-    question
-        .offerings
-        .iter()
-        .map(bound)
-        .fold(0, u32::saturating_add)
-        .min(question.max_total.unwrap_or(u32::MAX))
+/// The sum of `value` over all offerings, capped at the cluster's maximum.
+fn capped_sum(input: &Question, value: fn(&Offering) -> u32) -> u32 {
+    let sum = input.offerings.iter().map(value).fold(0, u32::saturating_add);
+    sum.min(input.max_total.unwrap_or(u32::MAX))
 }
 
-/// The workers that exist, and as many more as the `limits` allow. The offerings share these, so each counts once.
-fn within_limits(question: &Question) -> u32 {
-    if question.allowances.is_empty() {
+/// The existing workers, plus as many as the weighted limits still allow. The offerings share those limits, so this
+/// simulates launches instead of adding up what each offering could launch on its own.
+fn max_within_weighted_limits(input: &Question) -> u32 {
+    if input.allowances.is_empty() {
         return u32::MAX;
     }
-    let answer = Answer::default();
-    let (mut supply, here) = (supply(question, &answer), super::staying(question, &answer));
-    // Launches keep no room for the minimum of an unavailable offering, so the bound must not either.
-    let offerings = OfferingIx::enumerate(&question.offerings).filter(|(_, offering)| !offering.unavailable);
-    let minimums = offerings.map(|(n, offering)| (n, offering.min.saturating_sub(here[n])));
-    let rest = lightest_first(question).into_iter().map(|n| (n, u32::MAX));
-    let more = minimums.chain(rest).map(|(n, wanted)| supply.take_up_to(n, wanted.into()) as u32);
-    let leaving = question.offerings.iter().map(|offering| offering.leaving);
-    more.chain(leaving).fold(count(question.workers.len()), u32::saturating_add)
+    let no_changes = Answer::default();
+    let mut limits = launch_limits(input, &no_changes);
+    let existing = retained_by_offering(input, &no_changes);
+    let mut total = saturating_u32(input.workers.len());
+
+    for (index, offering) in OfferingIx::enumerate(&input.offerings) {
+        // Workers that are being removed will free their share of the limits.
+        total = total.saturating_add(offering.leaving);
+
+        // Scale-up keeps no room for the minimum of an unavailable offering, so the bound must not either.
+        if !offering.unavailable {
+            let missing = offering.min.saturating_sub(existing[index]);
+            total = total.saturating_add(limits.take_up_to(index, missing.into()) as u32);
+        }
+    }
+    for offering in offerings_by_limit_usage(input) {
+        total = total.saturating_add(limits.take_up_to(offering, u32::MAX.into()) as u32);
+    }
+    total
 }

@@ -1,12 +1,17 @@
-//! Decides for Polars clusters, whose scheduler requests a number of workers: which offering gives the next worker, and
-//! which worker goes first.
+//! The scaling policy for Polars clusters. The Polars scheduler requests a number of workers, so this policy only
+//! decides which offerings launch new workers, and which workers are removed.
 //!
-//! If not everything can be had, the order of precedence is: workers to keep stay, no offering grows above its maximum,
-//! offerings keep their minimum, workers to delete go, and there are as many workers as requested.
+//! If the requirements conflict, they take precedence in this order:
+//!
+//! 1. Workers that the scheduler wants to keep are not removed.
+//! 2. No offering grows above its maximum.
+//! 3. Each offering keeps its minimum.
+//! 4. Workers that the scheduler wants to delete are removed.
+//! 5. The cluster has the requested number of workers.
 
 mod bounds;
-mod grow;
-mod shrink;
+mod scale_down;
+mod scale_up;
 #[cfg(test)]
 mod tests;
 
@@ -19,106 +24,115 @@ use ostler_model::{EndCause, OfferingIx};
 
 pub use bounds::Bounds;
 
-/// What there is and what is wanted.
+/// The workers of a Polars cluster, the number that its scheduler has requested, and the limits.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Question {
-    /// The number that was requested; `None` before the first request, and then existing workers stay.
+    /// The requested number of workers. It is `None` before the first request, and the existing workers then stay.
     pub amount: Option<u32>,
-    /// The maximum over all offerings.
+    /// The maximum number of workers over all offerings. `None` means no limit.
     pub max_total: Option<u32>,
-    /// What the `limits` allow beside the machines that exist.
+    /// What the workload's `limits` on resources and prices still allow, given the existing machines.
     pub allowances: Vec<Allowance>,
-    /// Offerings in order of preference.
+    /// The offerings in order of preference.
     pub offerings: Vec<Offering>,
-    /// Workers that exist or are on their way, oldest first, without those on their way out.
+    /// The running and starting workers, oldest first. Workers that are being removed are not included.
     pub workers: Vec<Worker>,
 }
 
-/// An offering with its bounds.
+/// The limits and the current state of one offering.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Offering {
-    /// Workers at least.
+    /// The minimum number of workers.
     pub min: u32,
-    /// Workers at most.
+    /// The maximum number of workers.
     pub max: u32,
-    /// Launch nothing of it now: the provider refused it or cannot be reached.
+    /// Whether launches are paused, because the provider refused one or cannot be reached.
     pub unavailable: bool,
-    /// Its machines failed recently, so other offerings come first.
+    /// Whether machines of the offering failed recently. If so, other offerings are preferred.
     pub recently_failed: bool,
-    /// Workers on their way out, which keep their room until they are gone.
+    /// The number of workers that are being removed. They occupy room under the maximum until they are gone.
     pub leaving: u32,
-    /// Its provider cannot choose which machine it terminates.
+    /// Whether the provider itself chooses which machine to terminate, so that Ostler cannot name one.
     pub provider_picks_victims: bool,
 }
 
-/// A worker that is not on its way out.
+/// A running or starting worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Worker {
-    /// Index of its offering; `None`: the configuration no longer has it.
+    /// The worker's offering. `None` if it is no longer configured.
     pub offering: Option<OfferingIx>,
-    /// How far it is. Those that are least far go first.
+    /// Workers at earlier stages are removed first.
     pub stage: Stage,
-    /// Must not be removed.
+    /// Whether the worker must not be removed.
     pub keep: bool,
-    /// It may have a query by now: the request is old, or was made for more workers.
+    /// Whether the worker may have started a query since the scheduler's request, because that request is old or was
+    /// for more workers.
     pub may_be_busy: bool,
-    /// The scheduler named it for deletion. It is replaced if necessary.
+    /// Whether the scheduler asked to delete the worker. It is replaced if the cluster would otherwise be too small.
     pub listed: bool,
-    /// Its provider cannot be reached, so nothing is decided about it.
+    /// Whether the worker's provider cannot be reached. If so, the worker is not removed.
     pub unseen: bool,
 }
 
-/// What to do about it.
+/// The workers to launch and to remove.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Answer {
-    /// The number of workers to aim for, after all limits and protections.
+    /// The number of workers to aim for, after applying all limits and protections to the request.
     pub goal: u32,
-    /// New workers.
     pub launches: Vec<Launch>,
-    /// Workers that go, by index, each once.
+    /// The workers to remove, by their index in the input.
     pub removals: BTreeMap<usize, EndCause>,
-    /// Workers that no offering can give at the moment.
+    /// How many workers are missing from the goal, because no offering can launch them at the moment.
     pub short: u32,
-    /// Workers that are too many but cannot go: they are protected, or their provider cannot be reached or cannot
-    /// choose.
+    /// How many workers above the goal cannot be removed: they are protected or may be busy, or their provider cannot
+    /// be reached or cannot terminate a specific machine.
     pub held: u32,
 }
 
-/// Decides. The answer applied and asked again gives nothing more to do.
-pub fn decide(question: &Question) -> Answer {
-    let mut answer = Answer::default();
-    shrink::forced(question, &mut answer);
-    answer.goal = goal(question, &answer);
-    shrink::to_goal(question, &mut answer);
-    grow::to_goal(question, &mut answer);
-    answer
+/// Decides which workers to launch and to remove. After the decision has been applied, the next one changes nothing.
+pub fn decide(input: &Question) -> Answer {
+    let mut decision = Answer::default();
+    scale_down::remove_regardless_of_goal(input, &mut decision);
+    decision.goal = goal(input, &decision);
+    scale_down::remove_surplus(input, &mut decision);
+    scale_up::launch_missing(input, &mut decision);
+    decision
 }
 
-fn goal(question: &Question, answer: &Answer) -> u32 {
-    let Bounds { min, max } = Bounds::of(question);
-    let staying = count(question.workers.len() - answer.removals.len());
-    let kept = count(question.workers.iter().filter(|worker| worker.keep).count());
-    question.amount.unwrap_or(staying).clamp(min, max).max(kept)
+/// The requested number of workers within the [`Bounds`], but at least the number of protected workers.
+fn goal(input: &Question, decision: &Answer) -> u32 {
+    let Bounds { min, max } = Bounds::of(input);
+    let protected = saturating_u32(input.workers.iter().filter(|worker| worker.keep).count());
+    input.amount.unwrap_or(retained_count(input, decision)).clamp(min, max).max(protected)
 }
 
-/// The limits of the offerings, with the workers counted that stay.
-fn supply(question: &Question, answer: &Answer) -> Supply {
-    let maximum = |offering: &Offering| offering.max.into();
-    let mut supply = Supply::new(question.offerings.iter().map(maximum), None);
-    let staying = OfferingIx::enumerate(staying(question, answer));
-    staying.for_each(|(offering, workers)| supply.take(offering, workers.into()));
-    supply.within(&question.allowances)
+/// The launch limits, in which the workers that the decision does not remove are reserved.
+fn launch_limits(input: &Question, decision: &Answer) -> Supply {
+    let mut limits = Supply::new(input.offerings.iter().map(|offering| offering.max.into()), None);
+    for (offering, count) in OfferingIx::enumerate(retained_by_offering(input, decision)) {
+        limits.take(offering, count.into());
+    }
+    limits.within(&input.allowances)
 }
 
-/// Workers of each offering that the answer does not remove.
-fn staying(question: &Question, answer: &Answer) -> Vec<u32> {
-    let mut staying = alloc::vec![0; question.offerings.len()];
-    let stays = |(n, _): &(usize, &Worker)| !answer.removals.contains_key(n);
-    let workers = question.workers.iter().enumerate().filter(stays);
-    workers.filter_map(|(_, worker)| worker.offering).for_each(|offering| staying[offering] += 1);
-    staying
+/// The number of workers that the decision does not remove.
+fn retained_count(input: &Question, decision: &Answer) -> u32 {
+    saturating_u32(input.workers.len() - decision.removals.len())
 }
 
-fn count(n: usize) -> u32 {
-    u32::try_from(n).unwrap_or(u32::MAX)
+/// For each offering, the number of its workers that the decision does not remove.
+fn retained_by_offering(input: &Question, decision: &Answer) -> Vec<u32> {
+    let mut counts = alloc::vec![0; input.offerings.len()];
+    for (index, worker) in input.workers.iter().enumerate() {
+        if !decision.removals.contains_key(&index)
+            && let Some(offering) = worker.offering
+        {
+            counts[offering] += 1;
+        }
+    }
+    counts
+}
+
+fn saturating_u32(count: usize) -> u32 {
+    u32::try_from(count).unwrap_or(u32::MAX)
 }

@@ -1,11 +1,17 @@
+//! Tests each rule of the Polars policy. A test describes a cluster as text, and compares the decision as text.
+
 use super::*;
 use crate::fleet::Stage;
 use alloc::string::String;
 use alloc::{format, vec};
 
-/// `pools` as `min..max` with marks (`!` closed, `?` doubtful, `~` blind); workers as pool number and stage
-/// (`a`sked, `s`tarting, `r`eady) with marks (`k` kept, `d` listed, `u` unseen).
-fn ask(amount: Option<u32>, offerings: &str, workers: &str) -> Question {
+/// Parses the description of a cluster.
+///
+/// An offering is `min..max`, followed by `!` if it is unavailable, `?` if it failed recently, and `~` if its provider
+/// chooses which machine to terminate. A worker is the index of its offering (`x` for none), then its stage (`a`
+/// queued, `s` starting, `r` running), then `k` if it is protected, `d` if it is to be deleted, and `u` if it is
+/// unreachable.
+fn parse_input(amount: Option<u32>, offerings: &str, workers: &str) -> Question {
     let offerings = offerings.split_whitespace().map(|text| {
         let plain = text.trim_end_matches(['!', '?', '~']);
         let (min, max) = plain.split_once("..").expect("min..max");
@@ -33,21 +39,24 @@ fn ask(amount: Option<u32>, offerings: &str, workers: &str) -> Question {
     Question { amount, offerings: offerings.collect(), workers: workers.collect(), ..Question::default() }
 }
 
-fn told(question: &Question) -> String {
-    let answer = decide(question);
-    let mut words = vec![format!("goal {}", answer.goal)];
+fn decide_as_text(input: &Question) -> String {
+    let decision = decide(input);
+    let mut words = vec![format!("goal {}", decision.goal)];
     words.extend(
-        answer.launches.iter().map(|one| format!("+{} in {} for {}", one.count, one.offering.0, one.cause)),
+        decision
+            .launches
+            .iter()
+            .map(|launch| format!("+{} in {} for {}", launch.count, launch.offering.0, launch.cause)),
     );
-    words.extend(answer.removals.iter().map(|(n, cause)| format!("-{n} {cause:?}")));
-    words.extend((answer.short > 0).then(|| format!("short {}", answer.short)));
-    words.extend((answer.held > 0).then(|| format!("held {}", answer.held)));
+    words.extend(decision.removals.iter().map(|(n, cause)| format!("-{n} {cause:?}")));
+    words.extend((decision.short > 0).then(|| format!("short {}", decision.short)));
+    words.extend((decision.held > 0).then(|| format!("held {}", decision.held)));
     words.join(", ")
 }
 
 fn check(amount: u32, offerings: &str, workers: &str, expected: &str) {
     assert_eq!(
-        told(&ask(Some(amount), offerings, workers)),
+        decide_as_text(&parse_input(Some(amount), offerings, workers)),
         expected,
         "{amount} of {offerings} with {workers}"
     );
@@ -65,18 +74,18 @@ fn grows_in_order_of_preference_within_bounds() {
     check(0, "2..8", "0r 0r", "goal 2");
 }
 
-/// Workers that are slow to end keep their room.
+/// Workers that are still terminating occupy room under their offering's maximum.
 #[test]
-fn what_is_free_comes_before_what_will_be() {
-    let mut question = ask(Some(5), "0..4 0..4", "0r");
-    question.offerings[0].leaving = 2;
-    assert_eq!(told(&question), "goal 5, +1 in 0 for target, +3 in 1 for target");
-    question.offerings[1].max = 2;
-    assert_eq!(told(&question), "goal 5, +1 in 0 for target, +2 in 1 for target, +1 in 0 for target");
+fn free_room_is_used_before_that_of_terminating_workers() {
+    let mut input = parse_input(Some(5), "0..4 0..4", "0r");
+    input.offerings[0].leaving = 2;
+    assert_eq!(decide_as_text(&input), "goal 5, +1 in 0 for target, +3 in 1 for target");
+    input.offerings[1].max = 2;
+    assert_eq!(decide_as_text(&input), "goal 5, +1 in 0 for target, +2 in 1 for target, +1 in 0 for target");
 }
 
 #[test]
-fn the_least_advanced_worker_goes_first_then_the_youngest() {
+fn the_least_advanced_worker_is_removed_first_then_the_newest() {
     check(2, "0..8", "0r 0a 0s 0r", "goal 2, -1 Surplus, -2 Surplus");
     check(1, "0..8", "0r 0r 0r", "goal 1, -1 Surplus, -2 Surplus");
     check(1, "0..8 0..8", "0r 1r", "goal 1, -1 Surplus");
@@ -84,7 +93,7 @@ fn the_least_advanced_worker_goes_first_then_the_youngest() {
 }
 
 #[test]
-fn kept_workers_stay_whatever_is_asked() {
+fn protected_workers_stay_whatever_is_requested() {
     check(0, "0..8", "0rk 0rk 0r", "goal 2, -2 Surplus");
     check(1, "0..8", "0rkd 0r", "goal 1, -1 Surplus");
     check(1, "0..1", "0rk 0rk", "goal 2");
@@ -92,7 +101,7 @@ fn kept_workers_stay_whatever_is_asked() {
 }
 
 #[test]
-fn listed_workers_go_and_are_replaced() {
+fn workers_to_delete_are_removed_and_replaced() {
     check(2, "0..2", "0rd 0r", "goal 2, +1 in 0 for target, -0 Asked");
     check(1, "0..2", "0rd 0r", "goal 1, -0 Asked");
     check(0, "1..2", "0rd", "goal 1, +1 in 0 for min, -0 Asked");
@@ -118,19 +127,19 @@ fn lower_limits_remove_ready_workers_only_when_fewer_are_requested() {
     check(4, "0..2", "0r 0r 0s 0a", "goal 2, -2 MaxPerPool, -3 MaxPerPool");
     check(3, "0..2", "0r 0r 0r 0r", "goal 2, -3 MaxPerPool, held 1");
     check(2, "0..8", "xr 0r", "goal 2");
-    assert_eq!(told(&ask(None, "0..1", "0r xr")), "goal 1, held 1");
+    assert_eq!(decide_as_text(&parse_input(None, "0..1", "0r xr")), "goal 1, held 1");
 }
 
 #[test]
 fn before_the_first_request_existing_workers_stay() {
-    assert_eq!(told(&ask(None, "0..8", "0r 0r")), "goal 2");
-    assert_eq!(told(&ask(None, "3..8", "0r")), "goal 3, +2 in 0 for min");
+    assert_eq!(decide_as_text(&parse_input(None, "0..8", "0r 0r")), "goal 2");
+    assert_eq!(decide_as_text(&parse_input(None, "3..8", "0r")), "goal 3, +2 in 0 for min");
 }
 
-/// Every question of a small world: the goal is met or said to be missed, kept ones stay, no bound is broken, and
-/// the answer applied leaves nothing to do.
+/// Checks every input of a small cluster: the goal is met or reported as missed, protected workers stay, no maximum is
+/// exceeded, and deciding again after applying the decision changes nothing.
 #[test]
-fn small_worlds() {
+fn properties_hold_for_all_small_clusters() {
     let marks = ["r", "a", "s", "rk", "rd", "ru", "rkd"];
     for bounds in ["0..3", "1..2", "2..3!", "0..3~", "0..3?"] {
         for other in ["", "0..1", "1..2!"] {
@@ -139,54 +148,55 @@ fn small_worlds() {
                     let of = |n: u32| marks[code / marks.len().pow(n) % marks.len()];
                     let second = if other.is_empty() { "x" } else { "1" };
                     let workers = format!("0{} {second}{} 0{}", of(0), of(1), of(2));
-                    judge(&ask(amount, &format!("{bounds} {other}"), &workers));
+                    check_properties(&parse_input(amount, &format!("{bounds} {other}"), &workers));
                 }
             }
         }
     }
 }
 
-fn judge(question: &Question) {
-    let answer = decide(question);
-    let words = || format!("{question:?}\n{answer:?}");
+fn check_properties(input: &Question) {
+    let decision = decide(input);
+    let words = || format!("{input:?}\n{decision:?}");
     assert!(
-        answer.removals.keys().all(|&n| !question.workers[n].keep && !question.workers[n].unseen),
+        decision.removals.keys().all(|&n| !input.workers[n].keep && !input.workers[n].unseen),
         "{}",
         words()
     );
-    for (n, offering) in OfferingIx::enumerate(&question.offerings) {
-        let new: u64 = answer.launches.iter().filter(|one| one.offering == n).map(|one| one.count).sum();
+    for (n, offering) in OfferingIx::enumerate(&input.offerings) {
+        let new: u64 =
+            decision.launches.iter().filter(|launch| launch.offering == n).map(|launch| launch.count).sum();
         assert!(
-            new == 0 || u64::from(staying(question, &answer)[n]) + new <= offering.max.into(),
+            new == 0 || u64::from(retained_by_offering(input, &decision)[n]) + new <= offering.max.into(),
             "{}",
             words()
         );
         assert!(new == 0 || !offering.unavailable, "{}", words());
     }
-    let launched: u64 = answer.launches.iter().map(|one| one.count).sum();
-    let after = (question.workers.len() - answer.removals.len()) as u64 + launched;
+    let launched: u64 = decision.launches.iter().map(|launch| launch.count).sum();
+    let after = (input.workers.len() - decision.removals.len()) as u64 + launched;
     assert_eq!(
-        after + u64::from(answer.short),
-        u64::from(answer.goal) + u64::from(answer.held),
+        after + u64::from(decision.short),
+        u64::from(decision.goal) + u64::from(decision.held),
         "{}",
         words()
     );
-    let mut next = question.clone();
-    let (mut n, removed) = (0, answer.removals.clone());
+    let mut next = input.clone();
+    let (mut n, removed) = (0, decision.removals.clone());
     next.workers.retain(|_| {
         n += 1;
         !removed.contains_key(&(n - 1))
     });
-    for one in &answer.launches {
+    for launch in &decision.launches {
         let new = Worker {
-            offering: Some(one.offering),
+            offering: Some(launch.offering),
             stage: Stage::Queued,
             keep: false,
             may_be_busy: false,
             listed: false,
             unseen: false,
         };
-        next.workers.extend((0..one.count).map(|_| new));
+        next.workers.extend((0..launch.count).map(|_| new));
     }
     let again = decide(&next);
     assert!(again.launches.is_empty() && again.removals.is_empty(), "{}\nagain {again:?}", words());

@@ -1,0 +1,110 @@
+//! Chooses the Polars workers to remove.
+//!
+//! With each request, the scheduler reports which workers are running a query, and that is accurate only at that
+//! moment. So a running worker is removed only if the scheduler names it, or has just requested fewer workers. A change
+//! of a limit, an offering or a probe since then does not remove it.
+
+use super::bounds::min_workers;
+use super::{Answer, Question, Worker, launch_limits, retained_by_offering, retained_count};
+use crate::fleet::Stage;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+use ostler_model::{EndCause, OfferingIx};
+
+/// Removes the workers that the scheduler asked to delete, those whose offering is no longer configured, and those
+/// above the maximum of their offering.
+pub(super) fn remove_regardless_of_goal(input: &Question, decision: &mut Answer) {
+    for (index, worker) in input.workers.iter().enumerate() {
+        // A provider that chooses the machine itself might terminate another worker than the one to delete.
+        if worker.listed && !provider_chooses_machine(input, worker) && is_removable(input, worker) {
+            decision.removals.insert(index, EndCause::Asked);
+        }
+    }
+
+    for index in removal_order(input, decision) {
+        // A launch in flight cannot be cancelled, so its replacement would be one worker too many.
+        let worker = &input.workers[index];
+        if worker.offering.is_none() && worker.stage != Stage::Requested {
+            try_remove(input, decision, index, EndCause::PoolGone);
+        }
+    }
+
+    for offering in OfferingIx::all(input.offerings.len()) {
+        let mut excess = launch_limits(input, decision).over_in_offering(offering);
+        for index in removal_order(input, decision) {
+            if excess > 0
+                && input.workers[index].offering == Some(offering)
+                && try_remove(input, decision, index, EndCause::MaxPerPool)
+            {
+                excess -= 1;
+            }
+        }
+    }
+}
+
+/// Removes the workers above the goal without taking an offering below its minimum, and records how many must stay.
+pub(super) fn remove_surplus(input: &Question, decision: &mut Answer) {
+    let mut surplus = retained_count(input, decision).saturating_sub(decision.goal);
+    let mut retained = retained_by_offering(input, decision);
+    for index in removal_order(input, decision) {
+        let offering = input.workers[index].offering;
+        let is_above_min = offering.is_none_or(|offering| retained[offering] > input.offerings[offering].min);
+        if surplus > 0 && is_above_min && try_remove(input, decision, index, EndCause::Surplus) {
+            surplus -= 1;
+            if let Some(offering) = offering {
+                retained[offering] -= 1;
+            }
+        }
+    }
+    decision.held = surplus;
+}
+
+/// Removes a worker, and returns whether it did. A running worker is removed only if it is known to be idle, and the
+/// cluster has more workers than both the scheduler's request and the minimum.
+fn try_remove(input: &Question, decision: &mut Answer, index: usize, cause: EndCause) -> bool {
+    let worker = &input.workers[index];
+    if worker.stage == Stage::Up {
+        let is_above_request = input
+            .amount
+            .is_some_and(|requested| retained_count(input, decision) > requested.max(min_workers(input)));
+        if worker.may_be_busy || !is_above_request {
+            return false;
+        }
+    }
+    decision.removals.insert(index, cause);
+    true
+}
+
+/// The indices of the workers that may still be removed, in the order in which to remove them: those that the scheduler
+/// asked to delete, then those at the earliest stage, then those of the least preferred offering, then the newest.
+fn removal_order(input: &Question, decision: &Answer) -> Vec<usize> {
+    let mut candidates: Vec<usize> = (0..input.workers.len())
+        .filter(|index| is_removable(input, &input.workers[*index]) && !decision.removals.contains_key(index))
+        .collect();
+    candidates.sort_by_key(|&index| {
+        let worker = &input.workers[index];
+        (!worker.listed, startup_progress(worker.stage), Reverse(worker.offering), Reverse(index))
+    });
+    candidates
+}
+
+/// 0 for a worker without a machine, 1 for one whose machine is starting, and 2 for a running one.
+const fn startup_progress(stage: Stage) -> u8 {
+    match stage {
+        Stage::Queued | Stage::Requested => 0,
+        Stage::Allocated | Stage::Installing | Stage::Settling => 1,
+        _ => 2,
+    }
+}
+
+fn is_removable(input: &Question, worker: &Worker) -> bool {
+    if worker.keep || worker.unseen {
+        return false;
+    }
+    // A provider that chooses the machine itself might terminate a protected worker instead.
+    !(provider_chooses_machine(input, worker) && input.workers.iter().any(|other| other.keep))
+}
+
+fn provider_chooses_machine(input: &Question, worker: &Worker) -> bool {
+    worker.offering.is_some_and(|offering| input.offerings[offering].provider_picks_victims)
+}

@@ -1,0 +1,83 @@
+//! Chooses the offerings that launch new Polars workers: first those below their minimum, then all in order of
+//! preference until the goal is reached.
+
+use super::{Answer, Question, launch_limits, retained_by_offering, retained_count};
+use crate::decision::Launch;
+use crate::supply::Supply;
+use alloc::vec::Vec;
+use ostler_model::{LaunchCause, OfferingIx};
+
+/// Adds the launches that bring the cluster up to the decision's goal, and records how many workers are still missing.
+pub(super) fn launch_missing(input: &Question, decision: &mut Answer) {
+    let mut by_preference: Vec<OfferingIx> = OfferingIx::all(input.offerings.len()).collect();
+    by_preference.sort_by_key(|&offering| input.offerings[offering].recently_failed);
+    let mut plan = plan_launches(input, decision, by_preference);
+
+    // The preferred offerings may use up a weighted limit, within which smaller ones would give more workers.
+    if plan.missing > 0 {
+        let alternative = plan_launches(input, decision, offerings_by_limit_usage(input));
+        if alternative.missing < plan.missing {
+            plan = alternative;
+        }
+    }
+    decision.launches = plan.launches;
+    decision.short = plan.missing;
+}
+
+/// The offerings, sorted by the largest fraction of any weighted limit that one worker uses, the smallest first.
+pub(super) fn offerings_by_limit_usage(input: &Question) -> Vec<OfferingIx> {
+    let mut offerings: Vec<OfferingIx> = OfferingIx::all(input.offerings.len()).collect();
+    offerings.sort_by_key(|&offering| input.allowances.iter().map(|limit| limit.share(offering)).max());
+    offerings
+}
+
+/// Launches toward the goal, for one order of the offerings.
+struct LaunchPlan {
+    launches: Vec<Launch>,
+    /// How many workers are still missing from the goal.
+    missing: u32,
+    limits: Supply,
+}
+
+impl LaunchPlan {
+    /// Launches up to `max` of the missing workers from the offering, as far as the limits allow.
+    fn launch_up_to(&mut self, offering: OfferingIx, cause: LaunchCause, max: u64) {
+        let count = self.limits.take_up_to(offering, max.min(self.missing.into()));
+        if count > 0 {
+            self.missing -= count as u32;
+            self.launches.push(Launch { offering, count, cause });
+        }
+    }
+}
+
+fn plan_launches(input: &Question, decision: &Answer, mut order: Vec<OfferingIx>) -> LaunchPlan {
+    let mut plan = LaunchPlan {
+        launches: Vec::new(),
+        missing: decision.goal.saturating_sub(retained_count(input, decision)),
+        limits: launch_limits(input, decision),
+    };
+    for (index, offering) in OfferingIx::enumerate(&input.offerings) {
+        plan.limits.defer(index, offering.leaving.into());
+    }
+
+    // Fill each offering up to its minimum.
+    let retained = retained_by_offering(input, decision);
+    for (index, offering) in OfferingIx::enumerate(&input.offerings) {
+        if !offering.unavailable {
+            plan.launch_up_to(index, LaunchCause::Min, offering.min.saturating_sub(retained[index]).into());
+        }
+    }
+
+    // Use the room that is free now.
+    order.retain(|&offering| !input.offerings[offering].unavailable);
+    for &offering in &order {
+        let free_now = plan.limits.preferred().map_or(u64::MAX, |limits| limits.left(offering));
+        plan.launch_up_to(offering, LaunchCause::Target, free_now);
+    }
+
+    // Then use the room of workers that are being removed. These launches wait until those workers are gone.
+    for &offering in &order {
+        plan.launch_up_to(offering, LaunchCause::Target, u64::MAX);
+    }
+    plan
+}
