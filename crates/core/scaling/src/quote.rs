@@ -34,7 +34,7 @@ pub enum Caveat {
 }
 
 impl fmt::Display for Quote {
-    /// Writes, for example, `0.42 per hour, at most 0.6 % gap_permille the cheapest possible`.
+    /// Writes, for example, `0.42 per hour, at most 0.6 % above the cheapest possible`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let rounded_cost = Price(self.cost.0.saturating_add(50) / 100 * 100);
         write!(f, "{rounded_cost} per hour, ")?;

@@ -214,21 +214,17 @@ pub enum Keep {
     /// The machine is still starting.
     #[serde(rename = "coming")]
     Coming,
-
     /// The machine is protected or held, or its state is unknown.
     Protected,
     /// The machine's node has the label `ostler.dev/keep`.
     #[serde(rename = "marked")]
     Marked,
-
     /// The Polars scheduler asked to keep the worker.
     #[serde(rename = "kept")]
     Kept,
-
     /// The worker counts toward the number that the Polars scheduler requested.
     #[serde(rename = "counted")]
     Counted,
-
     /// The machine is already draining or terminating.
     #[serde(rename = "leaving")]
     Leaving,

@@ -58,14 +58,16 @@ fn scaling_input(offerings: Vec<OfferingOption>, machines: Vec<Machine>, tasks: 
 }
 
 /// Summarizes the decision: `1 A` for one launch of the offering `A`, and `-i` for the removal of the machine `i`.
-fn decide_as_text(scaling_input: &Problem) -> String {
-    let decision = decide(scaling_input);
+fn decide_as_text(input: &Problem) -> String {
+    let decision = decide(input);
     let launches = decision
         .launches
         .iter()
-        .map(|l| alloc::format!("{} {}", l.count, scaling_input.offerings[l.offering].offering.id));
-    let removals =
-        decision.removals.iter().map(|r| alloc::format!("-{}", scaling_input.machines[r.machine].instance));
+        .map(|launch| alloc::format!("{} {}", launch.count, input.offerings[launch.offering].offering.id));
+    let removals = decision
+        .removals
+        .iter()
+        .map(|removal| alloc::format!("-{}", input.machines[removal.machine].instance));
     launches.chain(removals).collect::<Vec<_>>().join(", ")
 }
 
