@@ -1,39 +1,44 @@
-//! The record of how demand has grown, in periods of one boot each.
+//! Records how demand has grown recently, so that `headroom: auto` can keep room for the same growth again.
 //!
-//! Demand is the sum of what runs and what waits. Only its growth within a period counts, because work that follows
-//! other work takes over its room.
+//! Demand is the sum of the running and the pending requests. The history consists of periods of one boot time each,
+//! because headroom only has to bridge the time until a new node is ready. Only net growth within a period counts: a
+//! request that follows a finished one takes over its room.
 
-use super::{Request, above, covering, times};
+use super::{Request, count_covering, excess, multiply};
 use alloc::vec::Vec;
 use ostler_model::{Millis, Resources, Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// A rise counts once it has lasted this long. For a moment, Ray reports a starting task both as waiting and as running.
-const SETTLE: Millis = Millis::secs(2);
-/// Assumed until a machine has been seen to boot.
-pub(crate) const USUAL_BOOT: Millis = Millis::secs(60);
-/// These bound the size of the record. The oldest periods are dropped to keep within them.
-const MOST_PERIODS: usize = 240;
-const MOST_SHAPES: usize = 64;
-/// Further shapes are ignored, so that one period cannot displace all the others.
-const MOST_SHAPES_OF_A_PERIOD: usize = 16;
+/// A rise in demand counts once it has lasted this long. Ray briefly reports a starting task as both pending and
+/// running.
+const DEBOUNCE: Millis = Millis::secs(2);
+/// The boot time that is assumed until a boot has been observed.
+pub(crate) const DEFAULT_BOOT_TIME: Millis = Millis::secs(60);
+/// The most periods that are stored. The oldest are dropped first.
+const PERIODS_MAX: usize = 240;
+/// The most distinct shapes that are stored. The oldest periods are dropped until no more are in use.
+const SHAPES_MAX: usize = 64;
+/// Further shapes in one period are ignored, so that a single period cannot displace all others.
+const SHAPES_PER_PERIOD_MAX: usize = 16;
 
-/// How demand has grown recently. It is empty without `headroom: auto`. Its stored names are released.
+/// The recent growth of demand, in requests of the type `R`. The history is empty without `headroom: auto`.
+///
+/// The serialized names are part of the store's format, and must not change.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Growth<R> {
-    /// How long machines take to boot. The records of machines are forgotten sooner than this is outdated.
+    /// The last known boot time. It is stored here because it stays valid for longer than instance records are kept.
     #[serde(rename = "boot")]
-    boot: Option<Millis>,
-    /// When the demand was last seen to change, and what it was then.
+    boot_time: Option<Millis>,
+    /// When demand was last observed to change, and its value then. `None` before the first observation.
     #[serde(rename = "sample")]
-    sample: Option<(Timestamp, Resources)>,
-    /// The demand that has lasted.
+    last_sample: Option<(Timestamp, Resources)>,
+    /// The demand without rises that have not lasted for [`DEBOUNCE`] yet.
     #[serde(rename = "level")]
-    level: Resources,
-    /// The level at which the last period began.
+    stable_demand: Resources,
+    /// The stable demand at the start of the last period.
     #[serde(rename = "base")]
-    base: Resources,
-    /// The shapes that the periods refer to.
+    period_baseline: Resources,
+    /// The distinct shapes that the periods refer to by index.
     #[serde(rename = "shapes")]
     pub(super) shapes: Vec<R>,
     /// Oldest first.
@@ -41,183 +46,222 @@ pub struct Growth<R> {
     pub(super) periods: Vec<Period>,
 }
 
-/// The time of one boot from a change of demand on.
+/// A span of one boot time that begins with a change in demand.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Period {
     #[serde(rename = "since")]
     pub(super) since: Timestamp,
-    /// What demand grew by: a place in [`Growth::shapes`], and how many.
+    /// The requests by which demand grew: an index into [`Growth::shapes`], and a count.
     #[serde(rename = "arrived")]
     pub(super) arrived: Vec<(usize, u64)>,
-    /// The highest demand in it.
+    /// The highest demand during the period, for each resource.
     #[serde(default)]
     #[serde(rename = "top")]
-    top: Resources,
+    max_demand: Resources,
 }
 
-/// A rise of demand, for the workload to say which requests it consists of.
+/// A rise in demand, which the workload is asked to break down into requests.
 pub(crate) struct Rise<'a, R> {
     pub(crate) amounts: Resources,
-    /// It was first observed then.
+    /// When the rise was first observed.
     pub(crate) at: Timestamp,
-    /// Shapes that have arrived before.
-    pub(crate) known: &'a [R],
+    /// The shapes that are already in the history.
+    pub(crate) known_shapes: &'a [R],
+}
+
+/// The highest demand in the history.
+pub(super) struct Peak {
+    /// By how much the current demand would have to grow to reach the peak.
+    pub(super) remaining_growth: Resources,
+    /// The start of each period in which demand grew to about the peak.
+    pub(super) reached_at: Vec<Timestamp>,
 }
 
 impl<R> Growth<R> {
     pub(crate) const fn is_empty(&self) -> bool {
-        self.sample.is_none()
+        self.last_sample.is_none()
     }
 
-    /// Do its bounds decide how far it reaches back? Then demand grows all the time.
-    pub(super) const fn is_crowded(&self) -> bool {
-        self.periods.len() > MOST_PERIODS / 2 || self.shapes.len() + MOST_SHAPES_OF_A_PERIOD > MOST_SHAPES
+    /// Whether the size limits, and not age, may determine how far back the history reaches. Demand then grows all the
+    /// time.
+    pub(super) const fn is_near_capacity(&self) -> bool {
+        self.periods.len() > PERIODS_MAX / 2 || self.shapes.len() + SHAPES_PER_PERIOD_MAX > SHAPES_MAX
     }
 
     pub(crate) fn shapes(&self) -> &[R] {
         &self.shapes
     }
 
+    /// All timestamps in the history, for adjusting them after a clock jump.
     pub(crate) fn times_mut(&mut self) -> impl Iterator<Item = &mut Timestamp> {
         let periods = self.periods.iter_mut().map(|period| &mut period.since);
-        self.sample.iter_mut().map(|(at, _)| at).chain(periods)
+        self.last_sample.iter_mut().map(|(at, _)| at).chain(periods)
     }
 
-    /// Takes note of the demand at one time. `explain` lists the requests of a rise, the likeliest first.
+    /// Adds an observation of the total demand. If demand has grown, `infer_requests` is called to list the shapes that
+    /// may have caused the rise, the likeliest first, each with its highest possible count.
     pub(crate) fn observe(
         &mut self,
         at: Timestamp,
         demand: Resources,
-        boot: Option<Millis>,
-        explain: impl FnOnce(Rise<'_, R>) -> Vec<(R, u64)>,
+        boot_time: Option<Millis>,
+        infer_requests: impl FnOnce(Rise<'_, R>) -> Vec<(R, u64)>,
     ) where
         R: Request,
     {
-        self.boot = boot.or(self.boot);
-        let Some((sampled_at, sample)) = self.sample.clone() else {
-            (self.level, self.sample) = (demand.clone(), Some((at, demand)));
+        self.boot_time = boot_time.or(self.boot_time);
+        let Some((sampled_at, sample)) = self.last_sample.clone() else {
+            self.stable_demand = demand.clone();
+            self.last_sample = Some((at, demand));
             return;
         };
-        if at < sampled_at + SETTLE {
+        if at < sampled_at + DEBOUNCE {
             return;
         }
-        let level = above(&demand, &above(&demand, &sample));
+
+        // The demand that has lasted is the minimum of this sample and the previous one, for each resource.
+        let stable_demand = excess(&demand, &excess(&demand, &sample));
         if demand != sample {
-            self.sample = Some((at, demand));
+            self.last_sample = Some((at, demand));
         }
-        if level == self.level {
+        if stable_demand == self.stable_demand {
             return;
         }
-        if self.periods.last().is_none_or(|last| at >= last.since + self.boot.unwrap_or(USUAL_BOOT)) {
+
+        // Begin a new period if the last one is over. Finished periods without growth are of no further use.
+        if self
+            .periods
+            .last()
+            .is_none_or(|last| at >= last.since + self.boot_time.unwrap_or(DEFAULT_BOOT_TIME))
+        {
             self.periods.retain(|period| !period.arrived.is_empty());
-            self.periods.push(Period { since: at, arrived: Vec::new(), top: Resources::default() });
-            self.base = self.level.clone();
+            self.periods.push(Period { since: at, arrived: Vec::new(), max_demand: Resources::default() });
+            self.period_baseline = self.stable_demand.clone();
         }
-        let amounts = above(&level, &self.level);
+
+        let amounts = excess(&stable_demand, &self.stable_demand);
         if let Some(last) = self.periods.last_mut() {
-            last.top.add(&above(&level, &last.top));
+            last.max_demand.add(&excess(&stable_demand, &last.max_demand));
         }
-        self.level = level;
-        if !amounts.0.is_empty() && !self.unexplained().0.is_empty() {
-            let requests = explain(Rise { amounts, at: sampled_at, known: &self.shapes });
-            self.record(requests);
+        self.stable_demand = stable_demand;
+
+        // A rise that only makes up for a fall in the same period is not growth.
+        if !amounts.0.is_empty() && !self.unrecorded_growth().0.is_empty() {
+            let requests = infer_requests(Rise { amounts, at: sampled_at, known_shapes: &self.shapes });
+            self.record_arrivals(requests);
         }
     }
 
-    /// The growth of the last period beyond the requests that it has on record.
-    fn unexplained(&self) -> Resources
+    /// The growth in the last period that its recorded requests do not account for.
+    fn unrecorded_growth(&self) -> Resources
     where
         R: Request,
     {
-        let mut known = self.base.clone();
+        let mut accounted_for = self.period_baseline.clone();
         if let Some(last) = self.periods.last() {
-            known.add(&self.arrivals(last));
+            accounted_for.add(&self.total_arrivals(last));
         }
-        above(&self.level, &known)
+        excess(&self.stable_demand, &accounted_for)
     }
 
-    fn arrivals(&self, period: &Period) -> Resources
+    /// The sum of the requests that arrived in the period.
+    fn total_arrivals(&self, period: &Period) -> Resources
     where
         R: Request,
     {
-        let mut sum = Resources::default();
+        let mut total = Resources::default();
         for &(shape, count) in &period.arrived {
-            sum.add(&times(self.shapes[shape].resources(), count));
+            total.add(&multiply(self.shapes[shape].resources(), count));
         }
-        sum
+        total
     }
 
-    /// How far the demand is below its highest on record, and when it grew that high, give or take a quarter of that growth.
-    /// The first burst does not set the height, because work piles up while it waits for machines.
-    pub(super) fn below_the_peak(&self, burst: Millis) -> (Resources, Vec<Timestamp>)
+    /// Finds the highest demand in the history, and the periods that reached it.
+    pub(super) fn peak(&self, burst_duration: Millis) -> Peak
     where
         R: Request,
     {
+        // The first burst does not count toward the peak, because requests piled up while they waited for machines.
         let mut peak = Resources::default();
-        for period in self.periods.iter().filter(|period| period.since > self.periods[0].since + burst) {
-            if period.top.iter().any(|(name, amount)| amount > peak.get(name)) {
-                peak.add(&above(&period.top, &peak));
+        for period in
+            self.periods.iter().filter(|period| period.since > self.periods[0].since + burst_duration)
+        {
+            if period.max_demand.iter().any(|(name, amount)| amount > peak.get(name)) {
+                peak.add(&excess(&period.max_demand, &peak));
             }
         }
 
-        let has_reached = |period: &&Period| {
-            let arrivals = self.arrivals(period);
-            !period.arrived.is_empty()
-                && !period.top.0.is_empty()
-                && peak
-                    .iter()
-                    .all(|(name, most)| (most - period.top.get(name)).times(4) <= arrivals.get(name))
-        };
-        let reached = self.periods.iter().filter(has_reached).map(|period| period.since).collect();
+        // A period has reached the peak if it fell short by at most a quarter of its own growth.
+        let mut reached_at = Vec::new();
+        for period in &self.periods {
+            if period.arrived.is_empty() || period.max_demand.0.is_empty() {
+                continue;
+            }
+            let growth = self.total_arrivals(period);
+            if peak
+                .iter()
+                .all(|(name, highest)| (highest - period.max_demand.get(name)).times(4) <= growth.get(name))
+            {
+                reached_at.push(period.since);
+            }
+        }
 
-        let demand = self.sample.as_ref().map_or(&self.level, |(_, demand)| demand);
-        (above(&peak, demand), reached)
+        let demand = self.last_sample.as_ref().map_or(&self.stable_demand, |(_, demand)| demand);
+        Peak { remaining_growth: excess(&peak, demand), reached_at }
     }
 
-    /// Adds as many of the requests to the last period as make up its growth.
-    fn record(&mut self, requests: Vec<(R, u64)>)
+    /// Adds requests to the last period until they cover its growth. Each comes with its highest possible count.
+    fn record_arrivals(&mut self, requests: Vec<(R, u64)>)
     where
         R: Request,
     {
-        let mut rest = self.unexplained();
+        let mut remaining = self.unrecorded_growth();
         let Some(Period { arrived, .. }) = self.periods.last_mut() else { return };
-        for (request, most) in requests {
-            let count = most.min(covering(request.resources(), &rest));
+        for (request, max_count) in requests {
+            let count = max_count.min(count_covering(request.resources(), &remaining));
             if count == 0 {
                 continue;
             }
-            rest = above(&rest, &times(request.resources(), count));
+            remaining = excess(&remaining, &multiply(request.resources(), count));
+
             let shape = self.shapes.iter().position(|known| *known == request).unwrap_or(self.shapes.len());
-            if let Some((_, sum)) = arrived.iter_mut().find(|(known, _)| *known == shape) {
-                *sum = sum.saturating_add(count);
-            } else if arrived.len() < MOST_SHAPES_OF_A_PERIOD {
+            if let Some((_, total)) = arrived.iter_mut().find(|(known, _)| *known == shape) {
+                *total = total.saturating_add(count);
+            } else if arrived.len() < SHAPES_PER_PERIOD_MAX {
                 arrived.push((shape, count));
-                self.shapes.extend((shape == self.shapes.len()).then_some(request));
+                if shape == self.shapes.len() {
+                    self.shapes.push(request);
+                }
             }
         }
     }
 
-    /// Drops the periods that began before this time, and those beyond the bounds of the record.
-    pub(super) fn forget(&mut self, before: Timestamp) {
-        let old = self.periods.iter().take_while(|period| period.since < before).count();
-        let mut surplus = old.max(self.periods.len().saturating_sub(MOST_PERIODS));
-        while surplus > 0 || self.shapes.len() > MOST_SHAPES && !self.periods.is_empty() {
-            self.periods.drain(..surplus.max(1));
+    /// Drops the periods that began before `cutoff`, and then further old ones until the history is within its limits.
+    pub(super) fn drop_periods_before(&mut self, cutoff: Timestamp) {
+        let expired = self.periods.iter().take_while(|period| period.since < cutoff).count();
+        let dropped = expired.max(self.periods.len().saturating_sub(PERIODS_MAX));
+        if dropped > 0 {
+            self.periods.drain(..dropped);
             self.drop_unused_shapes();
-            surplus = 0;
+        }
+
+        while self.shapes.len() > SHAPES_MAX && !self.periods.is_empty() {
+            self.periods.remove(0);
+            self.drop_unused_shapes();
         }
     }
 
+    /// Drops the shapes that no period refers to, and renumbers the others.
     fn drop_unused_shapes(&mut self) {
-        let mut used = Vec::new();
-        for (old, shape) in core::mem::take(&mut self.shapes).into_iter().enumerate() {
-            if self.periods.iter().flat_map(|period| &period.arrived).any(|&(one, _)| one == old) {
-                used.push(old);
+        let mut kept_indexes = Vec::new();
+        for (index, shape) in core::mem::take(&mut self.shapes).into_iter().enumerate() {
+            if self.periods.iter().flat_map(|period| &period.arrived).any(|&(used, _)| used == index) {
+                kept_indexes.push(index);
                 self.shapes.push(shape);
             }
         }
         for (shape, _) in self.periods.iter_mut().flat_map(|period| &mut period.arrived) {
-            *shape = used.partition_point(|&old| old < *shape);
+            *shape = kept_indexes.partition_point(|&index| index < *shape);
         }
     }
 }

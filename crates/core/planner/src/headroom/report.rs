@@ -1,4 +1,4 @@
-//! What headroom is kept, and what it costs.
+//! Reports the spare capacity that is kept free, and the cost of the machines that run only to provide it.
 
 use crate::draft::Draft;
 use crate::plan::Subject;
@@ -9,104 +9,117 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_lifecycle::StateName;
 use ostler_model::kube::PODS;
-use ostler_model::{LaunchCause, OfferingId, PoolHeadroom, PoolRef, Price, counted};
+use ostler_model::{LaunchCause, OfferingId, PoolRef, Price, counted};
 use ostler_scaling::decision::Unfit;
-use ostler_scaling::kubernetes::problem::Keep as NodeStays;
+use ostler_scaling::kubernetes::problem::Keep as KubeKeepReason;
 use ostler_scaling::ray::problem::Keep;
 use serde::{Deserialize, Serialize};
 
-/// A text names so many kinds of places.
-const NAMED: usize = 3;
+/// The most shapes that a summary names. Further ones are shown as an ellipsis.
+const NAMED_SHAPES_MAX: usize = 3;
 
 /// The headroom of a workload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeadroomReport {
-    /// What is to be kept free.
+    /// The slots to keep free. A slot is room for one task or pod.
+    #[serde(rename = "places")]
     pub places: Vec<Places>,
-    /// The machines that run or start only for that. Free room on the others costs nothing extra.
+    /// How many machines are running or starting only for headroom. Free room on other machines costs nothing extra.
     pub machines: u64,
-    /// What they cost per hour.
+    /// The total price of those machines per hour.
     pub price: Price,
 }
 
-/// Equal places that are to be kept free.
+/// A number of headroom slots of the same shape.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Places {
-    /// What fits into one, in words.
+    /// The resources of one slot, formatted for display.
     pub shape: String,
     pub count: u64,
-    /// The pool whose `headroom` they are; `None` for `headroom: auto`.
+    /// The pool whose `headroom` setting asks for the slots. `None` for `headroom: auto`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pool: Option<PoolRef>,
 }
 
 impl HeadroomReport {
-    /// `Headroom: 2 × {CPU: 4}, with 1 spare node for 0.42 per hour`
-    pub fn text(&self, words: Vocabulary) -> String {
-        let cost = if self.price.is_zero() { String::new() } else { format!(" for {} per hour", self.price) };
-        match self.list() {
-            None if self.machines == 0 => {
-                "Headroom: none, because demand has not grown often enough".to_string()
-            }
-            places => {
-                let places = places.unwrap_or_else(|| "none".to_string());
-                let spares = counted(self.machines, &format!("spare {}", words.node()));
-                format!("Headroom: {places}, with {spares}{cost}")
-            }
+    /// A summary such as `Headroom: 2 × {CPU: 4}, with 1 spare node for 0.42 per hour`.
+    pub fn text(&self, vocabulary: Vocabulary) -> String {
+        let slots = self.list();
+        if slots.is_none() && self.machines == 0 {
+            return "Headroom: none, because demand has not grown often enough".to_string();
         }
+
+        let slots = slots.unwrap_or_else(|| "none".to_string());
+        let spares = counted(self.machines, &format!("spare {}", vocabulary.node()));
+        let cost = if self.price.is_zero() { String::new() } else { format!(" for {} per hour", self.price) };
+        format!("Headroom: {slots}, with {spares}{cost}")
     }
 
-    /// `2 × {CPU: 4} + 1 × {GPU: 1}`; `None` without places.
+    /// The slots as text, such as `2 × {CPU: 4} + 1 × {GPU: 1}`. `None` if there are none.
     pub fn list(&self) -> Option<String> {
-        let named = self.places.iter().take(NAMED).map(|one| format!("{} × {}", one.count, one.shape));
-        let parts: Vec<String> = named.chain((self.places.len() > NAMED).then(|| "…".to_string())).collect();
+        let mut parts: Vec<String> = self
+            .places
+            .iter()
+            .take(NAMED_SHAPES_MAX)
+            .map(|slots| format!("{} × {}", slots.count, slots.shape))
+            .collect();
+        if self.places.len() > NAMED_SHAPES_MAX {
+            parts.push("…".to_string());
+        }
         (!parts.is_empty()).then(|| parts.join(" + "))
     }
 }
 
 impl Report {
-    /// Counts the spare machines, once the records are filled in.
-    pub(crate) fn add_up_headroom(&mut self) {
+    /// Adds up the number and the price of the spare machines. The report's instances must already be filled in.
+    pub(crate) fn sum_headroom_cost(&mut self) {
         let Some(mut headroom) = self.headroom.take() else { return };
-        for spare in self.instances.iter().filter(|one| is_spare(one)) {
+        for instance in self.instances.iter().filter(|instance| is_only_for_headroom(instance)) {
             headroom.machines += 1;
-            headroom.price += self.price_of(&spare.pool);
+            headroom.price += self.price_of(&instance.pool);
         }
         self.headroom = Some(headroom);
     }
 }
 
-fn is_spare(record: &InstanceReport) -> bool {
+fn is_only_for_headroom(instance: &InstanceReport) -> bool {
     use StateName::{Allocated, Installing, Queued, Requested};
-    match (record.kept, &record.reason) {
-        (Some(Keep::Headroom), _) | (_, Some(Reason::NodeKept { why: NodeStays::Headroom })) => true,
+
+    match (instance.kept, &instance.reason) {
+        // Ray's policy gives its reason in `kept`, and that of Kubernetes in `reason`.
+        (Some(Keep::Headroom), _) | (_, Some(Reason::NodeKept { why: KubeKeepReason::Headroom })) => true,
         (Some(Keep::NeededByDemand | Keep::NeededByFloor), _) => false,
+        // A starting machine counts if it was launched for headroom.
         _ => {
-            record.launched_for == Some(LaunchCause::Headroom)
-                && matches!(record.state, Queued | Requested | Allocated | Installing)
+            instance.launched_for == Some(LaunchCause::Headroom)
+                && matches!(instance.state, Queued | Requested | Allocated | Installing)
         }
     }
 }
 
-/// Reports the headroom of the pools and the places that `headroom: auto` has `found`, if any is configured.
-pub(crate) fn begin(draft: &mut Draft<'_>, found: impl Iterator<Item = (String, u64)>) {
+/// Adds the headroom section to the report, if any headroom is configured. The section lists the slots of the pools,
+/// and then `auto_slots`: the formatted shapes and the counts that `headroom: auto` has chosen.
+pub(crate) fn add_to_report(draft: &mut Draft<'_>, auto_slots: impl Iterator<Item = (String, u64)>) {
     let policy = &draft.snapshot.policy;
-    let of_offering = |headroom: &PoolHeadroom| {
-        let mut shape = headroom.shape.clone();
-        shape.0.remove(PODS);
-        let shape = Vocabulary::of(policy).resources(&shape);
-        Places { shape, count: headroom.count.into(), pool: Some(headroom.pool.clone()) }
-    };
-    let of_offerings = policy.pool_headroom().iter().filter(|headroom| headroom.count > 0).map(of_offering);
-    let places: Vec<Places> =
-        of_offerings.chain(found.map(|(shape, count)| Places { shape, count, pool: None })).collect();
-    if policy.auto_headroom.is_some() || !places.is_empty() {
-        draft.report.headroom = Some(HeadroomReport { places, machines: 0, price: Price::ZERO });
+
+    let mut slots = Vec::new();
+    for configured in policy.pool_headroom().iter().filter(|configured| configured.count > 0) {
+        // Every pod takes one of a node's `pods`, which is not worth showing.
+        let mut resources = configured.shape.clone();
+        resources.0.remove(PODS);
+        let shape = Vocabulary::of(policy).resources(&resources);
+        slots.push(Places { shape, count: configured.count.into(), pool: Some(configured.pool.clone()) });
+    }
+    slots.extend(auto_slots.map(|(shape, count)| Places { shape, count, pool: None }));
+
+    if policy.auto_headroom.is_some() || !slots.is_empty() {
+        draft.report.headroom = Some(HeadroomReport { places: slots, machines: 0, price: Price::ZERO });
     }
 }
 
-/// `why` is of one pool, or of each of its offerings.
-pub(crate) fn warn(draft: &mut Draft<'_>, missing: u64, why: &[(OfferingId, Unfit)]) {
+/// Warns that a pool cannot provide `missing` of its slots. `why` has a reason for the pool, or for each of its
+/// offerings.
+pub(crate) fn warn_of_shortfall(draft: &mut Draft<'_>, missing: u64, why: &[(OfferingId, Unfit)]) {
     if let Some((offering, _)) = why.first() {
         draft.warn(
             Subject::Pool(offering.as_str().into()),

@@ -1,181 +1,223 @@
-//! Follows each disruption in progress, and ends its record when it is done or has failed.
+//! Tracks the disruptions in progress. Each is an [`ActiveChange`]: nodes to remove and, for a replacement, the new
+//! machines that take their pods.
+//!
+//! A change stores only its members. In each plan, the machines that are gone are dropped from it, and its [`Phase`] is
+//! derived from the instance records of the rest. The change is deleted once it has finished, has stalled, or is no
+//! longer of use.
 
-use super::problem::Question;
+use super::input::PreparedInput;
 use crate::draft::Draft;
 use crate::memory::ActiveChange;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use ostler_model::ChangeIx;
 use ostler_model::kube::{Cluster, KubePolicy, Pod};
 use ostler_model::{InstanceId, Millis, NodeId, Timestamp};
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::kubernetes::problem::Decision;
 
-/// This bounds what the store holds for a very large plan, to about a megabyte.
-const MOVES_MAX: usize = 10_000;
+/// The most expected pod moves that are stored. This limits them to about a megabyte for a very large plan.
+const STORED_MOVES_MAX: usize = 10_000;
 
-/// How far a change is. It follows from the records, and is not stored.
+/// The progress of a change. The phase is derived from the instance records, and is not stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     /// A new machine is not up yet.
     Launching,
-    /// The new machines are up, and the next drain waits for a budget or a pod.
+    /// The new machines are up, but a disruption budget or a pod blocks the next drain.
     Waiting,
     Draining,
-    /// Each old node is gone, or stays because its drain or all of the new machines have failed.
-    Over,
-    /// It has waited for too long.
+    /// No old node is left to remove. Each is gone, or stays because its drain or all of the new machines have failed.
+    Finished,
+    /// The change has been waiting for too long.
     Stalled,
 }
 
-/// The machines that changes can speak of.
-struct Machines<'d> {
-    /// How far each record is that is not final, and since when.
-    records: BTreeMap<&'d InstanceId, (Stage, Timestamp)>,
-    /// The nodes that the cluster lists, unless their machines are ending.
-    nodes: BTreeMap<&'d NodeId, Stage>,
-    /// The draining nodes whose pods all have successors, although some have yet to stop.
-    vacated: BTreeSet<&'d NodeId>,
+/// The stage of an instance record, and when the record entered its current state.
+#[derive(Clone, Copy)]
+struct InstanceProgress {
+    stage: Stage,
+    since: Timestamp,
 }
 
-impl<'d> Machines<'d> {
-    fn of(draft: &'d Draft<'_>, cluster: &Cluster) -> Self {
-        let listed: BTreeSet<&NodeId> = cluster.nodes.iter().map(|node| &node.id).collect();
-        let mut machines =
-            Self { records: BTreeMap::new(), nodes: BTreeMap::new(), vacated: BTreeSet::new() };
-        for record in draft.instances.values().filter(|record| !record.state().name().is_final()) {
-            let stage = draft.notices.stage(record);
-            machines.records.insert(record.id(), (stage, record.since()));
-            if let Some(node) = record.state().node()
-                && listed.contains(node)
+/// The current stages of the instances and nodes that changes refer to.
+struct Stages<'d> {
+    /// All live instance records.
+    instances: BTreeMap<&'d InstanceId, InstanceProgress>,
+    /// The managed nodes that exist in the cluster, except those whose machines are being terminated.
+    nodes: BTreeMap<&'d NodeId, Stage>,
+    /// The draining nodes whose pods have all been recreated elsewhere, although some may still be terminating.
+    vacated_nodes: BTreeSet<&'d NodeId>,
+}
+
+impl<'d> Stages<'d> {
+    fn new(draft: &'d Draft<'_>, cluster: &Cluster) -> Self {
+        let existing_nodes: BTreeSet<&NodeId> = cluster.nodes.iter().map(|node| &node.id).collect();
+        let mut instances = BTreeMap::new();
+        let mut nodes = BTreeMap::new();
+        for instance in draft.instances.values().filter(|instance| !instance.state().name().is_final()) {
+            let stage = draft.notices.stage(instance);
+            instances.insert(instance.id(), InstanceProgress { stage, since: instance.since() });
+            if let Some(node) = instance.state().node()
+                && existing_nodes.contains(node)
                 && stage != Stage::Ending
             {
-                machines.nodes.insert(node, stage);
+                nodes.insert(node, stage);
             }
         }
 
-        machines
-            .vacated
-            .extend(machines.nodes.iter().filter(|(_, stage)| **stage == Stage::Draining).map(|(id, _)| id));
-        if machines.vacated.is_empty() {
-            return machines;
+        let mut vacated_nodes: BTreeSet<&NodeId> =
+            nodes.iter().filter(|(_, stage)| **stage == Stage::Draining).map(|(&id, _)| id).collect();
+        if !vacated_nodes.is_empty() {
+            // A StatefulSet recreates a pod only after the old one is gone, so even a terminating pod of it counts.
+            for pod in cluster.pods.iter().filter(|pod| pod.is_movable() || pod.stateful_set().is_some()) {
+                if let Some(node) = &pod.node {
+                    vacated_nodes.remove(node);
+                }
+            }
         }
-
-        let lacks_a_successor = |pod: &&Pod| pod.is_movable() || pod.stateful_set().is_some();
-        for node in cluster.pods.iter().filter(lacks_a_successor).filter_map(|pod| pod.node.as_ref()) {
-            machines.vacated.remove(node);
-        }
-        machines
+        Self { instances, nodes, vacated_nodes }
     }
 }
 
 impl ActiveChange {
-    fn forget_ended_machines(&mut self, machines: &Machines<'_>, now: Timestamp) {
-        let before = self.old.len();
-        self.old.retain(|node| machines.nodes.contains_key(node));
-        self.new.retain(|id| machines.records.contains_key(id));
+    /// Drops the machines that are gone, and the old nodes that need no further action.
+    fn drop_finished_members(&mut self, stages: &Stages<'_>, now: Timestamp) {
+        let old_count = self.old.len();
+        self.old.retain(|node| stages.nodes.contains_key(node));
+        self.new.retain(|instance| stages.instances.contains_key(instance));
+
         if self.is_replacement() {
-            self.old.retain(|node| !machines.vacated.contains(node));
+            self.old.retain(|node| !stages.vacated_nodes.contains(node));
         } else {
-            self.old.retain(|node| machines.nodes[node].is_leaving());
+            // Without new machines, only the drains that have already begun continue.
+            self.old.retain(|node| stages.nodes[node].is_leaving());
         }
-        if self.old.len() < before {
+
+        if self.old.len() < old_count {
             self.progress_at = now;
         }
     }
 
-    fn phase(&self, machines: &Machines<'_>, now: Timestamp, longest_wait: Millis) -> Phase {
+    /// The current phase. [`Self::drop_finished_members`] must have run first, so that `stages` has every member.
+    fn phase(&self, stages: &Stages<'_>, now: Timestamp, stall_timeout: Millis) -> Phase {
         if self.old.is_empty() {
-            return Phase::Over;
+            return Phase::Finished;
         }
 
-        let new = self.new.iter().map(|id| machines.records[id]);
-        if new.clone().any(|(stage, _)| stage.is_coming()) {
+        let new_instances = self.new.iter().map(|id| stages.instances[id]);
+        if new_instances.clone().any(|instance| instance.stage.is_coming()) {
             return Phase::Launching;
         }
-        if self.old.iter().any(|node| machines.nodes[node].is_leaving()) {
+        if self.old.iter().any(|node| stages.nodes[node].is_leaving()) {
             return Phase::Draining;
         }
 
-        let last_progress = new.map(|(_, since)| since).fold(self.progress_at, Ord::max);
-        if now.since(last_progress) < longest_wait { Phase::Waiting } else { Phase::Stalled }
+        let last_progress = new_instances.map(|instance| instance.since).fold(self.progress_at, Ord::max);
+        if now.since(last_progress) < stall_timeout { Phase::Waiting } else { Phase::Stalled }
     }
 }
 
-/// Brings each change up to date with the records, and ends those that are over. Returns the old nodes of those that have stalled.
-pub(super) fn advance(draft: &mut Draft<'_>, cluster: &Cluster, policy: &KubePolicy) -> BTreeSet<NodeId> {
+/// Updates each change from the instance records, and deletes the finished and the stalled ones. Returns the old nodes
+/// of the stalled changes.
+pub(super) fn update_changes(
+    draft: &mut Draft<'_>,
+    cluster: &Cluster,
+    policy: &KubePolicy,
+) -> BTreeSet<NodeId> {
     if draft.memory.kube.changes.is_empty() {
         return BTreeSet::new();
     }
 
     let now = draft.snapshot.now;
-    let longest_wait = Millis(draft.snapshot.policy.drain_grace.0.saturating_add(policy.unneeded.0));
-    let moves = draft.memory.kube.moves();
-    let mut changes = core::mem::take(&mut draft.memory.kube.changes);
-    let machines = Machines::of(draft, cluster);
+    let stall_timeout = Millis(draft.snapshot.policy.drain_grace.0.saturating_add(policy.unneeded.0));
+    let previous_moves = draft.memory.kube.expected_moves();
+    let previous_changes = core::mem::take(&mut draft.memory.kube.changes);
+    let stages = Stages::new(draft, cluster);
 
+    let mut active_changes = Vec::new();
     let mut stalled_nodes = BTreeSet::new();
-    changes.retain_mut(|change| {
+    for mut change in previous_changes {
         change.moves.clear();
-        change.forget_ended_machines(&machines, now);
-        let phase = change.phase(&machines, now, longest_wait);
-        if phase == Phase::Stalled {
-            stalled_nodes.append(&mut change.old);
+        change.drop_finished_members(&stages, now);
+        match change.phase(&stages, now, stall_timeout) {
+            Phase::Launching | Phase::Waiting | Phase::Draining => active_changes.push(change),
+            Phase::Stalled => stalled_nodes.append(&mut change.old),
+            Phase::Finished => {}
         }
-        matches!(phase, Phase::Launching | Phase::Waiting | Phase::Draining)
-    });
-    draft.memory.kube.changes = changes;
-    expect_moves(
-        draft,
-        cluster.pods.iter().filter_map(|pod| moves.get(&pod.uid).map(|to| (pod, to.clone()))),
-    );
+    }
+    draft.memory.kube.changes = active_changes;
 
-    // These nodes wait anew, or the same replacement would be launched again at once.
+    // Keep only the moves of pods that are still on a draining node.
+    let moves = cluster.pods.iter().filter_map(|pod| Some((pod, previous_moves.get(&pod.uid)?.clone())));
+    record_expected_moves(draft, moves);
+
+    // Restart the unneeded timers of stalled nodes, or the same replacement would be launched again at once.
     for id in &stalled_nodes {
         draft.memory.kube.nodes.update(id, |node| node.unneeded = None);
     }
     stalled_nodes
 }
 
-/// Makes sure that each draining node is part of a change, and notes there where its pods should move to.
-pub(super) fn expect_moves<'p>(draft: &mut Draft<'_>, moves: impl Iterator<Item = (&'p Pod, Arc<str>)>) {
+/// Stores the target node of each pod in the change that drains the pod's current node. A draining node that is not
+/// part of any change gets a new one.
+pub(super) fn record_expected_moves<'p>(
+    draft: &mut Draft<'_>,
+    moves: impl Iterator<Item = (&'p Pod, Arc<str>)>,
+) {
     let changes = &mut draft.memory.kube.changes;
-    let mut draining: BTreeMap<&NodeId, ChangeIx> = BTreeMap::new();
-    for record in draft.instances.values().filter(|record| draft.notices.stage(record).is_leaving()) {
-        let Some(node) = record.state().node() else { continue };
-        let index =
-            ChangeIx::find(changes, |change| change.old.contains(node)).unwrap_or(ChangeIx(changes.len()));
-        if index.0 == changes.len() {
-            changes.push(ActiveChange::begin([node.clone()].into(), BTreeSet::new(), record.since()));
-        }
-        draining.insert(node, index);
+
+    let mut change_by_node: BTreeMap<&NodeId, ChangeIx> = BTreeMap::new();
+    for instance in draft.instances.values().filter(|instance| draft.notices.stage(instance).is_leaving()) {
+        let Some(node) = instance.state().node() else { continue };
+        let index = match ChangeIx::find(changes, |change| change.old.contains(node)) {
+            Some(index) => index,
+            None => {
+                changes.push(ActiveChange::new([node.clone()].into(), BTreeSet::new(), instance.since()));
+                ChangeIx(changes.len() - 1)
+            }
+        };
+        change_by_node.insert(node, index);
     }
 
-    let room = MOVES_MAX.saturating_sub(changes.iter().map(|change| change.moves.len()).sum());
+    let room = STORED_MOVES_MAX.saturating_sub(changes.iter().map(|change| change.moves.len()).sum());
     for (pod, target) in moves.take(room) {
-        if let Some(&index) = pod.node.as_ref().and_then(|node| draining.get(node)) {
+        if let Some(&index) = pod.node.as_ref().and_then(|node| change_by_node.get(node)) {
             changes[index].moves.insert(pod.uid.clone(), target);
         }
     }
 }
 
-/// Ends the replacements whose old nodes are needed after all: for a minimum, or because further machines for
-/// their pods would not pay. A new pod or a rejected drain only delays a replacement, until it stalls. Returns whether there were any.
-pub(super) fn abandon_needed(draft: &mut Draft<'_>, question: &Question<'_>, decision: &Decision) -> bool {
-    let machines = &question.problem.machines;
-    let delayed =
-        decision.kept.iter().filter(|(_, keep)| keep.only_delays_a_replacement()).map(|(machine, _)| machine);
-    let can_remove = decision.unneeded.iter().chain(delayed).filter_map(|&machine| machines[machine].old_in);
-    let launching =
-        machines.iter().filter(|machine| machine.stage.is_coming()).filter_map(|machine| machine.new_in);
-    let viable: BTreeSet<ChangeIx> = can_remove.chain(launching).collect();
+/// Deletes the replacements whose old nodes are needed after all: for a minimum, or because further machines for their
+/// pods would cost more than they save. Returns whether any replacement was deleted.
+pub(super) fn abandon_useless_replacements(
+    draft: &mut Draft<'_>,
+    prepared: &PreparedInput<'_>,
+    decision: &Decision,
+) -> bool {
+    let machines = &prepared.input.machines;
+
+    // A replacement stays viable while one of its old nodes can still be removed. A new pod or a rejected drain only
+    // delays the removal, until the replacement stalls.
+    let delayed = decision
+        .kept
+        .iter()
+        .filter(|(_, reason)| reason.only_delays_a_replacement())
+        .map(|(machine, _)| machine);
+    let mut viable: BTreeSet<ChangeIx> =
+        decision.unneeded.iter().chain(delayed).filter_map(|&machine| machines[machine].old_in).collect();
+
+    // A replacement is not judged while one of its new machines is still starting.
+    let starting = machines.iter().filter(|machine| machine.stage.is_coming());
+    viable.extend(starting.filter_map(|machine| machine.new_in));
 
     let changes = &mut draft.memory.kube.changes;
-    let before = changes.len();
+    let change_count = changes.len();
     for (index, change) in ChangeIx::enumerate(core::mem::take(changes)) {
         if viable.contains(&index) || !change.is_replacement() {
             changes.push(change);
         }
     }
-    changes.len() < before
+    changes.len() < change_count
 }

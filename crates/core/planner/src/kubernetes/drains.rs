@@ -1,52 +1,63 @@
-//! Keeps records in step with drains that were cancelled, and removes marks of drains that are not wanted.
+//! Reconciles instance records with the drains that the cluster shows.
+//!
+//! A drain is requested in the record, and carried out by the Kubernetes workload, which marks the node as draining.
+//! The two can disagree. If the workload has cancelled a drain, the record returns to running and the failure is
+//! counted. If a drain is no longer allowed or wanted, the record requests its cancellation.
 
-use super::{bounces, failed_drains};
+use super::{failed_drains, move_backoff};
 use crate::draft::{Draft, Serial};
 use crate::kubernetes::veto::ActiveDrain;
 use crate::reason::Reason;
 use alloc::collections::BTreeSet;
 use ostler_lifecycle::{Event, Instance, StateName};
-use ostler_model::{EndCause, Node, NodeId, NodeStatus, Timestamp, WorkloadState};
+use ostler_model::{EndCause, NodeId, NodeStatus, Timestamp, WorkloadState};
 
-/// Puts the nodes back into service whose drain is no longer allowed. That is no failure, so they need not wait afterwards.
+/// Cancels the drains that are no longer allowed. A veto is not a failure, so the nodes do not back off afterwards.
 pub(crate) fn stop_vetoed_drains(draft: &mut Draft<'_>) {
     let snapshot = draft.snapshot;
     let Some((policy, cluster)) = snapshot.kubernetes() else { return };
 
-    for serial in draft.serials(|record| ActiveDrain::of(record).is_some()) {
+    for serial in draft.serials(|instance| ActiveDrain::of(instance).is_some()) {
         let Some(drain) = ActiveDrain::of(&draft.instances[&serial]) else { continue };
         let Some(node) = cluster.nodes.iter().find(|node| node.id == *drain.node) else { continue };
         let Some(why) = drain.veto(policy, &draft.memory.overrides, node, snapshot.now) else { continue };
 
         draft.apply(serial, Event::UndrainRequested, Reason::DrainStopped { why });
-        draft.memory.kube.stop_removing(&node.id);
+        draft.memory.kube.cancel_removal(&node.id);
     }
 }
 
-/// Compares records with the drain marks on their nodes. Observations that are older than the record's state are
-/// ignored.
-pub(crate) fn follow_drains(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp) {
+/// Compares each instance record with the drain status of its node, and corrects the record. Records that have changed
+/// since `observed_at` are skipped, because the observation cannot reflect the change yet.
+pub(crate) fn follow_drains(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Timestamp) {
     let Some(cluster) = state.cluster.as_deref() else { return };
-    let marked: BTreeSet<&NodeId> = cluster.nodes.iter().filter(|n| n.draining).map(|n| &n.id).collect();
-    for serial in draft.serials(|i| i.state().node().is_some() && i.since() < seen_at) {
+    let marked_as_draining: BTreeSet<&NodeId> =
+        cluster.nodes.iter().filter(|node| node.draining).map(|node| &node.id).collect();
+
+    for serial in
+        draft.serials(|instance| instance.state().node().is_some() && instance.since() < observed_at)
+    {
         let instance = &draft.instances[&serial];
-        let Some(Node { id: node, status, .. }) = draft.node_of(instance) else { continue };
-        let going = matches!(status, NodeStatus::Draining | NodeStatus::Drained | NodeStatus::Dead);
+        let Some(node) = draft.node_of(instance) else { continue };
+        let in_service =
+            !matches!(node.status, NodeStatus::Draining | NodeStatus::Drained | NodeStatus::Dead);
+
         match instance.state().name() {
-            // The drain was cancelled: its deadline passed, or a pod arrived that must stay.
-            StateName::Draining if !going => {
+            // The workload has cancelled the drain: it timed out, or a pod arrived that must not be evicted.
+            StateName::Draining if in_service => {
                 remember_failed_drain(draft, serial);
                 draft.apply(serial, Event::DrainCancelled, Reason::NodeBack);
             }
-            // The node would only stand empty until its provider can remove it.
-            StateName::DrainRequested | StateName::Draining if must_stay(draft, instance) => {
+            // The provider cannot terminate the machine at the moment, so the drained node would only sit empty.
+            StateName::DrainRequested | StateName::Draining if is_drain_pointless(draft, instance) => {
                 draft.apply(serial, Event::UndrainRequested, Reason::DrainTakenBack);
             }
-            StateName::UndrainRequested if !marked.contains(node) && !going => {
+            // The requested cancellation is complete.
+            StateName::UndrainRequested if !marked_as_draining.contains(&node.id) && in_service => {
                 draft.apply(serial, Event::DrainCancelled, Reason::NodeBack);
             }
-            // Left behind by a crash, or by a store that was lost.
-            StateName::Running if marked.contains(node) => {
+            // The mark is left over from a crash, or from a store that was lost.
+            StateName::Running if marked_as_draining.contains(&node.id) => {
                 draft.apply(serial, Event::UndrainRequested, Reason::DrainLeftOver);
             }
             _ => {}
@@ -54,13 +65,14 @@ pub(crate) fn follow_drains(draft: &mut Draft<'_>, state: &WorkloadState, seen_a
     }
 }
 
-/// A drain may begin and be cancelled between two observations. Its node then has no mark, although the cluster has had
-/// the time to show one.
+/// Detects a drain that began and was cancelled between two observations. The workload has accepted the drain, but the
+/// node is not marked as draining although there was enough time for the mark to appear.
 pub(crate) fn follow_accepted_drain(draft: &mut Draft<'_>, serial: Serial, accepted_at: Timestamp) {
-    let Some((state, seen_at)) = draft.snapshot.seen() else { return };
-    if seen_at.since(accepted_at) <= draft.snapshot.policy.timeouts.node_missing {
+    let Some((state, observed_at)) = draft.snapshot.seen() else { return };
+    if observed_at.since(accepted_at) <= draft.snapshot.policy.timeouts.node_missing {
         return;
     }
+
     let id = draft.instances[&serial].state().node();
     let node = state.cluster.iter().flat_map(|cluster| &cluster.nodes).find(|node| Some(&node.id) == id);
     if node.is_some_and(|node| !node.draining) {
@@ -69,25 +81,29 @@ pub(crate) fn follow_accepted_drain(draft: &mut Draft<'_>, serial: Serial, accep
     }
 }
 
-/// A drain before an announced end or a shutdown goes on, even if the provider cannot terminate the machine.
-fn must_stay(draft: &Draft<'_>, instance: &Instance) -> bool {
+/// Whether the provider could not terminate the machine after its drain. A drain before an interruption or a shutdown
+/// is useful even then.
+fn is_drain_pointless(draft: &Draft<'_>, instance: &Instance) -> bool {
     draft.notices.cannot_end(instance)
         && !matches!(instance.state().end_cause(), Some(EndCause::Reclaimed | EndCause::Shutdown))
 }
 
-/// After a failed drain, a node is left alone for a while.
+/// Records that the drain of an instance has failed, so that its node backs off. Does nothing outside of Kubernetes.
 pub(crate) fn remember_failed_drain(draft: &mut Draft<'_>, serial: Serial) {
-    let node = draft.instances[&serial].state().node().cloned();
-    if let (Some(node), Some(_)) = (node, draft.snapshot.policy.kubernetes()) {
-        draft.memory.kube.nodes.update(&node, |node| node.drain_failed_at = Some(draft.snapshot.now));
-        failed_drains::count(draft, serial);
-        // Only a drain that has begun and has run out of time shows that the pods cannot be moved.
-        let record = &draft.instances[&serial];
-        let has_lasted =
-            draft.snapshot.now.since(record.since()).0 >= draft.snapshot.policy.drain_grace.0 / 2;
-        if record.state().name() == StateName::Draining && has_lasted {
-            bounces::notice_timeout(draft, &node);
-            draft.memory.kube.stop_removing(&node);
-        }
+    let Some(node) = draft.instances[&serial].state().node().cloned() else { return };
+    if draft.snapshot.policy.kubernetes().is_none() {
+        return;
+    }
+
+    let now = draft.snapshot.now;
+    draft.memory.kube.nodes.update(&node, |node| node.drain_failed_at = Some(now));
+    failed_drains::count_failure(draft, serial);
+
+    // Only a drain that ran for at least half of its timeout shows that the pods cannot be moved.
+    let instance = &draft.instances[&serial];
+    let has_timed_out = now.since(instance.since()).0 >= draft.snapshot.policy.drain_grace.0 / 2;
+    if instance.state().name() == StateName::Draining && has_timed_out {
+        move_backoff::record_drain_timeout(draft, &node);
+        draft.memory.kube.cancel_removal(&node);
     }
 }

@@ -1,8 +1,12 @@
-//! What the next node of an offering will be like: as declared, corrected by its own nodes or by those of its pool.
+//! Predicts the next node of each offering, and builds the template node on which pending pods are simulated.
+//!
+//! The prediction starts from what the offering declares. It is corrected by what [`super::learn`] has observed on the
+//! offering's own nodes or, if there were none, on nodes of similar offerings in the same pool. Where the provider
+//! chooses the zone, [`zone`] may add a guess.
 
 mod zone;
 
-use super::not_taken;
+use super::unscheduled_pods;
 use crate::draft::Draft;
 use crate::memory::Learned;
 use crate::steps::scale::samples::Samples;
@@ -13,155 +17,203 @@ use core::cmp::Reverse;
 use ostler_model::kube::{KubeNode, Taint, ZONE, ZoneLabels, is_zone_label, node_labels};
 use ostler_model::{Labels, NodeId, Offering, OfferingId, PoolName, Resources};
 
-/// How a new node will differ from what its offering declares. The default is no difference.
+/// How a new node is expected to differ from what its offering declares. The default is no difference.
 #[derive(Clone, Default)]
-pub(super) struct Expected {
+pub(super) struct ExpectedNode {
+    /// Amounts that replace the declared ones.
     allocatable: Resources,
-    /// The labels of the offering's own nodes, if it has had any.
-    labels: Option<Labels>,
-    /// A guess, where the provider chooses the zone.
-    zone: Option<Arc<str>>,
-    taints: Vec<Taint>,
-    lacks: BTreeSet<Arc<str>>,
+    /// The labels that were observed on the offering's own nodes. `None` if it has had no node.
+    observed_labels: Option<Labels>,
+    /// A guess at the zone, for an offering whose provider chooses it.
+    guessed_zone: Option<Arc<str>>,
+    undeclared_taints: Vec<Taint>,
+    /// The keys of the declared or assumed labels that the node will not have.
+    missing_labels: BTreeSet<Arc<str>>,
+    /// How many volumes the node can attach, by CSI driver.
     attach_limits: BTreeMap<Arc<str>, u32>,
+    /// The features that the node's kubelet declares.
     features: BTreeSet<Arc<str>>,
 }
 
-/// All that has been learned, arranged for questions about any offering.
-pub(super) struct Observations<'a> {
+/// Everything that was learned from nodes, indexed so that the next node of any offering can be predicted.
+pub(super) struct NodePredictor<'a> {
     learned: &'a BTreeMap<OfferingId, Learned>,
-    /// The offerings whose nodes are all older than those that turned out to be unusable.
+    /// The offerings whose learned data is stale, because newer nodes have turned out to be unusable.
     superseded: BTreeSet<&'a OfferingId>,
-    pub(super) sizes: Samples<'a, Resources>,
-    all: Samples<'a, &'a Learned>,
-    settled: Samples<'a, &'a Learned>,
-    /// The pools with `requirements` that can be asked for a zone.
+    /// The allocatable resources of the offerings that are not superseded.
+    pub(super) allocatable_samples: Samples<'a, Resources>,
+    /// The learned data of all configured offerings, including superseded ones.
+    all_samples: Samples<'a, &'a Learned>,
+    /// The learned data whose taints and missing labels can be trusted.
+    settled_samples: Samples<'a, &'a Learned>,
+    /// The pools with `requirements` that have offerings for specific zones.
     zonal_pools: BTreeSet<&'a PoolName>,
     guessed_zones: BTreeMap<OfferingId, Arc<str>>,
 }
 
-impl<'a> Observations<'a> {
-    pub(super) fn of<'d: 'a>(draft: &Draft<'d>, learned: &'a BTreeMap<OfferingId, Learned>) -> Self {
-        let mut seen: Vec<_> = learned
-            .iter()
-            .filter_map(|(id, one)| draft.offering(id).map(|offering| (offering, one)))
-            .collect();
-        seen.sort_by_key(|(_, one)| Reverse(one.newest));
-        let from_catalogue = draft.snapshot.offerings.iter().filter(|one| one.is_from_catalogue());
-        let zonal = from_catalogue.filter(|one| one.labels.contains_key(ZONE));
+impl<'a> NodePredictor<'a> {
+    pub(super) fn new<'d: 'a>(draft: &Draft<'d>, learned: &'a BTreeMap<OfferingId, Learned>) -> Self {
+        let mut newest_first: Vec<(&Offering, &Learned)> =
+            learned.iter().filter_map(|(id, learned)| Some((draft.offering(id)?, learned))).collect();
+        newest_first.sort_by_key(|(_, learned)| Reverse(learned.newest));
+        let all_samples = Samples::new(newest_first.iter().copied());
 
-        let all = Samples::new(seen.iter().copied());
-        let (superseded, seen): (Vec<_>, Vec<_>) = seen
-            .into_iter()
-            .partition(|(offering, one)| draft.memory.attempts.supersedes(offering, one.newest));
-        let mut observations = Self {
+        let mut superseded = BTreeSet::new();
+        let mut current = Vec::new();
+        for (offering, learned) in newest_first {
+            if draft.memory.attempts.supersedes(offering, learned.newest) {
+                superseded.insert(&offering.id);
+            } else {
+                current.push((offering, learned));
+            }
+        }
+        let allocatables = current.iter().map(|&(offering, learned)| (offering, learned.allocatable.clone()));
+
+        let zonal_pools = draft
+            .snapshot
+            .offerings
+            .iter()
+            .filter(|offering| offering.is_from_catalogue() && offering.labels.contains_key(ZONE))
+            .map(|offering| &offering.pool.name)
+            .collect();
+
+        let mut predictor = Self {
             learned,
-            superseded: superseded.into_iter().map(|(offering, _)| &offering.id).collect(),
-            sizes: Samples::new(seen.iter().map(|&(offering, one)| (offering, one.allocatable.clone()))),
-            all,
-            settled: Samples::new(seen.iter().copied().filter(|(_, one)| !one.is_unsettled)),
-            zonal_pools: zonal.map(|one| &one.pool.name).collect(),
+            superseded,
+            allocatable_samples: Samples::new(allocatables),
+            all_samples,
+            settled_samples: Samples::new(
+                current.iter().copied().filter(|(_, learned)| !learned.is_unsettled),
+            ),
+            zonal_pools,
             guessed_zones: BTreeMap::new(),
         };
-        observations.guessed_zones = zone::guesses(draft, &observations);
-        observations
+        // Guessing a zone needs predictions of everything else, so it comes last.
+        predictor.guessed_zones = zone::guess_zones(draft, &predictor);
+        predictor
     }
 
-    pub(super) fn expected_of(&self, offering: &Offering) -> Expected {
+    /// Predicts how the next node of the offering will differ from the declaration.
+    pub(super) fn predict(&self, offering: &Offering) -> ExpectedNode {
         let own = self.learned.get(&offering.id);
-        let recent = own.filter(|_| !self.superseded.contains(&offering.id));
-        let (taints, lacks) = match recent.filter(|own| !own.is_unsettled) {
-            Some(own) => (own.taints.clone(), own.lacks.clone()),
-            None => self.common_faults(offering),
+        let current = if self.superseded.contains(&offering.id) { None } else { own };
+
+        let mut expected = ExpectedNode {
+            observed_labels: own.map(|own| self.recurring_labels(offering, own)),
+            guessed_zone: self.guessed_zones.get(&offering.id).cloned(),
+            ..ExpectedNode::default()
         };
 
-        // To assume no limit and no feature is nearly always wrong, so here any node of the pool is a better guess.
-        let closest = || own.into_iter().chain(self.all.closest_first(offering).copied());
-        let features = closest().map(|one| &one.features).next().cloned().unwrap_or_default();
-        let limits = closest().map(|one| &one.attach_limits).find(|limits| !limits.is_empty());
-        let mut attach_limits = limits.cloned().unwrap_or_default();
-        if let Some(declared) = offering.node.as_ref().filter(|_| own.is_none()) {
-            attach_limits.extend(declared.attach_limits.clone());
+        // Taints and missing labels come from the offering's own settled nodes, or else from similar offerings.
+        if let Some(own) = current
+            && !own.is_unsettled
+        {
+            expected.undeclared_taints = own.taints.clone();
+            expected.missing_labels = own.lacks.clone();
+        } else {
+            self.add_defects_of_similar_offerings(offering, &mut expected);
         }
 
-        let mut allocatable = own.map(|own| own.allocatable.clone()).unwrap_or_default();
-        if recent.is_none() {
-            allocatable.overwrite(&self.sizes.expected_amounts(offering));
+        // Assuming no features and no attach limits is nearly always wrong, so any node of the pool is a better guess.
+        let closest_first = || own.into_iter().chain(self.all_samples.closest_first(offering).copied());
+        if let Some(closest) = closest_first().next() {
+            expected.features = closest.features.clone();
+        }
+        if let Some(closest) = closest_first().find(|learned| !learned.attach_limits.is_empty()) {
+            expected.attach_limits = closest.attach_limits.clone();
+        }
+        // The limits that the offering declares are better than those of another offering.
+        if own.is_none()
+            && let Some(declared) = &offering.node
+        {
+            expected.attach_limits.extend(declared.attach_limits.clone());
         }
 
-        Expected {
-            allocatable,
-            labels: own.map(|own| self.recurring_labels(offering, own)),
-            zone: self.guessed_zones.get(&offering.id).cloned(),
-            taints,
-            lacks,
-            attach_limits,
-            features,
+        // Without current data of its own, the offering is assumed to fall short as similar offerings do.
+        if let Some(own) = own {
+            expected.allocatable = own.allocatable.clone();
         }
+        if current.is_none() {
+            expected.allocatable.overwrite(&self.allocatable_samples.expected_amounts(offering));
+        }
+        expected
     }
 
-    /// The labels of the offering's nodes that the next one will have too.
+    /// The observed labels of the offering's nodes that its next node will have too.
     fn recurring_labels(&self, offering: &Offering, own: &Learned) -> Labels {
         let mut labels = own.labels.clone();
 
-        // A label that the provider leaves empty may have a value on nodes that are older, or were adopted.
+        // A label that the provider now leaves empty may still have a value on older or adopted nodes.
         for (key, value) in offering.node.iter().flat_map(|node| &node.provider_labels) {
             if value.is_empty() && !offering.labels.contains_key(key) {
                 labels.remove(key);
             }
         }
 
-        // These nodes share a zone only by chance. A pod that needs it must get an offering that asks for it.
+        // If the offering names no zone, its nodes share one only by chance. A pod that needs the zone must get the
+        // pool's offering for that zone.
         if !offering.labels.contains_key(ZONE) && self.zonal_pools.contains(&offering.pool.name) {
             labels.retain(|key, _| !is_zone_label(key));
         }
         labels
     }
 
-    /// The undeclared taints and the missing labels on which the offering's relatives agree.
-    fn common_faults(&self, offering: &Offering) -> (Vec<Taint>, BTreeSet<Arc<str>>) {
-        let witnesses = self.settled.speaking_for(offering);
-        let (Some(first), Some(last)) = (witnesses.first(), witnesses.last()) else {
-            return Default::default();
-        };
-        let taints = first.taints.iter().filter(|taint| last.taints.contains(taint)).cloned().collect();
-        (taints, &first.lacks & &last.lacks)
+    /// Sets the undeclared taints and the missing labels on which the most similar offerings agree.
+    fn add_defects_of_similar_offerings(&self, offering: &Offering, expected: &mut ExpectedNode) {
+        // There are at most two samples.
+        let similar = self.settled_samples.speaking_for(offering);
+        let (Some(first), Some(last)) = (similar.first(), similar.last()) else { return };
+
+        expected.undeclared_taints =
+            first.taints.iter().filter(|taint| last.taints.contains(taint)).cloned().collect();
+        expected.missing_labels = &first.lacks & &last.lacks;
     }
 }
 
-impl Expected {
-    /// Whether it could keep a pod away by anything but its size.
-    pub(super) fn differs_in_nature(&self) -> bool {
-        self.labels.is_some() || !self.taints.is_empty() || !self.lacks.is_empty()
+impl ExpectedNode {
+    /// Whether the prediction could rule out a pod by labels or taints, and not only by size.
+    pub(super) fn affects_labels_or_taints(&self) -> bool {
+        self.observed_labels.is_some()
+            || !self.undeclared_taints.is_empty()
+            || !self.missing_labels.is_empty()
     }
 
-    /// The label of a storage driver is only assumed, so nodes without it do not fall short of the declaration.
+    /// The prediction for a node that is exactly as declared.
     pub(super) fn as_declared(&self, offering: &Offering) -> Self {
-        let mut lacks = self.lacks.clone();
-        lacks.retain(|key| is_zone_label(key) && &**key != ZONE && !offering.labels.contains_key(key));
-        Self { lacks, ..Self::default() }
+        // The zone label of a CSI driver is only assumed and not declared, so it stays missing.
+        let mut missing_labels = self.missing_labels.clone();
+        missing_labels
+            .retain(|key| is_zone_label(key) && &**key != ZONE && !offering.labels.contains_key(key));
+        Self { missing_labels, ..Self::default() }
     }
 
-    /// The same without anything in which it falls short of the declaration.
-    pub(super) fn at_its_best(&self, offering: &Offering) -> Self {
-        let mut best = Self { taints: Vec::new(), lacks: self.as_declared(offering).lacks, ..self.clone() };
+    /// The prediction without anything that is worse than declared. Extra labels and resources stay.
+    pub(super) fn without_defects(&self, offering: &Offering) -> Self {
+        let missing_labels = self.as_declared(offering).missing_labels;
+        let mut best = Self { undeclared_taints: Vec::new(), missing_labels, ..self.clone() };
         best.allocatable.0.retain(|name, amount| *amount >= offering.resources.get(name));
         best
     }
 
-    /// The node once it takes pods. It also has what is declared and was never seen, since a device may appear later
-    /// than the rest of a node.
-    pub(super) fn node(self, draft: &Draft<'_>, offering: &Offering, zones: &ZoneLabels) -> KubeNode {
-        let labels = self.node_labels(offering, zones);
+    /// Builds the node as it will be once it accepts pods. Its id is that of the offering.
+    pub(super) fn into_template_node(
+        self,
+        draft: &Draft<'_>,
+        offering: &Offering,
+        zone_labels: &ZoneLabels,
+    ) -> KubeNode {
+        let labels = self.template_labels(offering, zone_labels);
         let declared = offering.node.as_deref().cloned().unwrap_or_default();
+        let extra_taints = self.undeclared_taints.iter().filter(|taint| !declared.taints.contains(taint));
+
+        // A declared resource stays even if no node has shown it, since a device plugin may register late.
         let mut allocatable = offering.resources.clone();
         allocatable.overwrite(&self.allocatable);
-        let undeclared = self.taints.iter().filter(|taint| !declared.taints.contains(taint));
 
         let mut node = KubeNode {
             id: NodeId::new(offering.id.as_str()),
             labels,
-            taints: declared.taints.iter().chain(undeclared).cloned().collect(),
+            taints: declared.taints.iter().chain(extra_taints).cloned().collect(),
             unschedulable: false,
             allocatable,
             attach_limits: declared.attach_limits.into_iter().chain(self.attach_limits).collect(),
@@ -172,33 +224,35 @@ impl Expected {
             draining: false,
             held: None,
         };
-        not_taken::mark(draft, &mut node);
+        unscheduled_pods::label_template_node(draft, &mut node);
         node
     }
 
-    fn node_labels(&self, offering: &Offering, zones: &ZoneLabels) -> Labels {
-        let mut labels = if self.labels.is_some() { offering.labels.clone() } else { node_labels(offering) };
-        for key in &self.lacks {
+    fn template_labels(&self, offering: &Offering, zone_labels: &ZoneLabels) -> Labels {
+        // The labels that nodes usually have are assumed only until a real node has been observed.
+        let mut labels =
+            if self.observed_labels.is_some() { offering.labels.clone() } else { node_labels(offering) };
+        for key in &self.missing_labels {
             labels.remove(key);
         }
-        if let Some(observed) = &self.labels {
-            // Older nodes may lack a label that the provider gives to new ones.
-            for (key, value) in
-                observed.iter().chain(offering.node.iter().flat_map(|node| &node.provider_labels))
-            {
+
+        if let Some(observed) = &self.observed_labels {
+            // Add the provider's labels too: the observed nodes may be older than a label that new ones get.
+            let provider_labels = offering.node.iter().flat_map(|node| &node.provider_labels);
+            for (key, value) in observed.iter().chain(provider_labels) {
                 labels.entry(key.clone()).or_insert_with(|| value.clone());
             }
         }
 
-        if let Some(zone) = &self.zone {
+        if let Some(zone) = &self.guessed_zone {
             labels.retain(|key, _| !is_zone_label(key));
             labels.insert(ZONE.into(), zone.clone());
         }
 
-        // A storage driver labels a node only some time after it is ready, so its label counts until settled nodes
-        // lack it.
-        let mut assumed = zones.missing(&labels);
-        assumed.retain(|key, _| !self.lacks.contains(key));
+        // A CSI driver adds its zone label some time after the node is ready. Assume the label until settled nodes turn
+        // out not to have it.
+        let mut assumed = zone_labels.missing(&labels);
+        assumed.retain(|key, _| !self.missing_labels.contains(key));
         labels.extend(assumed);
         labels
     }

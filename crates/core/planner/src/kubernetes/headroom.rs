@@ -1,7 +1,11 @@
-//! The headroom of a Kubernetes cluster.
+//! Connects Kubernetes to [`crate::headroom`], which decides how much spare capacity `headroom: auto` keeps.
+//!
+//! Demand is the sum of the requests of all running and pending pods that could cause a scale-up. When demand rises,
+//! the newest pods are taken as the cause. The result is a list of placeholder pods for which the policy keeps room
+//! free.
 
 use crate::draft::Draft;
-use crate::headroom::{Growth, Request, boot_time, fitting, report, times};
+use crate::headroom::{Growth, Request, boot_time, count_fitting, multiply, report};
 use crate::reason::Vocabulary;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -10,8 +14,8 @@ use ostler_model::kube::{Cluster, KubePolicy, PODS, Pod, PodSpec};
 use ostler_model::{Millis, Resources, SpecIx, Timestamp};
 use ostler_scaling::kubernetes::problem::Decision;
 
-/// An observation takes a moment, in which further pods may be created.
-const OBSERVING: Millis = Millis::secs(1);
+/// How long an observation may take. It can include pods that were created this long after its timestamp.
+const OBSERVATION_DURATION: Millis = Millis::secs(1);
 
 impl Request for PodSpec {
     fn resources(&self) -> &Resources {
@@ -25,63 +29,83 @@ impl Request for PodSpec {
     }
 }
 
-/// The places that `headroom: auto` keeps free, with their numbers.
-pub(crate) fn wanted(
+/// Returns the placeholder pods of `headroom: auto` with their counts, and adds all headroom to the report.
+pub(crate) fn plan_auto_headroom(
     draft: &mut Draft<'_>,
     policy: &KubePolicy,
     cluster: &Cluster,
-    seen_at: Timestamp,
+    observed_at: Timestamp,
 ) -> Vec<(PodSpec, u64)> {
-    let found = follow(draft, policy, cluster, seen_at);
-    let words = |(spec, count): &(PodSpec, u64)| (Vocabulary::Kubernetes.resources(&spec.requests), *count);
-    report::begin(draft, found.iter().map(words));
-    found
+    let placeholders = track_demand(draft, policy, cluster, observed_at);
+    let described =
+        placeholders.iter().map(|(spec, count)| (Vocabulary::Kubernetes.resources(&spec.requests), *count));
+    report::add_to_report(draft, described);
+    placeholders
 }
 
-/// Warns of headroom that its pool cannot give.
-pub(crate) fn warn(draft: &mut Draft<'_>, decision: &Decision) {
-    for short in &decision.pool_headroom_short {
-        report::warn(draft, short.count, &short.why);
+/// Warns of each pool that cannot provide its configured headroom.
+pub(crate) fn warn_of_shortfall(draft: &mut Draft<'_>, decision: &Decision) {
+    for shortfall in &decision.pool_headroom_short {
+        report::warn_of_shortfall(draft, shortfall.count, &shortfall.why);
     }
 }
 
-fn follow(
+/// Adds the current demand to the growth history, and returns the placeholder pods that the history calls for.
+fn track_demand(
     draft: &mut Draft<'_>,
     policy: &KubePolicy,
     cluster: &Cluster,
-    seen_at: Timestamp,
+    observed_at: Timestamp,
 ) -> Vec<(PodSpec, u64)> {
     let snapshot = draft.snapshot;
     let Some(auto) = snapshot.policy.auto_headroom else {
         draft.memory.kube.growth = Growth::default();
         return Vec::new();
     };
-    let is_work = |pod: &&Pod| pod.is_movable() && (pod.node.is_some() || pod.ignored.is_none());
-    let mut counts: BTreeMap<SpecIx, u64> = BTreeMap::new();
-    cluster.pods.iter().filter(is_work).for_each(|pod| *counts.entry(pod.spec).or_default() += 1);
-    let shape = |&spec: &SpecIx| Some((spec, shape(draft, policy, cluster.spec(spec)?)?));
-    let shapes: BTreeMap<SpecIx, PodSpec> = counts.keys().filter_map(shape).collect();
+
+    let pods =
+        cluster.pods.iter().filter(|pod| pod.is_movable() && (pod.node.is_some() || pod.ignored.is_none()));
+    let mut pod_counts: BTreeMap<SpecIx, u64> = BTreeMap::new();
+    for pod in pods.clone() {
+        *pod_counts.entry(pod.spec).or_default() += 1;
+    }
+
+    let mut shapes = BTreeMap::new();
     let mut demand = Resources::default();
-    shapes.iter().for_each(|(spec, shape)| demand.add(&times(&shape.requests, counts[spec])));
-    let boot = boot_time(draft);
-    draft.memory.kube.growth.observe(seen_at, demand, boot, |rise| {
-        newest(cluster.pods.iter().filter(is_work), &shapes, rise.at + OBSERVING, &rise.amounts)
+    for (index, count) in pod_counts {
+        if let Some(shape) = cluster.spec(index).and_then(|spec| placeholder_spec(draft, policy, spec)) {
+            demand.add(&multiply(&shape.requests, count));
+            shapes.insert(index, shape);
+        }
+    }
+
+    let boot_time = boot_time(draft);
+    let growth = &mut draft.memory.kube.growth;
+    growth.observe(observed_at, demand, boot_time, |rise| {
+        newest_pods(pods, &shapes, rise.at + OBSERVATION_DURATION, &rise.amounts)
     });
-    draft.memory.kube.growth.places(auto, &snapshot.offerings, snapshot.now)
+    growth.slots_to_keep(auto, &snapshot.offerings, snapshot.now)
 }
 
-/// What the next pod like this one will need of a node. `None` if no node would be launched for it.
+/// What the next pod like this one will need from a node. `None` if no node would be launched for the pod.
 ///
-/// Its volumes and its relations to other pods are its own, and say nothing about the next one.
-fn shape(draft: &Draft<'_>, policy: &KubePolicy, spec: &PodSpec) -> Option<PodSpec> {
+/// Volumes, pod affinities and topology spread constraints are left out, because they are specific to this pod.
+fn placeholder_spec(draft: &Draft<'_>, policy: &KubePolicy, spec: &PodSpec) -> Option<PodSpec> {
     if policy.is_expendable(spec) || spec.unjudged.is_some() || !policy.follows_scheduler(&spec.scheduler) {
         return None;
     }
-    let requests = spec.requests.iter().filter(|(name, amount)| &***name != PODS && !amount.is_zero());
-    let requests: Resources = requests.map(|(name, amount)| (name.clone(), amount)).collect();
-    let declared = draft.snapshot.offerings.iter().map(|offering| &offering.resources);
-    let mut sizes = declared.chain(draft.memory.kube.learned.values().map(|learned| &learned.allocatable));
-    sizes.any(|size| fitting(&requests, size) > 0).then(|| PodSpec {
+
+    let requests: Resources = spec
+        .requests
+        .iter()
+        .filter(|(name, amount)| &***name != PODS && !amount.is_zero())
+        .map(|(name, amount)| (name.clone(), amount))
+        .collect();
+    let declared_sizes = draft.snapshot.offerings.iter().map(|offering| &offering.resources);
+    let observed_sizes = draft.memory.kube.learned.values().map(|learned| &learned.allocatable);
+    let fits_a_node = declared_sizes.chain(observed_sizes).any(|size| count_fitting(&requests, size) > 0);
+
+    fits_a_node.then(|| PodSpec {
         requests,
         node_selector: spec.node_selector.clone(),
         node_affinity: spec.node_affinity.clone(),
@@ -90,28 +114,33 @@ fn shape(draft: &Draft<'_>, policy: &KubePolicy, spec: &PodSpec) -> Option<PodSp
     })
 }
 
-/// The last pods that were created until this time, as many as make up the amounts.
-fn newest<'c>(
+/// The shapes and counts of the newest pods created up to `until`, taking pods until their requests cover `amounts`.
+fn newest_pods<'c>(
     pods: impl Iterator<Item = &'c Pod>,
     shapes: &BTreeMap<SpecIx, PodSpec>,
     until: Timestamp,
     amounts: &Resources,
 ) -> Vec<(PodSpec, u64)> {
-    let mut groups: BTreeMap<(Reverse<Timestamp>, SpecIx), u64> = BTreeMap::new();
+    let mut counts: BTreeMap<(Reverse<Timestamp>, SpecIx), u64> = BTreeMap::new();
     for pod in pods.filter(|pod| pod.created_at <= until) {
-        *groups.entry((Reverse(pod.created_at), pod.spec)).or_default() += 1;
+        *counts.entry((Reverse(pod.created_at), pod.spec)).or_default() += 1;
     }
-    let with_shape = |((created, spec), count)| Some((created, shapes.get(&spec)?, count));
-    let mut groups: Vec<_> = groups.into_iter().filter_map(with_shape).collect();
-    // The numbers of specs must not decide between pods of the same age.
+
+    // Sort pods of the same age by shape. Spec indexes depend on the order of the input, so they must not break ties.
+    let mut groups: Vec<_> = counts
+        .into_iter()
+        .filter_map(|((created_at, spec), count)| Some((created_at, shapes.get(&spec)?, count)))
+        .collect();
     groups.sort();
-    let (mut found, mut sum) = (Vec::new(), Resources::default());
+
+    let mut newest = Vec::new();
+    let mut requested = Resources::default();
     for (_, shape, count) in groups {
-        if fitting(amounts, &sum) > 0 {
+        if count_fitting(amounts, &requested) > 0 {
             break;
         }
-        sum.add(&times(&shape.requests, count));
-        found.push((shape.clone(), count));
+        requested.add(&multiply(&shape.requests, count));
+        newest.push((shape.clone(), count));
     }
-    found
+    newest
 }

@@ -1,8 +1,13 @@
-//! Learns what the nodes of each offering are really like.
+//! Learns the real allocatable resources, labels and taints of each offering's nodes, which may differ from what the
+//! offering declares. [`super::expected`] builds template nodes from the result.
+//!
+//! In each plan, the ready and healthy nodes are grouped by offering. An offering gets their median allocatable, and
+//! the labels and taints that they all share. An offering without a ready node keeps what was learned before, until its
+//! configuration changes or [`unusable_nodes::forget_stale_defects`] resets it.
 
-use super::doubts;
 use super::overhead::Overhead;
-use crate::draft::Draft;
+use super::unusable_nodes;
+use crate::draft::{Draft, Serial};
 use crate::fleet::is_outdated;
 use crate::memory::Learned;
 use crate::plan::Subject;
@@ -15,141 +20,260 @@ use ostler_lifecycle::{Instance, StateName};
 use ostler_model::kube::{Cluster, HOSTNAME, KubeNode, KubePolicy, Taint, ZONE, ZoneLabels};
 use ostler_model::{Labels, NodeId, Offering, OfferingId, Quantity, Resources};
 
-/// Takes in what ready nodes of each offering are like, of those that were made as its nodes are made now. An offering without
-/// one keeps what was learned before, until it is configured otherwise or [`doubts`] says so.
-pub(super) fn from_ready_nodes(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster) {
-    let by_id: BTreeMap<&NodeId, &KubeNode> = cluster.nodes.iter().map(|node| (&node.id, node)).collect();
-    let mut ready: BTreeMap<&OfferingId, (&Offering, Vec<&KubeNode>)> = BTreeMap::new();
-    let mut newest = BTreeMap::new();
-    for instance in draft.instances.values().filter(|i| i.state().name() == StateName::Running) {
-        let node = instance.state().node().and_then(|id| by_id.get(id)).copied();
-        let is_sound =
-            |node: &&KubeNode| node.ready && draft.memory.kube.nodes.get(&node.id).broken_since.is_none();
-        let Some(node) = node.filter(is_sound) else { continue };
-        let offering =
-            draft.offering(instance.offering()).filter(|offering| !is_outdated(instance, offering));
-        if let Some(offering) = offering.filter(|_| !is_superseded(draft, instance)) {
-            ready.entry(&offering.id).or_insert((offering, Vec::new())).1.push(node);
-            newest.insert(&offering.id, instance.serial());
+/// The ready, healthy nodes of one offering that were launched with its current configuration.
+struct ReadyNodes<'a> {
+    offering: &'a Offering,
+    /// Oldest first.
+    nodes: Vec<&'a KubeNode>,
+    /// The instance record of the last node in `nodes`.
+    newest_serial: Serial,
+}
+
+/// Updates what the memory knows about the nodes of each offering, and warns of nodes that differ from the declaration.
+pub(super) fn learn_from_ready_nodes(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster) {
+    let overhead = Overhead::new(cluster);
+    let zone_labels = ZoneLabels::of(cluster);
+
+    let mut observed = Vec::new();
+    for (id, ready) in ready_nodes_by_offering(draft, cluster) {
+        let previous = draft
+            .memory
+            .kube
+            .learned
+            .get(id)
+            .filter(|previous| matches_configuration(previous, ready.offering));
+        let mut learned = summarize_nodes(&ready, previous, &overhead);
+        learn_taints_and_missing_labels(draft, policy, &ready, previous, &zone_labels, &mut learned);
+        observed.push((id.clone(), learned));
+    }
+
+    forget_reconfigured_offerings(draft);
+    mark_vacant_offerings(draft);
+    draft.memory.kube.learned.extend(observed);
+    unusable_nodes::forget_stale_defects(draft);
+    warn_of_differences(draft);
+}
+
+fn ready_nodes_by_offering<'a, 'd: 'a>(
+    draft: &Draft<'d>,
+    cluster: &'a Cluster,
+) -> BTreeMap<&'a OfferingId, ReadyNodes<'a>> {
+    let nodes_by_id: BTreeMap<&NodeId, &KubeNode> =
+        cluster.nodes.iter().map(|node| (&node.id, node)).collect();
+
+    let mut by_offering = BTreeMap::new();
+    for instance in draft.instances.values().filter(|instance| instance.state().name() == StateName::Running)
+    {
+        let Some(&node) = instance.state().node().and_then(|id| nodes_by_id.get(id)) else { continue };
+        if !node.ready || draft.memory.kube.nodes.get(&node.id).broken_since.is_some() {
+            continue;
+        }
+        let Some(offering) = draft.offering(instance.offering()) else { continue };
+        if is_outdated(instance, offering) || is_superseded(draft, instance) {
+            continue;
+        }
+
+        let newest_serial = instance.serial();
+        let ready = by_offering.entry(&offering.id).or_insert(ReadyNodes {
+            offering,
+            nodes: Vec::new(),
+            newest_serial,
+        });
+        ready.nodes.push(node);
+        ready.newest_serial = newest_serial;
+    }
+    by_offering
+}
+
+/// Whether newer nodes of the offering have turned out to be unusable. An old healthy node must not hide their defect.
+fn is_superseded(draft: &Draft<'_>, instance: &Instance) -> bool {
+    draft
+        .offering(instance.offering())
+        .is_some_and(|offering| draft.memory.attempts.supersedes(offering, instance.serial()))
+}
+
+/// Whether `learned` was observed under the offering's current configuration.
+fn matches_configuration(learned: &Learned, offering: &Offering) -> bool {
+    learned.launch_hash == offering.launch_hash && learned.declared == offering.resources
+}
+
+/// Learns everything about the nodes except their undeclared taints and missing labels.
+fn summarize_nodes(ready: &ReadyNodes<'_>, previous: Option<&Learned>, overhead: &Overhead) -> Learned {
+    let ReadyNodes { offering, nodes, newest_serial } = ready;
+
+    // A CSI driver reports its limit some time after the node is ready, so start from the limits that are known.
+    let mut attach_limits = previous.map(|previous| previous.attach_limits.clone()).unwrap_or_default();
+    for (driver, limit) in nodes.iter().flat_map(|node| &node.attach_limits) {
+        attach_limits.insert(driver.clone(), *limit);
+    }
+
+    // Take the features of the two newest nodes, so that one faulty node cannot remove a feature from the offering.
+    let features = nodes.iter().rev().take(2).flat_map(|node| node.features.iter().cloned()).collect();
+
+    Learned {
+        allocatable: typical_allocatable(offering, nodes, overhead),
+        labels: common_labels(nodes),
+        launch_hash: offering.launch_hash.clone(),
+        declared: offering.resources.clone(),
+        attach_limits,
+        features,
+        newest: *newest_serial,
+        ..Learned::default()
+    }
+}
+
+/// The median of each allocatable resource, after subtracting each node's [`Overhead`].
+fn typical_allocatable(offering: &Offering, nodes: &[&KubeNode], overhead: &Overhead) -> Resources {
+    // Most nodes of an offering are equal, so count them by allocatable and overhead.
+    let mut node_counts: BTreeMap<(&Resources, Resources), usize> = BTreeMap::new();
+    for node in nodes {
+        *node_counts.entry((&node.allocatable, overhead.on_node(&node.id))).or_default() += 1;
+    }
+    let names: BTreeSet<&Arc<str>> =
+        node_counts.keys().flat_map(|(allocatable, _)| allocatable.0.keys()).collect();
+
+    let mut typical = Resources::default();
+    for name in names {
+        // If the newest node has the declared amount, the cause of a shortfall is fixed. Ignore older nodes with less.
+        let declared = offering.resources.get(name);
+        let is_fixed = nodes.last().is_some_and(|newest| newest.allocatable.get(name) >= declared);
+        let usable_amounts = node_counts
+            .iter()
+            .filter(|((allocatable, _), _)| !is_fixed || allocatable.get(name) >= declared)
+            .flat_map(|((allocatable, overhead), &count)| {
+                core::iter::repeat_n(allocatable.get(name).saturating_sub(overhead.get(name)), count)
+            });
+
+        let amount = median_amount(usable_amounts, declared);
+        if !amount.is_zero() {
+            typical.0.insert(name.clone(), amount);
         }
     }
-    let (overhead, zones) = (Overhead::of(cluster), ZoneLabels::of(cluster));
-    let look = |(id, (offering, nodes)): (&OfferingId, (&Offering, Vec<&KubeNode>))| {
-        let mut learned = Learned { newest: newest[id], ..learned(offering, &nodes, &overhead) };
+    typical
+}
 
-        // A storage driver reports its limit some time after the node is ready.
-        let before = draft.memory.kube.learned.get(id).filter(|before| is_of(before, offering));
-        let limits = before
-            .map(|before| &before.attach_limits)
-            .into_iter()
-            .chain(nodes.iter().map(|node| &node.attach_limits));
-        learned.attach_limits = limits.flatten().map(|(driver, limit)| (driver.clone(), *limit)).collect();
-        // One odd node must not take a feature away from its offering.
-        learned.features =
-            nodes.iter().rev().take(2).flat_map(|node| node.features.iter().cloned()).collect();
+/// The median, so that one broken node does not distort the result. For a declared resource, amounts of zero are
+/// ignored, since the resource may still appear. Returns zero if no amount is left.
+fn median_amount(amounts: impl Iterator<Item = Quantity>, declared: Quantity) -> Quantity {
+    let mut amounts: Vec<Quantity> =
+        amounts.filter(|amount| !amount.is_zero() || declared.is_zero()).collect();
+    amounts.sort_unstable();
+    amounts.get(amounts.len() / 2).copied().unwrap_or_default()
+}
 
-        learn_nature(draft, policy, offering, &nodes, &zones, &mut learned);
-        (id.clone(), learned)
-    };
-    let seen: BTreeMap<OfferingId, Learned> = ready.into_iter().map(look).collect();
-    let configured = draft.snapshot.offerings.iter();
-    let configured: BTreeMap<&OfferingId, &Offering> =
-        configured.rev().map(|offering| (&offering.id, offering)).collect();
-    let with_machines = draft
-        .instances
-        .values()
-        .filter(|record| record.state().cloud().is_some() && !is_superseded(draft, record));
-    let occupied: BTreeSet<&OfferingId> = with_machines.map(|record| record.offering()).collect();
-    let (memory, offerings) = (&mut draft.memory.kube, &draft.memory.known_offerings);
-    memory.learned.retain(|id, learned| {
-        configured
-            .get(id)
-            .copied()
-            .or_else(|| offerings.get(id))
-            .is_some_and(|offering| is_of(learned, offering))
-    });
-    for (_, learned) in memory.learned.iter_mut().filter(|(id, _)| !occupied.contains(id)) {
-        learned.vacant_since.get_or_insert(draft.snapshot.now);
+/// The labels that have the same value on all of the nodes, except for the host name.
+fn common_labels(nodes: &[&KubeNode]) -> Labels {
+    let mut labels: Labels = nodes.first().map(|node| node.labels.clone()).unwrap_or_default();
+    labels.remove(HOSTNAME);
+    for node in nodes {
+        labels.retain(|key, value| node.labels.get(key) == Some(value));
     }
-    memory.learned.extend(seen);
-    doubts::forget_faults(draft);
-    warn(draft);
+    labels
 }
 
-/// An old sound node must not hide what the new nodes of its offering lack.
-fn is_superseded(draft: &Draft<'_>, record: &Instance) -> bool {
-    draft
-        .offering(record.offering())
-        .is_some_and(|offering| draft.memory.attempts.supersedes(offering, record.serial()))
-}
-
-/// Taints and labels change while a node starts, so only nodes that have been ready for a while tell of them.
-fn learn_nature(
+/// Finds the undeclared taints that all settled nodes have, and the expected labels that none of them has.
+fn learn_taints_and_missing_labels(
     draft: &Draft<'_>,
     policy: &KubePolicy,
-    offering: &Offering,
-    nodes: &[&KubeNode],
-    zones: &ZoneLabels,
+    ready: &ReadyNodes<'_>,
+    previous: Option<&Learned>,
+    zone_labels: &ZoneLabels,
     learned: &mut Learned,
 ) {
-    let now = draft.snapshot.now;
-    let tells = |node: &&&KubeNode| {
-        now.since(node.ready_since) >= policy.node_settle
+    let offering = ready.offering;
+
+    // Taints and labels change while a node starts or is being removed, so use only nodes in normal service.
+    let is_settled = |node: &KubeNode| {
+        draft.snapshot.now.since(node.ready_since) >= policy.node_settle
             && !node.unschedulable
             && !node.draining
             && node.held.is_none()
     };
-    let nodes: Vec<&KubeNode> = nodes.iter().filter(tells).copied().collect();
-    let Some(first) = nodes.first() else {
+    let settled: Vec<&KubeNode> = ready.nodes.iter().copied().filter(|node| is_settled(node)).collect();
+    let Some(first) = settled.first() else {
         learned.is_unsettled = true;
-        if let Some(before) =
-            draft.memory.kube.learned.get(&offering.id).filter(|before| is_of(before, offering))
-        {
-            (learned.taints, learned.lacks) = (before.taints.clone(), before.lacks.clone());
-            learned.is_unsettled = before.is_unsettled;
+        if let Some(previous) = previous {
+            learned.taints = previous.taints.clone();
+            learned.lacks = previous.lacks.clone();
+            learned.is_unsettled = previous.is_unsettled;
         }
         return;
     };
+
     let declared = offering.node.as_deref().cloned().unwrap_or_default();
     let rules = policy.rules(&offering.id);
-    let is_new = |taint: &&Taint| {
-        !is_temporary(taint)
-            && !rules.is_some_and(|rules| rules.rollout_taints.contains(&taint.key))
-            && !declared.taints.contains(taint)
-            && !declared.startup_taints.contains(taint)
-    };
-    let of_all = |taint: &&Taint| nodes.iter().all(|node| node.taints.contains(taint));
-    learned.taints = first.taints.iter().filter(is_new).filter(of_all).cloned().collect();
-    let lacks = |(key, value): &(&Arc<str>, &Arc<str>)| {
-        nodes.iter().all(|node| node.labels.get(*key) != Some(*value))
-    };
-    let mut expected = zones.missing(&first.labels);
-    expected.extend(offering.labels.clone());
-    learned.lacks = expected.iter().filter(lacks).map(|(key, _)| key.clone()).collect();
+    for taint in &first.taints {
+        let is_expected = is_temporary(taint)
+            || rules.is_some_and(|rules| rules.rollout_taints.contains(&taint.key))
+            || declared.taints.contains(taint)
+            || declared.startup_taints.contains(taint);
+        if !is_expected && settled.iter().all(|node| node.taints.contains(taint)) {
+            learned.taints.push(taint.clone());
+        }
+    }
+
+    // Besides the declared labels, a node is expected to get the zone labels of the cluster's CSI drivers.
+    let mut expected_labels = zone_labels.missing(&first.labels);
+    expected_labels.extend(offering.labels.clone());
+    for (key, value) in &expected_labels {
+        if settled.iter().all(|node| node.labels.get(key) != Some(value)) {
+            learned.lacks.insert(key.clone());
+        }
+    }
 }
 
-/// Taints for a temporary condition.
+/// Whether a taint marks a passing condition, and is not a property of the offering.
 fn is_temporary(taint: &Taint) -> bool {
     let prefixes = ["node.cloudprovider.kubernetes.io/", "DeletionCandidateOf"];
     taint.is_of_a_condition() || prefixes.iter().any(|prefix| taint.key.starts_with(prefix))
 }
 
-fn warn(draft: &mut Draft<'_>) {
+/// Forgets what was learned about offerings that are now configured differently, or are no longer known at all.
+fn forget_reconfigured_offerings(draft: &mut Draft<'_>) {
+    // The list is reversed so that the first of two offerings with the same id wins.
+    let configured: BTreeMap<&OfferingId, &Offering> =
+        draft.snapshot.offerings.iter().rev().map(|offering| (&offering.id, offering)).collect();
+    let remembered = &draft.memory.known_offerings;
+
+    draft.memory.kube.learned.retain(|id, learned| {
+        let offering = configured.get(id).copied().or_else(|| remembered.get(id));
+        offering.is_some_and(|offering| matches_configuration(learned, offering))
+    });
+}
+
+/// Starts the `vacant_since` timer of each offering that has no machine to learn from.
+fn mark_vacant_offerings(draft: &mut Draft<'_>) {
+    let occupied: BTreeSet<&OfferingId> = draft
+        .instances
+        .values()
+        .filter(|instance| instance.state().cloud().is_some() && !is_superseded(draft, instance))
+        .map(Instance::offering)
+        .collect();
+
+    for (id, learned) in &mut draft.memory.kube.learned {
+        if !occupied.contains(id) {
+            learned.vacant_since.get_or_insert(draft.snapshot.now);
+        }
+    }
+}
+
+/// Warns of each offering whose nodes have undeclared taints, or are missing declared labels.
+fn warn_of_differences(draft: &mut Draft<'_>) {
     let snapshot = draft.snapshot;
     for offering in &snapshot.offerings {
         let Some(learned) = draft.memory.kube.learned.get(&offering.id) else { continue };
         let taints: Vec<String> = learned.taints.iter().map(ToString::to_string).collect();
-        let declared = learned.lacks.iter().filter(|key| offering.labels.contains_key(*key));
-        let labels: Vec<String> = declared.map(ToString::to_string).collect();
-        if !(taints.is_empty() && labels.is_empty()) {
+        let missing_declared = learned.lacks.iter().filter(|key| offering.labels.contains_key(*key));
+        let labels: Vec<String> = missing_declared.map(ToString::to_string).collect();
+        if !taints.is_empty() || !labels.is_empty() {
             draft.warn(Subject::Pool((&offering.id).into()), Reason::NodesDiffer { taints, labels });
         }
     }
 }
 
-/// Is this a new node that may yet become what its offering declares? Until then it is taken for that, so that no other is
-/// launched for the same pods.
-pub(super) fn may_settle(
+/// Whether a new, empty node differs from its template, but may still get the missing labels or lose the extra taints.
+/// The planner treats a settling node like its template, so that no second node is launched for the same pods.
+pub(super) fn is_settling(
     draft: &Draft<'_>,
     policy: &KubePolicy,
     cluster: &Cluster,
@@ -159,57 +283,27 @@ pub(super) fn may_settle(
     if !node.ready || draft.snapshot.now.since(node.ready_since) >= policy.node_settle {
         return false;
     }
+
     // A node never changes its zone.
-    if node.labels.get(ZONE).zip(template.labels.get(ZONE)).is_some_and(|(own, expected)| own != expected) {
+    if let (Some(zone), Some(expected_zone)) = (node.labels.get(ZONE), template.labels.get(ZONE))
+        && zone != expected_zone
+    {
         return false;
     }
-    // The provider's labels are there from the start, or never.
+
+    // A label that the provider sets is either there from the start, or never. The id of a template is its offering's.
     let declared = draft.offering(&template.id.as_str().into()).and_then(|offering| offering.node.as_deref());
-    let may_come =
-        |key: &str| key != HOSTNAME && declared.is_none_or(|node| !node.provider_labels.contains_key(key));
-    let lacks = |(key, value): (&Arc<str>, &Arc<str>)| may_come(key) && node.labels.get(key) != Some(value);
-    let differs =
-        node.taints.iter().any(|taint| !template.taints.contains(taint)) || template.labels.iter().any(lacks);
-    differs && !cluster.pods.iter().any(|pod| pod.node.as_ref() == Some(&node.id) && !pod.is_of_node())
-}
-
-fn is_of(learned: &Learned, offering: &Offering) -> bool {
-    learned.launch_hash == offering.launch_hash && learned.declared == offering.resources
-}
-
-fn learned(offering: &Offering, nodes: &[&KubeNode], overhead: &Overhead) -> Learned {
-    let mut sizes: BTreeMap<(&Resources, Resources), usize> = BTreeMap::new();
-    nodes.iter().for_each(|node| *sizes.entry((&node.allocatable, overhead.on(&node.id))).or_default() += 1);
-    let names: BTreeSet<&Arc<str>> = sizes.keys().flat_map(|(allocatable, _)| allocatable.0.keys()).collect();
-    let usual = |name: &Arc<str>| {
-        // If the newest node has all that is declared, older ones with less say nothing about the next one.
-        let declared = offering.resources.get(name);
-        let is_whole = |allocatable: &Resources| allocatable.get(name) >= declared;
-        let is_mended = nodes.last().is_some_and(|newest| is_whole(&newest.allocatable));
-        let telling = sizes.iter().filter(|((allocatable, _), _)| !is_mended || is_whole(allocatable));
-        let usable = telling.flat_map(|((allocatable, overhead), &count)| {
-            core::iter::repeat_n(allocatable.get(name).saturating_sub(overhead.get(name)), count)
-        });
-        let amount = usual(usable, declared);
-        (!amount.is_zero()).then(|| (name.clone(), amount))
+    let may_appear_later = |key: &str| {
+        key != HOSTNAME && declared.is_none_or(|declared| !declared.provider_labels.contains_key(key))
     };
-    let allocatable: Resources = names.into_iter().filter_map(usual).collect();
-    let mut labels: Labels = nodes.first().map(|node| node.labels.clone()).unwrap_or_default();
-    labels.remove(HOSTNAME);
-    for node in nodes {
-        labels.retain(|key, value| node.labels.get(key) == Some(value));
-    }
-    let (launch_hash, declared) = (offering.launch_hash.clone(), offering.resources.clone());
-    Learned { allocatable, labels, launch_hash, declared, ..Learned::default() }
-}
+    let differs = node.taints.iter().any(|taint| !template.taints.contains(taint))
+        || template
+            .labels
+            .iter()
+            .any(|(key, value)| may_appear_later(key) && node.labels.get(key) != Some(value));
 
-/// The median, so that one broken node does not count for the others. A declared resource that is missing everywhere
-/// may still appear, so it is ignored.
-fn usual(amounts: impl Iterator<Item = Quantity>, declared: Quantity) -> Quantity {
-    let mut amounts: Vec<Quantity> =
-        amounts.filter(|amount| !amount.is_zero() || declared.is_zero()).collect();
-    amounts.sort_unstable();
-    amounts.get(amounts.len() / 2).copied().unwrap_or_default()
+    // Once the node runs other pods than DaemonSet and static pods, it counts as it is.
+    differs && !cluster.pods.iter().any(|pod| pod.node.as_ref() == Some(&node.id) && !pod.is_of_node())
 }
 
 #[cfg(test)]
@@ -217,16 +311,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_odd_node_does_not_speak_for_the_others() {
-        let usual = |amounts: &[i64], declared: i64| {
+    fn the_median_ignores_an_outlier() {
+        let median = |amounts: &[i64], declared: i64| {
             let amounts = amounts.iter().map(|&amount| Quantity::units(amount));
-            super::usual(amounts, Quantity::units(declared))
+            median_amount(amounts, Quantity::units(declared))
         };
-        assert_eq!(usual(&[4, 1, 4], 4), Quantity::units(4), "one is sick");
-        assert_eq!(usual(&[4, 3, 3], 4), Quantity::units(3), "most have less than is declared");
-        assert_eq!(usual(&[3, 4], 0), Quantity::units(4));
-        assert_eq!(usual(&[0], 1), Quantity::ZERO, "it shows nothing of what is declared: nothing is learnt");
-        assert_eq!(usual(&[0, 1], 1), Quantity::ONE);
-        assert_eq!(usual(&[0, 0, 1], 0), Quantity::ZERO, "most do not have it");
+        assert_eq!(median(&[4, 1, 4], 4), Quantity::units(4), "one node is faulty");
+        assert_eq!(median(&[4, 3, 3], 4), Quantity::units(3), "most have less than is declared");
+        assert_eq!(median(&[3, 4], 0), Quantity::units(4));
+        assert_eq!(
+            median(&[0], 1),
+            Quantity::ZERO,
+            "the declared resource is missing, so nothing is learned"
+        );
+        assert_eq!(median(&[0, 1], 1), Quantity::ONE);
+        assert_eq!(median(&[0, 0, 1], 0), Quantity::ZERO, "most do not have it");
     }
 }

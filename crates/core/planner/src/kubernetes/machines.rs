@@ -1,7 +1,11 @@
-//! Describes each record, and each node without a record, as a machine for `scaling::kubernetes`.
+//! Builds the list of machines for `scaling::kubernetes`: one for each live instance record, and one for each unmanaged
+//! node.
+//!
+//! A first pass matches each record with its offering and its node. A second pass adds what the policy cannot see in
+//! the cluster: the node's timers, why it must be replaced or must be kept, and the replacement that it is part of.
 
-use super::bounces::RecentMoves;
-use super::repair::Broken;
+use super::move_backoff::RecentMoves;
+use super::repair::BrokenNodes;
 use super::{failed_drains, learn};
 use crate::draft::{Draft, Serial};
 use crate::fleet;
@@ -18,120 +22,120 @@ use ostler_model::{
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::kubernetes::problem::{Keep, Machine, OfferingOption};
 
-/// A record that is not final, with its offering and its node.
-struct Located<'a> {
+/// A live instance record, matched with its offering and its node.
+struct MatchedInstance<'a> {
     instance: &'a Instance,
     offering: Option<OfferingIx>,
-    /// The settings of its pool, if the pool has its own.
+    /// The settings of the instance's pool. `None` if the pool has none of its own.
     rules: Option<&'a PoolRules>,
-    /// A position in [`Cluster::nodes`].
+    /// An index into [`Cluster::nodes`]. `None` if the cluster has no node for the instance.
     node: Option<usize>,
     stage: Stage,
 }
 
-/// What the descriptions of all machines share.
-struct Context<'a, 'd> {
+/// The data that is computed once and then used to describe every machine.
+struct MachineBuilder<'a, 'd> {
     draft: &'a Draft<'d>,
     policy: &'a KubePolicy,
     cluster: &'a Cluster,
     offerings: &'a [OfferingOption],
-    broken: &'a Broken,
+    broken: &'a BrokenNodes,
     recent_moves: RecentMoves<'a>,
-    /// Why the pools that are in a rollout keep their nodes.
+    /// The pools that are in a rollout, each with the reason to report for keeping its nodes.
     rollouts: BTreeMap<&'a PoolName, Keep>,
-    /// The replacement in progress that removes a node.
-    old_in: BTreeMap<&'a NodeId, ChangeIx>,
-    /// The replacement in progress that has launched a machine.
-    new_in: BTreeMap<&'a InstanceId, ChangeIx>,
+    /// The replacement in progress that will remove each node.
+    replacement_by_old_node: BTreeMap<&'a NodeId, ChangeIx>,
+    /// The replacement in progress that has launched each instance.
+    replacement_by_new_instance: BTreeMap<&'a InstanceId, ChangeIx>,
 }
 
-/// Returns the machines, and the record of each. Ostler's own come first, the oldest at the front.
-pub(super) fn describe(
+/// Returns the machines and, by the same index, their instance records. Managed machines come first, oldest first.
+pub(super) fn describe_machines(
     draft: &Draft<'_>,
     policy: &KubePolicy,
     cluster: &Cluster,
     offerings: &[OfferingOption],
-    broken: &Broken,
+    broken: &BrokenNodes,
 ) -> (Vec<Machine>, Vec<Option<Serial>>) {
-    let records = locate(draft, policy, cluster, offerings);
+    let records = match_instances(draft, policy, cluster, offerings);
     let managed: BTreeSet<usize> = records.iter().filter_map(|record| record.node).collect();
     let unmanaged: Vec<usize> = (0..cluster.nodes.len()).filter(|node| !managed.contains(node)).collect();
 
-    let mut old_in = BTreeMap::new();
-    let mut new_in = BTreeMap::new();
+    let mut replacement_by_old_node = BTreeMap::new();
+    let mut replacement_by_new_instance = BTreeMap::new();
     for (index, change) in ChangeIx::enumerate(&draft.memory.kube.changes) {
         if change.is_replacement() {
-            old_in.extend(change.old.iter().map(|node| (node, index)));
-            new_in.extend(change.new.iter().map(|instance| (instance, index)));
+            replacement_by_old_node.extend(change.old.iter().map(|node| (node, index)));
+            replacement_by_new_instance.extend(change.new.iter().map(|instance| (instance, index)));
         }
     }
 
     let unmanaged_stages = unmanaged.iter().map(|&node| unmanaged_stage(cluster, &cluster.nodes[node]));
     let stages = records.iter().map(|record| record.stage).chain(unmanaged_stages);
-    let context = Context {
+    let builder = MachineBuilder {
         draft,
         policy,
         cluster,
         offerings,
         broken,
-        recent_moves: RecentMoves::recall(draft, policy, cluster, stages),
-        rollouts: rollouts(cluster, offerings, &records),
-        old_in,
-        new_in,
+        recent_moves: RecentMoves::new(draft, policy, cluster, stages),
+        rollouts: pools_in_rollout(cluster, offerings, &records),
+        replacement_by_old_node,
+        replacement_by_new_instance,
     };
 
     let mut machines = Vec::with_capacity(records.len() + unmanaged.len());
     let mut serials = Vec::with_capacity(machines.capacity());
     for record in &records {
-        machines.push(context.managed_machine(record));
+        machines.push(builder.managed_machine(record));
         serials.push(Some(record.instance.serial()));
     }
     for node in unmanaged {
-        machines.push(context.unmanaged_machine(node));
+        machines.push(builder.unmanaged_machine(node));
         serials.push(None);
     }
     (machines, serials)
 }
 
-/// Finds the offering, the node and the stage of each record that is not final.
-fn locate<'a>(
+/// Finds the offering, the node and the stage of each live instance record.
+fn match_instances<'a>(
     draft: &'a Draft<'_>,
     policy: &'a KubePolicy,
     cluster: &Cluster,
     offerings: &[OfferingOption],
-) -> Vec<Located<'a>> {
-    let nodes: BTreeMap<&NodeId, usize> =
+) -> Vec<MatchedInstance<'a>> {
+    let nodes_by_id: BTreeMap<&NodeId, usize> =
         cluster.nodes.iter().enumerate().map(|(index, node)| (&node.id, index)).collect();
-    let by_cloud = nodes_by_cloud(draft, &nodes);
-    let by_id: BTreeMap<&OfferingId, OfferingIx> =
+    let nodes_by_cloud_id = index_nodes_by_cloud_id(draft, &nodes_by_id);
+    let offerings_by_id: BTreeMap<&OfferingId, OfferingIx> =
         OfferingIx::enumerate(offerings).map(|(index, offering)| (&offering.id, index)).collect();
 
     let mut records = Vec::new();
     for instance in draft.instances.values().filter(|instance| !instance.state().name().is_final()) {
-        // A record names its node only once that is up. Until then, the provider's id of the machine leads to it.
+        // A record names its node only once the node is up. Until then, match them by the provider's machine id.
         let node = match instance.state().node() {
-            Some(node) => nodes.get(node).copied(),
-            None => instance.state().cloud().and_then(|cloud| by_cloud.get(cloud.as_str())).copied(),
+            Some(node) => nodes_by_id.get(node).copied(),
+            None => instance.state().cloud().and_then(|cloud| nodes_by_cloud_id.get(cloud.as_str())).copied(),
         };
-        let offering = by_id.get(instance.offering()).copied();
+        let offering = offerings_by_id.get(instance.offering()).copied();
 
-        let mut stage = stage(draft, instance, node);
+        let mut stage = managed_stage(draft, instance, node);
         if let (Stage::Up, Some(offering), Some(node)) = (stage, offering, node)
-            && learn::may_settle(draft, policy, cluster, &cluster.nodes[node], &offerings[offering].template)
+            && learn::is_settling(draft, policy, cluster, &cluster.nodes[node], &offerings[offering].template)
         {
             stage = Stage::Settling;
         }
         let rules = offering.and_then(|offering| policy.rules(&offerings[offering].id));
-        records.push(Located { instance, offering, rules, node, stage });
+        records.push(MatchedInstance { instance, offering, rules, node, stage });
     }
     records
 }
 
-/// A pool is in a rollout while one of its nodes has one of the pool's `rollout_taints`.
-fn rollouts<'a>(
+/// Finds the pools in which a node has one of the pool's `rollout_taints`. Their nodes are kept during the rollout.
+fn pools_in_rollout<'a>(
     cluster: &Cluster,
     offerings: &'a [OfferingOption],
-    records: &[Located<'_>],
+    records: &[MatchedInstance<'_>],
 ) -> BTreeMap<&'a PoolName, Keep> {
     let mut rollouts = BTreeMap::new();
     for record in records {
@@ -141,15 +145,15 @@ fn rollouts<'a>(
         let node = &cluster.nodes[node];
         let key = rules.rollout_taints.iter().find(|&key| node.taints.iter().any(|taint| taint.key == *key));
         if let Some(key) = key {
-            let keep = Keep::Rollout { node: node.id.as_str().into(), taint: key.clone() };
-            rollouts.insert(&offerings[offering].pool.name, keep);
+            let reason = Keep::Rollout { node: node.id.as_str().into(), taint: key.clone() };
+            rollouts.insert(&offerings[offering].pool.name, reason);
         }
     }
     rollouts
 }
 
-impl Context<'_, '_> {
-    fn managed_machine(&self, record: &Located<'_>) -> Machine {
+impl MachineBuilder<'_, '_> {
+    fn managed_machine(&self, record: &MatchedInstance<'_>) -> Machine {
         let Self { draft, policy, .. } = *self;
         let instance = record.instance;
         let now = draft.snapshot.now;
@@ -158,14 +162,20 @@ impl Context<'_, '_> {
 
         let memory = node.map(|node| draft.memory.kube.nodes.get(&node.id));
         let unneeded_since = memory.and_then(|memory| {
-            memory.unneeded?.counts_from(now, policy.unneeded_for(instance.offering(), false))
+            memory.unneeded?.effective_since(now, policy.unneeded_for(instance.offering(), false))
         });
-        // A node may have recovered since it was observed, so that time does not count against it.
-        let unobserved = draft.snapshot.seen().map(|(_, seen_at)| now.since(seen_at)).unwrap_or_default();
+
+        // An unready node may have recovered since the last observation, so that time does not count against it.
+        let observation_age = draft.snapshot.seen().map(|(_, at)| now.since(at)).unwrap_or_default();
         let unready_since = memory
             .and_then(|memory| memory.unready_since)
-            .map(|since| draft.memory.kube.wait_began(since) + unobserved);
-        let launched_at = instance.launched_for().and(instance.history().first()).map(|first| first.at);
+            .map(|since| draft.memory.kube.wait_began(since) + observation_age);
+
+        // The launch time of an adopted machine is unknown.
+        let launched_at = match instance.launched_for() {
+            Some(_) => instance.history().first().map(|first| first.at),
+            None => None,
+        };
 
         Machine {
             offering: record.offering,
@@ -173,38 +183,39 @@ impl Context<'_, '_> {
             node: record.node,
             price: record.offering.map_or(Price::ZERO, |offering| self.offerings[offering].price),
             is_spot: draft.offering(instance.offering()).and_then(Offering::spot_market).is_some(),
-            renewal: self.renewal(record, node, launched_at),
-            keep: keep(draft, policy, instance, node).or_else(|| self.kept_by_pool(record)),
+            renewal: self.forced_replacement_cause(record, node, launched_at),
+            keep: keep_reason(draft, policy, instance, node).or_else(|| self.pool_keep_reason(record)),
             unneeded_since,
             overspend: memory.and_then(|memory| memory.overspend),
             unready_since,
             launched_at,
-            apps_moved_at: self.recent_moves.apps_moved_at(&name),
-            has_bounced_pods: self.recent_moves.has_bounced_pods(&name),
-            new_in: self.new_in.get(instance.id()).copied(),
-            old_in: instance.state().node().and_then(|node| self.old_in.get(node)).copied(),
-            leaving_for: leaving_for(draft, instance),
+            apps_moved_at: self.recent_moves.all_apps_moved_at(&name),
+            has_bounced_pods: self.recent_moves.has_pods_in_backoff(&name),
+            new_in: self.replacement_by_new_instance.get(instance.id()).copied(),
+            old_in: instance.state().node().and_then(|node| self.replacement_by_old_node.get(node)).copied(),
+            leaving_for: cancellable_drain_cause(draft, instance),
             seats: draft.memory.kube.seats.get(instance.id()).cloned().unwrap_or_default(),
             name,
         }
     }
 
+    /// Describes a node without an instance record. Pods may be placed on it, but it is never removed.
     fn unmanaged_machine(&self, index: usize) -> Machine {
         let node = &self.cluster.nodes[index];
         let name = node.id.as_str();
         let stage = unmanaged_stage(self.cluster, node);
         Machine {
             keep: Some(Keep::NotOurs),
-            apps_moved_at: self.recent_moves.apps_moved_at(name),
-            has_bounced_pods: self.recent_moves.has_bounced_pods(name),
+            apps_moved_at: self.recent_moves.all_apps_moved_at(name),
+            has_bounced_pods: self.recent_moves.has_pods_in_backoff(name),
             ..Machine::new(name.into(), None, stage, Some(index), Price::ZERO)
         }
     }
 
-    /// Why the machine must be replaced. If several causes apply, the more urgent one counts.
-    fn renewal(
+    /// Why the machine must be replaced whatever that costs. If several causes apply, returns the most urgent one.
+    fn forced_replacement_cause(
         &self,
-        record: &Located<'_>,
+        record: &MatchedInstance<'_>,
         node: Option<&KubeNode>,
         launched_at: Option<Timestamp>,
     ) -> Option<EndCause> {
@@ -212,11 +223,11 @@ impl Context<'_, '_> {
             return Some(EndCause::PoolGone);
         }
         if let Some(node) = node {
-            if self.broken.is_due(self.draft, self.policy, &node.id) {
+            if self.broken.is_due_for_replacement(self.draft, self.policy, &node.id) {
                 return Some(EndCause::Broken);
             }
 
-            // A node is no older than its launch, whatever the cluster's clock says.
+            // A node cannot be older than its launch, even if the API server's clock is behind.
             let age = self.draft.snapshot.now.since(node.created_at.max(launched_at.unwrap_or_default()));
             if record.rules.and_then(|rules| rules.max_age).is_some_and(|max_age| age >= max_age) {
                 return Some(EndCause::Expired);
@@ -225,8 +236,8 @@ impl Context<'_, '_> {
         is_outdated(self.draft, record.instance).then_some(EndCause::Outdated)
     }
 
-    /// Why the settings of the machine's pool keep it.
-    fn kept_by_pool(&self, record: &Located<'_>) -> Option<Keep> {
+    /// Why the settings of the machine's pool forbid its removal: scale-down is off, or a rollout is in progress.
+    fn pool_keep_reason(&self, record: &MatchedInstance<'_>) -> Option<Keep> {
         if record.rules?.keep {
             return Some(Keep::Off);
         }
@@ -234,48 +245,49 @@ impl Context<'_, '_> {
     }
 }
 
-/// Where the node of each machine is, by the provider's id of the machine.
-fn nodes_by_cloud<'a>(draft: &Draft<'a>, places: &BTreeMap<&NodeId, usize>) -> BTreeMap<&'a str, usize> {
+/// Maps the provider's id of each machine to the index of its node in [`Cluster::nodes`].
+fn index_nodes_by_cloud_id<'a>(
+    draft: &Draft<'a>,
+    nodes_by_id: &BTreeMap<&NodeId, usize>,
+) -> BTreeMap<&'a str, usize> {
     let nodes = draft.snapshot.seen().map(|(state, _)| state.nodes.as_slice()).unwrap_or_default();
-    let found = nodes.iter().filter_map(|node| Some((node.cloud.as_ref()?.as_str(), *places.get(&node.id)?)));
-    found.collect()
+    nodes
+        .iter()
+        .filter_map(|node| Some((node.cloud.as_ref()?.as_str(), *nodes_by_id.get(&node.id)?)))
+        .collect()
 }
 
-fn stage(draft: &Draft<'_>, instance: &Instance, node: Option<usize>) -> Stage {
-    let configured = draft.offering(instance.offering()).is_some();
+/// The stage of a managed machine. A machine that cannot count as capacity is reported as ending.
+fn managed_stage(draft: &Draft<'_>, instance: &Instance, node: Option<usize>) -> Stage {
+    let is_configured = draft.offering(instance.offering()).is_some();
     let stage = draft.stage(instance);
-    let counts = match stage {
-        Stage::Queued => configured,
-        // Of an offering that was gone before anything was known of it we do not know what it will be like.
-        _ if stage.is_coming() => {
-            configured || draft.memory.known_offerings.contains_key(instance.offering())
-        }
-        _ => node.is_some(),
+
+    let counts_as_capacity = if stage == Stage::Queued {
+        is_configured
+    } else if stage.is_coming() {
+        // If the offering is neither configured nor remembered, the size of the future node is unknown.
+        is_configured || draft.memory.known_offerings.contains_key(instance.offering())
+    } else {
+        node.is_some()
     };
-    if counts { stage } else { Stage::Ending }
+    if counts_as_capacity { stage } else { Stage::Ending }
 }
 
-/// Machines of an offering that is no longer configured are always outdated.
+/// Whether the machine has drifted: its offering has changed or is no longer configured, or its provider reports it as
+/// outdated.
 fn is_outdated(draft: &Draft<'_>, instance: &Instance) -> bool {
-    draft.offering(instance.offering()).is_none_or(|offering| {
-        draft.snapshot.policy.replace_outdated && fleet::is_outdated(instance, offering)
-            || draft.notices.why_outdated(instance).is_some()
-    })
+    let Some(offering) = draft.offering(instance.offering()) else { return true };
+    (draft.snapshot.policy.replace_outdated && fleet::is_outdated(instance, offering))
+        || draft.notices.why_outdated(instance).is_some()
 }
 
-fn keep(
+/// Why the machine must not be removed in this plan, whatever runs on it. `None` if the policy may decide.
+fn keep_reason(
     draft: &Draft<'_>,
     policy: &KubePolicy,
     instance: &Instance,
     node: Option<&KubeNode>,
 ) -> Option<Keep> {
-    let now: Timestamp = draft.snapshot.now;
-    let failed = |node: &KubeNode| {
-        let since = draft.memory.kube.nodes.get(&node.id).drain_failed_at.map(|at| now.since(at));
-        let is_recent = since.is_some_and(|since| since < policy.delay_after_failure);
-        (is_recent || failed_drains::must_wait(draft, policy, node)).then_some(Keep::DrainFailed)
-    };
-    let held = |node: &KubeNode| node.held.as_ref().map(|_| Keep::Held);
     if !draft.is_seen(instance.offering()) || !draft.has_provider(instance.offering()) {
         return Some(Keep::Unseen);
     }
@@ -288,22 +300,34 @@ fn keep(
     if draft.notices.cannot_end(instance) {
         return Some(Keep::CannotRemove);
     }
+
+    // No pods are planned for a trial launch or a launch for a minimum, so the policy would withdraw them.
     if trials::is_on_trial(draft, instance) || minimum::is_coming_for(draft, instance) {
         return Some(Keep::Coming);
     }
-    // It cannot be drained before the next observation, so its pods must not take the room of others.
+
+    // A node cannot be drained until it has been observed since its record last changed. Its pods must not reserve room
+    // on other nodes before then.
     if is_outdated(draft, instance)
         && !draft.is_observed(instance)
         && instance.state().name() == StateName::Running
     {
         return Some(Keep::Coming);
     }
-    node.and_then(|node| held(node).or_else(|| failed(node)))
+
+    let node = node?;
+    if node.held.is_some() {
+        return Some(Keep::Held);
+    }
+    let failed_at = draft.memory.kube.nodes.get(&node.id).drain_failed_at;
+    let has_just_failed =
+        failed_at.is_some_and(|at| draft.snapshot.now.since(at) < policy.delay_after_failure);
+    (has_just_failed || failed_drains::is_in_backoff(draft, policy, node)).then_some(Keep::DrainFailed)
 }
 
-/// Why the machine is draining, if that can be cancelled. Drains for a limit, a new configuration or a provider's notice
-/// are not cancelled to make room for pods.
-fn leaving_for(draft: &Draft<'_>, instance: &Instance) -> Option<EndCause> {
+/// Why the machine is draining, if the drain may be cancelled to make room for pods. `None` for drains that enforce a
+/// limit, apply a new configuration or follow a provider's notice.
+fn cancellable_drain_cause(draft: &Draft<'_>, instance: &Instance) -> Option<EndCause> {
     let is_draining = matches!(instance.state().name(), StateName::DrainRequested | StateName::Draining);
     if !is_draining || draft.notices.get(instance).is_some() {
         return None;
@@ -312,11 +336,10 @@ fn leaving_for(draft: &Draft<'_>, instance: &Instance) -> Option<EndCause> {
     matches!(cause, EndCause::Idle | EndCause::Underused | EndCause::Consolidated).then_some(cause)
 }
 
-/// The pods of a node that `ostler handover` is about to drain need room, like those of any draining node.
+/// The stage of an unmanaged node. A node that `ostler handover` is about to drain already counts as draining, so that
+/// capacity is launched for its pods first.
 fn unmanaged_stage(cluster: &Cluster, node: &KubeNode) -> Stage {
-    let is_handed_over = cluster
-        .questions
-        .values()
-        .any(|question| question.launches_first && question.nodes.contains(&node.id));
+    let is_handed_over =
+        cluster.questions.values().any(|request| request.launches_first && request.nodes.contains(&node.id));
     if node.draining || is_handed_over { Stage::Draining } else { Stage::Up }
 }

@@ -1,33 +1,40 @@
-//! The nodes of a Kubernetes cluster: asks `scaling::kubernetes` which there should be, and turns its answer into events.
+//! Scales the nodes of a Kubernetes cluster. `scaling::kubernetes` chooses the nodes, but keeps no state. This module
+//! keeps the state, builds the policy's input, and turns its decision into launches and drains.
 //!
-//! [`scale`] lists the steps, and `docs/internals/kubernetes-planner.md` explains them.
+//! In each plan, [`scale`] runs these steps (see `docs/internals/kubernetes-planner.md`):
+//!
+//! 1. Update the planner's memory from the observed cluster: broken and unready nodes, the real size, labels and taints
+//!    of each offering's nodes, and the disruptions in progress.
+//! 2. Build the input of the scaling policy, and call the policy.
+//! 3. If the input or the decision shows that the state is wrong (a replacement is of no use, say), correct the state
+//!    and repeat step 2.
+//! 4. Report the decision and, unless in shadow mode or paused, apply it to the instance records.
 
-mod answer;
-mod bounces;
+mod apply;
 mod changes;
-mod doubts;
+mod co_scheduling;
 mod drains;
 mod expected;
 mod failed_drains;
 pub(crate) mod headroom;
+mod initialization;
+mod input;
 mod learn;
 mod machines;
-mod not_taken;
+mod move_backoff;
+mod node_timers;
 mod offerings;
 mod overhead;
-mod problem;
-mod promise;
-mod remember;
 mod repair;
-mod rules;
-mod together;
+mod report;
+mod unscheduled_pods;
+mod unusable_nodes;
 pub(crate) mod veto;
-mod words;
 pub(crate) mod zones;
 
 pub(crate) use drains::{follow_accepted_drain, follow_drains, remember_failed_drain, stop_vetoed_drains};
+pub(crate) use initialization::Promises;
 pub(crate) use offerings::could_take_pods_of;
-pub(crate) use promise::Promises;
 
 use crate::draft::{Draft, Serial};
 use crate::evidence::departed;
@@ -35,9 +42,11 @@ use crate::evidence::partition::Partition;
 use crate::plan::Subject;
 use crate::reason::Reason;
 use crate::steps::overrides::hold_if_paused;
+use crate::steps::scale::carry_out;
 use crate::supply::minimum;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+use input::PreparedInput;
 use ostler_lifecycle::Event;
 use ostler_model::kube::{Cluster, KubePolicy};
 use ostler_model::{EndCause, NodeId, Timestamp};
@@ -45,139 +54,157 @@ use ostler_scaling::fleet::Stage;
 use ostler_scaling::kubernetes;
 use ostler_scaling::kubernetes::problem::{Decision, Keep};
 use ostler_scaling::supply::Supply;
+use repair::BrokenNodes;
 
-/// How often one plan may start its decision again. The next plan makes any further revisions.
+/// How often one plan may correct its state and decide again. The next plan makes any further revisions.
 ///
-/// A pod that the scheduler places nowhere needs one revision for each node that is not Ostler's.
+/// A pod that kube-scheduler refuses to place anywhere needs one revision for each unmanaged node.
 const REVISIONS_MAX: usize = 32;
 
-/// New records for nodes that pods need, drains for nodes that nothing needs, and drains taken back.
-pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster, seen_at: Timestamp) {
-    let broken = repair::watch(draft, policy, cluster);
-    doubts::judge_new_nodes(draft, policy, cluster);
-    learn::from_ready_nodes(draft, policy, cluster);
-    failed_drains::review(draft, policy, cluster);
-    remember::watch_readiness(draft, cluster);
+/// Plans the cluster's scale-up and scale-down: launches nodes for pending pods, drains unneeded nodes, and cancels the
+/// drains of nodes that are needed again.
+pub(crate) fn scale(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster, observed_at: Timestamp) {
+    // Update the memory from the observed cluster. New nodes are checked before anything is learned from them, because
+    // the check compares them with what was expected at their launch.
+    let broken = repair::find_broken_nodes(draft, policy, cluster);
+    unusable_nodes::check_new_nodes(draft, policy, cluster);
+    learn::learn_from_ready_nodes(draft, policy, cluster);
+    failed_drains::expire_and_report(draft, policy, cluster);
+    node_timers::update_unready_timers(draft, cluster);
     departed::review(draft, cluster);
     if let Some(Partition { lost, nodes }) = draft.memory.kube.partition {
         draft.warn(Subject::Workload, Reason::TooManyUnready { unready: lost, nodes });
     }
-    let mut stalled = changes::advance(draft, cluster, policy);
-    not_taken::forget(draft, policy, cluster);
-    let auto_headroom = headroom::wanted(draft, policy, cluster, seen_at);
+    let mut stalled_nodes = changes::update_changes(draft, cluster, policy);
+    unscheduled_pods::expire_entries(draft, policy, cluster);
+    let auto_headroom = headroom::plan_auto_headroom(draft, policy, cluster, observed_at);
 
-    // A round that changes the records or the memory has outdated its own question, so another round follows.
+    // A revision changes the instance records or the memory, so the input must be built again afterwards.
     for revisions_left in (0..=REVISIONS_MAX).rev() {
-        let seen = not_taken::avoided(draft, cluster);
-        let question = problem::question(draft, policy, &seen, &broken, &auto_headroom);
+        let constrained_cluster = unscheduled_pods::with_exclusions(draft, cluster);
+        let prepared = PreparedInput::new(draft, policy, &constrained_cluster, &broken, &auto_headroom);
 
         let may_revise = revisions_left > 0;
-        if may_revise && revise_before_deciding(draft, &question, &mut stalled) {
+        if may_revise && revise_before_deciding(draft, &prepared, &mut stalled_nodes) {
             continue;
         }
-        let decision = kubernetes::decide(&question.problem);
-        if may_revise && revise_after_deciding(draft, cluster, &question, &decision) {
+        let decision = kubernetes::decide(&prepared.input);
+        if may_revise && revise_after_deciding(draft, cluster, &prepared, &decision) {
             continue;
         }
 
-        not_taken::warn(draft, cluster);
-        report_and_carry_out(draft, &question, &decision, &broken, seen_at);
-        return crate::steps::scale::carry_out::quote(draft, decision.quote);
+        unscheduled_pods::warn_while_pending(draft, cluster);
+        report_and_apply(draft, &prepared, &decision, &broken, observed_at);
+        carry_out::quote(draft, decision.quote);
+        return;
     }
 }
 
-/// Remembers stalled replacements, or else withdraws launches above a maximum. Returns whether it changed anything.
+/// Records stalled replacements or, if there are none, withdraws launches above a maximum. Returns whether the draft
+/// has changed.
 fn revise_before_deciding(
     draft: &mut Draft<'_>,
-    question: &problem::Question<'_>,
-    stalled: &mut BTreeSet<NodeId>,
+    prepared: &PreparedInput<'_>,
+    stalled_nodes: &mut BTreeSet<NodeId>,
 ) -> bool {
-    if !stalled.is_empty() {
-        bounces::notice_stall(draft, &question.problem, &core::mem::take(stalled));
+    if !stalled_nodes.is_empty() {
+        move_backoff::record_stalled_replacement(draft, &prepared.input, &core::mem::take(stalled_nodes));
         return true;
     }
-    withdraw_surplus(draft, question)
+    withdraw_surplus_launches(draft, prepared)
 }
 
-/// Ends useless replacements, or else remembers nodes that do not take their pods. Returns whether it changed anything.
+/// Abandons useless replacements or, if there are none, records pods that kube-scheduler does not place although they
+/// fit. Returns whether the draft has changed.
 fn revise_after_deciding(
     draft: &mut Draft<'_>,
     cluster: &Cluster,
-    question: &problem::Question<'_>,
+    prepared: &PreparedInput<'_>,
     decision: &Decision,
 ) -> bool {
-    changes::abandon_needed(draft, question, decision)
-        || not_taken::notice(draft, cluster, question, decision)
+    changes::abandon_useless_replacements(draft, prepared, decision)
+        || unscheduled_pods::detect(draft, cluster, prepared, decision)
 }
 
-fn report_and_carry_out(
+fn report_and_apply(
     draft: &mut Draft<'_>,
-    question: &problem::Question<'_>,
+    prepared: &PreparedInput<'_>,
     decision: &Decision,
-    broken: &repair::Broken,
-    seen_at: Timestamp,
+    broken: &BrokenNodes,
+    observed_at: Timestamp,
 ) {
+    // The report and the timers are kept up to date even if Ostler may not act.
     draft.displaced = decision.displaced;
-    words::report(draft, question, decision);
-    headroom::warn(draft, decision);
-    rules::say_drained_first(draft, question, decision);
-    rules::say_outdated(draft);
-    remember::after_decision(draft, question, decision);
-    if question.problem.policy.shadow {
+    report::report_decision(draft, prepared, decision);
+    headroom::warn_of_shortfall(draft, decision);
+    report::report_drain_first_nodes(draft, prepared, decision);
+    report::report_outdated_machines(draft);
+    node_timers::update_from_decision(draft, prepared, decision);
+
+    if prepared.input.policy.shadow {
         let mut decision = decision.clone();
         decision.launches.extend(minimum::lacking(draft, &decision.launches, &[]));
-        words::shadow(draft, question, &decision);
+        report::report_shadow_actions(draft, prepared, &decision);
         return;
     }
     if hold_if_paused(draft) {
         return;
     }
-    words::closed(draft, question, decision);
-    broken.close(draft, question);
-    answer::carry_out(draft, question, decision, seen_at);
-    for launch in minimum::lacking(draft, &[], &kept_for_a_minimum(question, decision)) {
-        crate::steps::scale::carry_out::launch(draft, &launch);
+
+    report::report_closed_nodes(draft, prepared, decision);
+    broken.close_all(draft, prepared);
+    apply::apply_decision(draft, prepared, decision, observed_at);
+
+    // The policy keeps the nodes that a pool's minimum needs, but leaves it to the planner to launch missing ones.
+    for launch in minimum::lacking(draft, &[], &kept_only_for_minimum(prepared, decision)) {
+        carry_out::launch(draft, &launch);
     }
-    doubts::try_a_pool(draft, &question.problem, decision);
+    unusable_nodes::launch_trial_node(draft, &prepared.input, decision);
 }
 
-fn kept_for_a_minimum(question: &problem::Question<'_>, decision: &Decision) -> Vec<Serial> {
-    let kept = decision
+/// The instances that would be removed if their pool had no minimum.
+fn kept_only_for_minimum(prepared: &PreparedInput<'_>, decision: &Decision) -> Vec<Serial> {
+    decision
         .kept
         .iter()
-        .filter(|(machine, why)| *why == Keep::Min && !decision.with_headroom.contains(machine));
-    kept.filter_map(|&(machine, _)| question.serials[machine]).collect()
+        .filter(|(machine, reason)| *reason == Keep::Min && !decision.with_headroom.contains(machine))
+        .filter_map(|&(machine, _)| prepared.serials[machine])
+        .collect()
 }
 
-/// Withdraws launches in an offering that has filled up since, for example with adopted machines. Returns whether there were any.
-fn withdraw_surplus(draft: &mut Draft<'_>, question: &problem::Question<'_>) -> bool {
+/// Withdraws queued launches whose offering or pool has reached its maximum in the meantime, for example through
+/// adopted machines. Returns whether any launch was withdrawn.
+fn withdraw_surplus_launches(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>) -> bool {
     let offerings = &draft.snapshot.offerings;
-    let machines = || question.problem.machines.iter().zip(&question.serials);
-    if machines().all(|(machine, _)| machine.stage != Stage::Queued) {
+    let machines = &prepared.input.machines;
+    if machines.iter().all(|machine| machine.stage != Stage::Queued) {
         return false;
     }
 
-    let mut supply =
+    // Ready and starting machines count toward the maximums first. Draining and unready ones do not count.
+    let mut limits =
         Supply::new(offerings.iter().map(|offering| offering.max.into()), None).in_pools(&draft.pools);
     let mut queued = Vec::new();
-    for (machine, serial) in machines() {
+    for (machine, serial) in machines.iter().zip(&prepared.serials) {
+        // Offerings that are no longer configured come after the configured ones, and are skipped.
         let Some(offering) = machine.offering.filter(|&offering| offering.0 < offerings.len()) else {
             continue;
         };
         let is_ready = machine.stage == Stage::Up && machine.unready_since.is_none();
         match serial {
             Some(serial) if machine.stage == Stage::Queued => queued.push((offering, *serial)),
-            _ => supply.take(offering, (is_ready || machine.stage.is_coming()).into()),
+            _ => limits.take(offering, (is_ready || machine.stage.is_coming()).into()),
         }
     }
 
-    let mut any = false;
+    // The queued launches share the remaining room, oldest first.
+    let mut has_withdrawn = false;
     for (offering, serial) in queued {
-        if supply.take_up_to(offering, 1) == 0 {
+        if limits.take_up_to(offering, 1) == 0 {
             let cause = EndCause::MaxPerPool;
             draft.apply(serial, Event::Withdrawn { cause }, Reason::Removed { cause });
-            any = true;
+            has_withdrawn = true;
         }
     }
-    any
+    has_withdrawn
 }

@@ -1,6 +1,10 @@
-//! Offerings as options for placement: as configured, corrected by what their nodes are really like.
+//! Builds the list of offerings for `scaling::kubernetes`. An offering is one kind of machine of a pool, such as an
+//! instance type in one zone.
+//!
+//! Each configured offering gets a template of its next node, a cost, and flags for its recent failures. Offerings that
+//! are no longer configured but still have machines follow, with a maximum of zero.
 
-use super::expected::Observations;
+use super::expected::NodePredictor;
 use crate::draft::Draft;
 use crate::supply::generations;
 use alloc::collections::BTreeSet;
@@ -12,23 +16,25 @@ use ostler_scaling::fleet::Stage;
 use ostler_scaling::kubernetes::problem::{Machine, OfferingOption};
 use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
 
-/// Offerings of the configuration, in its order, then those that have left it and still have machines.
-pub(super) fn options(
+/// The configured offerings in their order, followed by the former offerings that still have machines. `too_small` are
+/// the offerings that should not use up the last machines below a maximum.
+pub(super) fn offering_options(
     draft: &Draft<'_>,
     cluster: &Cluster,
     too_small: &BTreeSet<OfferingIx>,
 ) -> Vec<OfferingOption> {
-    let zones = ZoneLabels::of(cluster);
-    let observations = Observations::of(draft, &draft.memory.kube.learned);
-    let template = |offering: &Offering| observations.expected_of(offering).node(draft, offering, &zones);
+    let zone_labels = ZoneLabels::of(cluster);
+    let predictor = NodePredictor::new(draft, &draft.memory.kube.learned);
+    let template_node =
+        |offering: &Offering| predictor.predict(offering).into_template_node(draft, offering, &zone_labels);
 
-    let priced = draft.snapshot.offerings.iter().zip(generations::prices(&draft.snapshot.offerings));
+    let with_prices = draft.snapshot.offerings.iter().zip(generations::prices(&draft.snapshot.offerings));
     let mut options = Vec::new();
-    for (index, (offering, price)) in OfferingIx::enumerate(priced) {
+    for (index, (offering, price)) in OfferingIx::enumerate(with_prices) {
         options.push(OfferingOption {
             id: offering.id.clone(),
-            template: template(offering),
-            price: cost(draft, offering, price),
+            template: template_node(offering),
+            price: node_cost(draft, offering, price),
             min: offering.min,
             max: offering.max,
             pool: offering.pool.clone(),
@@ -38,19 +44,21 @@ pub(super) fn options(
             gone: false,
         });
     }
+
     for former in draft.former_offerings() {
-        // An estimate is good enough for the limits, but not for placing pods.
+        // The size in `former` may be an estimate. That is good enough for the limits, but not for placing pods.
         let id = former.offering.id;
         let unknown = Offering::new(id.clone(), Pool::named(id.presumed_pool()).into());
         let offering = draft.memory.known_offerings.get(&id).unwrap_or(&unknown);
-        options.push(gone_option(draft, offering, template(offering)));
+        options.push(former_offering_option(draft, offering, template_node(offering)));
     }
     options
 }
 
-/// Lowers the maximums that pending pods may not use up: the `renewal_room` of a pool, and all of a suspended one.
+/// Lowers the maximums by the room that pending pods may not use: a pool's `renewal_room`, which is reserved for
+/// replacing nodes, or all of the room of a suspended pool.
 ///
-/// For example, a pool with `max: 10` and `renewal_room: 2` grows to 8 nodes, or to 9 while one needs a renewal.
+/// For example, a pool with `max: 10` and `renewal_room: 2` grows to 8 nodes, or to 9 while one node must be replaced.
 pub(super) fn with_reserved_room(
     mut offerings: Vec<OfferingOption>,
     policy: &KubePolicy,
@@ -62,36 +70,39 @@ pub(super) fn with_reserved_room(
         }
         let is_in_pool = |offering: &OfferingOption| offering.pool.name.as_str() == name.as_str();
 
-        let mut size = 0;
-        let mut renewals = 0;
+        let mut pool_size = 0;
+        let mut due_for_replacement = 0;
         for machine in machines.iter().filter(|machine| machine.stage <= Stage::Up) {
             if machine.offering.is_some_and(|offering| is_in_pool(&offerings[offering])) {
-                size += 1;
-                renewals += u32::from(machine.needs_renewal());
+                pool_size += 1;
+                due_for_replacement += u32::from(machine.needs_renewal());
             }
         }
         let reserved = if rules.is_suspended {
             u32::MAX
         } else {
-            rules.renewal_room.unwrap_or(0).saturating_sub(renewals)
+            rules.renewal_room.unwrap_or(0).saturating_sub(due_for_replacement)
         };
-        // A maximum below the pool's present size would remove nodes.
-        let lower = |max: u32| max.saturating_sub(reserved).max(size).min(max);
+        // Stop at the pool's current size, because a lower maximum would remove nodes.
+        let lower = |max: u32| max.saturating_sub(reserved).max(pool_size).min(max);
 
+        // Lower the pool's maximum, which its offerings share. If it has none, lower that of each offering.
         let mut lowered_pool = None;
         for offering in offerings.iter_mut().filter(|offering| is_in_pool(offering) && !offering.gone) {
             let Some(max) = offering.pool.max else {
                 offering.max = lower(offering.max);
                 continue;
             };
-            let lowered = || Arc::new(Pool { max: Some(lower(max)), ..Pool::clone(&offering.pool) });
-            offering.pool = lowered_pool.get_or_insert_with(lowered).clone();
+            let pool = lowered_pool.get_or_insert_with(|| {
+                Arc::new(Pool { max: Some(lower(max)), ..Pool::clone(&offering.pool) })
+            });
+            offering.pool = pool.clone();
         }
     }
     offerings
 }
 
-/// The offerings of which a new node would take one of the pods on this node.
+/// The offerings whose next node would suit at least one of the movable pods on `node`. Other pods are not considered.
 pub(crate) fn could_take_pods_of(
     draft: &Draft<'_>,
     policy: &KubePolicy,
@@ -100,25 +111,35 @@ pub(crate) fn could_take_pods_of(
 ) -> BTreeSet<OfferingId> {
     let pods = cluster.pods.iter().filter(|pod| pod.is_movable() && pod.node.as_ref() == Some(node));
     let specs: Vec<PodSpec> = pods.filter_map(|pod| cluster.spec(pod.spec)).cloned().collect();
-    let (options, alone) = (options(draft, cluster, &BTreeSet::new()), Cluster::default());
-    let mut ledger = Ledger::with(&alone, policy, &specs);
-    let nodes: Vec<_> =
-        options.iter().map(|option| (ledger.add_node(&option.template), &option.id)).collect();
-    let takes_one = |node| SpecIx::all(specs.len()).any(|spec| ledger.static_fit(spec, node));
-    nodes.into_iter().filter(|&(node, _)| takes_one(node)).map(|(_, offering)| offering.clone()).collect()
+    let options = offering_options(draft, cluster, &BTreeSet::new());
+
+    let empty_cluster = Cluster::default();
+    let mut simulated = Ledger::with(&empty_cluster, policy, &specs);
+    let mut template_nodes = Vec::new();
+    for option in &options {
+        template_nodes.push(simulated.add_node(&option.template));
+    }
+
+    options
+        .iter()
+        .zip(template_nodes)
+        .filter(|&(_, node)| SpecIx::all(specs.len()).any(|spec| simulated.static_fit(spec, node)))
+        .map(|(option, _)| option.id.clone())
+        .collect()
 }
 
-fn cost(draft: &Draft<'_>, offering: &Offering, price: Price) -> Price {
+/// The cost of one node as the scaling policy compares it: `price`, adjusted by the cost settings.
+fn node_cost(draft: &Draft<'_>, offering: &Offering, price: Price) -> Price {
     draft.snapshot.policy.kubernetes().map_or(price, |policy| policy.cost.of_node(offering, price))
 }
 
-/// An offering that is no longer configured: its nodes go, and none are launched.
-fn gone_option(draft: &Draft<'_>, offering: &Offering, template: KubeNode) -> OfferingOption {
+/// Describes an offering that is no longer configured. Its nodes are removed, and no new ones are launched.
+fn former_offering_option(draft: &Draft<'_>, offering: &Offering, template: KubeNode) -> OfferingOption {
     OfferingOption {
         id: offering.id.clone(),
         pool: offering.pool.without_bounds().into(),
         template,
-        price: cost(draft, offering, offering.price),
+        price: node_cost(draft, offering, offering.price),
         min: 0,
         max: 0,
         unavailable: true,

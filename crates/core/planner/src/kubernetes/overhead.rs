@@ -1,59 +1,69 @@
-//! What static pods and DaemonSet pods request on existing nodes beyond what placement expects on a new one.
+//! Measures the resources that are taken on existing nodes but that a simulated new node would not account for.
+//!
+//! The simulation adds one pod of each DaemonSet to a new node, with the requests of the DaemonSet's template. Real
+//! nodes also run static pods, and DaemonSet pods may request more than their template. [`super::learn`] subtracts both
+//! from the allocatable that it expects of the next node.
 
 use alloc::collections::BTreeMap;
 use ostler_model::kube::{Cluster, Pod, PodSpec};
 use ostler_model::{NodeId, Quantity, Resources, SpecIx};
 
-/// By node.
+/// For each node, what its static pods and DaemonSet pods request beyond the DaemonSets' templates.
 pub(super) struct Overhead(BTreeMap<NodeId, Resources>);
 
 impl Overhead {
-    pub(super) fn of(cluster: &Cluster) -> Self {
+    pub(super) fn new(cluster: &Cluster) -> Self {
         let templates: BTreeMap<&str, SpecIx> =
-            cluster.daemons.iter().map(|daemon| (&*daemon.name, daemon.spec)).collect();
-        let mut known: BTreeMap<(SpecIx, Option<SpecIx>), Resources> = BTreeMap::new();
-        let mut all: BTreeMap<NodeId, Resources> = BTreeMap::new();
+            cluster.daemons.iter().map(|daemon_set| (&*daemon_set.name, daemon_set.spec)).collect();
+
+        // Most nodes run the same pods, so cache the excess by the pod's spec and its template.
+        let mut excess_cache: BTreeMap<(SpecIx, Option<SpecIx>), Resources> = BTreeMap::new();
+        let mut by_node: BTreeMap<NodeId, Resources> = BTreeMap::new();
         for pod in cluster.pods.iter().filter(|pod| pod.is_of_node()) {
             let (Some(node), Some(spec)) = (&pod.node, cluster.spec(pod.spec)) else {
                 continue;
             };
-            let template = template(&templates, pod, spec);
+            let template = daemon_set_template(&templates, pod, spec);
             if template == Some(pod.spec) {
                 continue;
             }
-            let more = known.entry((pod.spec, template)).or_insert_with(|| {
-                let expected = template.and_then(|template| cluster.spec(template));
-                beyond(spec, expected)
+            let excess = excess_cache.entry((pod.spec, template)).or_insert_with(|| {
+                excess_requests(spec, template.and_then(|template| cluster.spec(template)))
             });
-            all.entry(node.clone()).or_default().add(more);
+            by_node.entry(node.clone()).or_default().add(excess);
         }
 
-        // A new node offers these devices too, so they count as a negative overhead.
+        // Devices that are withheld from a node's allocatable will be available on a new node, so they count
+        // negatively.
         for (node, devices) in &cluster.withheld_devices {
             let negated = devices.iter().map(|(name, count)| (name.clone(), Quantity::ZERO - count));
-            all.entry(node.clone()).or_default().add(&negated.collect());
+            by_node.entry(node.clone()).or_default().add(&negated.collect());
         }
-        Self(all)
+        Self(by_node)
     }
 
-    pub(super) fn on(&self, node: &NodeId) -> Resources {
+    pub(super) fn on_node(&self, node: &NodeId) -> Resources {
         self.0.get(node).cloned().unwrap_or_default()
     }
 }
 
-/// The spec of the DaemonSet's pods; none for a static pod.
-fn template(templates: &BTreeMap<&str, SpecIx>, pod: &Pod, spec: &PodSpec) -> Option<SpecIx> {
+/// The pod template of the pod's DaemonSet. `None` for a static pod, or if the DaemonSet is unknown.
+fn daemon_set_template(templates: &BTreeMap<&str, SpecIx>, pod: &Pod, spec: &PodSpec) -> Option<SpecIx> {
     let owner = pod.owner.as_ref().filter(|owner| &*owner.kind == "DaemonSet")?;
     let name = alloc::format!("{}/{}", spec.namespace, owner.name);
     templates.get(name.as_str()).or_else(|| templates.get(&*owner.name)).copied()
 }
 
-fn beyond(spec: &PodSpec, expected: Option<&PodSpec>) -> Resources {
-    let more = spec.requests.iter().map(|(name, asked)| {
-        let expected = expected.map_or(Quantity::ZERO, |expected| expected.requests.get(name));
-        (name.clone(), asked.saturating_sub(expected))
-    });
-    more.filter(|(_, more)| !more.is_zero()).collect()
+/// What `spec` requests beyond its template. Without a template, all of its requests count.
+fn excess_requests(spec: &PodSpec, template: Option<&PodSpec>) -> Resources {
+    spec.requests
+        .iter()
+        .map(|(name, requested)| {
+            let expected = template.map_or(Quantity::ZERO, |template| template.requests.get(name));
+            (name.clone(), requested.saturating_sub(expected))
+        })
+        .filter(|(_, excess)| !excess.is_zero())
+        .collect()
 }
 
 #[cfg(test)]
@@ -63,7 +73,7 @@ mod tests {
     use ostler_model::kube::{Daemon, Eviction, Owner};
 
     #[test]
-    fn what_pods_of_a_node_take_beyond_their_template() {
+    fn overhead_is_static_pods_plus_requests_beyond_the_template() {
         let spec = |tenths: i128| PodSpec {
             requests: [("cpu", Quantity::ten_thousandths(tenths * 1000))].into_iter().collect(),
             ..PodSpec::default()
@@ -86,8 +96,8 @@ mod tests {
             daemons: alloc::vec![Daemon { name: "agent".into(), spec: SpecIx(0) }],
             ..Cluster::default()
         };
-        // 0.3 instead of 0.1, and a static pod.
-        let cpu = Overhead::of(&cluster).on(&"n".into()).get("cpu");
+        // The DaemonSet pod requests 0.3 CPUs instead of 0.1, and the static pod adds 0.1.
+        let cpu = Overhead::new(&cluster).on_node(&"n".into()).get("cpu");
         assert_eq!(cpu, Quantity::ten_thousandths(3000));
     }
 }

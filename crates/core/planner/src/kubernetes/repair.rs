@@ -1,95 +1,146 @@
-//! Nodes that are Ready but broken. They are closed at once, and after a while they are renewed like outdated ones.
+//! Node repair: finds nodes that are Ready but broken, because they have lost a device or report a bad condition.
+//!
+//! A broken node is closed (tainted, so that new pods avoid it) at once, and is replaced after `repair.after`. If too
+//! many nodes of a pool or of the cluster are broken together, the cause is probably not the machines. Those nodes are
+//! then left alone, and only a warning is reported.
 
-use super::problem::Question;
+use super::input::PreparedInput;
 use crate::draft::Draft;
 use crate::plan::Subject;
 use crate::reason::Reason;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::ToString;
 use alloc::vec::Vec;
-use ostler_lifecycle::{Instance, StateName};
+use ostler_lifecycle::StateName;
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy};
 use ostler_model::{EndCause, NodeId, Offering, PoolName, Resources};
 use ostler_scaling::kubernetes::problem::Closed;
 
-/// The broken nodes, without those that have broken together with too many others.
-pub(super) struct Broken(BTreeSet<NodeId>);
+/// The broken nodes that should be repaired. Nodes that broke together with too many others are not included.
+pub(super) struct BrokenNodes(BTreeSet<NodeId>);
 
-/// One of Ostler's nodes.
-struct Examined<'c> {
+/// The result of checking one managed node.
+struct NodeHealth<'c> {
     node: &'c NodeId,
     pool: &'c PoolName,
+    /// Why the node is broken. `None` if it is healthy, or not Ready.
     fault: Option<Reason>,
-    most_devices: Option<Resources>,
+    /// The highest count of each device that the node has had. `None` if it has had none, or devices are not checked.
+    peak_devices: Option<Resources>,
 }
 
-/// Finds the broken nodes, remembers since when they are, and reports them.
-pub(super) fn watch(draft: &mut Draft<'_>, policy: &KubePolicy, cluster: &Cluster) -> Broken {
-    let nodes = examine(draft, policy, cluster);
-    let broken = || nodes.iter().filter(|one| one.fault.is_some());
-    let memory = &mut draft.memory.kube.nodes;
-    let since = |id: &NodeId| memory.get(id).broken_since.unwrap_or(draft.snapshot.now);
-    let timers: Vec<_> = broken().map(|one| (one.node.clone(), since(one.node))).collect();
-    memory.set_all(|node| &mut node.broken_since, timers);
-    memory.set_all(
-        |node| &mut node.most_devices,
-        nodes.iter().filter_map(|one| Some((one.node.clone(), one.most_devices.clone()?))),
-    );
+/// Finds the broken nodes, updates their timers, and reports them.
+pub(super) fn find_broken_nodes(
+    draft: &mut Draft<'_>,
+    policy: &KubePolicy,
+    cluster: &Cluster,
+) -> BrokenNodes {
+    let checked = check_nodes(draft, policy, cluster);
+    store_health(draft, &checked);
 
-    let count = |pool: Option<&PoolName>| {
-        let is_in = |one: &&Examined<'_>| pool.is_none_or(|pool| one.pool == pool);
-        (broken().filter(is_in).count(), nodes.iter().filter(is_in).count())
-    };
-    // A bad driver breaks all nodes of a pool, which may be a small part of the cluster.
-    let pools: BTreeSet<Option<&PoolName>> = broken().map(|one| Some(one.pool)).chain([None]).collect();
-    let mut stopped = BTreeSet::new();
-    for pool in pools {
-        let (broken, nodes) = count(pool);
-        if policy.repair.is_too_many(broken, nodes) && !stopped.contains(&None) {
-            let subject = pool.map_or(Subject::Workload, |pool| Subject::Pool(pool.into()));
-            draft.warn(subject, Reason::TooManyBroken { broken: broken as u32, nodes: nodes as u32 });
-            stopped.insert(pool);
+    if warn_if_too_many_broken(draft, policy, &checked, None) {
+        return BrokenNodes(BTreeSet::new());
+    }
+
+    // A bad driver breaks all nodes of a pool, which may be only a small part of the cluster. So test each pool too.
+    let affected_pools: BTreeSet<&PoolName> =
+        checked.iter().filter(|health| health.fault.is_some()).map(|health| health.pool).collect();
+    let mut skipped_pools = BTreeSet::new();
+    for pool in affected_pools {
+        if warn_if_too_many_broken(draft, policy, &checked, Some(pool)) {
+            skipped_pools.insert(pool);
         }
     }
-    let mut found = BTreeSet::new();
-    for one in broken().filter(|one| !stopped.contains(&None) && !stopped.contains(&Some(one.pool))) {
-        one.fault.iter().for_each(|fault| draft.warn(Subject::Node(one.node.clone()), fault.clone()));
-        found.insert(one.node.clone());
+
+    let mut broken = BTreeSet::new();
+    for health in &checked {
+        if let Some(fault) = &health.fault
+            && !skipped_pools.contains(health.pool)
+        {
+            draft.warn(Subject::Node(health.node.clone()), fault.clone());
+            broken.insert(health.node.clone());
+        }
     }
-    Broken(found)
+    BrokenNodes(broken)
 }
 
-fn examine<'c, 'd: 'c>(draft: &Draft<'d>, policy: &KubePolicy, cluster: &'c Cluster) -> Vec<Examined<'c>> {
+/// Stores since when each node has been broken, and its peak device counts.
+fn store_health(draft: &mut Draft<'_>, checked: &[NodeHealth<'_>]) {
+    let memory = &mut draft.memory.kube.nodes;
+
+    let mut broken_since = Vec::new();
+    for health in checked.iter().filter(|health| health.fault.is_some()) {
+        let since = memory.get(health.node).broken_since.unwrap_or(draft.snapshot.now);
+        broken_since.push((health.node.clone(), since));
+    }
+    memory.set_all(|node| &mut node.broken_since, broken_since);
+
+    let peaks = checked.iter().filter_map(|health| Some((health.node.clone(), health.peak_devices.clone()?)));
+    memory.set_all(|node| &mut node.most_devices, peaks);
+}
+
+/// Returns whether too many nodes of `pool` are broken to repair them, and warns if so. `None` means the whole cluster.
+fn warn_if_too_many_broken(
+    draft: &mut Draft<'_>,
+    policy: &KubePolicy,
+    checked: &[NodeHealth<'_>],
+    pool: Option<&PoolName>,
+) -> bool {
+    let in_scope = checked.iter().filter(|health| pool.is_none_or(|pool| health.pool == pool));
+    let nodes = in_scope.clone().count();
+    let broken = in_scope.filter(|health| health.fault.is_some()).count();
+    if !policy.repair.is_too_many(broken, nodes) {
+        return false;
+    }
+
+    let subject = pool.map_or(Subject::Workload, |pool| Subject::Pool(pool.into()));
+    draft.warn(subject, Reason::TooManyBroken { broken: broken as u32, nodes: nodes as u32 });
+    true
+}
+
+/// Checks every running or draining node of a configured offering.
+fn check_nodes<'c, 'd: 'c>(
+    draft: &Draft<'d>,
+    policy: &KubePolicy,
+    cluster: &'c Cluster,
+) -> Vec<NodeHealth<'c>> {
+    use StateName::{DrainRequested, Draining, Running, UndrainRequested};
+
     let snapshot = draft.snapshot;
-    let watches_devices =
+    let checks_devices =
         policy.repair.devices && snapshot.offerings.iter().any(|offering| has_devices(&offering.resources));
-    if !watches_devices && cluster.conditions.is_empty() {
+    if !checks_devices && cluster.conditions.is_empty() {
         return Vec::new();
     }
-    let by_id: BTreeMap<&NodeId, &KubeNode> = cluster.nodes.iter().map(|node| (&node.id, node)).collect();
+
+    let nodes: BTreeMap<&NodeId, &KubeNode> = cluster.nodes.iter().map(|node| (&node.id, node)).collect();
     let offerings: BTreeMap<_, &Offering> =
         snapshot.offerings.iter().map(|offering| (&offering.id, offering)).collect();
-    let is_up = |i: &&Instance| {
-        use StateName::{DrainRequested, Draining, Running, UndrainRequested};
-        matches!(i.state().name(), Running | DrainRequested | Draining | UndrainRequested)
-    };
-    let mut examined = Vec::new();
-    for instance in draft.instances.values().filter(is_up) {
-        let node = instance.state().node().and_then(|id| by_id.get(id)).copied();
-        let (Some(node), Some(&offering)) = (node, offerings.get(instance.offering())) else { continue };
-        let had = if watches_devices {
-            most_devices(cluster, offering, node, draft.memory.kube.nodes.get(&node.id).most_devices.as_ref())
+
+    let mut checked = Vec::new();
+    for instance in draft.instances.values() {
+        if !matches!(instance.state().name(), Running | DrainRequested | Draining | UndrainRequested) {
+            continue;
+        }
+        let Some(&node) = instance.state().node().and_then(|id| nodes.get(id)) else { continue };
+        let Some(&offering) = offerings.get(instance.offering()) else { continue };
+
+        let peak = if checks_devices {
+            peak_devices(cluster, offering, node, draft.memory.kube.nodes.get(&node.id).most_devices.as_ref())
         } else {
             Resources::default()
         };
-        let fault = node.ready.then(|| fault(cluster, node, &had)).flatten();
-        let most_devices = Some(had).filter(has_devices);
-        examined.push(Examined { node: &node.id, pool: &offering.pool.name, fault, most_devices });
+        checked.push(NodeHealth {
+            node: &node.id,
+            pool: &offering.pool.name,
+            fault: if node.ready { find_fault(cluster, node, &peak) } else { None },
+            peak_devices: if has_devices(&peak) { Some(peak) } else { None },
+        });
     }
-    examined
+    checked
 }
 
-/// Kubernetes requires a domain in the name of every extended resource.
+/// Whether a resource is an extended resource, such as `nvidia.com/gpu`. Kubernetes requires a domain in their names.
 pub(super) fn is_device(name: &str) -> bool {
     name.contains('/')
 }
@@ -98,33 +149,49 @@ fn has_devices(resources: &Resources) -> bool {
     resources.iter().any(|(name, amount)| is_device(name) && !amount.is_zero())
 }
 
-/// The most that the node has offered of each device that its offering declares. A node that has always had fewer than that has lost
-/// nothing, and a new one would be no better.
-fn most_devices(
+/// The highest count that the node has had of each declared device, up to the declared count.
+///
+/// Losses are measured from this peak and not from the declaration. A node that has always had fewer devices than
+/// declared has lost nothing, and its replacement would be no better.
+fn peak_devices(
     cluster: &Cluster,
     offering: &Offering,
     node: &KubeNode,
-    before: Option<&Resources>,
+    previous_peak: Option<&Resources>,
 ) -> Resources {
-    let declared = offering.resources.iter().filter(|(name, _)| is_device(name));
-    let most = declared.map(|(name, declared)| {
-        let before = before.map(|before| before.get(name)).unwrap_or_default();
-        (name.clone(), cluster.installed(node, name).max(before).min(declared))
-    });
-    most.collect()
+    offering
+        .resources
+        .iter()
+        .filter(|(name, _)| is_device(name))
+        .map(|(name, declared)| {
+            let previous = previous_peak.map(|peak| peak.get(name)).unwrap_or_default();
+            (name.clone(), cluster.installed(node, name).max(previous).min(declared))
+        })
+        .collect()
 }
 
-fn fault(cluster: &Cluster, node: &KubeNode, had: &Resources) -> Option<Reason> {
-    let lost = had.iter().find(|&(name, had)| cluster.installed(node, name) < had).map(|(name, had)| {
-        let (has, had) = (cluster.installed(node, name).to_string(), had.to_string());
-        Reason::DeviceLost { device: name.to_string(), has, had }
-    });
-    lost.or_else(|| Some(Reason::NodeCondition { condition: cluster.conditions.get(&node.id)?.to_string() }))
+/// Why a Ready node is broken: a lost device, or else a bad node condition. `None` if the node is healthy.
+fn find_fault(cluster: &Cluster, node: &KubeNode, peak_devices: &Resources) -> Option<Reason> {
+    for (name, peak) in peak_devices.iter() {
+        let current = cluster.installed(node, name);
+        if current < peak {
+            let device = name.to_string();
+            return Some(Reason::DeviceLost { device, has: current.to_string(), had: peak.to_string() });
+        }
+    }
+
+    let condition = cluster.conditions.get(&node.id)?;
+    Some(Reason::NodeCondition { condition: condition.to_string() })
 }
 
-impl Broken {
-    /// Whether the node has been broken for so long that it must be replaced.
-    pub(super) fn is_due(&self, draft: &Draft<'_>, policy: &KubePolicy, node: &NodeId) -> bool {
+impl BrokenNodes {
+    /// Whether the node has been broken for at least `repair.after`.
+    pub(super) fn is_due_for_replacement(
+        &self,
+        draft: &Draft<'_>,
+        policy: &KubePolicy,
+        node: &NodeId,
+    ) -> bool {
         if !self.0.contains(node) {
             return false;
         }
@@ -132,16 +199,22 @@ impl Broken {
         since.is_some_and(|since| draft.snapshot.now.since(since) >= policy.repair.after)
     }
 
-    /// Closes them all, unless a rule keeps them.
-    pub(super) fn close(&self, draft: &mut Draft<'_>, question: &Question<'_>) {
-        let problem = &question.problem;
-        if self.0.is_empty() || !(problem.policy.close && problem.policy.scale_down) {
+    /// Closes the broken nodes to new pods, except for those that may not be removed.
+    pub(super) fn close_all(&self, draft: &mut Draft<'_>, prepared: &PreparedInput<'_>) {
+        let input = &prepared.input;
+        if self.0.is_empty() || !input.policy.close || !input.policy.scale_down {
             return;
         }
+
+        // Broken nodes should be the first to become empty.
         draft.report.emptying.sort_by_key(|node| !self.0.contains(node));
-        for (machine, serial) in problem.machines.iter().zip(&question.serials) {
-            let is_broken = machine.node.is_some_and(|node| self.0.contains(&problem.cluster.nodes[node].id));
-            if let Some(serial) = serial.filter(|_| is_broken && machine.keep.is_none()) {
+
+        for (machine, &serial) in input.machines.iter().zip(&prepared.serials) {
+            let is_broken = machine.node.is_some_and(|node| self.0.contains(&input.cluster.nodes[node].id));
+            if let Some(serial) = serial
+                && is_broken
+                && machine.keep.is_none()
+            {
                 draft.close(serial, Closed::Due { cause: EndCause::Broken, signals_operators: false });
             }
         }

@@ -1,6 +1,8 @@
-//! Whatever forbids a voluntary drain of a Kubernetes node also stops one that is in progress.
+//! Decides whether a voluntary drain in progress must stop. Whatever would forbid starting the drain also stops it: a
+//! pause, a protected node, disabled scale-down, or a disruption budget of zero nodes.
 //!
-//! The engine asks after every input, so evictions stop at once. The next plan then puts the node back into service.
+//! The engine checks for a veto after every input, so evictions stop at once. The next plan then puts the node back
+//! into service.
 
 use crate::action::Overrides;
 use ostler_lifecycle::{Instance, State};
@@ -8,7 +10,7 @@ use ostler_model::kube::{DrainBudget, KubeNode, KubePolicy};
 use ostler_model::{EndCause, NodeId, Timestamp};
 use ostler_scaling::kubernetes::problem::Keep;
 
-/// A node that a record says is being drained.
+/// A drain that has been requested or is in progress, according to its instance record.
 #[derive(Debug, Clone, Copy)]
 pub struct ActiveDrain<'r> {
     pub record: &'r Instance,
@@ -17,6 +19,7 @@ pub struct ActiveDrain<'r> {
 }
 
 impl<'r> ActiveDrain<'r> {
+    /// Returns `None` unless the record's node is being drained.
     pub fn of(record: &'r Instance) -> Option<Self> {
         match record.state() {
             State::DrainRequested { node, cause, .. } | State::Draining { node: Some(node), cause, .. } => {
@@ -26,7 +29,7 @@ impl<'r> ActiveDrain<'r> {
         }
     }
 
-    /// Returns why the drain must stop, if it must.
+    /// Why the drain must stop. `None` if it may continue.
     pub fn veto(
         &self,
         policy: &KubePolicy,
@@ -47,20 +50,22 @@ impl<'r> ActiveDrain<'r> {
             return Some(Keep::Off);
         }
 
-        let forbids = |budget: &DrainBudget| {
+        // Only a budget of zero stops a drain. Any other budget limits how many drains may begin.
+        let is_forbidden = policy.budgets.iter().any(|budget| {
             budget.nodes.is_zero()
                 && budget.applies_at(now)
                 && budget.selects(&node.labels)
-                && self.is_under(budget)
-        };
-        policy.budgets.iter().any(forbids).then_some(Keep::DrainBudget)
+                && self.is_covered_by(budget)
+        });
+        is_forbidden.then_some(Keep::DrainBudget)
     }
 
-    fn is_under(&self, budget: &DrainBudget) -> bool {
+    /// Whether the budget applies to the cause of this drain.
+    fn is_covered_by(&self, budget: &DrainBudget) -> bool {
         match self.cause {
-            // A node that is still starting is removed without a budget.
+            // Budgets do not limit the removal of a node that is still starting.
             EndCause::PendingIdle => false,
-            // The reason was lost with the record.
+            // The drain was found in progress and its original cause is unknown, so every budget applies.
             EndCause::NodeDraining => true,
             cause => budget.covers(cause.into()),
         }

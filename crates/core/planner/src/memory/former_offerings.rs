@@ -1,118 +1,135 @@
-//! Offerings that were renamed or removed keep their size and price until their last machine is gone.
+//! Tracks former offerings: those that were renamed or removed from the configuration but still have machines. Their
+//! size and price are remembered, or else estimated, so that the machines count toward the limits until they are gone.
 
 use crate::draft::Draft;
 use crate::memory::Memory;
-use crate::ray::sizes::largest;
+use crate::ray::sizes::max_resources;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_lifecycle::Instance;
 use ostler_model::{
-    Labels, Millis, Node, NodeId, NodeKind, Offering, OfferingId, Pool, Price, RayPolicy, Resources,
-    WorkloadState,
+    Labels, Millis, NodeId, NodeKind, Offering, OfferingId, Pool, Price, RayPolicy, Resources, WorkloadState,
 };
 
-/// Ray's default. `idle_timeout: never` is meant for the offerings of the configuration, and would keep the others for ever.
-const IDLE_TIMEOUT: Millis = Millis::secs(300);
+/// The idle timeout for nodes of former offerings if the workload has `idle_timeout: never`. That setting is meant for
+/// the configured offerings, and would keep the others for ever. The value is Ray's default.
+const DEFAULT_IDLE_TIMEOUT: Millis = Millis::secs(300);
 
-/// An offering that has machines and is not configured.
+/// An offering that has machines but is not in the configuration.
 pub(crate) struct FormerOffering {
     pub(crate) offering: Offering,
-    /// Nothing says which offering it was like. Its size and price are then good only as an upper bound.
+    /// Whether the offering was not remembered and matches no configured one. Its size and price are then upper bounds.
     pub(crate) is_unknown: bool,
 }
 
-/// How long a Ray node may be idle. `configured` is its offering, unless that is a former one.
+/// How long a Ray node may be idle, or `None` for no limit. `configured` is the node's offering, or `None` for a former
+/// one.
 pub(crate) fn idle_timeout_of(configured: Option<&Offering>, policy: &RayPolicy) -> Option<Millis> {
     match configured {
         Some(offering) => offering.pool.idle_timeout.or(policy.idle_timeout),
-        None => policy.idle_timeout.or(Some(IDLE_TIMEOUT)),
+        None => policy.idle_timeout.or(Some(DEFAULT_IDLE_TIMEOUT)),
     }
 }
 
-/// Remembers how the offerings that have machines are configured. An offering is forgotten with its last record, because a launch
-/// that was given up may still bring a machine.
+/// Stores the current configuration of each offering that has live machines.
 pub(crate) fn remember(draft: &mut Draft<'_>) {
-    let live = draft.instances.values().filter(|i| !i.state().name().is_final());
-    let live: BTreeSet<&OfferingId> = live.map(Instance::offering).collect();
-    let in_use: Vec<&Offering> = live.into_iter().filter_map(|id| draft.offering(id)).collect();
-    let recorded: BTreeSet<&OfferingId> = draft.instances.values().map(Instance::offering).collect();
+    let live_instances = draft.instances.values().filter(|instance| !instance.state().name().is_final());
+    let live_ids: BTreeSet<&OfferingId> = live_instances.map(Instance::offering).collect();
+    let in_use: Vec<&Offering> = live_ids.into_iter().filter_map(|id| draft.offering(id)).collect();
+
+    // Keep an offering while it has any record, even a final one: an abandoned launch may still produce a machine.
+    let with_records: BTreeSet<&OfferingId> = draft.instances.values().map(Instance::offering).collect();
     let known = &mut draft.memory.known_offerings;
-    known.retain(|id, _| recorded.contains(id));
+    known.retain(|id, _| with_records.contains(id));
     known.extend(in_use.into_iter().map(|offering| (offering.id.clone(), offering.clone())));
 }
 
-/// The former offerings of these records, in the order of their names.
+/// The former offerings of the live `instances`, ordered by id.
 pub(crate) fn former_offerings<'i>(
     configured: &[Offering],
     memory: &Memory,
     state: Option<&WorkloadState>,
     instances: impl Iterator<Item = &'i Instance>,
 ) -> Vec<FormerOffering> {
-    let names: BTreeSet<&OfferingId> = configured.iter().map(|offering| &offering.id).collect();
-    let mut records: BTreeMap<&OfferingId, Vec<&Instance>> = BTreeMap::new();
-    for instance in instances.filter(|i| !i.state().name().is_final() && !names.contains(i.offering())) {
-        records.entry(instance.offering()).or_default().push(instance);
+    let configured_ids: BTreeSet<&OfferingId> = configured.iter().map(|offering| &offering.id).collect();
+    let mut instances_by_offering: BTreeMap<&OfferingId, Vec<&Instance>> = BTreeMap::new();
+    for instance in instances {
+        if !instance.state().name().is_final() && !configured_ids.contains(instance.offering()) {
+            instances_by_offering.entry(instance.offering()).or_default().push(instance);
+        }
     }
-    let former = |(id, records): (&OfferingId, Vec<&Instance>)| match memory.known_offerings.get(id) {
-        Some(offering) => Some(FormerOffering { offering: offering.clone(), is_unknown: false }),
-        None if records.iter().all(|record| record.kind() == NodeKind::Head) => None,
-        None => Some(estimate(id, &records, configured, state)),
-    };
-    records.into_iter().filter_map(former).collect()
+
+    let mut former = Vec::new();
+    for (id, instances) in instances_by_offering {
+        if let Some(offering) = memory.known_offerings.get(id) {
+            former.push(FormerOffering { offering: offering.clone(), is_unknown: false });
+        } else if instances.iter().any(|instance| instance.kind() != NodeKind::Head) {
+            former.push(estimate_offering(id, &instances, configured, state));
+        }
+    }
+    former
 }
 
-/// A store that was lost, or that an earlier release wrote, may not know the offering. It then counts as the dearest of the
-/// configured offerings that it could have been, so that a limit is rather kept than exceeded.
-fn estimate(
+/// Estimates an offering that the memory does not have, because the store was lost or was written by an older release.
+/// The estimate is the most expensive configured offering that it could have been, so that limits are not exceeded.
+fn estimate_offering(
     id: &OfferingId,
-    records: &[&Instance],
+    instances: &[&Instance],
     configured: &[Offering],
     state: Option<&WorkloadState>,
 ) -> FormerOffering {
-    let ours: BTreeSet<&NodeId> = records.iter().filter_map(|record| record.state().node()).collect();
-    let nodes = state.iter().flat_map(|state| state.nodes.iter());
-    let seen = largest(nodes.filter(|node| ours.contains(&node.id)).map(|node: &Node| &node.total));
-    let hashes: BTreeSet<&str> = records.iter().map(|record| record.launch_hash()).collect();
-    let is_made_alike =
-        |offering: &Offering| !offering.launch_hash.is_empty() && hashes.contains(&*offering.launch_hash);
+    let node_ids: BTreeSet<&NodeId> =
+        instances.iter().filter_map(|instance| instance.state().node()).collect();
+    let nodes = state.iter().flat_map(|state| state.nodes.iter()).filter(|node| node_ids.contains(&node.id));
+    let observed_size = max_resources(nodes.map(|node| &node.total));
+    let launch_hashes: BTreeSet<&str> = instances.iter().map(|instance| instance.launch_hash()).collect();
+
+    // Narrow the candidates down by the size of the nodes, and then by their launch hash.
     let mut candidates: Vec<&Offering> = configured.iter().collect();
-    let by_size = narrow(&mut candidates, |offering| has_size(offering, &seen));
-    let by_hash = narrow(&mut candidates, is_made_alike);
-    let dearest = candidates.iter().max_by_key(|offering| offering.price);
-    let resources = if seen.0.is_empty() || by_size {
-        largest(candidates.iter().map(|offering| &offering.resources))
+    let matched_by_size =
+        narrow_candidates(&mut candidates, |offering| declares_size(offering, &observed_size));
+    let matched_by_hash = narrow_candidates(&mut candidates, |offering| {
+        !offering.launch_hash.is_empty() && launch_hashes.contains(&*offering.launch_hash)
+    });
+
+    let most_expensive = candidates.iter().max_by_key(|offering| offering.price);
+    let resources = if observed_size.0.is_empty() || matched_by_size {
+        max_resources(candidates.iter().map(|offering| &offering.resources))
     } else {
-        seen
+        observed_size
     };
     let offering = Offering {
         resources,
-        labels: dearest.map_or_else(Labels::new, |offering| offering.labels.clone()),
-        price: dearest.map_or(Price::ZERO, |offering| offering.price),
+        labels: most_expensive.map_or_else(Labels::new, |offering| offering.labels.clone()),
+        price: most_expensive.map_or(Price::ZERO, |offering| offering.price),
         ..Offering::only_one_of(Pool::new(
             id.as_str().into(),
-            dearest.map_or_else(|| "".into(), |offering| offering.pool.workload.clone()),
-            dearest.map_or_else(|| "".into(), |offering| offering.pool.provider.clone()),
+            most_expensive.map_or_else(|| "".into(), |offering| offering.pool.workload.clone()),
+            most_expensive.map_or_else(|| "".into(), |offering| offering.pool.provider.clone()),
         ))
     };
-    FormerOffering { offering, is_unknown: !by_size && !by_hash }
+    FormerOffering { offering, is_unknown: !matched_by_size && !matched_by_hash }
 }
 
-/// Keeps the candidates that match, unless none does. Returns whether any did.
-fn narrow(candidates: &mut Vec<&Offering>, matches: impl Fn(&Offering) -> bool) -> bool {
-    let any = candidates.iter().any(|offering| matches(offering));
-    candidates.retain(|offering| !any || matches(offering));
-    any
+/// Keeps only the candidates that match, unless none does. Returns whether any did.
+fn narrow_candidates(candidates: &mut Vec<&Offering>, matches: impl Fn(&Offering) -> bool) -> bool {
+    let any_matches = candidates.iter().any(|offering| matches(offering));
+    if any_matches {
+        candidates.retain(|offering| matches(offering));
+    }
+    any_matches
 }
 
-/// Does the offering declare what the nodes have? Memory is left out, because nodes never report what was declared.
-fn has_size(offering: &Offering, seen: &Resources) -> bool {
-    let names = offering.resources.iter().chain(seen.iter()).map(|(name, _)| name);
+/// Whether the offering declares exactly the observed resources. Memory and the pod limit are not compared; nodes never
+/// report exactly the declared memory.
+fn declares_size(offering: &Offering, observed: &Resources) -> bool {
+    let names = offering.resources.iter().chain(observed.iter()).map(|(name, _)| name);
     let mut compared = names.filter(|name| !name.ends_with("memory") && &***name != "pods");
-    !seen.0.is_empty() && compared.all(|name| offering.resources.get(name) == seen.get(name))
+    !observed.0.is_empty() && compared.all(|name| offering.resources.get(name) == observed.get(name))
 }
 
 impl Draft<'_> {
-    /// Wherever offerings are numbered, these follow the configured ones.
+    /// The workload's former offerings. In every indexed list of offerings, they follow the configured ones.
     pub(crate) fn former_offerings(&self) -> Vec<FormerOffering> {
         let state = self.snapshot.seen().map(|(state, _)| state);
         former_offerings(&self.snapshot.offerings, &self.memory, state, self.instances.values())

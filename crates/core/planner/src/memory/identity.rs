@@ -1,30 +1,33 @@
-//! What the planner remembers about which cluster its machines belong to.
+//! The planner's state for telling whether the observed cluster is the one that its machines belong to. If Ostler were
+//! pointed at another cluster, its machines would seem to have no nodes, and must not be terminated for that.
 
 use alloc::collections::BTreeSet;
 use ostler_model::whereabouts::{Head, Vantage};
 use ostler_model::{CloudId, InstanceId};
 
-/// Which cluster the machines on record belong to, and for which of them that is not known.
+/// Identifies the cluster of the managed machines, and lists the machines whose cluster is uncertain.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Identity {
-    /// From where their cluster was last seen. Stores of release 0.2.0 and earlier do not say.
+    /// From where the cluster was last observed. `None` in stores of release 0.2.0 and earlier.
     pub vantage: Option<Vantage>,
-    /// Where its head was. Ray only.
+    /// The cluster's head node. Ray only.
     pub head: Option<Head>,
-    /// The last observation showed a cluster that may be another one.
+    /// Whether the last observation showed what may be a different cluster.
     pub disputed: bool,
-    /// The serial number of the newest record when the session last changed.
+    /// The serial number of the newest instance record at the time when the cluster's session last changed.
     pub session_since: u64,
-    /// Ostler has moved on to what may be another cluster, and none of its machines has had a node there yet.
+    /// Whether Ostler has switched to what may be a different cluster, and none of its machines has joined that one
+    /// yet.
     pub awaits_a_node: bool,
-    /// The seed of the machines that were launched for the former cluster. A listing may have missed one that is still there.
+    /// The seed in the ids of machines that were launched for the previous cluster. A provider's listing may have
+    /// missed one that still exists.
     pub former_seed: Option<u32>,
-    /// Records of machines that have no node, and that nothing ties to this cluster.
+    /// The instances that have no node, and for which there is no evidence that they belong to this cluster.
     pub unconfirmed: BTreeSet<InstanceId>,
-    /// Machines on record that an operator has adopted.
+    /// The machines with an instance record that an operator has adopted.
     pub adopted: BTreeSet<CloudId>,
-    /// Records whose machines were waiting for an operator in the last plan. `ostler adopt` reads this while Ostler is
-    /// stopped.
+    /// The instances that were waiting for an operator's decision in the last plan. `ostler adopt` reads this list
+    /// while Ostler is stopped.
     pub held: BTreeSet<InstanceId>,
 }
 

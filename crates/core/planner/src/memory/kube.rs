@@ -1,4 +1,5 @@
-//! What the planner remembers about a Kubernetes cluster.
+//! The planner's state for a Kubernetes cluster: the disruptions in progress, the outcome of past pod moves, and what
+//! it has learned about the nodes of each offering.
 
 use super::Nodes;
 use crate::evidence::partition::Partition;
@@ -12,49 +13,50 @@ use ostler_model::{InstanceId, Labels, NodeId, Offering, OfferingId, Resources, 
 use ostler_scaling::kubernetes::problem::{Seats, Turn};
 use serde::Serialize;
 
-/// What the planner remembers about the nodes of a Kubernetes cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 #[serde(into = "super::format_1::StoredKube")]
 pub struct KubeMemory {
+    /// The timers and failed drains of each node.
     pub nodes: Nodes,
     /// The disruptions in progress.
     pub changes: Vec<ActiveChange>,
+    /// Fields of older releases, which are only preserved for a rollback.
     pub(crate) retired: super::format_1::Retired,
-    /// By the unique id of a controller whose pods were moved to save money.
+    /// The last move of each controller whose pods were moved to save money, by the controller's UID.
     pub last_moves: BTreeMap<Arc<str>, LastMove>,
-    /// Set while too many nodes are not ready or missing.
+    /// Set while so many nodes are unready or missing that a network partition is likely.
     pub partition: Option<Partition>,
-    /// When that ended, until `unready` has passed.
+    /// When the last partition ended. Cleared once the `unready` timeout has passed.
     pub healed_at: Option<Timestamp>,
-    /// Recent drains that budgets still count, oldest first.
+    /// The recent drains that disruption budgets still count, oldest first.
     pub recent_drains: Vec<Disruption>,
-    /// What nodes of each offering are really like.
+    /// What was observed on the nodes of each offering.
     pub learned: BTreeMap<OfferingId, Learned>,
-    /// Pods that the scheduler does not place where they should fit.
+    /// The pods that kube-scheduler has left pending although they fit in the simulation.
     pub not_taken: Vec<NotTaken>,
-    /// The pending pods that each new machine is for.
+    /// The planned placements: the pending pods for which each new machine was launched.
     pub seats: BTreeMap<InstanceId, Seats>,
-    /// How demand has grown recently.
+    /// The recent growth of demand, for `headroom: auto`.
     pub growth: Growth<PodSpec>,
-    /// Where the next plan begins if there are too many nodes to examine at once.
+    /// The progress of scale-down through a cluster that is too large to examine in one plan. `None` for smaller ones.
     pub turn: Option<TakenTurn>,
 }
 
-/// One disruption, from the plan that chooses it until its nodes are gone or it has failed.
+/// One removal or replacement of nodes, from the plan that chooses it until its nodes are gone or it has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ActiveChange {
     /// The nodes that are still to be removed.
     pub old: BTreeSet<NodeId>,
-    /// The records of the machines that replace them. A plain removal has none.
+    /// The instances that replace the old nodes. Empty for a plain removal.
     pub new: BTreeSet<InstanceId>,
     /// When the change was chosen, or when one of its nodes was last removed.
     pub progress_at: Timestamp,
-    /// The node that each pod of a draining node is expected to move to, by the pod's unique id.
+    /// The name of the node to which each pod on a draining node is expected to move, by the pod's UID.
     pub moves: BTreeMap<Arc<str>, Arc<str>>,
 }
 
 impl ActiveChange {
-    pub(crate) const fn begin(old: BTreeSet<NodeId>, new: BTreeSet<InstanceId>, now: Timestamp) -> Self {
+    pub(crate) const fn new(old: BTreeSet<NodeId>, new: BTreeSet<InstanceId>, now: Timestamp) -> Self {
         Self { old, new, progress_at: now, moves: BTreeMap::new() }
     }
 
@@ -64,83 +66,92 @@ impl ActiveChange {
 }
 
 impl KubeMemory {
-    pub(crate) fn stop_removing(&mut self, node: &NodeId) {
+    /// Takes the node out of every change, so that it is no longer due to be removed.
+    pub(crate) fn cancel_removal(&mut self, node: &NodeId) {
         for change in &mut self.changes {
             change.old.remove(node);
         }
     }
 
-    /// The expected moves of all changes.
-    pub(crate) fn moves(&self) -> BTreeMap<Arc<str>, Arc<str>> {
+    /// The [`ActiveChange::moves`] of all changes together.
+    pub(crate) fn expected_moves(&self) -> BTreeMap<Arc<str>, Arc<str>> {
         self.changes.iter().flat_map(|change| change.moves.clone()).collect()
     }
 }
 
-/// When the pods of one controller were last moved, and what came of such moves.
+/// The last time that consolidation moved the pods of one controller, and the backoff after moves that did not help.
+///
+/// A move has *bounced* if its drain timed out, or if the moved pods needed a new machine again.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LastMove {
     pub at: Timestamp,
-    /// How many pods the controller had then.
+    /// How many pods the controller had at the time.
     pub replicas: u32,
-    /// How many pods the cluster had then. `None` once that has changed.
+    /// How many long-running pods the cluster had at the time. `None` once that number has changed significantly.
     pub load: Option<u32>,
-    /// How often in a row its moved pods needed a machine again.
+    /// How many moves have bounced in a row.
     pub bounces: u32,
+    /// When the last bounce began. Meaningless while `bounces` is zero.
     pub bounced_at: Timestamp,
-    /// The unique ids of the pods that bounced the last time. Empty means all of them.
+    /// The UIDs of the pods in the last bounce. Empty means all pods of the controller.
     pub pods: BTreeSet<Arc<str>>,
 }
 
-/// Where a plan began and ended. Planning the same moment again must give the same plan, so it begins there again.
+/// The range of nodes that one plan has examined for scale-down. The start is stored too, because planning the same
+/// moment again must give the same plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TakenTurn {
+    /// The time of the plan.
     pub at: Timestamp,
-    /// Where it began.
+    /// Where the plan began its scan.
     pub from: Turn,
-    /// Where a later one begins.
+    /// Where a later plan continues.
     pub next: Turn,
 }
 
-/// What nodes of an offering are really like.
+/// What was observed on the nodes of one offering, which may differ from what the offering declares.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Learned {
-    /// Their usual allocatable, without what DaemonSet and static pods take beyond their template.
+    /// The nodes' median allocatable, minus what static pods request and what DaemonSet pods request beyond their
+    /// template.
     pub allocatable: Resources,
-    /// Labels that all of them have, beside their own names.
+    /// The labels that all of the nodes share, except for the host name.
     pub labels: Labels,
-    /// Taints that all of them have.
+    /// The undeclared taints that all of the nodes have.
     pub taints: Vec<Taint>,
-    /// Labels that are declared and that none of them has.
+    /// The keys of the expected labels that none of the nodes has.
     pub lacks: BTreeSet<Arc<str>>,
-    /// The launch hash of their offering at that time.
+    /// The offering's launch hash at the time of the observation.
     pub launch_hash: String,
-    /// The resources that their offering declared at that time.
+    /// The resources that the offering declared at the time of the observation.
     pub declared: Resources,
-    /// Since when the offering has had no machine.
+    /// Since when the offering has had no machine. `None` while it has one.
     pub vacant_since: Option<Timestamp>,
-    /// How many volumes they can attach, by driver.
+    /// How many volumes a node can attach, by CSI driver.
     pub attach_limits: BTreeMap<Arc<str>, u32>,
-    /// The features that their kubelets declare.
+    /// The features that the nodes' kubelets declare.
     pub features: BTreeSet<Arc<str>>,
-    /// The serial number of the newest of their records.
+    /// The serial number of the newest instance that was observed.
     pub newest: u64,
-    /// `taints` and `lacks` say nothing, because no node has settled yet or because they are out of date.
+    /// Whether the taints and the missing labels are unknown, because no node has settled yet or they are out of date.
     pub is_unsettled: bool,
 }
 
-/// Pods that the scheduler did not place on a node of an offering although they should fit. Until this is forgotten, no node
-/// of the offering is launched for them.
+/// Pods that kube-scheduler did not place on a node although they fit in the simulation. While this entry exists, no
+/// node of the same offering is launched for them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NotTaken {
-    /// What the pods ask for.
+    /// The requests and constraints of the pods.
     pub spec: PodSpec,
-    /// The offering, or the node if it is of none.
+    /// The id of the excluded offering, or the name of the node if it is unmanaged.
     pub by: Arc<str>,
+    /// The node on which the pods should have fitted.
     pub node: NodeId,
-    /// When this was noticed.
+    /// When the entry was created.
     pub at: Timestamp,
-    /// How the offering was configured.
+    /// The offering's configuration at the time. `None` if the node has no configured offering.
     pub offering: Option<Offering>,
-    /// Such pods that ran there all the same.
+    /// How many pods of the spec were nevertheless bound to the excluded nodes. If the number rises, the entry is
+    /// dropped.
     pub running: u32,
 }

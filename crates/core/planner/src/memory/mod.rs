@@ -1,4 +1,7 @@
-//! What the planner remembers between plans. It is committed with each plan, so a restart changes nothing.
+//! The state that the planner carries from one plan to the next, apart from the instance records: timers, failed
+//! launches, and what it has learned about nodes. The memory is committed with each plan, so it survives a restart.
+//!
+//! The types here can change freely. [`format_1`] converts them to and from the stable format of the store.
 
 mod format_1;
 pub(crate) mod former_offerings;
@@ -23,7 +26,7 @@ pub use unneeded::UnneededTimer;
 use crate::action::Overrides;
 use crate::attempts::FailedAttempts;
 use crate::evidence::ownership::IdParts;
-use crate::polars::worker_stays::FRESH;
+use crate::polars::worker_protection::KEEP_LIST_VALIDITY;
 use crate::reason::Vocabulary;
 use crate::supply::health::Shortage;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -34,134 +37,139 @@ use ostler_model::{
 use ostler_scaling::quote::Quote;
 use serde::{Deserialize, Serialize};
 
-/// The planner's memory of one workload. Of `ray`, `polars` and `kube`, a workload uses only its own.
+/// The planner's state for one workload. A workload uses only one of the fields `ray`, `polars` and `kube`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(from = "format_1::StoredMemory", into = "format_1::StoredMemory")]
 pub struct Memory {
-    /// A random number in all ids, so that they differ from those of a store that was lost.
+    /// A random number that is part of every instance id, so that ids differ from those of a store that was lost.
     pub seed: u64,
-    /// The serial number of the newest record.
+    /// The serial number of the newest instance record.
     pub serial: u64,
-    /// Ends all new ids, if machines need proof of ownership.
+    /// The suffix of all new instance ids, if machines need proof of ownership.
     pub mark: Option<ClusterMark>,
-    /// Where the machines of each offering are. Ostler refuses to start with a configuration that would not find them.
+    /// Where the machines of each pool or offering are. Ostler refuses to start with a configuration that would not
+    /// find them there.
     pub sites: BTreeMap<PoolRef, String>,
-    /// The session of the workload's control plane that was observed last.
+    /// The most recently observed session id of the workload's control plane.
     pub session: String,
     /// Which cluster the machines belong to.
     pub identity: Identity,
-    /// What has been observed of each offering.
+    /// What has been observed about each offering.
     pub offerings: BTreeMap<OfferingId, OfferingMemory>,
+    /// The recent failed launches, from which backoffs are computed.
     pub attempts: FailedAttempts,
-    /// The machine that is starting to try an offering whose nodes were worse than declared.
+    /// The trial launch in progress. It tests an offering whose nodes were worse than declared.
     pub on_trial: Option<InstanceId>,
-    /// The last configuration of offerings that have machines, also after they have left the configuration.
+    /// The last configuration of each offering that has machines, even if the offering has since been removed.
     pub known_offerings: BTreeMap<OfferingId, Offering>,
-    /// Since when the workload no longer lists the node of a record.
+    /// Since when the workload has not listed the node of each instance.
     pub missing_since: Timers<InstanceId>,
-    /// What the month has cost. Only with `limits.per_month`.
+    /// The cost of the current month so far. `None` without `limits.per_month`.
     pub spending: Option<Spending>,
-    /// Since when the provider has announced the end of a record's machine.
+    /// Since when each instance has had an interruption notice from its provider.
     pub announced: Timers<InstanceId>,
-    /// What has been reported and still applies, so that it is not repeated.
+    /// The keys of the notes that were logged and still apply, so that they are not logged again.
     pub reported: BTreeSet<String>,
-    /// What operators asked for by hand.
+    /// The manual overrides of operators, such as pauses and protected nodes.
     pub overrides: Overrides,
-    /// The cost of the last launch for demand.
+    /// The cost of the last scale-up.
     pub last_launch: Option<LastLaunch>,
     pub ray: RayMemory,
     pub polars: PolarsMemory,
     pub kube: KubeMemory,
 }
 
-/// What the machines of one plan cost.
+/// The cost of the machines that one plan has launched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LastLaunch {
-    /// When it was planned.
+    /// The time of the plan.
     pub at: Timestamp,
-    /// The cost, and its lower bound.
+    /// The cost, and a lower bound for any other choice of machines.
     pub quote: Quote,
 }
 
 impl LastLaunch {
-    /// `Last planned launch: 3 nodes for 0.42 per hour, at most 0.6 % above the cheapest possible`
-    pub fn text(&self, words: Vocabulary) -> String {
-        alloc::format!("Last planned launch: {} for {}", words.nodes(self.quote.machines), self.quote)
+    /// A summary such as `Last planned launch: 3 nodes for 0.42 per hour, at most 0.6 % above the cheapest possible`.
+    pub fn text(&self, vocabulary: Vocabulary) -> String {
+        alloc::format!("Last planned launch: {} for {}", vocabulary.nodes(self.quote.machines), self.quote)
     }
 }
 
-/// What happened to one offering.
+/// What has been observed about one offering.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OfferingMemory {
-    /// The provider refused to launch more machines than there were. Until there are more.
+    /// Set when the provider has refused to grow the offering beyond its size at the time. Cleared once it has grown.
     pub shortage: Option<Shortage>,
-    /// How often the timeout of its next machines is doubled, because earlier ones needed longer to start.
+    /// How many times the start timeout is doubled for the offering's next machines, because earlier ones were slow.
     pub late: u32,
-    /// Its nodes have less than it declares.
+    /// Set if the offering's Ray nodes have fewer resources than it declares.
     pub smaller: Option<Smaller>,
-    /// When a machine last took too long to start, until a node comes up. Ray's scores are made from it.
+    /// When a machine last exceeded its start timeout. Cleared when a node comes up. Ray's availability scores use it.
     pub timed_out_at: Option<Timestamp>,
-    /// Since when nothing has needed the instances on their way.
+    /// Since when no demand has needed the offering's starting machines.
     pub pending_unneeded_since: Option<Timestamp>,
 }
 
-/// Nodes of an offering are smaller than it declares.
+/// The observation that an offering's nodes have fewer resources than it declares.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Smaller {
-    /// The largest amounts that any of them had.
+    /// For each resource that falls short, the largest amount on any of the nodes.
     pub has: Resources,
-    /// What was declared.
+    /// The resources that the offering declared at the time.
     pub declared: Resources,
-    /// How they were made.
+    /// The offering's launch hash at the time.
     pub launch_hash: String,
-    /// When the last of them was seen.
+    /// When the newest of the nodes came up.
     pub at: Timestamp,
 }
 
 impl Memory {
-    /// Requests may have been missed until then. The scheduler may have put workers back to use that it gave up earlier.
+    /// Records that requests of a Polars scheduler may have been missed up to `until`. An old list of workers to delete
+    /// is dropped, since the scheduler may have started using those workers again.
     pub fn missed_requests(&mut self, until: Timestamp) {
-        if let Some(target) =
-            self.polars.target.as_mut().filter(|target| until.since(target.accepted_at) > FRESH)
+        if let Some(target) = &mut self.polars.target
+            && until.since(target.accepted_at) > KEEP_LIST_VALIDITY
         {
             target.request.delete.clear();
         }
     }
 
-    /// Ostler has not run for a while since then, so an answer that was on its way came too late.
+    /// Records that the Ostler process stalled at `since`. If it had just accepted a Polars request, the response may
+    /// have reached the scheduler too late.
     pub fn stalled(&mut self, since: Timestamp) {
         if let Some(target) = &mut self.polars.target {
-            target.is_in_doubt |= (target.accepted_at..=target.accepted_at + FRESH).contains(&since);
+            target.is_in_doubt |=
+                (target.accepted_at..=target.accepted_at + KEEP_LIST_VALIDITY).contains(&since);
         }
     }
 
-    /// Has an operator adopted this machine?
+    /// Whether an operator has adopted the machine.
     pub fn is_adopted(&self, machine: &CloudId) -> bool {
         self.identity.adopted.contains(machine) || self.overrides.adopted.contains(machine)
     }
 
-    /// No worker is terminated for the last request any more.
-    fn expire_request(&mut self) {
+    /// Ensures that no further worker is terminated on the strength of the last Polars request.
+    fn expire_scale_down_request(&mut self) {
         if let Some(target) = &mut self.polars.target {
             target.fewer = false;
             target.request.delete.clear();
         }
     }
 
-    /// The serial number and id of the next record. Ids contain the seed, so that machines of a lost store are not
-    /// mistaken for those of this one.
+    /// Allocates the serial number and the id of a new instance record. Ids contain the seed, so that the machines of a
+    /// lost store are not mistaken for those of this one.
     pub(crate) fn next_id(&mut self) -> (u64, InstanceId) {
         self.serial += 1;
         let mark = self.mark.map(|mark| alloc::format!("-{mark}")).unwrap_or_default();
         (self.serial, InstanceId::new(alloc::format!("i-{:08x}-{}{mark}", self.seed as u32, self.serial)))
     }
 
-    /// The serial number in the id of a record of this store.
+    /// The serial number in an instance id. `None` if the id was not issued by this store.
     pub(crate) fn serial_of(&self, id: &InstanceId) -> Option<u64> {
         IdParts::of(id).filter(|parts| parts.seed == self.seed as u32).map(|parts| parts.serial)
     }
 
-    /// Does this name look like an id from [`next_id`](Self::next_id), of this or another store?
+    /// Whether the name has the form of an id from [`next_id`](Self::next_id), of this or any other store.
     pub(crate) fn may_have_issued(name: &InstanceId) -> bool {
         IdParts::of(name).is_some()
     }

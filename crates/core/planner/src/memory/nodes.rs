@@ -1,29 +1,34 @@
-//! One record for each Kubernetes node, with all that the planner remembers about it.
+//! The planner's state for each Kubernetes node: its timers, its cost, and its failed drains.
 
 use super::UnneededTimer;
 use alloc::collections::BTreeMap;
 use ostler_model::{Millis, NodeId, Resources, Timestamp};
 use ostler_scaling::kubernetes::overspend::Overspend;
 
+/// Everything that the planner remembers about one node. A field is `None` while its condition does not apply.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeMemory {
+    /// For how long the node has been a candidate for removal.
     pub unneeded: Option<UnneededTimer>,
+    /// How much the node has cost beyond the value of its pods.
     pub overspend: Option<Overspend>,
-    /// Since when Ostler has observed that the node is not ready.
+    /// Since when Ostler has observed that the node is not Ready.
     pub unready_since: Option<Timestamp>,
-    /// Since when Ostler has observed that the node is ready but broken.
+    /// Since when Ostler has observed that the node is Ready but broken.
     pub broken_since: Option<Timestamp>,
-    /// The most that the node has offered of each device.
+    /// The highest count of each device that the node has had. A lower count means that the node is broken.
     pub most_devices: Option<Resources>,
-    /// When a drain of the node failed, until `delay_after_failure` has passed.
+    /// When the node's last drain failed. Cleared after `delay_after_failure`.
     pub drain_failed_at: Option<Timestamp>,
-    /// How often drains have failed. This is kept for longer, so that the wait can grow.
+    /// The node's consecutive failed drains. They are kept for longer than `drain_failed_at`, so that the backoff can
+    /// grow.
     pub failed_drains: Option<FailedDrains>,
-    /// When its record let go of it without a drain. Nothing on the Node object shows that it was Ostler's.
+    /// When the node's instance record was detached from it without a drain. Nothing on the Node object itself shows
+    /// that Ostler managed it.
     pub released_at: Option<Timestamp>,
 }
 
-static NOTHING: NodeMemory = NodeMemory {
+static EMPTY: NodeMemory = NodeMemory {
     unneeded: None,
     overspend: None,
     unready_since: None,
@@ -34,35 +39,38 @@ static NOTHING: NodeMemory = NodeMemory {
     released_at: None,
 };
 
-/// The records of all nodes. An empty record is dropped, so that equal memories compare as equal.
+/// The state of all nodes. Empty entries are dropped, so that two memories with the same content compare as equal.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Nodes(BTreeMap<NodeId, NodeMemory>);
 
 impl Nodes {
+    /// The node's entry, or an empty one if nothing is stored for it.
     pub fn get(&self, id: &NodeId) -> &NodeMemory {
-        self.0.get(id).unwrap_or(&NOTHING)
+        self.0.get(id).unwrap_or(&EMPTY)
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&NodeId, &NodeMemory)> {
         self.0.iter()
     }
 
+    /// Changes the entry of one node, creating it if necessary.
     pub(crate) fn update(&mut self, id: &NodeId, change: impl FnOnce(&mut NodeMemory)) {
-        let node = self.0.entry(id.clone()).or_insert_with(|| NOTHING.clone());
+        let node = self.0.entry(id.clone()).or_insert_with(|| EMPTY.clone());
         change(node);
-        if *node == NOTHING {
+        if *node == EMPTY {
             self.0.remove(id);
         }
     }
 
+    /// Changes every stored entry.
     pub(crate) fn update_each(&mut self, mut change: impl FnMut(&NodeId, &mut NodeMemory)) {
         self.0.retain(|id, node| {
             change(id, node);
-            *node != NOTHING
+            *node != EMPTY
         });
     }
 
-    /// Sets a field for these nodes, and clears it for all others.
+    /// Sets `field` to the given value for each node in `values`, and clears it for all other nodes.
     pub(crate) fn set_all<T>(
         &mut self,
         field: fn(&mut NodeMemory) -> &mut Option<T>,
@@ -75,16 +83,17 @@ impl Nodes {
     }
 }
 
-/// The drains of a node that have failed in a row.
+/// The consecutive failed drains of one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FailedDrains {
-    /// When the last one failed.
+    /// When the last drain failed.
     pub at: Timestamp,
+    /// How many drains have failed in a row.
     pub in_a_row: u32,
-    /// How long the last one took.
+    /// How long the last drain took to fail.
     pub lasted: Millis,
-    /// `drain.timeout` at that time.
+    /// The setting `drain.timeout` at the time of the last failure.
     pub timeout: Millis,
-    /// Pods that have to move were still on the node.
+    /// Whether the node still had pods to evict when the last drain failed.
     pub had_pods: bool,
 }

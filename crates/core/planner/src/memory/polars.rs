@@ -1,33 +1,35 @@
-//! What the planner remembers about the requests of a Polars scheduler.
+//! The planner's state for a Polars cluster: the last accepted and the last refused request of its scheduler.
 
 use ostler_model::{InstanceId, OfferingId, Target, Timestamp};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PolarsMemory {
-    /// The last accepted request for a number of workers.
+    /// The last accepted request for a number of workers. `None` before the first.
     pub target: Option<Target>,
-    /// Without a request: the workers that there were, which the scheduler counts on.
+    /// Until the first request: the number of workers that already existed. The scheduler relies on that number, so
+    /// Ostler maintains it.
     pub found: Option<u32>,
-    /// A later request that was refused.
+    /// The last refused request, if it came after `target`.
     pub refused: Option<RefusedRequest>,
 }
 
-/// A request that was refused because workers to keep might have been removed.
+/// A request that was refused because carrying it out might have terminated a worker that it keeps.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RefusedRequest {
     pub at: Timestamp,
-    /// How many workers were asked for.
+    /// The requested number of workers.
     pub amount: u32,
-    /// How many were protected.
+    /// How many workers the request listed to keep.
     pub kept: usize,
+    /// The offering that would have had to shrink.
     pub offering: OfferingId,
-    /// A worker to keep that Ostler does not know. `None`: the provider cannot choose which worker it terminates.
+    /// A worker to keep that Ostler does not know. `None` if the cause was a provider that cannot choose which machine
+    /// it terminates.
     pub unknown: Option<InstanceId>,
 }
 
 impl RefusedRequest {
-    /// Are they equal except for the time?
-    pub(crate) fn is_like(&self, other: &Self) -> bool {
+    pub(crate) fn equals_except_time(&self, other: &Self) -> bool {
         Self { at: self.at, ..other.clone() } == *self
     }
 }

@@ -1,4 +1,4 @@
-//! What the planner remembers about a Ray cluster.
+//! The planner's state for a Ray cluster: measured node sizes, the timers of nodes, and the history of demand.
 
 use super::{Retries, Timers};
 use crate::headroom::Growth;
@@ -8,51 +8,52 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RayMemory {
-    /// The sizes of Ray node types that declare no resources.
+    /// The measured sizes of the node types that declare no resources, or no memory.
     pub measured: BTreeMap<OfferingId, crate::ray::sizes::Measured>,
-    /// Nodes that pending demand needed at the last observation.
+    /// The nodes that the last plan kept for pending demand or headroom.
     pub needed: BTreeSet<NodeId>,
-    /// When idle nodes were last needed.
+    /// When each idle node was last in `needed`. Its idle timeout counts from then.
     pub needed_until: Timers<NodeId>,
-    /// Since when during its boot a machine has had no use.
+    /// Since when each instance has been unneeded, if that began during its boot.
     pub unneeded_since: Timers<InstanceId>,
-    /// Free nodes on which pending tasks should run and do not.
+    /// The idle nodes on which pending tasks fit but have not started.
     pub passed_over: BTreeMap<NodeId, PassedOver>,
-    /// How often such tasks have been tried again.
+    /// How often tasks that started on no node have been given a new one.
     pub task_retries: Retries,
-    /// Since when pending tasks have seemed to fit on the partly used accelerators of a node.
+    /// Since when pending tasks have seemed to fit on the partly used accelerators of each node.
     pub fragmented_since: Timers<NodeId>,
-    /// The nodes whose tasks could run elsewhere. Only with `consolidate`.
+    /// The nodes whose tasks could run elsewhere. Empty without `consolidate`.
     pub underused: BTreeMap<NodeId, Underused>,
-    /// How demand has grown recently.
+    /// The recent growth of demand, for `headroom: auto`.
     pub growth: Growth<Shape>,
-    /// The whole cluster is idle. Only with `idle_stop`.
+    /// Set while the whole cluster is idle. Always `None` without `idle_stop`.
     pub idle: Option<Idle>,
 }
 
-/// A time in which the load of a node has always fitted on other nodes, or on a cheaper type.
+/// An ongoing period in which a node's load has always fitted on other nodes, or on a cheaper node type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Underused {
     pub since: Timestamp,
-    /// The highest load for which the other nodes had no room. A replacement must hold it.
+    /// The highest load for which the other nodes had no room. A replacement must be large enough for it.
     pub peak: Resources,
 }
 
-/// A time in which nothing ran or waited in a cluster.
+/// An ongoing period in which a cluster has had no running or pending work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Idle {
-    /// When this was first observed.
+    /// When the cluster was first observed to be idle.
     pub since: Timestamp,
-    /// When its stop was announced.
+    /// When Ostler warned that it will stop the cluster. `None` if it has not yet.
     pub warned_at: Option<Timestamp>,
 }
 
-/// Tasks that a free node did not take.
+/// Pending tasks that Ray has not started on an idle node although they fit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PassedOver {
-    /// What each of them needs.
+    /// The resources and label selectors of each task.
     pub shape: Shape,
-    /// The fewest that were pending since then.
+    /// The lowest number of pending tasks of this shape at any observation since `since`.
     pub count: u64,
+    /// When the tasks were first observed to fit on the node.
     pub since: Timestamp,
 }

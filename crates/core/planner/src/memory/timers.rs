@@ -1,33 +1,34 @@
-//! Every "since" and "until" of the memory, and the only code of the planner that knows about clock jumps.
+//! Timers in the planner's memory, and their adjustment after a clock jump or a gap in observation. No other code in
+//! the planner needs to know about either.
 
-use super::unneeded::Clock;
+use super::unneeded::TimerState;
 use super::{KubeMemory, Memory, NodeMemory, OfferingMemory, PolarsMemory, RayMemory};
 use alloc::collections::BTreeMap;
 use core::ops::{Deref, DerefMut};
 use ostler_model::{Millis, Policy, Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// Since when a condition has held, for each node or record for which it does.
+/// For each node or instance that meets some condition, since when it has.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Timers<K: Ord>(BTreeMap<K, Timestamp>);
 
 impl<K: Ord> Timers<K> {
-    /// The condition holds for exactly these keys. Their timers start or keep running, and all others stop.
-    pub(crate) fn observe(&mut self, holds: impl IntoIterator<Item = K>, now: Timestamp) {
-        let since = |key: K| {
+    /// Starts or continues the timers of the `active` keys, and stops all others.
+    pub(crate) fn observe(&mut self, active: impl IntoIterator<Item = K>, now: Timestamp) {
+        let mut timers = BTreeMap::new();
+        for key in active {
             let since = self.0.get(&key).copied().unwrap_or(now);
-            (key, since)
-        };
-        self.0 = holds.into_iter().map(since).collect();
+            timers.insert(key, since);
+        }
+        self.0 = timers;
     }
 
-    /// For how long the condition has held, if it does.
+    /// For how long the key's timer has been running. `None` if it is not running.
     pub fn elapsed(&self, key: &K, now: Timestamp) -> Option<Millis> {
         self.0.get(key).map(|&since| now.since(since))
     }
 
-    /// Is no timer running?
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -54,57 +55,36 @@ impl<K: Ord> DerefMut for Timers<K> {
 
 /// Which time counts toward a timer.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Counts {
-    /// Only the time in which Ostler observed the workload.
+enum TimeBase {
+    /// Only the time during which Ostler observed the workload.
     Observed,
-    /// All of it.
-    Always,
+    /// All elapsed time.
+    WallClock,
 }
 
 impl Memory {
-    /// Visits every timestamp of the past. The patterns name every field, so a new one does not compile until it is
-    /// classified.
-    #[rustfmt::skip]
-    fn each_time(&mut self, mut visit: impl FnMut(Counts, &mut Timestamp)) {
-        let Self {
-            offerings, attempts, missing_since, spending, announced, overrides, ray, kube,
-            polars: PolarsMemory { target, refused, found: _ },
-            seed: _, serial: _, session: _, reported: _, last_launch: _, mark: _, sites: _,
-            identity: _, known_offerings: _, on_trial: _,
-        } = self;
-        ray.each_time(&mut visit);
-        kube.each_time(&mut visit);
-
-        missing_since.values_mut().chain(announced.values_mut()).for_each(|time| visit(Counts::Observed, time));
-        offerings.values_mut().flat_map(OfferingMemory::times_mut)
-            .chain(target.as_mut().map(|one| &mut one.accepted_at))
-            .chain(refused.as_mut().map(|one| &mut one.at))
-            .chain(spending.as_mut().map(|one| &mut one.since))
-            .chain(attempts.times_mut())
-            .chain(overrides.paused_at.as_mut())
-            .for_each(|time| visit(Counts::Always, time));
-    }
-
-    /// Takes times after `now` for now, see [`Instance::not_after`](ostler_lifecycle::Instance::not_after).
+    /// Replaces timestamps after `now` by `now`. They were taken before the clock was set back, and would make their
+    /// timeouts last too long.
     pub fn not_after(&mut self, now: Timestamp) {
         if self.polars.target.as_ref().is_some_and(|target| target.accepted_at > now) {
-            self.expire_request();
+            self.expire_scale_down_request();
         }
-        self.each_time(|_, time| *time = now.min(*time));
+        self.visit_timestamps(&mut |_, time| *time = now.min(*time));
     }
 
-    /// Leaves out a span in which nothing was observed: whatever must be seen for long enough was not seen in it.
+    /// Excludes a `span` without observations from the timers of conditions that must be observed for a certain time.
     pub fn skip(&mut self, span: Millis, now: Timestamp) {
         self.ray.idle = None;
-        self.expire_request();
-        self.each_time(|counts, time| {
-            if counts == Counts::Observed {
+        self.expire_scale_down_request();
+        self.visit_timestamps(&mut |time_base, time| {
+            if time_base == TimeBase::Observed {
                 *time = now.min(*time + span);
             }
         });
     }
 
-    /// After a restart, timers that can end running work start again. The clock may just have been set forward.
+    /// Resets timers that could terminate running work. This is for after a restart, when they may only seem to have
+    /// run out because the clock was set forward.
     pub fn restart_timeouts(&mut self, policy: &Policy, now: Timestamp) {
         if let Some(policy) = policy.kubernetes() {
             self.kube.nodes.update_each(|_, node| {
@@ -113,7 +93,37 @@ impl Memory {
             self.missing_since.retain(|_, since| now.since(*since) < policy.unready);
         }
         if policy.polars().is_some() {
-            self.announced.values_mut().for_each(|since| *since = now);
+            for since in self.announced.values_mut() {
+                *since = now;
+            }
+        }
+    }
+
+    /// Calls `visit` for every timestamp of a past event. The patterns here and in the functions below name every
+    /// field, so that a new field does not compile until its timestamps are classified.
+    #[rustfmt::skip]
+    fn visit_timestamps(&mut self, visit: &mut impl FnMut(TimeBase, &mut Timestamp)) {
+        let Self {
+            offerings, attempts, missing_since, spending, announced, overrides, ray, kube,
+            polars: PolarsMemory { target, refused, found: _ },
+            seed: _, serial: _, session: _, reported: _, last_launch: _, mark: _, sites: _,
+            identity: _, known_offerings: _, on_trial: _,
+        } = self;
+        ray.visit_timestamps(visit);
+        kube.visit_timestamps(visit);
+
+        for time in missing_since.values_mut().chain(announced.values_mut()) {
+            visit(TimeBase::Observed, time);
+        }
+
+        let wall_clock = offerings.values_mut().flat_map(OfferingMemory::times_mut)
+            .chain(target.as_mut().map(|target| &mut target.accepted_at))
+            .chain(refused.as_mut().map(|request| &mut request.at))
+            .chain(spending.as_mut().map(|spending| &mut spending.since))
+            .chain(attempts.times_mut())
+            .chain(overrides.paused_at.as_mut());
+        for time in wall_clock {
+            visit(TimeBase::WallClock, time);
         }
     }
 }
@@ -123,52 +133,61 @@ impl OfferingMemory {
     fn times_mut(&mut self) -> impl Iterator<Item = &mut Timestamp> {
         let Self { shortage, smaller, timed_out_at, pending_unneeded_since, late: _ } = self;
         timed_out_at.iter_mut().chain(pending_unneeded_since)
-            .chain(shortage.as_mut().map(|one| &mut one.at))
-            .chain(smaller.as_mut().map(|one| &mut one.at))
+            .chain(shortage.as_mut().map(|shortage| &mut shortage.at))
+            .chain(smaller.as_mut().map(|shortfall| &mut shortfall.at))
     }
 }
 
 impl RayMemory {
     #[rustfmt::skip]
-    fn each_time(&mut self, visit: &mut impl FnMut(Counts, &mut Timestamp)) {
+    fn visit_timestamps(&mut self, visit: &mut impl FnMut(TimeBase, &mut Timestamp)) {
         let Self {
             needed_until, unneeded_since, passed_over, fragmented_since, underused, growth, idle,
             measured: _, needed: _, task_retries: _,
         } = self;
-        fragmented_since.values_mut().chain(unneeded_since.values_mut())
-            .chain(underused.values_mut().map(|one| &mut one.since))
-            .chain(passed_over.values_mut().map(|one| &mut one.since))
-            .for_each(|time| visit(Counts::Observed, time));
-        needed_until.values_mut().chain(growth.times_mut())
-            .chain(idle.iter_mut().flat_map(|one| one.warned_at.iter_mut().chain([&mut one.since])))
-            .for_each(|time| visit(Counts::Always, time));
+
+        let observed = fragmented_since.values_mut().chain(unneeded_since.values_mut())
+            .chain(underused.values_mut().map(|period| &mut period.since))
+            .chain(passed_over.values_mut().map(|tasks| &mut tasks.since));
+        for time in observed {
+            visit(TimeBase::Observed, time);
+        }
+
+        let wall_clock = needed_until.values_mut().chain(growth.times_mut())
+            .chain(idle.iter_mut().flat_map(|idle| idle.warned_at.iter_mut().chain([&mut idle.since])));
+        for time in wall_clock {
+            visit(TimeBase::WallClock, time);
+        }
     }
 }
 
 impl KubeMemory {
     #[rustfmt::skip]
-    fn each_time(&mut self, visit: &mut impl FnMut(Counts, &mut Timestamp)) {
+    fn visit_timestamps(&mut self, visit: &mut impl FnMut(TimeBase, &mut Timestamp)) {
         let Self {
             nodes, changes, healed_at, recent_drains, learned, not_taken, growth, turn,
             last_moves, partition: _, seats: _, retired: _,
         } = self;
-        nodes.update_each(|_, node| node.each_time(visit));
+        nodes.update_each(|_, node| node.visit_timestamps(visit));
 
-        healed_at.iter_mut()
-            .chain(changes.iter_mut().map(|one| &mut one.progress_at))
-            .for_each(|time| visit(Counts::Observed, time));
-        growth.times_mut()
-            .chain(learned.values_mut().filter_map(|one| one.vacant_since.as_mut()))
-            .chain(not_taken.iter_mut().map(|one| &mut one.at))
-            .chain(last_moves.values_mut().flat_map(|one| [&mut one.at, &mut one.bounced_at]))
-            .chain(recent_drains.iter_mut().map(|one| &mut one.at))
-            .chain(turn.as_mut().map(|one| &mut one.at))
-            .for_each(|time| visit(Counts::Always, time));
+        for time in healed_at.iter_mut().chain(changes.iter_mut().map(|change| &mut change.progress_at)) {
+            visit(TimeBase::Observed, time);
+        }
+
+        let wall_clock = growth.times_mut()
+            .chain(learned.values_mut().filter_map(|learned| learned.vacant_since.as_mut()))
+            .chain(not_taken.iter_mut().map(|pods| &mut pods.at))
+            .chain(last_moves.values_mut().flat_map(|last| [&mut last.at, &mut last.bounced_at]))
+            .chain(recent_drains.iter_mut().map(|drain| &mut drain.at))
+            .chain(turn.as_mut().map(|scan| &mut scan.at));
+        for time in wall_clock {
+            visit(TimeBase::WallClock, time);
+        }
     }
 }
 
 impl NodeMemory {
-    fn each_time(&mut self, visit: &mut impl FnMut(Counts, &mut Timestamp)) {
+    fn visit_timestamps(&mut self, visit: &mut impl FnMut(TimeBase, &mut Timestamp)) {
         let Self {
             unneeded,
             overspend,
@@ -180,23 +199,24 @@ impl NodeMemory {
             most_devices: _,
         } = self;
 
-        // A timer that runs down ends in the future, so `not_after` would erase it. It caps its time itself.
-        if let Some(Clock::Runs { since }) = unneeded.as_mut().map(|timer| &mut timer.clock) {
-            visit(Counts::Observed, since);
+        // A decaying timer is skipped. It stores a time in the future, which clamping would erase, and has its own cap.
+        if let Some(TimerState::Counting { since }) = unneeded.as_mut().map(|timer| &mut timer.state) {
+            visit(TimeBase::Observed, since);
         }
-        for time in unready_since
+        let observed = unready_since
             .iter_mut()
             .chain(broken_since)
-            .chain(overspend.iter_mut().flat_map(|one| [&mut one.since, &mut one.at]))
-        {
-            visit(Counts::Observed, time);
+            .chain(overspend.iter_mut().flat_map(|overspend| [&mut overspend.since, &mut overspend.at]));
+        for time in observed {
+            visit(TimeBase::Observed, time);
         }
-        for time in drain_failed_at
+
+        let wall_clock = drain_failed_at
             .iter_mut()
             .chain(released_at)
-            .chain(failed_drains.as_mut().map(|failed| &mut failed.at))
-        {
-            visit(Counts::Always, time);
+            .chain(failed_drains.as_mut().map(|failed| &mut failed.at));
+        for time in wall_clock {
+            visit(TimeBase::WallClock, time);
         }
     }
 }

@@ -1,69 +1,79 @@
-//! For how long a node has been unneeded. That time adds up while it is, and runs down again while it is needed. So a
-//! short interruption only delays a removal, and a node that often earns its price stays.
+//! Measures for how long a Kubernetes node has been unneeded. The timer counts up while the node is unneeded, and
+//! decays while it is needed again. So a short interruption only delays a removal, but a node that is often needed
+//! stays.
 
 use ostler_model::{Millis, Timestamp};
 
-/// The time runs down so many times as fast as it adds up. At the same speed, simulated web days have more evictions
-/// for the same bill.
-const RUN_DOWN_SPEED: u64 = 4;
+/// The timer decays this many times as fast as it counts up: 400 seconds are gone after 100. At equal speeds, simulated
+/// web workloads have more evictions for the same cost.
+const DECAY_SPEED: u64 = 4;
 
-/// In its methods, `usual_wait` is the setting `unneeded` of the node's pool.
+/// The unneeded time of one node. In the methods, `configured_wait` is the setting `unneeded` of the node's pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UnneededTimer {
-    pub(super) clock: Clock,
-    /// How long the change that could remove the node last had to wait, if that is longer than usual.
+    pub(super) state: TimerState,
+    /// The wait that the scaling policy last required before removing the node, if that was longer than configured.
     pub(crate) long_wait: Option<Millis>,
-    /// The node is used more than the utilization threshold. No decision rests on this, but plans show it.
+    /// Whether the node's utilization is above the threshold. No decision depends on this, but plans show it.
     pub(crate) is_above_threshold: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Clock {
-    /// The node is unneeded, and has been so for as long as from then until now.
-    Runs { since: Timestamp },
-    /// The node is needed again, and nothing of its time will be left by then.
-    RunsDown { until: Timestamp },
+pub(super) enum TimerState {
+    /// The node is unneeded. The accumulated time is `now - since`.
+    Counting { since: Timestamp },
+    /// The node is needed again. The accumulated time will have decayed to zero at `until`.
+    Decaying { until: Timestamp },
 }
 
 impl UnneededTimer {
-    /// The timer of a node that is unneeded now.
-    pub(crate) fn run(before: Option<Self>, now: Timestamp, usual_wait: Millis) -> Self {
-        let since = before.and_then(|timer| timer.counts_from(now, usual_wait)).unwrap_or(now);
-        let long_wait = before.and_then(|timer| timer.long_wait);
-        Self { clock: Clock::Runs { since }, long_wait, is_above_threshold: false }
+    /// The timer of a node that is unneeded now. It keeps whatever time is left on the `previous` timer.
+    pub(crate) fn start_or_resume(previous: Option<Self>, now: Timestamp, configured_wait: Millis) -> Self {
+        let since = previous.and_then(|timer| timer.effective_since(now, configured_wait)).unwrap_or(now);
+        let long_wait = previous.and_then(|timer| timer.long_wait);
+        Self { state: TimerState::Counting { since }, long_wait, is_above_threshold: false }
     }
 
     /// The timer of a node that is needed now. `None` once no time is left.
-    pub(crate) fn run_down(self, now: Timestamp, usual_wait: Millis) -> Option<Self> {
-        let until = match self.clock {
-            Clock::Runs { since } => {
-                now + Millis(now.since(since).min(self.most_kept(usual_wait)).0 / RUN_DOWN_SPEED)
+    pub(crate) fn decay(self, now: Timestamp, configured_wait: Millis) -> Option<Self> {
+        let until = match self.state {
+            TimerState::Counting { since } => {
+                let retained = now.since(since).min(self.max_retained(configured_wait));
+                now + Millis(retained.0 / DECAY_SPEED)
             }
-            Clock::RunsDown { until } => until,
+            TimerState::Decaying { until } => until,
         };
-        (until > now).then_some(Self { clock: Clock::RunsDown { until }, is_above_threshold: false, ..self })
+        (until > now).then_some(Self {
+            state: TimerState::Decaying { until },
+            is_above_threshold: false,
+            ..self
+        })
     }
 
-    /// The node counts as unneeded for as long as from then until now.
-    pub(crate) fn counts_from(self, now: Timestamp, usual_wait: Millis) -> Option<Timestamp> {
-        let Clock::RunsDown { until } = self.clock else { return self.running_since() };
+    /// `now` minus the accumulated time: the node counts as unneeded since then. `None` if the time has fully decayed.
+    pub(crate) fn effective_since(self, now: Timestamp, configured_wait: Millis) -> Option<Timestamp> {
+        let TimerState::Decaying { until } = self.state else { return self.running_since() };
 
-        // The cap also holds if the clock has been set back.
-        let left = Millis(until.since(now).0.saturating_mul(RUN_DOWN_SPEED)).min(self.most_kept(usual_wait));
-        (until > now).then(|| now - left)
+        // Apply the cap again, or setting the clock back would add time.
+        let remaining =
+            Millis(until.since(now).0.saturating_mul(DECAY_SPEED)).min(self.max_retained(configured_wait));
+        (until > now).then(|| now - remaining)
     }
 
+    /// Since when the node counts as unneeded. `None` while the timer decays.
     pub const fn running_since(self) -> Option<Timestamp> {
-        if let Clock::Runs { since } = self.clock { Some(since) } else { None }
+        if let TimerState::Counting { since } = self.state { Some(since) } else { None }
     }
 
-    pub(super) const fn runs_out_at(self) -> Option<Timestamp> {
-        if let Clock::RunsDown { until } = self.clock { Some(until) } else { None }
+    /// When the timer will have decayed to zero. `None` while it counts up.
+    pub(super) const fn expires_at(self) -> Option<Timestamp> {
+        if let TimerState::Decaying { until } = self.state { Some(until) } else { None }
     }
 
-    /// A node that is needed again keeps at most nine tenths of its wait, so the same change is never due at once.
-    fn most_kept(self, usual_wait: Millis) -> Millis {
-        Millis(self.long_wait.unwrap_or(usual_wait).0 / 10 * 9)
+    /// A node that is needed again keeps at most 90 % of its wait, so that it is never removed the moment it is
+    /// unneeded.
+    fn max_retained(self, configured_wait: Millis) -> Millis {
+        Millis(self.long_wait.unwrap_or(configured_wait).0 / 10 * 9)
     }
 }
 
@@ -73,36 +83,37 @@ mod tests {
     use crate::memory::Memory;
     use ostler_model::NodeId;
 
-    const USUAL: Millis = Millis::secs(500);
+    const CONFIGURED_WAIT: Millis = Millis::secs(500);
 
     fn at(seconds: u64) -> Timestamp {
         Timestamp(seconds * 1000)
     }
 
     #[test]
-    fn a_wait_runs_down_and_gains_nothing_from_a_clock_that_was_set_back() {
+    fn a_timer_decays_and_gains_nothing_from_a_clock_that_was_set_back() {
         let id = NodeId::new("node");
-        let timer = UnneededTimer::run(None, at(10_000), USUAL).run_down(at(10_400), USUAL);
+        let timer = UnneededTimer::start_or_resume(None, at(10_000), CONFIGURED_WAIT)
+            .decay(at(10_400), CONFIGURED_WAIT);
         let mut memory = Memory::default();
         memory.kube.nodes.update(&id, |node| node.unneeded = timer);
 
-        let mut counts_from = |now| {
+        let mut effective_since = |now| {
             memory.not_after(now);
-            memory.kube.nodes.get(&id).unneeded?.counts_from(now, USUAL)
+            memory.kube.nodes.get(&id).unneeded?.effective_since(now, CONFIGURED_WAIT)
         };
-        assert_eq!(counts_from(at(10_425)), Some(at(10_125)));
-        assert_eq!(counts_from(at(10_500)), None);
-        assert_eq!(counts_from(at(5_000)), Some(at(4_550)));
+        assert_eq!(effective_since(at(10_425)), Some(at(10_125)));
+        assert_eq!(effective_since(at(10_500)), None);
+        assert_eq!(effective_since(at(5_000)), Some(at(4_550)));
     }
 
     #[test]
     fn a_long_wait_outlasts_an_interruption() {
         let timer = UnneededTimer {
             long_wait: Some(Millis::secs(4_000)),
-            ..UnneededTimer::run(None, at(10_000), USUAL)
+            ..UnneededTimer::start_or_resume(None, at(10_000), CONFIGURED_WAIT)
         };
-        let timer = timer.run_down(at(13_000), USUAL).expect("time is left");
-        assert_eq!(timer.counts_from(at(13_100), USUAL), Some(at(10_500)));
-        assert_eq!(timer.run_down(at(13_750), USUAL), None);
+        let timer = timer.decay(at(13_000), CONFIGURED_WAIT).expect("time is left");
+        assert_eq!(timer.effective_since(at(13_100), CONFIGURED_WAIT), Some(at(10_500)));
+        assert_eq!(timer.decay(at(13_750), CONFIGURED_WAIT), None);
     }
 }

@@ -1,10 +1,11 @@
-//! Scales Polars clusters to the number of workers that the scheduler requests. There are no drains: the scheduler says
-//! which workers may go. A removal is one committed step, so a worker that a later request keeps is either gone already
-//! or stays.
+//! Scales a Polars cluster to the number of workers that its scheduler requests.
+//!
+//! Polars has no drains. Instead, each request of the scheduler says which workers must be kept. A removal is a single
+//! committed step, so a worker that a later request keeps is either already terminated or stays.
 
 pub(crate) mod scale_request;
 pub(crate) mod target_status;
-pub(crate) mod worker_stays;
+pub(crate) mod worker_protection;
 
 use crate::draft::{Draft, Serial};
 use crate::plan::{Severity, Subject};
@@ -19,43 +20,43 @@ use ostler_scaling::polars::{self, Answer, Worker};
 use ostler_scaling::ray::problem::Keep;
 use target_status::TargetStatus;
 
-/// New records for what is lacking, ends for what is too much.
-pub(crate) fn scale(draft: &mut Draft<'_>, seen_at: Timestamp) {
-    let (answer, question, serials, report) = {
-        let target_status = target_status(draft);
-        let (question, records) = target_status.question();
-        let answer = polars::decide(&question);
-        let serials: Vec<Serial> = records.iter().map(|record| record.serial()).collect();
-        let report = TargetReport::new(&target_status, &answer);
-        (answer, question, serials, report)
-    };
+/// Launches or removes workers until their number matches the last accepted request.
+pub(crate) fn scale(draft: &mut Draft<'_>, observed_at: Timestamp) {
+    let status = target_status(draft);
+    let (input, instances) = status.scaling_input();
+    let decision = polars::decide(&input);
+    let serials: Vec<Serial> = instances.iter().map(|instance| instance.serial()).collect();
+    draft.report.target = Some(TargetReport::new(&status, &decision));
+
+    // A scheduler that has read the current size does not request it again. So until the first request, remember that
+    // size, and replace workers that terminate on their own.
     if draft.memory.polars.target.is_none() {
-        // A scheduler that was told how many workers there are does not ask for them. Those that end by themselves are
-        // replaced.
-        draft.memory.polars.found =
-            Some(answer.goal.saturating_add(answer.held)).filter(|workers| *workers > 0);
+        let workers = decision.goal.saturating_add(decision.held);
+        draft.memory.polars.found = if workers > 0 { Some(workers) } else { None };
     }
-    draft.report.target = Some(report);
-    draft.displaced = answer.short > 0;
-    for (worker, serial) in question.workers.iter().zip(&serials) {
-        draft.explain(*serial, Some(why_it_stays(worker)), None);
+    draft.displaced = decision.short > 0;
+    for (worker, serial) in input.workers.iter().zip(&serials) {
+        draft.explain(*serial, Some(keep_reason(worker)), None);
     }
     if hold_if_paused(draft) {
         return;
     }
-    for (&n, &cause) in &answer.removals {
-        carry_out::remove(draft, serials[n], cause, seen_at);
+
+    for (&index, &cause) in &decision.removals {
+        carry_out::remove(draft, serials[index], cause, observed_at);
     }
-    let launches = generations::newest(draft, &answer.launches);
+
+    // The policy does not compare prices, so prefer newer instance types and spread spot launches here.
+    let launches = generations::newest(draft, &decision.launches);
     for launch in
         markets::spread(draft, &launches, false, |offering| &draft.snapshot.offerings[offering].resources)
     {
         carry_out::launch(draft, &launch);
     }
-    say(draft, &answer);
+    report_missed_target(draft, &decision);
 }
 
-/// Where the workload stands after what this plan has done so far.
+/// The state of the cluster, including the changes that this plan has made so far.
 fn target_status<'d>(draft: &'d Draft<'_>) -> TargetStatus<'d> {
     let snapshot = draft.snapshot;
     TargetStatus {
@@ -70,22 +71,26 @@ fn target_status<'d>(draft: &'d Draft<'_>) -> TargetStatus<'d> {
     }
 }
 
-/// If it is not removed.
-fn why_it_stays(worker: &Worker) -> Keep {
-    match worker.stage {
-        _ if worker.keep => Keep::Kept,
-        _ if worker.unseen => Keep::Protected,
-        stage if stage.is_coming() => Keep::Coming,
-        _ => Keep::Counted,
+/// The reason to report for a worker that this plan does not remove.
+fn keep_reason(worker: &Worker) -> Keep {
+    if worker.keep {
+        Keep::Kept
+    } else if worker.unseen {
+        Keep::Protected
+    } else if worker.stage.is_coming() {
+        Keep::Coming
+    } else {
+        Keep::Counted
     }
 }
 
-fn say(draft: &mut Draft<'_>, answer: &Answer) {
-    if answer.short > 0 {
-        let reason = Reason::TargetShort { missing: answer.short };
+/// Reports workers that cannot be launched, and surplus workers that cannot be removed.
+fn report_missed_target(draft: &mut Draft<'_>, decision: &Answer) {
+    if decision.short > 0 {
+        let reason = Reason::TargetShort { missing: decision.short };
         draft.note(Subject::Workload, Severity::Warning, reason);
     }
-    if answer.held > 0 {
-        draft.note(Subject::Workload, Severity::Info, Reason::TargetHeld { surplus: answer.held });
+    if decision.held > 0 {
+        draft.note(Subject::Workload, Severity::Info, Reason::TargetHeld { surplus: decision.held });
     }
 }

@@ -1,5 +1,6 @@
-//! Accepts or refuses requests of a Polars scheduler. The result is a plan that only changes the memory; the next plan
-//! launches and removes workers.
+//! Accepts or refuses the scale requests of a Polars scheduler. A request has a number of workers, and lists of workers
+//! to keep and to delete. The result is a plan that only stores the request; the next plan launches and removes
+//! workers.
 
 use crate::fleet::stays;
 use crate::memory::PolarsMemory;
@@ -10,75 +11,94 @@ use crate::reason::Reason;
 use crate::report::Report;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use ostler_lifecycle::Instance;
 use ostler_model::{InstanceId, Millis, OfferingId, ScaleRequest, Target, Timestamp};
 use ostler_scaling::polars::{Bounds, Question};
 use serde::{Deserialize, Serialize};
 
-/// The most names in one list. Before the providers have been listed, all of them have to be remembered.
+/// The most names in one list of a request. Until the providers have been listed, all names have to be stored.
 const NAMES_MAX: usize = 100_000;
-/// Five attempts that time out, and the pauses between them.
-const RETRIED_FOR: Millis = Millis::secs(40);
+/// For how long the scheduler retries a request: five attempts that time out, and the pauses between them.
+const RETRY_WINDOW: Millis = Millis::secs(40);
 
-/// Why a request is not accepted. Nothing has changed.
+/// Why a request is refused. The previous request then stays in effect.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Refusal {
-    /// Workers would have to go while some are protected, and the provider cannot choose which it terminates.
+    /// The request removes workers and keeps others, but the provider cannot choose which machines it terminates.
     CannotChoose { pool: OfferingId },
-    /// Workers would have to go, and Ostler does not know one of those to keep: it could be any of them.
+    /// The request removes workers and keeps one that Ostler does not know, which could therefore be any of them.
     UnknownWorker { name: InstanceId },
-    /// It lists more names than can be remembered.
+    /// The request lists more names than can be stored.
     TooManyNames,
 }
 
-/// The result of a request.
+/// The outcome of a scale request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Verdict {
-    /// Accepted, or why not.
+    /// The response to send to the scheduler.
     pub answer: Result<(), Refusal>,
-    /// What to commit before answering; `None` if nothing has changed.
+    /// The plan to commit before responding. `None` if nothing has changed.
     pub plan: Option<Plan>,
 }
 
+/// Why a scale-down could terminate a worker that the request keeps.
+struct UnsafeScaleDown {
+    /// The offering that would have to shrink.
+    offering: OfferingId,
+    /// A worker to keep that Ostler does not know. `None` if the cause is a provider that cannot choose machines.
+    unknown_worker: Option<InstanceId>,
+}
+
 impl TargetStatus<'_> {
-    /// Judges a request.
+    /// Accepts or refuses a request, and returns the plan that stores the outcome.
     pub fn accept(&self, request: &ScaleRequest) -> Verdict {
         if request.keep.len().max(request.delete.len()) > NAMES_MAX {
             return Verdict { answer: Err(Refusal::TooManyNames), plan: None };
         }
-        let request = &self.by_our_names(request);
-        self.with_assumed_records(|status| match status.blocked(request) {
-            Some((offering, unknown)) => status.refuse(request, offering, unknown),
-            None => status.take(request),
+
+        let request = &self.resolve_machine_ids(request);
+        self.with_assumed_records(|status| match status.find_unsafe_scale_down(request) {
+            Some(cause) => status.refuse(request, cause),
+            None => status.store_request(request),
         })
     }
 
-    /// Workers may register under the id of their machine (an EC2 instance id, the uid of a pod).
-    fn by_our_names(&self, request: &ScaleRequest) -> ScaleRequest {
-        let names = self.names();
-        let own = |name: &InstanceId| names.of_machine(name.as_str()).unwrap_or(name).clone();
-        let (keep, delete) =
-            (request.keep.iter().map(own).collect(), request.delete.iter().map(own).collect());
-        ScaleRequest { amount: request.amount, keep, delete }
+    /// Replaces machine ids by worker names. A worker may register under its EC2 instance id or the UID of its pod.
+    fn resolve_machine_ids(&self, request: &ScaleRequest) -> ScaleRequest {
+        let names = self.worker_names();
+        let resolve = |name: &InstanceId| names.find_by_machine_id(name.as_str()).unwrap_or(name).clone();
+        ScaleRequest {
+            amount: request.amount,
+            keep: request.keep.iter().map(resolve).collect(),
+            delete: request.delete.iter().map(resolve).collect(),
+        }
     }
 
-    fn take(&self, request: &ScaleRequest) -> Verdict {
-        let (request, unknown) = self.known(request);
+    /// Accepts the request as the new target.
+    fn store_request(&self, request: &ScaleRequest) -> Verdict {
+        let (request, unknown_names) = self.without_unknown_names(request);
         let last = self.memory.polars.target.as_ref();
+
+        // Only a scale-down releases the workers that it does not keep. The request is one if there are surplus or
+        // failed workers, and no query is about to start. The retry of a request that was no scale-down releases no
+        // surplus.
         let is_retry = last.is_some_and(|last| !last.fewer && self.is_retry(&request, last));
-        let silent = last.is_some_and(|last| self.fell_silent(&request, last.accepted_at, is_retry));
-        let grows = self.may_grow(&request);
-        let surplus = self.workers() > request.keep.len().max(request.amount as usize);
-        let fewer = !grows && (silent || surplus && !is_retry);
-        let again = last.is_some_and(|last| last.request == request && !last.is_in_doubt);
-        if again && self.memory.polars.refused.is_none() && !fewer {
+        let has_failed_worker =
+            last.is_some_and(|last| self.has_newly_failed_worker(&request, last.accepted_at, is_retry));
+        let has_surplus = self.active_worker_count() > request.keep.len().max(request.amount as usize);
+        let is_scale_down =
+            !self.may_precede_query(&request) && (has_failed_worker || (has_surplus && !is_retry));
+
+        let is_repeated = last.is_some_and(|last| last.request == request && !last.is_in_doubt);
+        if is_repeated && self.memory.polars.refused.is_none() && !is_scale_down {
             return Verdict { answer: Ok(()), plan: None };
         }
+
         let seq = last.map_or(1, |last| last.seq + 1);
-        let mut notes = self.notes(&request, seq, unknown);
+        let mut notes = self.acceptance_notes(&request, seq, unknown_names);
         notes.sort_by_key(|note| note.severity);
-        let target = Some(Target { request, seq, accepted_at: self.now, fewer, is_in_doubt: false });
+        let target =
+            Some(Target { request, seq, accepted_at: self.now, fewer: is_scale_down, is_in_doubt: false });
         let memory = crate::Memory {
             polars: PolarsMemory { target, found: None, refused: None },
             ..self.memory.clone()
@@ -86,59 +106,73 @@ impl TargetStatus<'_> {
         Verdict { answer: Ok(()), plan: Some(self.plan(memory, notes)) }
     }
 
-    /// A number above the scheduler's own size means that a query is about to start, on any worker that is free.
-    fn may_grow(&self, request: &ScaleRequest) -> bool {
-        let Some(last) = &self.memory.polars.target else { return request.amount > self.inherited() };
+    /// Whether the request may exceed the size that the scheduler assumes. A query is then about to start, on any
+    /// worker that is free.
+    fn may_precede_query(&self, request: &ScaleRequest) -> bool {
+        let Some(last) = &self.memory.polars.target else {
+            return request.amount > self.inherited_worker_count();
+        };
         let wants_free_workers = request.delete.is_empty() && request.amount as usize > request.keep.len();
-        request.amount > last.request.amount || last.is_in_doubt && wants_free_workers
+        request.amount > last.request.amount || (last.is_in_doubt && wants_free_workers)
     }
 
-    /// Might the scheduler only have missed the answer to the last request?
+    /// Whether the scheduler may only be repeating its last request because it missed the response.
     fn is_retry(&self, request: &ScaleRequest, last: &Target) -> bool {
         request.amount == last.request.amount
             && request.delete.is_empty()
             && request.keep.is_superset(&last.request.keep)
-            && self.now.since(last.accepted_at) <= RETRIED_FOR
+            && self.now.since(last.accepted_at) <= RETRY_WINDOW
     }
 
     /// How many workers are starting or running.
-    fn workers(&self) -> usize {
+    fn active_worker_count(&self) -> usize {
         self.instances.iter().filter(|instance| stays(instance.state().name())).count()
     }
 
-    /// How many workers an earlier store has launched. The scheduler may have read its size before any other was there.
-    fn inherited(&self) -> u32 {
-        let names = self.names();
+    /// How many active workers were launched under an earlier store. The scheduler may have read the cluster's size
+    /// when only these existed.
+    fn inherited_worker_count(&self) -> u32 {
+        let names = self.worker_names();
         let workers = self.instances.iter().filter(|instance| stays(instance.state().name()));
-        let inherited = workers.filter(|instance| self.memory.serial_of(names.of(instance)).is_none());
+        let inherited =
+            workers.filter(|instance| self.memory.serial_of(names.worker_name(instance)).is_none());
         u32::try_from(inherited.count()).unwrap_or(u32::MAX)
     }
 
-    /// Has a worker that is not to be kept stopped answering since then, or will it be taken away? Then it makes a
-    /// difference that the same is asked again: it may go now.
-    fn fell_silent(&self, request: &ScaleRequest, since: Timestamp, is_retry: bool) -> bool {
-        let names = self.names();
-        let wait = self.policy.timeouts.node_missing;
-        let silent = |i: &&&Instance| {
-            let missing = self.memory.missing_since.get(i.id()).filter(|&&at| !is_retry || at >= since);
-            let missing = missing.map(|&at| at + wait).filter(|&at| at <= self.now);
-            let announced = self.memory.announced.get(i.id()).copied();
-            missing.into_iter().chain(announced).any(|at| at >= since)
-        };
-        self.instances.iter().filter(silent).any(|instance| !request.keep.contains(names.of(instance)))
+    /// Whether a worker that the request does not keep has timed out or got an interruption notice since the last
+    /// request. Even an identical request then has an effect, since it releases that worker.
+    fn has_newly_failed_worker(
+        &self,
+        request: &ScaleRequest,
+        last_request_at: Timestamp,
+        is_retry: bool,
+    ) -> bool {
+        let names = self.worker_names();
+        self.instances.iter().any(|instance| {
+            let has_timed_out = self.memory.missing_since.get(instance.id()).is_some_and(|&missing_since| {
+                let timeout_at = missing_since + self.policy.timeouts.node_missing;
+                // A retry is no news about a worker that was already missing at the original request.
+                (!is_retry || missing_since >= last_request_at)
+                    && (last_request_at..=self.now).contains(&timeout_at)
+            });
+            let has_new_notice =
+                self.memory.announced.get(instance.id()).is_some_and(|&at| at >= last_request_at);
+            (has_timed_out || has_new_notice) && !request.keep.contains(names.worker_name(instance))
+        })
     }
 
-    fn refuse(&self, request: &ScaleRequest, offering: OfferingId, unknown: Option<InstanceId>) -> Verdict {
-        let (amount, kept) = (request.amount, request.keep.len());
+    /// Refuses the request. The refusal is stored and logged, unless it repeats the last one.
+    fn refuse(&self, request: &ScaleRequest, cause: UnsafeScaleDown) -> Verdict {
+        let UnsafeScaleDown { offering, unknown_worker } = cause;
+        let amount = request.amount;
         let refused = RefusedRequest {
             at: self.now,
             amount,
-            kept,
+            kept: request.keep.len(),
             offering: offering.clone(),
-            unknown: unknown.clone(),
+            unknown: unknown_worker.clone(),
         };
-        let again = self.memory.polars.refused.as_ref().is_some_and(|last| last.is_like(&refused));
-        let (why, reason) = match unknown {
+        let (refusal, reason) = match unknown_worker {
             Some(name) => {
                 (Refusal::UnknownWorker { name: name.clone() }, Reason::TargetNameUnknown { amount, name })
             }
@@ -147,79 +181,108 @@ impl TargetStatus<'_> {
                 Reason::TargetRefused { amount, pool: offering },
             ),
         };
+        if self.memory.polars.refused.as_ref().is_some_and(|last| last.equals_except_time(&refused)) {
+            return Verdict { answer: Err(refusal), plan: None };
+        }
+
         let mut memory = self.memory.clone();
         memory.polars.refused = Some(refused);
-        let plan = (!again).then(|| self.plan(memory, alloc::vec![note(Severity::Warning, reason)]));
-        Verdict { answer: Err(why), plan }
+        let notes = alloc::vec![workload_note(Severity::Warning, reason)];
+        Verdict { answer: Err(refusal), plan: Some(self.plan(memory, notes)) }
     }
 
-    /// The offering that would have to shrink but must not, because a protected worker might go: its provider cannot
-    /// choose, or Ostler does not know the worker.
-    fn blocked(&self, request: &ScaleRequest) -> Option<(OfferingId, Option<InstanceId>)> {
+    /// Checks whether carrying out the request could terminate a worker that it keeps. `None` if the request is safe.
+    fn find_unsafe_scale_down(&self, request: &ScaleRequest) -> Option<UnsafeScaleDown> {
         if request.keep.is_empty() {
             return None;
         }
-        let (question, records) = self.question();
-        let names = self.names();
-        let Bounds { min, max } = Bounds::of(&question);
-        let kept = |n: &usize| request.keep.contains(names.of(records[*n]));
-        let blind = |n: &usize| {
-            question.workers[*n]
-                .offering
-                .is_some_and(|offering| question.offerings[offering].provider_picks_victims)
-        };
-        let of = |wanted: &dyn Fn(&usize) -> bool| (0..question.workers.len()).filter(wanted).count();
-        let surplus = question.workers.len().saturating_sub(request.amount.clamp(min, max) as usize);
-        let known = self.known_names();
-        let unknown =
-            request.keep.iter().find(|name| !known.contains(*name) && !crate::Memory::may_have_issued(name));
-        let listed = of(&|n| request.delete.contains(names.of(records[*n])));
-        if let Some((unknown, last)) = unknown.zip(records.last()).filter(|_| surplus > listed) {
-            return Some((last.offering().clone(), Some(unknown.clone())));
+        let (input, records) = self.scaling_input();
+        let names = self.worker_names();
+        let Bounds { min, max } = Bounds::of(&input);
+        let surplus = input.workers.len().saturating_sub(request.amount.clamp(min, max) as usize);
+
+        // An unknown name could be any worker. Only the workers that are listed for deletion are then safe to remove.
+        let existing = self.existing_names();
+        let unknown = request
+            .keep
+            .iter()
+            .find(|name| !existing.contains(*name) && !crate::Memory::may_have_issued(name));
+        let deletable =
+            records.iter().filter(|record| request.delete.contains(names.worker_name(record))).count();
+        if surplus > deletable
+            && let (Some(unknown), Some(newest)) = (unknown, records.last())
+        {
+            return Some(UnsafeScaleDown {
+                offering: newest.offering().clone(),
+                unknown_worker: Some(unknown.clone()),
+            });
         }
-        let free = of(&|n| !kept(n) && !blind(n));
-        let in_danger = (0..question.workers.len()).rev().find(blind)?;
-        (surplus > free).then(|| (records[in_danger].offering().clone(), None))
+
+        // Some providers choose for themselves which machines they terminate. The surplus must fit in the other
+        // offerings.
+        let mut safely_removable = 0;
+        let mut newest_at_risk = None;
+        for (worker, record) in input.workers.iter().zip(&records) {
+            if worker.offering.is_some_and(|offering| input.offerings[offering].provider_picks_victims) {
+                newest_at_risk = Some(record);
+            } else if !request.keep.contains(names.worker_name(record)) {
+                safely_removable += 1;
+            }
+        }
+        let offering = newest_at_risk?.offering();
+        (surplus > safely_removable)
+            .then(|| UnsafeScaleDown { offering: offering.clone(), unknown_worker: None })
     }
 
-    /// The request without unknown names, and those names.
-    fn known(&self, request: &ScaleRequest) -> (ScaleRequest, Vec<InstanceId>) {
-        if !self.all_seen() {
+    /// Returns the request without the names that no worker can have, and all names of no existing worker.
+    fn without_unknown_names(&self, request: &ScaleRequest) -> (ScaleRequest, Vec<InstanceId>) {
+        if !self.are_all_providers_listed() {
             return (request.clone(), Vec::new());
         }
-        let known = self.known_names();
-        // A worker that a listing has left out may be back in the next one.
-        let may_exist = |name: &&InstanceId| known.contains(*name) || crate::Memory::may_have_issued(name);
-        let keep: BTreeSet<InstanceId> = request.keep.iter().filter(may_exist).cloned().collect();
+        let existing = self.existing_names();
+
+        // Keep any name that Ostler could have issued: a worker that one listing omits may be back in the next.
+        let keep: BTreeSet<InstanceId> = request
+            .keep
+            .iter()
+            .filter(|name| existing.contains(*name) || crate::Memory::may_have_issued(name))
+            .cloned()
+            .collect();
         let delete =
-            request.delete.intersection(&known).filter(|name| !keep.contains(*name)).cloned().collect();
+            request.delete.intersection(&existing).filter(|name| !keep.contains(*name)).cloned().collect();
         let unknown =
-            request.keep.union(&request.delete).filter(|name| !known.contains(*name)).cloned().collect();
+            request.keep.union(&request.delete).filter(|name| !existing.contains(*name)).cloned().collect();
         (ScaleRequest { amount: request.amount, keep, delete }, unknown)
     }
 
-    fn notes(&self, request: &ScaleRequest, seq: u64, unknown: Vec<InstanceId>) -> Vec<Note> {
-        let (question, _) = self.question();
-        let Bounds { min, max } = Bounds::of(&Question { amount: Some(request.amount), ..question });
-        let count = |names: &BTreeSet<_>| u32::try_from(names.len()).unwrap_or(u32::MAX);
-        let (keep, delete) = (count(&request.keep), count(&request.delete));
-        let to = request.amount.clamp(min, max);
-        let mut notes = alloc::vec![note(
-            Severity::Info,
-            Reason::TargetAccepted { seq, amount: request.amount, keep, delete }
-        )];
-        if to != request.amount {
-            notes.push(note(Severity::Info, Reason::TargetClamped { amount: request.amount, to, min, max }));
+    /// The log entries for an accepted request: the request itself, and each way in which it is adjusted.
+    fn acceptance_notes(
+        &self,
+        request: &ScaleRequest,
+        seq: u64,
+        unknown_names: Vec<InstanceId>,
+    ) -> Vec<Note> {
+        let amount = request.amount;
+        let (input, _) = self.scaling_input();
+        let Bounds { min, max } = Bounds::of(&Question { amount: Some(amount), ..input });
+        let clamped = amount.clamp(min, max);
+        let keep = u32::try_from(request.keep.len()).unwrap_or(u32::MAX);
+        let delete = u32::try_from(request.delete.len()).unwrap_or(u32::MAX);
+
+        let mut reasons = alloc::vec![Reason::TargetAccepted { seq, amount, keep, delete }];
+        if clamped != amount {
+            reasons.push(Reason::TargetClamped { amount, to: clamped, min, max });
         }
-        if keep > to {
-            notes.push(note(Severity::Info, Reason::KeepWins { amount: to, keep }));
+        if keep > clamped {
+            reasons.push(Reason::KeepWins { amount: clamped, keep });
         }
-        if !unknown.is_empty() {
-            notes.push(note(Severity::Info, Reason::names_unknown(&unknown)));
+        if !unknown_names.is_empty() {
+            reasons.push(Reason::names_unknown(&unknown_names));
         }
-        notes
+        reasons.into_iter().map(|reason| workload_note(Severity::Info, reason)).collect()
     }
 
+    /// A plan that changes no instance record, and only stores the memory and logs the notes.
     pub(crate) fn plan(&self, memory: crate::Memory, notes: Vec<Note>) -> Plan {
         let report = Report::empty(self.now);
         Plan {
@@ -233,6 +296,6 @@ impl TargetStatus<'_> {
     }
 }
 
-fn note(severity: Severity, reason: Reason) -> Note {
+fn workload_note(severity: Severity, reason: Reason) -> Note {
     Note { subject: Subject::Workload, severity, reason }
 }

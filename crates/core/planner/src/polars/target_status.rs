@@ -1,10 +1,10 @@
-//! The state of a Polars cluster, as a question for `scaling::polars`. The planner, new requests and the scale that the
-//! scheduler sees all use the same question.
+//! Builds the input of `scaling::polars` from the state of a Polars cluster. The planner, the handling of new requests
+//! and the scale that is reported to the scheduler all use this input, so that they agree.
 
 use crate::fleet::exists;
 use crate::memory::Memory;
 use crate::memory::former_offerings::former_offerings;
-use crate::polars::worker_stays::WorkerStays;
+use crate::polars::worker_protection::Protection;
 use crate::snapshot::notices::Notices;
 use crate::supply::health::OfferingHealth;
 use crate::supply::{allowances, max_within};
@@ -19,105 +19,110 @@ use ostler_scaling::fleet::Stage;
 use ostler_scaling::polars::{self, Bounds, Question, Worker};
 use ostler_scaling::supply::Allowance;
 
-/// What each provider lists.
+/// The most recent listing of each provider's machines.
 pub type Listings = BTreeMap<ProviderId, Observed<Vec<CloudInstance>>>;
 
-/// One workload at one moment, for requests from outside. Only Polars clusters have a scale.
+/// A view of one workload at one moment, for answering external requests. Only Polars clusters have a scale.
 #[derive(Debug)]
 pub struct TargetStatus<'a> {
-    /// The moment.
     pub now: Timestamp,
-    /// Whose.
     pub workload: &'a WorkloadId,
-    /// How it is scaled.
     pub policy: &'a Policy,
-    /// Its offerings, in order of preference.
+    /// The workload's offerings, in order of preference.
     pub offerings: &'a [Offering],
-    /// What the planner remembers, the target among it.
+    /// The planner's memory, which includes the last accepted request.
     pub memory: &'a Memory,
-    /// Its records, oldest first.
+    /// The workload's instance records, oldest first.
     pub instances: Vec<&'a Instance>,
-    /// What the providers list, of other workloads too.
+    /// The providers' listings, which include the machines of other workloads.
     pub listings: &'a Listings,
-    /// The newest look at it.
+    /// The most recent observation of the workload. `None` before the first.
     pub state: Option<&'a Observed<WorkloadState>>,
 }
 
 impl TargetStatus<'_> {
-    /// The scale that the scheduler sees.
+    /// The desired, available, minimum and maximum numbers of workers, as reported to the scheduler.
     pub fn scale(&self) -> Scale {
-        self.with_assumed_records(|status| status.scale_on_record())
+        self.with_assumed_records(|status| status.scale_from_records())
     }
 
-    fn scale_on_record(&self) -> Scale {
-        let (question, _) = self.question();
-        let Bounds { min, max } = Bounds::of(&question);
-        let available = u32::try_from(self.available()).unwrap_or(u32::MAX);
-        // What is too many and may be busy counts until the scheduler asks for fewer. It would not if it did not know.
-        let answer = polars::decide(&question);
-        let stays = |(n, worker): &(usize, &Worker)| {
-            (worker.stage == Stage::Up || !worker.unseen) && !answer.removals.contains_key(n)
-        };
-        let staying = question.workers.iter().enumerate().filter(stays).count();
-        Scale { desired: answer.goal.max(u32::try_from(staying).unwrap_or(u32::MAX)), available, min, max }
+    fn scale_from_records(&self) -> Scale {
+        let (input, _) = self.scaling_input();
+        let Bounds { min, max } = Bounds::of(&input);
+        let available = u32::try_from(self.ready_worker_count()).unwrap_or(u32::MAX);
+
+        // Surplus workers that may be busy count as desired. Only a scale-down request can release them, and the
+        // scheduler would not send one if it did not know about them.
+        let decision = polars::decide(&input);
+        let remaining = input.workers.iter().enumerate().filter(|(index, worker)| {
+            (worker.stage == Stage::Up || !worker.unseen) && !decision.removals.contains_key(index)
+        });
+        let remaining = u32::try_from(remaining.count()).unwrap_or(u32::MAX);
+        Scale { desired: decision.goal.max(remaining), available, min, max }
     }
 
-    /// The question, and which record each of its workers is.
-    pub(crate) fn question(&self) -> (Question, Vec<&Instance>) {
-        let (names, notices) = (self.names(), self.notices());
+    /// Returns the policy's input and, by the same index as its workers, their instance records.
+    pub(crate) fn scaling_input(&self) -> (Question, Vec<&Instance>) {
+        let names = self.worker_names();
+        let notices = self.notices();
         let request = self.memory.polars.target.as_ref().map(|target| &target.request);
-        let (mut workers, mut records) = (Vec::new(), Vec::new());
+
+        let mut workers = Vec::new();
+        let mut records = Vec::new();
         for instance in &self.instances {
             let stage = match notices.stage(instance) {
-                // The scheduler may give it a query before it is seen to be ready.
+                // The scheduler may give a worker a query before Ostler has observed that it is ready.
                 Stage::Allocated | Stage::Installing => Stage::Up,
                 stage => stage,
             };
+            // Leave out workers that are terminating or presumed dead, and interrupted ones that are no longer listed.
             if stage > Stage::Up
-                || self.is_written_off(instance)
-                || self.memory.announced.contains_key(instance.id()) && !names.lists(instance)
+                || self.is_presumed_dead(instance)
+                || (self.memory.announced.contains_key(instance.id()) && !names.lists(instance))
             {
                 continue;
             }
-            let name = names.of(instance);
-            let stays = self.memory.why_worker_stays(name, None, self.now);
-            let keep = stays == Some(WorkerStays::Kept) || self.memory.overrides.keeps(instance);
+
+            let name = names.worker_name(instance);
+            let protection = self.memory.worker_protection(name, None, self.now);
+            let keep = protection == Some(Protection::Kept) || self.memory.overrides.keeps(instance);
             workers.push(Worker {
                 offering: OfferingIx::find(self.offerings, |offering| offering.id == *instance.offering()),
                 stage,
                 keep,
-                may_be_busy: stays.is_some(),
+                may_be_busy: protection.is_some(),
                 listed: !keep && request.is_some_and(|request| request.delete.contains(name)),
                 unseen: !self.is_seen(instance) || notices.cannot_end(instance),
             });
             records.push(*instance);
         }
-        let instances = || self.instances.iter().copied();
+
+        let instances = self.instances.iter().copied();
         let state = self.state.and_then(|observed| observed.result.as_ref().ok());
-        let former = former_offerings(self.offerings, self.memory, state, instances());
-        let allowances = allowances(self.policy, self.offerings, &former, self.memory, self.now, instances());
-        let offerings =
-            OfferingIx::all(self.offerings.len()).map(|n| self.offering(n, &allowances)).collect();
+        let former = former_offerings(self.offerings, self.memory, state, instances.clone());
+        let allowances = allowances(self.policy, self.offerings, &former, self.memory, self.now, instances);
+        let offerings = OfferingIx::all(self.offerings.len())
+            .map(|index| self.describe_offering(index, &allowances))
+            .collect();
         let amount = request.map(|request| request.amount).or(self.memory.polars.found);
         (Question { amount, max_total: self.policy.max_workers, allowances, offerings, workers }, records)
     }
 
-    /// Is the worker overdue, or had it stopped answering before the last request? Then another takes its place, even if
-    /// it cannot go yet.
-    fn is_written_off(&self, instance: &Instance) -> bool {
+    /// Whether the worker is overdue in starting, or had stopped responding before the last request, and that request
+    /// does not keep it. The worker is then replaced, even if it cannot be terminated yet.
+    fn is_presumed_dead(&self, instance: &Instance) -> bool {
+        let target = self.memory.polars.target.as_ref();
         if self.memory.attempts.is_overdue(instance.id()) {
-            let target = self.memory.polars.target.as_ref();
             return target.is_none_or(|target| !target.request.keep.contains(instance.name()));
         }
 
-        let since = self.memory.missing_since.get(instance.id()).zip(self.memory.polars.target.as_ref());
-        since.is_some_and(|(&since, target)| {
-            since + self.policy.timeouts.node_missing < target.accepted_at
-                && !target.request.keep.contains(instance.name())
-        })
+        let Some(target) = target else { return false };
+        let Some(&missing_since) = self.memory.missing_since.get(instance.id()) else { return false };
+        missing_since + self.policy.timeouts.node_missing < target.accepted_at
+            && !target.request.keep.contains(instance.name())
     }
 
-    pub(crate) fn names(&self) -> Names<'_> {
+    pub(crate) fn worker_names(&self) -> Names<'_> {
         Names::of_listings(self.listings, self.workload)
     }
 
@@ -125,69 +130,84 @@ impl TargetStatus<'_> {
         Notices::of(self.listings, self.policy)
     }
 
-    /// Names of existing workers: of live records and of listed machines.
-    pub(crate) fn known_names(&self) -> BTreeSet<InstanceId> {
-        let names = self.names();
-        let live = self.instances.iter().filter(|i| !i.state().name().is_final());
-        let mut known: BTreeSet<InstanceId> = live.map(|i| names.of(i).clone()).collect();
-        known.extend(names.0.values().map(|name| (*name).clone()));
-        known
+    /// The names of all existing workers, whether they have a live instance record or only a listed machine.
+    pub(crate) fn existing_names(&self) -> BTreeSet<InstanceId> {
+        let names = self.worker_names();
+        let live = self.instances.iter().filter(|instance| !instance.state().name().is_final());
+        let mut existing: BTreeSet<InstanceId> =
+            live.map(|instance| names.worker_name(instance).clone()).collect();
+        existing.extend(names.by_machine.values().map(|name| (*name).clone()));
+        existing
     }
 
-    /// Has every provider of its offerings been listed? Before that, an unknown name may still belong to a worker.
-    pub(crate) fn all_seen(&self) -> bool {
-        let seen = |offering: &Offering| {
-            self.listings.get(&offering.pool.provider).is_some_and(|look| look.result.is_ok())
-        };
-        self.offerings.iter().all(seen)
+    /// Whether the providers of all offerings have been listed. Until then, an unknown name may still belong to a
+    /// worker.
+    pub(crate) fn are_all_providers_listed(&self) -> bool {
+        self.offerings.iter().all(|offering| self.is_provider_listed(offering))
     }
 
-    /// Ready workers: those that run, answered at the newest look that saw anything, and will not be taken away.
-    fn available(&self) -> usize {
-        let seen = self.state.and_then(|look| look.result.as_ref().ok());
-        let up: Option<BTreeSet<&NodeId>> =
-            seen.map(|state| state.nodes.iter().filter(|n| n.status.is_up()).map(|n| &n.id).collect());
-        let notices = self.notices();
-        let ready = |i: &&&Instance| match i.state() {
-            _ if notices.get(i).is_some() => false,
-            State::Running { node, .. } => up.as_ref().is_none_or(|up| up.contains(node)),
-            _ => false,
-        };
-        self.instances.iter().filter(ready).count()
+    fn is_provider_listed(&self, offering: &Offering) -> bool {
+        self.listings.get(&offering.pool.provider).is_some_and(|listing| listing.result.is_ok())
     }
 
+    /// Whether the last listing of the instance's provider has succeeded.
     pub(crate) fn is_seen(&self, instance: &Instance) -> bool {
-        let of = self.offerings.iter().find(|offering| offering.id == *instance.offering());
-        let ok = |look: &Observed<_>| look.result.is_ok();
-        match of {
-            Some(offering) => self.listings.get(&offering.pool.provider).is_some_and(ok),
+        match self.offerings.iter().find(|offering| offering.id == *instance.offering()) {
+            Some(offering) => self.is_provider_listed(offering),
             // Any provider may have the machines of a removed offering, so all listings must have succeeded.
-            None => !self.listings.is_empty() && self.listings.values().all(ok),
+            None => !self.listings.is_empty() && self.listings.values().all(|listing| listing.result.is_ok()),
         }
     }
 
-    fn offering(&self, n: OfferingIx, allowances: &[Allowance]) -> polars::Offering {
-        let offering = &self.offerings[n];
+    /// How many workers are running, have no interruption notice, and responded in the last observation. If that
+    /// observation failed, the instance records alone decide.
+    fn ready_worker_count(&self) -> usize {
+        let state = self.state.and_then(|observed| observed.result.as_ref().ok());
+        let responding: Option<BTreeSet<&NodeId>> = state.map(|state| {
+            state.nodes.iter().filter(|node| node.status.is_up()).map(|node| &node.id).collect()
+        });
+        let notices = self.notices();
+
+        let ready = self.instances.iter().filter(|instance| {
+            let State::Running { node, .. } = instance.state() else { return false };
+            notices.get(instance).is_none() && responding.as_ref().is_none_or(|nodes| nodes.contains(node))
+        });
+        ready.count()
+    }
+
+    /// The current bounds and availability of one offering.
+    fn describe_offering(&self, index: OfferingIx, allowances: &[Allowance]) -> polars::Offering {
+        let offering = &self.offerings[index];
         let health = OfferingHealth { memory: self.memory, offering, policy: self.policy, now: self.now };
-        let unavailable = health.closed();
-        let seen = self.listings.get(&offering.pool.provider).is_some_and(|look| look.result.is_ok());
-        let refusal = unavailable.as_ref().and_then(|one| one.refusal);
-        let quota = refusal.is_some_and(|refusal| refusal.class == FailureClass::Quota);
-        let there =
-            self.instances.iter().filter(|i| *i.offering() == offering.id && !i.state().name().is_final());
-        // The minimums of Polars hold for all pools together, so it is enough that one offering carries its pool's.
-        let is_further_offering = offering.is_from_catalogue()
-            && self.offerings[..n.0].iter().rev().any(|before| before.pool.name == offering.pool.name);
-        let min = if is_further_offering { 0 } else { self.policy.min_at(offering, self.now) };
-        // Other offerings may stand in for this minimum, so the limits that they use up must not lower it.
-        let max = max_within(allowances, n, offering, || there.clone().count() + self.above_maximums())
-            .max(min.min(offering.max));
+        let backoff = health.closed();
+
+        // For Polars, the minimums apply to all pools together. So it is enough that a pool's first offering carries
+        // it.
+        let follows_sibling = offering.is_from_catalogue()
+            && self.offerings[..index.0].iter().rev().any(|earlier| earlier.pool.name == offering.pool.name);
+        let min = if follows_sibling { 0 } else { self.policy.min_at(offering, self.now) };
+
+        // Other offerings may provide the workers for this minimum, so the limits that they use up must not lower it.
+        let live = self
+            .instances
+            .iter()
+            .filter(|instance| *instance.offering() == offering.id && !instance.state().name().is_final());
+        let mut max =
+            max_within(allowances, index, offering, || live.clone().count() + self.count_above_maximums())
+                .max(min.min(offering.max));
+
+        // After a quota error, the machines that exist are all that the quota allows.
+        let refusal = backoff.as_ref().and_then(|backoff| backoff.refusal);
+        if refusal.is_some_and(|refusal| refusal.class == FailureClass::Quota) {
+            max = max.min(self.count_existing(offering));
+        }
+
         polars::Offering {
             min,
-            max: if quota { max.min(self.existing(offering)) } else { max },
-            unavailable: unavailable.is_some() || !seen,
+            max,
+            unavailable: backoff.is_some() || !self.is_provider_listed(offering),
             recently_failed: health.is_last_resort(),
-            leaving: self.leaving(offering),
+            leaving: self.count_terminating(offering),
             provider_picks_victims: self
                 .policy
                 .polars()
@@ -195,64 +215,79 @@ impl TargetStatus<'_> {
         }
     }
 
-    /// Workers above the maximum of their offering, or of a former offering, stay while they may be busy. The maximums of the other
-    /// offerings must leave room for them in the total, or launches that the limits allow would be withdrawn as surplus.
-    fn above_maximums(&self) -> usize {
-        let above = |offering: &Offering| self.existing(offering).saturating_sub(offering.max) as usize;
-        let is_of_former_offering =
-            |i: &&&Instance| exists(i) && self.offerings.iter().all(|offering| offering.id != *i.offering());
-        self.offerings.iter().map(above).sum::<usize>()
-            + self.instances.iter().filter(is_of_former_offering).count()
+    /// How many workers exceed the maximum of their offering, or belong to an offering that is no longer configured.
+    ///
+    /// These workers stay while they may be busy. The maximums of the other offerings must leave room for them in the
+    /// total, or launches that the limits allow would be withdrawn as surplus.
+    fn count_above_maximums(&self) -> usize {
+        let above_maximum: usize = self
+            .offerings
+            .iter()
+            .map(|offering| self.count_existing(offering).saturating_sub(offering.max) as usize)
+            .sum();
+        let unconfigured = self.instances.iter().filter(|instance| {
+            exists(instance) && self.offerings.iter().all(|offering| offering.id != *instance.offering())
+        });
+        above_maximum + unconfigured.count()
     }
 
-    fn leaving(&self, offering: &Offering) -> u32 {
+    /// How many machines of the offering still exist, but are being terminated or are presumed dead.
+    fn count_terminating(&self, offering: &Offering) -> u32 {
         let notices = self.notices();
-        let leaves = |i: &&&Instance| {
-            *i.offering() == offering.id
-                && exists(i)
-                && (notices.stage(i) > Stage::Up || self.is_written_off(i))
-        };
-        u32::try_from(self.instances.iter().filter(leaves).count()).unwrap_or(u32::MAX)
+        let terminating = self.instances.iter().filter(|instance| {
+            *instance.offering() == offering.id
+                && exists(instance)
+                && (notices.stage(instance) > Stage::Up || self.is_presumed_dead(instance))
+        });
+        u32::try_from(terminating.count()).unwrap_or(u32::MAX)
     }
 
-    /// Machines that an offering has or is about to get. With a quota, this is what it allows.
-    fn existing(&self, offering: &Offering) -> u32 {
-        let here = self.instances.iter().filter(|i| *i.offering() == offering.id && exists(i));
-        u32::try_from(here.count()).unwrap_or(u32::MAX)
+    /// How many machines of the offering exist or have been requested.
+    fn count_existing(&self, offering: &Offering) -> u32 {
+        let existing =
+            self.instances.iter().filter(|instance| *instance.offering() == offering.id && exists(instance));
+        u32::try_from(existing.count()).unwrap_or(u32::MAX)
     }
 }
 
-/// The names of workers: the id of the record that their machine was launched for, which may not be its present one.
-pub(crate) struct Names<'a>(BTreeMap<(&'a str, &'a str), &'a InstanceId>);
+/// The names by which the scheduler knows its workers. A worker is named after the instance record for which its
+/// machine was launched, which may not be the machine's current record.
+pub(crate) struct Names<'a> {
+    /// The name of each listed machine, by the provider's id of the machine and by its offering.
+    by_machine: BTreeMap<(&'a str, &'a str), &'a InstanceId>,
+}
 
 impl<'a> Names<'a> {
     pub(crate) fn of_listings(listings: &'a Listings, workload: &WorkloadId) -> Self {
-        let machines = listings.values().filter_map(|look| look.result.as_ref().ok()).flatten();
+        let machines = listings.values().filter_map(|listing| listing.result.as_ref().ok()).flatten();
         let named = machines.filter(|machine| machine.workload == *workload).filter_map(|machine| {
             let (name, _) = machine.launched_for.as_ref()?;
             Some(((machine.id.as_str(), machine.pool.as_str()), name))
         });
-        Self(named.collect())
+        Self { by_machine: named.collect() }
     }
 
-    /// The name of the worker on the machine with this id, or with an id that ends with it: `aws:///zone/i-0abc`.
-    pub(crate) fn of_machine(&self, id: &str) -> Option<&'a InstanceId> {
-        let is_it = |machine: &str| machine == id || machine.rsplit('/').next() == Some(id);
-        self.0.iter().find(|((machine, _), _)| is_it(machine)).map(|(_, name)| *name)
+    /// The name of the worker on the machine with this id. The id `i-0abc` also matches `aws:///zone/i-0abc`.
+    pub(crate) fn find_by_machine_id(&self, id: &str) -> Option<&'a InstanceId> {
+        self.by_machine
+            .iter()
+            .find(|((machine_id, _), _)| *machine_id == id || machine_id.rsplit('/').next() == Some(id))
+            .map(|(_, name)| *name)
     }
 
+    /// Whether a provider lists the instance's machine with a worker name.
     pub(crate) fn lists(&self, instance: &Instance) -> bool {
-        instance
-            .state()
-            .cloud()
-            .is_some_and(|cloud| self.0.contains_key(&(cloud.as_str(), instance.offering().as_str())))
+        instance.state().cloud().is_some_and(|cloud| {
+            self.by_machine.contains_key(&(cloud.as_str(), instance.offering().as_str()))
+        })
     }
 
-    pub(crate) fn of<'b>(&self, instance: &'b Instance) -> &'b InstanceId
+    /// The name of the instance's worker. If its machine is not listed, returns the name in the instance record.
+    pub(crate) fn worker_name<'b>(&self, instance: &'b Instance) -> &'b InstanceId
     where
         'a: 'b,
     {
-        let machine = instance.state().cloud().map(|cloud| (cloud.as_str(), instance.offering().as_str()));
-        machine.and_then(|machine| self.0.get(&machine).copied()).unwrap_or_else(|| instance.name())
+        let key = instance.state().cloud().map(|cloud| (cloud.as_str(), instance.offering().as_str()));
+        key.and_then(|key| self.by_machine.get(&key).copied()).unwrap_or_else(|| instance.name())
     }
 }

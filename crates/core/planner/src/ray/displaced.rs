@@ -1,98 +1,126 @@
-//! Work on machines that will be taken away. Ray asks for room for it only once the machine is gone, which is too late.
+//! Estimates the tasks on machines that their provider is about to take away, such as spot instances with an
+//! interruption notice. Ray reports those tasks as demand only once the machine is gone, which is too late to launch a
+//! replacement.
 
 use crate::draft::Draft;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use ostler_lifecycle::Instance;
 use ostler_model::{NodeStatus, Offering, Operator, Quantity, Resources, Selector, Shape, Task, Term};
 
-/// Requests for as much as is in use on each machine.
-pub(super) fn displaced(draft: &Draft<'_>) -> Vec<Task> {
-    let request = |instance: &Instance| {
-        draft.notices.get(instance)?;
-        let node = draft.node_of(instance).filter(|node| node.status != NodeStatus::Dead)?;
-        let offering = draft.offering(instance.offering())?;
-        // Placement groups and Ray itself add resources that no new node has.
-        let used = offering.resources.iter().map(|(name, most)| {
-            let used = node.total.get(name).saturating_sub(node.available.get(name));
-            (name.clone(), used.min(most))
-        });
-        let resources: Resources = used.filter(|(_, used)| !used.is_zero()).collect();
-        Some(likely_tasks(&draft.snapshot.offerings, offering, &resources))
-    };
-    draft
-        .instances
-        .values()
-        .filter_map(request)
-        .flatten()
-        .filter(|task| task.count > 0 && !task.shape.resources.0.is_empty())
-        .collect()
-}
+/// Synthetic tasks that request the resources in use on each machine with a notice.
+pub(super) fn estimate_displaced_tasks(draft: &Draft<'_>) -> Vec<Task> {
+    let mut tasks = Vec::new();
+    for instance in draft.instances.values().filter(|instance| draft.notices.get(instance).is_some()) {
+        let Some(node) = draft.node_of(instance).filter(|node| node.status != NodeStatus::Dead) else {
+            continue;
+        };
+        let Some(offering) = draft.offering(instance.offering()) else { continue };
 
-/// Ray does not say which tasks run on a node. A guess that is too small costs a boot and an idle timeout, but one that is too
-/// large is paid for until the work ends. So each busy accelerator counts as a task, and so does each other busy CPU.
-fn likely_tasks(offerings: &[Offering], old: &Offering, used: &Resources) -> Vec<Task> {
-    let whole = |amount: Quantity| (amount.as_ten_thousandths() + 9_999) / 10_000;
-    let on_accelerators = whole(used.accelerators());
-    let all = whole(used.get("CPU")).max(on_accelerators).max(1);
-    let task = |resources: Resources, count: i128| {
-        let uses_the_type = resources.accelerators().is_zero() == old.resources.accelerators().is_zero();
-        let selectors = if uses_the_type { likely_selectors(offerings, old, &resources) } else { Vec::new() };
-        Task { shape: Shape { resources, selectors }, count: count.try_into().unwrap_or(u64::MAX) }
-    };
-    if on_accelerators == 0 {
-        return alloc::vec![task(divided(used, all), all)];
+        // Count only declared resources. Ray and placement groups add others, which no new node has.
+        let mut used = Resources::default();
+        for (name, declared) in offering.resources.iter() {
+            let amount = node.total.get(name).saturating_sub(node.available.get(name)).min(declared);
+            if !amount.is_zero() {
+                used.0.insert(name.clone(), amount);
+            }
+        }
+        tasks.extend(split_into_tasks(&draft.snapshot.offerings, offering, &used));
     }
 
-    let mut plain = divided(used, all);
-    plain.0.retain(|name, _| ["CPU", "memory"].contains(&&**name));
-    let mut special = divided(used, on_accelerators);
-    special.overwrite(&plain);
-    alloc::vec![task(special, on_accelerators), task(plain, all - on_accelerators)]
+    tasks.retain(|task| task.count > 0 && !task.shape.resources.0.is_empty());
+    tasks
 }
 
+/// Splits the resources `used` on a node of the `interrupted` offering into tasks: one for each busy accelerator, and
+/// one for each further busy CPU. For example, 8 CPUs and 2 GPUs become two tasks of 1 CPU and 1 GPU, and six of 1 CPU.
+///
+/// Ray does not report which tasks run on a node. Small tasks are the safer guess: a node that is too small costs a
+/// boot and an idle timeout, but one that is too large is paid for until the work ends.
+fn split_into_tasks(offerings: &[Offering], interrupted: &Offering, used: &Resources) -> Vec<Task> {
+    let accelerator_tasks = round_up(used.accelerators());
+    let all_tasks = round_up(used.get("CPU")).max(accelerator_tasks).max(1);
+    if accelerator_tasks == 0 {
+        return alloc::vec![synthetic_task(offerings, interrupted, divided(used, all_tasks), all_tasks)];
+    }
+
+    // All tasks share the CPUs and the memory. The tasks with accelerators also share every other resource.
+    let mut cpu_shape = divided(used, all_tasks);
+    cpu_shape.0.retain(|name, _| ["CPU", "memory"].contains(&&**name));
+    let mut accelerator_shape = divided(used, accelerator_tasks);
+    accelerator_shape.overwrite(&cpu_shape);
+    alloc::vec![
+        synthetic_task(offerings, interrupted, accelerator_shape, accelerator_tasks),
+        synthetic_task(offerings, interrupted, cpu_shape, all_tasks - accelerator_tasks),
+    ]
+}
+
+/// The amount in whole units, rounded up.
+fn round_up(amount: Quantity) -> i128 {
+    (amount.as_ten_thousandths() + 9_999) / 10_000
+}
+
+fn synthetic_task(offerings: &[Offering], interrupted: &Offering, resources: Resources, count: i128) -> Task {
+    // A CPU task on a GPU node probably did not select that node, so it gets no selectors.
+    let matches_node_type =
+        resources.accelerators().is_zero() == interrupted.resources.accelerators().is_zero();
+    let selectors =
+        if matches_node_type { preferred_selectors(offerings, interrupted, &resources) } else { Vec::new() };
+    Task { shape: Shape { resources, selectors }, count: count.try_into().unwrap_or(u64::MAX) }
+}
+
+/// One of `parts` equal parts of the amounts, rounded down. Resources that become zero are left out.
 pub(super) fn divided(amounts: &Resources, parts: i128) -> Resources {
-    let scale = |amount: Quantity| Quantity::ten_thousandths(amount.as_ten_thousandths() / parts);
     amounts
         .iter()
-        .map(|(name, amount)| (name.clone(), scale(amount)))
+        .map(|(name, amount)| (name.clone(), Quantity::ten_thousandths(amount.as_ten_thousandths() / parts)))
         .filter(|(_, amount)| !amount.is_zero())
         .collect()
 }
 
-fn holds(offering: &Offering, amounts: &Resources) -> bool {
-    amounts.iter().all(|(name, amount)| amount <= offering.resources.get(name))
+/// The labels of `offering` that tasks on its nodes may have selected, as selector terms. Ray does not report the
+/// selectors of running tasks.
+pub(super) fn selectable_labels(offerings: &[Offering], offering: &Offering) -> Vec<Term> {
+    let mut terms = Vec::new();
+    for (key, value) in &offering.labels {
+        let term = Term { key: key.clone(), operator: Operator::In, values: [value.clone()].into() };
+        let is_selectable = match &**key {
+            "ray.io/node-group" => false,
+            "ray.io/accelerator-type" => true,
+            // Labels that vary within the pool (instance type, zone, capacity type) were chosen by Ostler, not by
+            // tasks.
+            _ => offerings
+                .iter()
+                .filter(|other| other.pool.name == offering.pool.name)
+                .all(|other| term.matches(&other.labels)),
+        };
+        if is_selectable {
+            terms.push(term);
+        }
+    }
+    terms
 }
 
-/// The labels of an offering that the work on its nodes may have selected. Ray does not say which it has.
-pub(super) fn selectable_labels(offerings: &[Offering], old: &Offering) -> Vec<Term> {
-    // Within a pool, Ostler has chosen the instance type, the zone and the market itself.
-    let siblings = || offerings.iter().filter(|other| other.pool.name == old.pool.name);
-    let is_telling = |term: &Term| match &*term.key {
-        "ray.io/node-group" => false,
-        "ray.io/accelerator-type" => true,
-        _ => siblings().all(|other| term.matches(&other.labels)),
-    };
-    let terms = old.labels.iter().map(|(key, value)| Term {
-        key: key.clone(),
-        operator: Operator::In,
-        values: [value.clone()].into(),
-    });
-    terms.filter(is_telling).collect()
-}
-
-/// The more labels a type shares with the old one, the better.
-fn likely_selectors(offerings: &[Offering], old: &Offering, used: &Resources) -> Vec<Selector> {
-    let terms = selectable_labels(offerings, old);
-    let large_enough = offerings.iter().filter(|other| holds(other, used));
-    let shared = |other: &Offering| {
-        Selector(terms.iter().filter(|term| term.matches(&other.labels)).cloned().collect())
-    };
-    let mut selectors = Vec::from_iter(large_enough.map(shared).collect::<BTreeSet<_>>());
-    if selectors.len() < 2 {
+/// Alternative selectors that prefer the offerings which share the most labels with the `interrupted` one. Empty if all
+/// offerings that are large enough for the task share the same labels with it.
+fn preferred_selectors(
+    offerings: &[Offering],
+    interrupted: &Offering,
+    requested: &Resources,
+) -> Vec<Selector> {
+    let terms = selectable_labels(offerings, interrupted);
+    let distinct: BTreeSet<Selector> = offerings
+        .iter()
+        .filter(|offering| requested.iter().all(|(name, amount)| amount <= offering.resources.get(name)))
+        .map(|offering| {
+            Selector(terms.iter().filter(|term| term.matches(&offering.labels)).cloned().collect())
+        })
+        .collect();
+    if distinct.len() < 2 {
         return Vec::new();
     }
+
+    let mut selectors = Vec::from_iter(distinct);
     selectors.sort_by_key(|selector| Reverse(selector.0.len()));
     selectors
 }

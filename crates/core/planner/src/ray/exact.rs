@@ -1,89 +1,137 @@
-//! Asks Ray's own policy, and adds what it does not know: the `limits`, and node types that are no longer configured.
+//! Calls `scaling::ray_exact`, the port of Ray's own autoscaler, and adds the two things that it does not know:
+//! Ostler's `limits`, and nodes whose type is no longer configured.
 
 use crate::memory::former_offerings::idle_timeout_of;
 use crate::supply::max_within;
-use ostler_model::{EndCause, LaunchCause, NodeKind, OfferingIx, RayPolicy};
+use alloc::vec::Vec;
+use ostler_model::{EndCause, LaunchCause, NodeKind, OfferingId, OfferingIx, RayPolicy};
 use ostler_scaling::decision::{Removal, Unfit};
 use ostler_scaling::fleet::MachineIx;
-use ostler_scaling::ray::problem::{Decision, Machine, Problem, Unplaced};
+use ostler_scaling::ray::problem::{Decision, Problem, Unplaced};
 use ostler_scaling::ray_exact::adapter;
 use ostler_scaling::supply::Supply;
 
-pub(super) fn decide(problem: &Problem, policy: &RayPolicy) -> Decision {
+pub(super) fn decide(input: &Problem, policy: &RayPolicy) -> Decision {
     let mut decision =
-        if problem.allowances.is_empty() { adapter::decide(problem) } else { within_limits(problem) };
-    // Nodes whose type is no longer configured would run for ever.
+        if input.allowances.is_empty() { adapter::decide(input) } else { decide_within_limits(input) };
+
+    // Ray's policy would leave nodes of an unconfigured type running for ever, so remove them once they are idle.
     let timeout = idle_timeout_of(None, policy);
-    for (n, machine) in problem.machines.iter().enumerate() {
-        let is_idle = machine.up.as_ref().zip(timeout).is_some_and(|(up, timeout)| up.idle > timeout);
-        if is_idle && problem.offerings.iter().all(|option| option.offering.id != machine.offering) {
-            decision.removals.push(Removal { machine: MachineIx(n), cause: EndCause::Idle });
+    for (index, machine) in input.machines.iter().enumerate() {
+        let is_idle = machine.up.as_ref().zip(timeout).is_some_and(|(node, timeout)| node.idle > timeout);
+        if is_idle && input.offerings.iter().all(|option| option.offering.id != machine.offering) {
+            decision.removals.push(Removal { machine: MachineIx(index), cause: EndCause::Idle });
         }
     }
     decision
 }
 
-/// Each offering is offered what it could have on its own. If the answer is too much for all together, the later
-/// placement groups wait, and the other launches are cut.
-fn within_limits(problem: &Problem) -> Decision {
-    let unlimited = problem.offerings.iter().map(|_| u64::MAX);
-    let mut supply = Supply::new(unlimited, None).within(&problem.allowances);
-    let mut lowered = problem.clone();
-    for (n, option) in OfferingIx::enumerate(&mut lowered.offerings) {
-        option.offering.max = max_within(&problem.allowances, n, &option.offering, || workers(problem, n));
+/// Enforces the `limits`, which span offerings, on a policy that knows only a maximum for each offering.
+fn decide_within_limits(input: &Problem) -> Decision {
+    let unlimited = input.offerings.iter().map(|_| u64::MAX);
+    let mut limits = Supply::new(unlimited, None).within(&input.allowances);
+
+    // Lower each offering's maximum to what the limits would allow if no other offering grew.
+    let mut limited_input = input.clone();
+    for (index, option) in OfferingIx::enumerate(&mut limited_input.offerings) {
+        option.offering.max =
+            max_within(&input.allowances, index, &option.offering, || worker_count(input, index));
     }
-    let tightest =
-        |n: OfferingIx| problem.allowances.iter().min_by_key(|one| one.room(n)).map(|one| one.limit.clone());
+
+    // The offerings together may still exceed a limit. A placement group must get all of its nodes or none, so postpone
+    // the later half of the groups until the rest fits.
     let mut decision = loop {
-        if let Some(decision) = with_whole_gangs(&lowered, &supply) {
+        if let Some(decision) = decide_with_whole_gangs(&limited_input, &limits) {
             break decision;
         }
-        lowered.gangs.truncate(lowered.gangs.len() / 2);
+        limited_input.gangs.truncate(limited_input.gangs.len() / 2);
     };
-    let offerings = OfferingIx::enumerate(&problem.offerings);
-    let why = offerings
-        .filter_map(|(n, one)| Some((one.offering.id.clone(), Unfit::AtLimit { limit: tightest(n)? })));
-    let waits = |index| Unplaced { index, count: 1, why: why.clone().collect() };
-    decision.unplaced_gangs.extend((lowered.gangs.len()..problem.gangs.len()).map(waits));
-    decision.launches.sort_by_key(|one| one.cause);
-    decision.launches.iter_mut().for_each(|one| one.count = supply.take_up_to(one.offering, one.count));
-    let lists = [&mut decision.unplaced_tasks, &mut decision.unplaced_gangs, &mut decision.unmet_floors];
-    for (id, why) in lists.into_iter().flatten().flat_map(|left| &mut left.why) {
-        let Some(n) = OfferingIx::find(&problem.offerings, |option| option.offering.id == *id) else {
-            continue;
-        };
-        let is_lowered = matches!(why, Unfit::PoolAtMax { max } if *max < problem.offerings[n].offering.max);
-        if let Some(limit) = tightest(n).filter(|_| is_lowered) {
-            *why = Unfit::AtLimit { limit };
-        }
+    for index in limited_input.gangs.len()..input.gangs.len() {
+        decision.unplaced_gangs.push(Unplaced { index, count: 1, why: tightest_limits(input) });
     }
+
+    // Cut the launches to the limits, in the order of their causes.
+    decision.launches.sort_by_key(|launch| launch.cause);
+    for launch in &mut decision.launches {
+        launch.count = limits.take_up_to(launch.offering, launch.count);
+    }
+
+    report_limits_instead_of_maximums(input, &mut decision);
     decision
 }
 
-/// An answer whose placement groups get all their nodes from the supply: Ray's own, or else one with a single offering.
-fn with_whole_gangs(problem: &Problem, supply: &Supply) -> Option<Decision> {
-    let of_one_offering = OfferingIx::all(problem.offerings.len())
-        .filter(|&n| supply.left(n) > 0)
-        .map(|n| adapter::decide(&only(problem, n)))
-        .filter(|decision| decision.unplaced_gangs.len() < problem.gangs.len());
-    [adapter::decide(problem)].into_iter().chain(of_one_offering).find(|decision| {
-        let first = decision.launches.iter().filter(|one| one.cause != LaunchCause::Demand);
-        problem.gangs.is_empty() || supply.allows(first.map(|one| (one.offering, one.count)))
-    })
-}
-
-/// The problem in which all other offerings grow only to their minimum.
-fn only(problem: &Problem, grows: OfferingIx) -> Problem {
-    let mut only = problem.clone();
-    for (n, option) in OfferingIx::enumerate(&mut only.offerings).filter(|&(n, _)| n != grows) {
-        let there = u32::try_from(workers(problem, n)).unwrap_or(u32::MAX);
-        option.offering.max = option.offering.max.min(there.max(option.offering.min));
+/// Where demand is blocked by a maximum that was only lowered for a limit, names the limit as the reason.
+fn report_limits_instead_of_maximums(input: &Problem, decision: &mut Decision) {
+    let all_unplaced = decision
+        .unplaced_tasks
+        .iter_mut()
+        .chain(&mut decision.unplaced_gangs)
+        .chain(&mut decision.unmet_floors);
+    for (id, unfit) in all_unplaced.flat_map(|unplaced| &mut unplaced.why) {
+        let Some(index) = OfferingIx::find(&input.offerings, |option| option.offering.id == *id) else {
+            continue;
+        };
+        let was_lowered =
+            matches!(unfit, Unfit::PoolAtMax { max } if *max < input.offerings[index].offering.max);
+        if was_lowered && let Some(at_limit) = tightest_limit(input, index) {
+            *unfit = at_limit;
+        }
     }
-    only
 }
 
-fn workers(problem: &Problem, n: OfferingIx) -> usize {
-    let is_here =
-        |one: &&Machine| one.offering == problem.offerings[n].offering.id && one.kind == NodeKind::Worker;
-    problem.machines.iter().filter(is_here).count()
+/// The [`tightest_limit`] of every offering.
+fn tightest_limits(input: &Problem) -> Vec<(OfferingId, Unfit)> {
+    OfferingIx::enumerate(&input.offerings)
+        .filter_map(|(index, option)| Some((option.offering.id.clone(), tightest_limit(input, index)?)))
+        .collect()
+}
+
+/// The limit that leaves room for the fewest machines of the offering, as a reason. `None` without limits.
+fn tightest_limit(input: &Problem, offering: OfferingIx) -> Option<Unfit> {
+    let tightest = input.allowances.iter().min_by_key(|allowance| allowance.room(offering))?;
+    Some(Unfit::AtLimit { limit: tightest.limit.clone() })
+}
+
+/// A decision whose placement groups get all of their nodes within the limits. `None` if none is found.
+fn decide_with_whole_gangs(input: &Problem, limits: &Supply) -> Option<Decision> {
+    // Launches for single tasks are left out, since they can be cut afterwards.
+    let fits_limits = |decision: &Decision| {
+        let launches = decision.launches.iter().filter(|launch| launch.cause != LaunchCause::Demand);
+        input.gangs.is_empty() || limits.allows(launches.map(|launch| (launch.offering, launch.count)))
+    };
+
+    let decision = adapter::decide(input);
+    if fits_limits(&decision) {
+        return Some(decision);
+    }
+
+    // Ray's mix of node types exceeds a limit. Try each type alone, and take the first that places some group.
+    for offering in OfferingIx::all(input.offerings.len()).filter(|&offering| limits.left(offering) > 0) {
+        let decision = adapter::decide(&with_single_growing_offering(input, offering));
+        if decision.unplaced_gangs.len() < input.gangs.len() && fits_limits(&decision) {
+            return Some(decision);
+        }
+    }
+    None
+}
+
+/// A copy of the input in which every offering except `growing` can grow only to its minimum.
+fn with_single_growing_offering(input: &Problem, growing: OfferingIx) -> Problem {
+    let mut restricted = input.clone();
+    for (index, option) in OfferingIx::enumerate(&mut restricted.offerings) {
+        if index != growing {
+            let workers = u32::try_from(worker_count(input, index)).unwrap_or(u32::MAX);
+            option.offering.max = option.offering.max.min(workers.max(option.offering.min));
+        }
+    }
+    restricted
+}
+
+fn worker_count(input: &Problem, offering: OfferingIx) -> usize {
+    let id = &input.offerings[offering].offering.id;
+    input
+        .machines
+        .iter()
+        .filter(|machine| machine.offering == *id && machine.kind == NodeKind::Worker)
+        .count()
 }

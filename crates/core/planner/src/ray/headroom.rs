@@ -1,16 +1,18 @@
-//! The headroom of a Ray cluster. Ray lists only the tasks that wait, so the shape of one that starts at once must be
-//! told from the resources that come into use.
+//! Connects Ray to [`crate::headroom`], which decides how much spare capacity `headroom: auto` keeps.
+//!
+//! Demand is the sum of the resources in use and of the pending tasks and bundles. Ray lists only pending tasks, so the
+//! shape of a task that starts at once must be inferred from the resources that come into use.
 
 use crate::draft::Draft;
 use crate::headroom::growth::Rise;
-use crate::headroom::{Growth, Request, above, boot_time, covering, fitting, report, times};
+use crate::headroom::{Growth, Request, boot_time, count_covering, count_fitting, excess, multiply, report};
 use crate::reason::Vocabulary;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use ostler_model::{
-    NodeStatus, Offering, OfferingIx, PoolHeadroom, Quantity, RayPolicy, Resources, Scoring, Shape, Task,
-    Timestamp, Want, WorkloadState,
+    NodeStatus, Offering, OfferingIx, Quantity, RayPolicy, Resources, Scoring, Shape, Task, Timestamp, Want,
+    WorkloadState,
 };
 use ostler_scaling::ray::problem::{Decision, Headroom};
 
@@ -24,110 +26,158 @@ impl Request for Shape {
     }
 }
 
-/// The room to keep free: that of pools, and then what `headroom: auto` finds.
-pub(crate) fn wanted(
+/// Returns the capacity to keep free, and adds it to the report: first the configured headroom of pools, and then the
+/// slots of `headroom: auto`.
+pub(crate) fn plan_headroom(
     draft: &mut Draft<'_>,
     policy: &RayPolicy,
     state: &WorkloadState,
-    seen_at: Timestamp,
+    observed_at: Timestamp,
 ) -> Vec<Headroom> {
     if policy.scoring == Scoring::RayExact {
         draft.memory.ray.growth = Growth::default();
         return Vec::new();
     }
-    let found = follow(draft, state, seen_at);
-    report::begin(draft, found.iter().map(|(shape, count)| (Vocabulary::Ray.shape(shape), *count)));
-    let of_offering = |headroom: &PoolHeadroom| {
+
+    let auto_slots = track_demand(draft, state, observed_at);
+    report::add_to_report(
+        draft,
+        auto_slots.iter().map(|(shape, count)| (Vocabulary::Ray.shape(shape), *count)),
+    );
+
+    let mut headroom = Vec::new();
+    for configured in &policy.headroom {
         let offering =
-            OfferingIx::find(&draft.snapshot.offerings, |offering| headroom.pool.selects(offering))?;
-        let shape = Shape { resources: headroom.shape.clone(), selectors: Vec::new() };
-        Some(Headroom { places: Task { shape, count: headroom.count.into() }, offering: Some(offering) })
-    };
-    let anywhere = |(shape, count)| Headroom { places: Task { shape, count }, offering: None };
-    policy.headroom.iter().filter_map(of_offering).chain(found.into_iter().map(anywhere)).collect()
+            OfferingIx::find(&draft.snapshot.offerings, |offering| configured.pool.selects(offering));
+        if offering.is_some() {
+            let shape = Shape { resources: configured.shape.clone(), selectors: Vec::new() };
+            headroom.push(Headroom { places: Task { shape, count: configured.count.into() }, offering });
+        }
+    }
+    for (shape, count) in auto_slots {
+        headroom.push(Headroom { places: Task { shape, count }, offering: None });
+    }
+    headroom
 }
 
-/// Warns of headroom that its pool cannot give.
-pub(crate) fn warn(draft: &mut Draft<'_>, decision: &Decision) {
-    for short in &decision.headroom_short {
-        report::warn(draft, short.count, &short.why);
+/// Warns of each pool that cannot provide its configured headroom.
+pub(crate) fn warn_of_shortfall(draft: &mut Draft<'_>, decision: &Decision) {
+    for shortfall in &decision.headroom_short {
+        report::warn_of_shortfall(draft, shortfall.count, &shortfall.why);
     }
 }
 
-fn follow(draft: &mut Draft<'_>, state: &WorkloadState, seen_at: Timestamp) -> Vec<(Shape, u64)> {
+/// Adds the current demand to the growth history, and returns the shapes and counts of the slots to keep free.
+fn track_demand(draft: &mut Draft<'_>, state: &WorkloadState, observed_at: Timestamp) -> Vec<(Shape, u64)> {
     let snapshot = draft.snapshot;
     let Some(auto) = snapshot.policy.auto_headroom else {
         draft.memory.ray.growth = Growth::default();
         return Vec::new();
     };
+
     let offerings: Vec<&Offering> = snapshot.offerings.iter().filter(|offering| offering.max > 0).collect();
-    let waiting = waiting(state, &offerings);
-    let mut demand = in_use(state, &offerings);
-    waiting.iter().for_each(|(shape, &count)| demand.add(&times(&shape.resources, count)));
-    let boot = boot_time(draft);
-    draft.memory.ray.growth.observe(seen_at, demand, boot, |rise| explain(&rise, &waiting, &offerings));
-    draft.memory.ray.growth.places(auto, &snapshot.offerings, snapshot.now)
+    let pending = pending_shapes(state, &offerings);
+    let mut demand = resources_in_use(state, &offerings);
+    for (shape, &count) in &pending {
+        demand.add(&multiply(&shape.resources, count));
+    }
+
+    let boot_time = boot_time(draft);
+    let growth = &mut draft.memory.ray.growth;
+    growth.observe(observed_at, demand, boot_time, |rise| infer_requests(&rise, &pending, &offerings));
+    growth.slots_to_keep(auto, &snapshot.offerings, snapshot.now)
 }
 
-/// Tasks and bundles that a new machine could hold.
-fn waiting<'s>(state: &'s WorkloadState, offerings: &[&Offering]) -> BTreeMap<&'s Shape, u64> {
-    let mut waiting: BTreeMap<&Shape, u64> = BTreeMap::new();
-    for bundle in Want::all(&state.demand.tasks, &state.demand.gangs, &[]).flat_map(|want| want.bundles) {
-        let count = waiting.entry(&bundle.shape).or_default();
+/// The number of pending tasks and bundles of each shape that fits on a new node.
+fn pending_shapes<'s>(state: &'s WorkloadState, offerings: &[&Offering]) -> BTreeMap<&'s Shape, u64> {
+    let mut pending: BTreeMap<&Shape, u64> = BTreeMap::new();
+    for bundle in Want::all(&state.demand.tasks, &state.demand.gangs, &[]).flat_map(|request| request.bundles)
+    {
+        let count = pending.entry(&bundle.shape).or_default();
         *count = count.saturating_add(bundle.count);
     }
-    waiting.retain(|shape, _| {
-        offerings.iter().any(|offering| fitting(&shape.resources, &offering.resources) > 0)
+    pending.retain(|shape, _| {
+        offerings.iter().any(|offering| count_fitting(&shape.resources, &offering.resources) > 0)
     });
-    waiting
+    pending
 }
 
-/// Of the resources that offerings declare. Objects fill the object store, but no task asks for it.
-fn in_use(state: &WorkloadState, offerings: &[&Offering]) -> Resources {
+/// How much of each resource that the offerings declare is in use on running and draining nodes.
+fn resources_in_use(state: &WorkloadState, offerings: &[&Offering]) -> Resources {
     let names: BTreeSet<&Arc<str>> =
         offerings.iter().flat_map(|offering| offering.resources.0.keys()).collect();
-    let used = |name: &str| -> Quantity {
-        let nodes =
-            state.nodes.iter().filter(|node| node.status.is_up() || node.status == NodeStatus::Draining);
-        nodes.map(|node| node.total.get(name).saturating_sub(node.available.get(name))).sum()
-    };
-    let names = names.into_iter().filter(|name| &***name != "object_store_memory");
-    names.map(|name| (name.clone(), used(name))).filter(|(_, used)| !used.is_zero()).collect()
+    let nodes = state.nodes.iter().filter(|node| node.status.is_up() || node.status == NodeStatus::Draining);
+
+    let mut in_use = Resources::default();
+    for name in names {
+        // Objects fill the object store, but no task requests it.
+        if &**name == "object_store_memory" {
+            continue;
+        }
+        let used: Quantity =
+            nodes.clone().map(|node| node.total.get(name).saturating_sub(node.available.get(name))).sum();
+        if !used.is_zero() {
+            in_use.0.insert(name.clone(), used);
+        }
+    }
+    in_use
 }
 
-/// A rise is taken for tasks of one known shape if it is a multiple of that. Otherwise it is what waits, and the rest is
-/// a new shape.
-fn explain(
+/// Guesses the shapes and counts of the requests that caused a rise in demand.
+fn infer_requests(
     rise: &Rise<'_, Shape>,
-    waiting: &BTreeMap<&Shape, u64>,
+    pending: &BTreeMap<&Shape, u64>,
     offerings: &[&Offering],
 ) -> Vec<(Shape, u64)> {
-    let multiple = |(shape, most): (&Shape, u64)| {
-        let count = fitting(&shape.resources, &rise.amounts).min(most);
-        above(&rise.amounts, &times(&shape.resources, count)).0.is_empty().then(|| (count, shape.clone()))
-    };
-    let of_waiting = waiting.iter().map(|(&shape, &count)| (shape, count)).filter_map(multiple).min();
-    let of_known = || rise.known.iter().map(|shape| (shape, u64::MAX)).filter_map(multiple).min();
-    if let Some((count, shape)) = of_waiting.or_else(of_known) {
-        return alloc::vec![(shape, count)];
+    // Prefer a single shape of which the rise is an exact multiple: a pending shape, or else one from the history. Of
+    // several such shapes, take the one that needs the fewest tasks.
+    let single_shape = pending
+        .iter()
+        .filter_map(|(&shape, &count)| Some((exact_multiple(&rise.amounts, shape, count)?, shape)))
+        .min()
+        .or_else(|| {
+            let known = rise.known_shapes.iter();
+            known.filter_map(|shape| Some((exact_multiple(&rise.amounts, shape, u64::MAX)?, shape))).min()
+        });
+    if let Some((count, shape)) = single_shape {
+        return alloc::vec![(shape.clone(), count)];
     }
-    let (mut requests, mut rest) = (Vec::new(), rise.amounts.clone());
-    for (&shape, &most) in waiting.iter().rev() {
-        let count = fitting(&shape.resources, &rest).min(most);
-        rest = above(&rest, &times(&shape.resources, count));
+
+    // Otherwise attribute as much as possible to the pending shapes, and treat the remainder as a new shape.
+    let mut requests = Vec::new();
+    let mut remainder = rise.amounts.clone();
+    for (&shape, &pending_count) in pending.iter().rev() {
+        let count = count_fitting(&shape.resources, &remainder).min(pending_count);
+        remainder = excess(&remainder, &multiply(&shape.resources, count));
         requests.push((shape.clone(), count));
     }
-    requests.extend(in_parts(&rest, offerings));
+    requests.extend(split_to_fit_a_node(&remainder, offerings));
     requests
 }
 
-/// The fewest equal parts of which each fits on a new machine.
-fn in_parts(amounts: &Resources, offerings: &[&Offering]) -> Option<(Shape, u64)> {
-    let has_all =
-        |offering: &&&Offering| amounts.0.keys().all(|name| offering.resources.get(name) > Quantity::ZERO);
-    let counts = offerings.iter().filter(has_all).map(|offering| covering(&offering.resources, amounts));
-    let count = counts.min().filter(|&count| count > 0)?;
-    let part = |amount: Quantity| Quantity::ten_thousandths(amount.as_ten_thousandths() / i128::from(count));
-    let resources = amounts.iter().map(|(name, amount)| (name.clone(), part(amount))).collect();
+/// How many tasks of the shape add up to exactly `amounts`. `None` if no count up to `max_count` does.
+fn exact_multiple(amounts: &Resources, shape: &Shape, max_count: u64) -> Option<u64> {
+    let count = count_fitting(&shape.resources, amounts).min(max_count);
+    excess(amounts, &multiply(&shape.resources, count)).0.is_empty().then_some(count)
+}
+
+/// Splits `amounts` into the fewest equal parts that each fit on a new node, and returns their shape and count. `None`
+/// if `amounts` is empty, or no offering has all of its resources.
+fn split_to_fit_a_node(amounts: &Resources, offerings: &[&Offering]) -> Option<(Shape, u64)> {
+    let count = offerings
+        .iter()
+        .filter(|offering| amounts.0.keys().all(|name| offering.resources.get(name) > Quantity::ZERO))
+        .map(|offering| count_covering(&offering.resources, amounts))
+        .min()?;
+    if count == 0 {
+        return None;
+    }
+
+    let resources = amounts
+        .iter()
+        .map(|(name, amount)| {
+            (name.clone(), Quantity::ten_thousandths(amount.as_ten_thousandths() / i128::from(count)))
+        })
+        .collect();
     Some((Shape { resources, selectors: Vec::new() }, count))
 }

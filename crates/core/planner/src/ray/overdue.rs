@@ -1,4 +1,5 @@
-//! Reports the nodes that should go, and stay because they have actors or bundles.
+//! Warns of Ray nodes that are outdated or exceed a maximum, but are not removed because they hold actors or placement
+//! group bundles.
 
 use super::problem::Question;
 use crate::draft::Draft;
@@ -8,41 +9,42 @@ use alloc::collections::BTreeMap;
 use ostler_model::{EndCause, OfferingId};
 use ostler_scaling::fleet::Stage;
 
-/// Runs after the removals, so that only what is still too much counts.
-pub(super) fn warn(draft: &mut Draft<'_>, question: &Question) {
-    let machines = question.problem.machines.iter().zip(&question.serials);
+/// Call this after the plan's removals, so that only the nodes that are still in excess are reported.
+pub(super) fn warn_of_blocked_removals(draft: &mut Draft<'_>, prepared: &Question) {
+    let machines = prepared.problem.machines.iter().zip(&prepared.serials);
     let mut stateful =
-        machines.filter(|(machine, _)| machine.up.as_ref().is_some_and(|up| up.stateful)).peekable();
+        machines.filter(|(machine, _)| machine.up.as_ref().is_some_and(|node| node.stateful)).peekable();
     if stateful.peek().is_none() {
         return;
     }
 
-    let mut staying: BTreeMap<OfferingId, u32> = BTreeMap::new();
-    for record in draft.instances.values().filter(|record| draft.stage(record) == Stage::Up) {
-        *staying.entry(record.offering().clone()).or_default() += 1;
+    let mut running_by_offering: BTreeMap<OfferingId, u32> = BTreeMap::new();
+    for instance in draft.instances.values().filter(|instance| draft.stage(instance) == Stage::Up) {
+        *running_by_offering.entry(instance.offering().clone()).or_default() += 1;
     }
-    let mut total: u32 = staying.values().sum();
+    let mut running_in_total: u32 = running_by_offering.values().sum();
 
     let policy = &draft.snapshot.policy;
-    for (machine, serial) in stateful {
-        let Some(serial) = serial.filter(|serial| draft.stage(&draft.instances[serial]) == Stage::Up) else {
+    for (machine, &serial) in stateful {
+        let Some(serial) = serial else { continue };
+        if draft.stage(&draft.instances[&serial]) != Stage::Up || machine.keep {
             continue;
-        };
-        let Some(in_offering) = staying.get_mut(&machine.offering).filter(|_| !machine.keep) else {
-            continue;
-        };
+        }
+        let Some(running) = running_by_offering.get_mut(&machine.offering) else { continue };
+
         let cause = if machine.outdated && policy.replace_outdated {
             EndCause::Outdated
-        } else if draft.offering(&machine.offering).is_some_and(|offering| *in_offering > offering.max) {
+        } else if draft.offering(&machine.offering).is_some_and(|offering| *running > offering.max) {
             EndCause::MaxPerPool
-        } else if policy.max_workers.is_some_and(|max| total > max) {
+        } else if policy.max_workers.is_some_and(|max| running_in_total > max) {
             EndCause::MaxTotal
         } else {
             continue;
         };
 
-        *in_offering -= 1;
-        total -= 1;
+        // Count the node as removed. With five nodes and a maximum of three, only two are then reported.
+        *running -= 1;
+        running_in_total -= 1;
         let instance = draft.instances[&serial].id().clone();
         draft.warn(Subject::Instance(instance), Reason::OverdueStateful { cause });
     }

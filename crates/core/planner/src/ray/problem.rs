@@ -1,7 +1,9 @@
-//! Describes a Ray cluster as a question for `scaling::ray`.
+//! Builds the input of the Ray scaling policies from the instance records, the planner's memory and the observed
+//! cluster: the machines with their idle times, the pending demand, and the offerings with their recent failures.
 
-use super::not_taken::NotTaken;
-use super::{consolidation, displaced::displaced, fractions, give_up, memory, slices::Slices};
+use super::slices::Slices;
+use super::unscheduled_tasks::Exclusions;
+use super::{consolidation, displaced, fractional_gpus, needed_nodes, never_needed, undersized_nodes};
 use crate::draft::{Draft, Serial};
 use crate::fleet::{is_outdated, stays};
 use crate::memory::former_offerings::{self, FormerOffering};
@@ -9,7 +11,7 @@ use crate::steps::nodes::awaits_setup;
 use crate::steps::scale::samples::Samples;
 use crate::steps::scale::trials;
 use crate::supply::{generations, minimum, places};
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cell::LazyCell;
 use ostler_lifecycle::{Instance, State, StateName};
@@ -20,136 +22,160 @@ use ostler_model::{
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::ray::problem::{Headroom, Machine, OfferingOption, Problem, Up};
 
-/// The question, and what its numbers mean to us.
+/// The input of the scaling policy, with the mappings from its indexes back to instance records and Ray's demand.
 pub(crate) struct Question {
     pub(crate) problem: Problem,
-    /// Which record each of its machines is (`None`: the head, or a node that is not ours).
+    /// The instance record of each machine in the input, by the same index. `None` for the head and unmanaged nodes.
     pub(crate) serials: Vec<Option<Serial>>,
-    /// Where its demand stands in the workload's lists.
-    pub(crate) demand: Order,
+    pub(crate) demand_order: DemandOrder,
 }
 
-/// The order of the demand in the question. Ray lists it in no meaningful order, so it is sorted, except for
-/// `ray-exact`.
-pub(crate) struct Order {
+/// For each task and placement group in the policy's input, its index in the lists that Ray reported.
+///
+/// Ray lists demand in no meaningful order, so it is sorted to make plans reproducible. `ray-exact` keeps Ray's order.
+pub(crate) struct DemandOrder {
     tasks: Vec<usize>,
     gangs: Vec<usize>,
 }
 
-impl Order {
-    fn of(policy: &RayPolicy, demand: &Demand) -> Self {
+impl DemandOrder {
+    fn new(policy: &RayPolicy, demand: &Demand) -> Self {
         let mut tasks: Vec<usize> = (0..demand.tasks.len()).collect();
         let mut gangs: Vec<usize> = (0..demand.gangs.len()).collect();
         if policy.scoring == Scoring::Ray {
-            tasks.sort_by_key(|&n| (&demand.tasks[n].shape, demand.tasks[n].count));
-            gangs.sort_by_key(|&n| &demand.gangs[n].id);
+            tasks.sort_by_key(|&index| (&demand.tasks[index].shape, demand.tasks[index].count));
+            gangs.sort_by_key(|&index| &demand.gangs[index].id);
         }
         Self { tasks, gangs }
     }
 
-    /// How many entries of the workload's list of tasks are in the question. They come first.
-    pub(crate) const fn tasks(&self) -> usize {
+    /// Drops the demand that no node accepts, and returns the remaining tasks with their reduced counts.
+    fn drop_excluded(&mut self, demand: &Demand, exclusions: &mut Exclusions<'_>) -> Vec<Task> {
+        let mut tasks = Vec::new();
+        for index in core::mem::take(&mut self.tasks) {
+            if let Some(count) = exclusions.subtract_excluded(&demand.tasks[index]) {
+                tasks.push(Task { count, ..demand.tasks[index].clone() });
+                self.tasks.push(index);
+            }
+        }
+
+        // A placement group needs all of its bundles, so one excluded bundle drops the whole group.
+        for index in core::mem::take(&mut self.gangs) {
+            let mut bundles = demand.gangs[index].bundles.iter();
+            if bundles.all(|bundle| exclusions.subtract_excluded(bundle).is_some()) {
+                self.gangs.push(index);
+            }
+        }
+        tasks
+    }
+
+    /// How many entries of the input's task list were reported by Ray. They precede the entries that the planner adds.
+    pub(crate) const fn task_count(&self) -> usize {
         self.tasks.len()
     }
 
-    /// The place in the workload's list.
-    pub(crate) fn index(&self, kind: LaunchCause, n: usize) -> usize {
+    /// Translates an index into the input's list of this `kind` of demand to an index into Ray's list.
+    pub(crate) fn original_index(&self, kind: LaunchCause, index: usize) -> usize {
         match kind {
-            LaunchCause::Gang => self.gangs[n],
-            LaunchCause::Demand => self.tasks[n],
-            _ => n,
+            LaunchCause::Gang => self.gangs[index],
+            LaunchCause::Demand => self.tasks[index],
+            _ => index,
         }
     }
 }
 
-/// Asks what should be.
-pub(crate) fn problem(
-    draft: &Draft<'_>,
-    policy: &RayPolicy,
-    state: &WorkloadState,
-    headroom: Vec<Headroom>,
-) -> Question {
-    let all = &draft.snapshot.policy;
-    let mut not_taken = NotTaken::of(&draft.memory, policy, draft.snapshot.now);
-    let (mut machines, serials) = machines(draft, policy);
-    for up in machines.iter_mut().filter_map(|machine| machine.up.as_mut()) {
-        fractions::discount(draft, up);
-        if not_taken.is_by(&up.node) {
-            (up.total, up.available) = Default::default();
+impl Question {
+    pub(crate) fn new(
+        draft: &Draft<'_>,
+        policy: &RayPolicy,
+        state: &WorkloadState,
+        headroom: Vec<Headroom>,
+    ) -> Self {
+        let snapshot = draft.snapshot;
+        let mut exclusions = Exclusions::new(&draft.memory, policy, snapshot.now);
+
+        // Capacity on which pending tasks have failed to start does not count.
+        let (mut machines, serials) = describe_machines(draft, policy);
+        for node in machines.iter_mut().filter_map(|machine| machine.up.as_mut()) {
+            fractional_gpus::hide_fragmented_accelerators(draft, node);
+            if exclusions.is_node_excluded(&node.node) {
+                node.total = Resources::default();
+                node.available = Resources::default();
+            }
         }
-    }
-    let mut demand = Order::of(policy, &state.demand);
-    let mut tasks = Vec::new();
-    demand.tasks.retain(|&n| {
-        let left = not_taken.left(&state.demand.tasks[n]);
-        left.map(|count| tasks.push(Task { count, ..state.demand.tasks[n].clone() })).is_some()
-    });
-    demand
-        .gangs
-        .retain(|&n| state.demand.gangs[n].bundles.iter().all(|bundle| not_taken.left(bundle).is_some()));
-    let marked = marked(draft, state);
-    for (machine, serial) in machines.iter_mut().zip(&serials) {
-        machine.keep |= serial.is_some_and(|serial| {
-            let record = &draft.instances[&serial];
-            marked.contains(&serial)
-                || trials::is_on_trial(draft, record)
-                || consolidation::awaits(draft, record)
-                || minimum::is_coming_for(draft, record)
-        });
-    }
-    let samples = memory::samples(draft);
-    let prices = generations::prices(&draft.snapshot.offerings);
-    let with_head = |offering: &Offering, price| {
-        let mut option = option(draft, policy, &samples, offering);
-        option.offering.price = price;
-        if policy.scoring == Scoring::Ray && offering.min > 0 {
-            // The minimum is one of workers, and the policy counts the head too.
-            let heads =
-                machines.iter().filter(|one| one.offering == offering.id && one.kind == NodeKind::Head);
-            option.offering.min = offering.min.saturating_add(heads.count() as u32);
+
+        let mut demand_order = DemandOrder::new(policy, &state.demand);
+        let tasks = demand_order.drop_excluded(&state.demand, &mut exclusions);
+
+        // Keep the machines that are needed for a reason that the policy cannot see.
+        let labelled = kept_by_label(draft, state);
+        for (machine, &serial) in machines.iter_mut().zip(&serials) {
+            let Some(serial) = serial else { continue };
+            let instance = &draft.instances[&serial];
+            machine.keep |= labelled.contains(&serial)
+                || trials::is_on_trial(draft, instance)
+                || consolidation::awaits(draft, instance)
+                || minimum::is_coming_for(draft, instance);
         }
-        option
-    };
-    let offerings = || OfferingIx::enumerate(&draft.snapshot.offerings);
-    let shortage = |(n, offering): (OfferingIx, &Offering)| {
-        let here =
-            draft.instances.values().filter(|i| *i.offering() == offering.id && stays(i.state().name()));
-        Some((n, draft.health(offering).shortage(|| here.count())?))
-    };
-    let refused = offerings().filter(|(_, offering)| draft.health(offering).refusals().next().is_some());
-    let scarce = offerings().filter(|(_, offering)| draft.health(offering).is_last_resort());
-    let too_small = if tasks.is_empty() { BTreeSet::new() } else { places::too_small(draft) };
-    // Ray's own policy knows only the node types of the configuration.
-    let former = if policy.scoring == Scoring::Ray { draft.former_offerings() } else { Vec::new() };
-    let problem = Problem {
-        former_offerings: former.len(),
-        offerings: offerings()
-            .map(|(n, offering)| with_head(offering, prices[n]))
-            .chain(former.into_iter().map(|former| former_option(draft, policy, &samples, former)))
-            .collect(),
-        allowances: draft.allowances(|_| true),
-        shortages: offerings().filter_map(shortage).collect(),
-        probed: refused.map(|(n, _)| n).collect(),
-        last_resort: scarce.map(|(n, _)| n).chain(too_small).collect(),
-        reserved: policy.reserved.clone(),
-        head_pool: policy.head_pool.clone(),
-        max_machines: all.max_workers.map(|workers| u64::from(workers) + heads(policy, state)),
-        machines,
-        // What the workload asks for comes first.
-        tasks: [tasks, displaced(draft)].concat(),
-        gangs: demand.gangs.iter().map(|&n| state.demand.gangs[n].clone()).collect(),
-        floors: state.demand.floors.clone(),
-        is_launching: !headroom.is_empty() && is_launching(draft),
-        headroom,
-        idle_timeout: policy.idle_timeout,
-        pending_idle_timeout: policy.pending_idle_timeout,
-        replace_outdated: all.replace_outdated,
-        conserve_gpu: policy.conserve_gpu,
-    };
-    Question { problem, serials, demand }
+
+        // Tell the policy about the recent failures of each offering.
+        let mut shortages = BTreeMap::new();
+        let mut probed = BTreeSet::new();
+        let mut last_resort = if tasks.is_empty() { BTreeSet::new() } else { places::too_small(draft) };
+        for (index, offering) in OfferingIx::enumerate(&snapshot.offerings) {
+            let health = draft.health(offering);
+            if let Some(shortage) = health.shortage(|| count_active_machines(draft, &offering.id)) {
+                shortages.insert(index, shortage);
+            }
+            if health.refusals().next().is_some() {
+                probed.insert(index);
+            }
+            if health.is_last_resort() {
+                last_resort.insert(index);
+            }
+        }
+
+        // Ray's own autoscaler knows only the configured node types.
+        let former = if policy.scoring == Scoring::Ray { draft.former_offerings() } else { Vec::new() };
+        let input = Problem {
+            former_offerings: former.len(),
+            offerings: offering_options(draft, policy, &machines, former),
+            allowances: draft.allowances(|_| true),
+            shortages,
+            probed,
+            last_resort,
+            reserved: policy.reserved.clone(),
+            head_pool: policy.head_pool.clone(),
+            max_machines: snapshot
+                .policy
+                .max_workers
+                .map(|workers| u64::from(workers) + head_count(policy, state)),
+            machines,
+            // The tasks that Ray reported must come first. See `DemandOrder::task_count`.
+            tasks: [tasks, displaced::estimate_displaced_tasks(draft)].concat(),
+            gangs: demand_order.gangs.iter().map(|&index| state.demand.gangs[index].clone()).collect(),
+            floors: state.demand.floors.clone(),
+            is_launching: !headroom.is_empty() && is_launching(draft),
+            headroom,
+            idle_timeout: policy.idle_timeout,
+            pending_idle_timeout: policy.pending_idle_timeout,
+            replace_outdated: snapshot.policy.replace_outdated,
+            conserve_gpu: policy.conserve_gpu,
+        };
+        Self { problem: input, serials, demand_order }
+    }
 }
 
-/// Does a launch wait for its turn, or has one been requested within the last second?
+/// How many machines of the offering are starting or running, and are not being removed.
+fn count_active_machines(draft: &Draft<'_>, offering: &OfferingId) -> usize {
+    draft
+        .instances
+        .values()
+        .filter(|instance| instance.offering() == offering && stays(instance.state().name()))
+        .count()
+}
+
+/// Whether a launch is queued, or was requested within the last second.
 fn is_launching(draft: &Draft<'_>) -> bool {
     draft.instances.values().any(|instance| match instance.state().name() {
         StateName::Queued => true,
@@ -158,73 +184,103 @@ fn is_launching(draft: &Draft<'_>) -> bool {
     })
 }
 
-/// Machines that the label of a node keeps, with the rest of their slices.
-pub(super) fn marked(draft: &Draft<'_>, state: &WorkloadState) -> BTreeSet<Serial> {
+/// The machines whose node has the label `ostler.dev/keep`, and the other machines of their TPU slices.
+pub(super) fn kept_by_label(draft: &Draft<'_>, state: &WorkloadState) -> BTreeSet<Serial> {
     let mut nodes = state.nodes.iter().filter(|node| node.status.is_up() && node.is_marked_keep()).peekable();
     if nodes.peek().is_none() {
         return BTreeSet::new();
     }
-    let (owners, slices) = (draft.owners(), Slices::of(draft));
-    nodes.filter_map(|node| owners.under(node)).flat_map(|serial| slices.with(serial)).collect()
+
+    let owners = draft.owners();
+    let slices = Slices::new(draft);
+    nodes.filter_map(|node| owners.under(node)).flat_map(|serial| slices.slice_members(serial)).collect()
 }
 
-/// How many heads the bound over all machines leaves room for: also for one that is not up just now.
-fn heads(policy: &RayPolicy, state: &WorkloadState) -> u64 {
-    let up = state.nodes.iter().filter(|node| node.head && node.status.is_up()).count() as u64;
-    up.max(u64::from(policy.head_pool.is_some()))
+/// How many head nodes to add to `max_workers`. A configured head counts even while it is down.
+fn head_count(policy: &RayPolicy, state: &WorkloadState) -> u64 {
+    let running = state.nodes.iter().filter(|node| node.head && node.status.is_up()).count() as u64;
+    running.max(u64::from(policy.head_pool.is_some()))
 }
 
-fn option(
+/// The configured offerings in their order, followed by the `former` ones.
+fn offering_options(
+    draft: &Draft<'_>,
+    policy: &RayPolicy,
+    machines: &[Machine],
+    former: Vec<FormerOffering>,
+) -> Vec<OfferingOption> {
+    let samples = undersized_nodes::size_samples(draft);
+    let prices = generations::prices(&draft.snapshot.offerings);
+
+    let mut options = Vec::with_capacity(prices.len() + former.len());
+    for (offering, price) in draft.snapshot.offerings.iter().zip(prices) {
+        let mut option = offering_option(draft, policy, &samples, offering);
+        option.offering.price = price;
+
+        // The configured minimum counts only workers, but the policy counts the head too.
+        if policy.scoring == Scoring::Ray && offering.min > 0 {
+            let heads = machines
+                .iter()
+                .filter(|machine| machine.offering == offering.id && machine.kind == NodeKind::Head);
+            option.offering.min = offering.min.saturating_add(heads.count() as u32);
+        }
+        options.push(option);
+    }
+    options.extend(former.into_iter().map(|former| former_offering_option(draft, policy, &samples, former)));
+    options
+}
+
+fn offering_option(
     draft: &Draft<'_>,
     policy: &RayPolicy,
     samples: &Samples<'_, Resources>,
     offering: &Offering,
 ) -> OfferingOption {
-    let now = draft.snapshot.now;
-    let unneeded = draft.memory.offerings.get(&offering.id).and_then(|memory| memory.pending_unneeded_since);
+    let unneeded_since =
+        draft.memory.offerings.get(&offering.id).and_then(|memory| memory.pending_unneeded_since);
     let resources = match policy.scoring {
         Scoring::RayExact => offering.resources.clone(),
-        Scoring::Ray => memory::real_resources(draft, samples, offering),
+        Scoring::Ray => undersized_nodes::expected_resources(draft, samples, offering),
     };
     OfferingOption {
         offering: Offering { resources, ..offering.clone() },
-        availability: availability(draft, offering),
-        recoverable: recoverable(draft, offering),
-        // Ray knows no such hold, its score alone leads the demand elsewhere.
+        availability: availability_score(draft, offering),
+        recoverable: recovery_score(draft, offering),
+        // Ray's own autoscaler has no backoff. Only its scores steer demand to other node types.
         backing_off: policy.scoring == Scoring::Ray
             && (draft.unavailable(&offering.id).is_some() || !draft.is_seen(&offering.id)),
-        pending_unneeded: unneeded.map(|since| now.since(since)),
+        pending_unneeded: unneeded_since.map(|since| draft.snapshot.now.since(since)),
     }
 }
 
-/// A former offering launches nothing, and no bound of its own removes its machines.
-fn former_option(
+/// Describes an offering that is no longer configured. It launches nothing, and has no maximum that removes machines.
+fn former_offering_option(
     draft: &Draft<'_>,
     policy: &RayPolicy,
     samples: &Samples<'_, Resources>,
     former: FormerOffering,
 ) -> OfferingOption {
-    let FormerOffering { offering, is_unknown } = former;
-    // Work must not wait for a starting machine that may be too small for it.
-    let resources = if is_unknown { Resources::default() } else { offering.resources };
+    let offering = former.offering;
+    // If the size is only a guess, demand must not wait for a starting machine that may be too small for it.
+    let resources = if former.is_unknown { Resources::default() } else { offering.resources };
     let idle_timeout = former_offerings::idle_timeout_of(None, policy);
     let pool = Pool { idle_timeout, ..offering.pool.without_bounds() }.into();
     let offering = Offering { pool, resources, min: 0, max: u32::MAX, ..offering };
-    OfferingOption { backing_off: true, ..option(draft, policy, samples, &offering) }
+    OfferingOption { backing_off: true, ..offering_option(draft, policy, samples, &offering) }
 }
 
-/// 1 for an offering that never timed out; below that, the longer ago the better: newest 0, one ten-thousandth more
-/// for each older one. Only the order matters (Ray: `1 - t/t_newest` of Unix seconds).
-fn availability(draft: &Draft<'_>, offering: &Offering) -> Quantity {
+/// Ranks offerings by their last start timeout. The score is 1 without a timeout, 0 for the most recent timeout, and
+/// 0.0001 more for each older one. Ray computes `1 - t/t_newest` from Unix seconds, but only the order matters.
+fn availability_score(draft: &Draft<'_>, offering: &Offering) -> Quantity {
     let Some(age) = draft.health(offering).since_timeout() else { return Quantity::ONE };
-    let others = draft.snapshot.offerings.iter().filter_map(|other| draft.health(other).since_timeout());
-    let newer: BTreeSet<Millis> = others.filter(|&other| other < age).collect();
-    Quantity::ten_thousandths(newer.len().min(9_999) as i128)
+    let all_ages = draft.snapshot.offerings.iter().filter_map(|other| draft.health(other).since_timeout());
+    let more_recent: BTreeSet<Millis> = all_ages.filter(|&other| other < age).collect();
+    Quantity::ten_thousandths(more_recent.len().min(9_999) as i128)
 }
 
-/// None for the first tenth of a minute's rest, then growing in step with time to 1 (Ray: 0 for
-/// `min(10, 10 %)` seconds, then `age / recovery`).
-fn recoverable(draft: &Draft<'_>, offering: &Offering) -> Quantity {
+/// How far the offering has recovered from its last start timeout, from 0 to 1. As in Ray, the score is 0 for 10
+/// seconds or a tenth of `availability_recovery`, whichever is shorter, and `age / availability_recovery` after that.
+fn recovery_score(draft: &Draft<'_>, offering: &Offering) -> Quantity {
     let recovery = draft.snapshot.policy.availability_recovery;
     let Some(age) = draft.health(offering).since_timeout() else { return Quantity::ONE };
     let dead_time = Millis::secs(10).min(Millis(recovery.0 / 10));
@@ -237,115 +293,179 @@ fn recoverable(draft: &Draft<'_>, offering: &Offering) -> Quantity {
     Quantity::ten_thousandths(i128::from(age.0) * 10_000 / i128::from(recovery.0))
 }
 
-/// The head first, as the oldest machine; nodes that are not ours last.
-fn machines(draft: &Draft<'_>, policy: &RayPolicy) -> (Vec<Machine>, Vec<Option<Serial>>) {
-    let others = draft.unknown_nodes().into_iter().filter(|node| node.status.is_up());
-    let (heads, mut foreign): (Vec<&Node>, Vec<&Node>) = others.partition(|node| node.head);
-    let records: Vec<&Instance> = draft.instances.values().filter(|i| !i.state().name().is_final()).collect();
-    let heads = heads.into_iter().map(|node| (not_ours(policy, node), None));
-    let ours =
-        records.into_iter().map(|instance| (machine(draft, policy, instance), Some(instance.serial())));
-    let (mut machines, mut serials): (Vec<_>, Vec<_>) = heads.chain(ours).unzip();
-    share_use(draft, policy, &foreign, &mut machines, &serials);
-    let left = LazyCell::new(|| left_machines(draft));
-    foreign.retain(|node| node.cloud.as_ref().is_none_or(|cloud| !left.contains(cloud)));
-    machines.extend(without_early(draft, foreign).into_iter().map(|node| not_ours(policy, node)));
-    serials.resize(machines.len(), None);
+/// Returns the machines and, by the same index, their instance records. A head without a record comes first, as the
+/// oldest machine. Managed machines follow, oldest first, and then unmanaged workers.
+fn describe_machines(draft: &Draft<'_>, policy: &RayPolicy) -> (Vec<Machine>, Vec<Option<Serial>>) {
+    let without_record = draft.unknown_nodes().into_iter().filter(|node| node.status.is_up());
+    let (heads, mut unmatched): (Vec<&Node>, Vec<&Node>) = without_record.partition(|node| node.head);
+
+    let mut machines = Vec::new();
+    let mut serials = Vec::new();
+    for head in heads {
+        machines.push(unmanaged_machine(policy, head));
+        serials.push(None);
+    }
+    for instance in draft.instances.values().filter(|instance| !instance.state().name().is_final()) {
+        machines.push(managed_machine(draft, policy, instance));
+        serials.push(Some(instance.serial()));
+    }
+
+    // Removing a machine also removes its further Ray nodes and the rest of its TPU slice. So a machine is only as idle
+    // as the busiest of those.
+    merge_usage_of_colocated_nodes(draft, policy, &unmatched, &mut machines, &serials);
+    merge_usage_within_slices(draft, policy, &mut machines, &serials);
+
+    let terminating = LazyCell::new(|| terminating_machines(draft));
+    unmatched.retain(|node| node.cloud.as_ref().is_none_or(|cloud| !terminating.contains(cloud)));
+    for node in without_early_joiners(draft, unmatched) {
+        machines.push(unmanaged_machine(policy, node));
+        serials.push(None);
+    }
     (machines, serials)
 }
 
-/// A node can join before its provider lists the machine, at all or under its final id. Its record already counts for it.
-fn without_early<'n>(draft: &Draft<'_>, mut nodes: Vec<&'n Node>) -> Vec<&'n Node> {
-    let seen_at = draft.snapshot.seen().map(|(_, at)| at).filter(|_| !draft.snapshot.policy.is_ray_exact());
-    let was_requested = |i: &Instance| {
-        i.state().name() == StateName::Requested && seen_at.is_some_and(|seen_at| i.since() < seen_at)
-    };
-    let starts = |i: &&Instance| {
-        (was_requested(i) || i.state().cloud().is_some())
-            && i.state().node().is_none()
-            && i.history().iter().all(|entered| entered.state != StateName::Running)
-    };
-    let mut starting: Vec<&OfferingId> =
-        draft.instances.values().filter(starts).map(Instance::offering).collect();
-    nodes.retain(|node| {
-        let record = starting
+/// Drops the nodes that probably belong to a starting instance, so that they do not count twice. A node can join before
+/// the provider lists its machine, or lists it under its final id.
+fn without_early_joiners<'n>(draft: &Draft<'_>, nodes: Vec<&'n Node>) -> Vec<&'n Node> {
+    let mut starting: Vec<&OfferingId> = draft
+        .instances
+        .values()
+        .filter(|instance| may_have_joined_early(draft, instance))
+        .map(Instance::offering)
+        .collect();
+
+    // Each starting instance accounts for at most one node of its offering.
+    let mut unmanaged = Vec::new();
+    for node in nodes {
+        match starting
             .iter()
-            .position(|&offering| node.cloud.is_some() && node.pool.as_ref() == Some(offering));
-        record.map(|n| starting.swap_remove(n)).is_none()
-    });
-    nodes
+            .position(|&offering| node.cloud.is_some() && node.pool.as_ref() == Some(offering))
+        {
+            Some(index) => {
+                starting.swap_remove(index);
+            }
+            None => unmanaged.push(node),
+        }
+    }
+    unmanaged
 }
 
-/// Several nodes may run on one machine, and all of them go with it. So do the other machines of its slice. A machine is
-/// only as idle as the busiest of these.
-fn share_use(
+/// Whether the instance has never been matched with a node, but its machine may already exist.
+fn may_have_joined_early(draft: &Draft<'_>, instance: &Instance) -> bool {
+    let was_requested_before_observation = !draft.snapshot.policy.is_ray_exact()
+        && instance.state().name() == StateName::Requested
+        && draft.snapshot.seen().is_some_and(|(_, observed_at)| instance.since() < observed_at);
+
+    (was_requested_before_observation || instance.state().cloud().is_some())
+        && instance.state().node().is_none()
+        && instance.history().iter().all(|entered| entered.state != StateName::Running)
+}
+
+/// The index of an instance in the list of machines. `serials` must still be sorted, so without unmanaged workers.
+fn machine_index(serials: &[Option<Serial>], serial: Serial) -> Option<usize> {
+    serials.binary_search(&Some(serial)).ok()
+}
+
+/// Counts the activity of each node in `unmatched` toward the managed machine that it runs on, if there is one.
+fn merge_usage_of_colocated_nodes(
     draft: &Draft<'_>,
     policy: &RayPolicy,
-    others: &[&Node],
+    unmatched: &[&Node],
     machines: &mut [Machine],
     serials: &[Option<Serial>],
 ) {
-    let place = |serial: &Serial| serials.binary_search(&Some(*serial)).ok();
     let owners = LazyCell::new(|| draft.owners());
-    for node in others {
+    for node in unmatched {
         let Some(serial) = owners.under(node) else { continue };
-        if let Some(up) = place(&serial).and_then(|n| machines[n].up.as_mut()) {
-            up.busy |= node.status == NodeStatus::Running;
-            up.unused = up.unused.min(node.idle);
-            up.idle = up.idle.min(idle(draft, policy, &draft.instances[&serial], node));
+        if let Some(usage) = machine_index(serials, serial).and_then(|index| machines[index].up.as_mut()) {
+            usage.busy |= node.status == NodeStatus::Running;
+            usage.unused = usage.unused.min(node.idle);
+            usage.idle = usage.idle.min(idle_time(draft, policy, &draft.instances[&serial], node));
         }
     }
-    for slice in Slices::of(draft).iter() {
-        let uses = slice.iter().filter_map(|serial| machines[place(serial)?].up.as_ref());
-        let (busy, idle, unused) = uses.fold((false, Millis(u64::MAX), Millis(u64::MAX)), |whole, up| {
-            (whole.0 || up.busy, whole.1.min(up.idle), whole.2.min(up.unused))
-        });
-        for n in slice.iter().filter_map(place) {
-            let timeout = former_offerings::idle_timeout_of(draft.offering(&machines[n].offering), policy);
-            // A slice goes only as a whole, so none of its machines may make room before the timeout.
-            let once_over =
+}
+
+/// Gives all machines of a TPU slice the activity of the slice's busiest machine.
+fn merge_usage_within_slices(
+    draft: &Draft<'_>,
+    policy: &RayPolicy,
+    machines: &mut [Machine],
+    serials: &[Option<Serial>],
+) {
+    for slice in Slices::new(draft).iter() {
+        let members = slice.iter().filter_map(|&serial| machine_index(serials, serial));
+
+        let mut is_busy = false;
+        let mut idle = Millis(u64::MAX);
+        let mut unused = Millis(u64::MAX);
+        for usage in members.clone().filter_map(|index| machines[index].up.as_ref()) {
+            is_busy |= usage.busy;
+            idle = idle.min(usage.idle);
+            unused = unused.min(usage.unused);
+        }
+
+        // The policy may remove an idle machine before its timeout to make room. A slice can only be removed as a
+        // whole, so its machines show no idle time until the timeout has passed.
+        for index in members {
+            let timeout =
+                former_offerings::idle_timeout_of(draft.offering(&machines[index].offering), policy);
+            let zero_until_timeout =
                 |time| if timeout.is_some_and(|timeout| time > timeout) { time } else { Millis(0) };
-            if let Some(up) = &mut machines[n].up {
-                (up.busy, up.idle, up.unused) = (busy, once_over(idle), once_over(unused));
+            if let Some(usage) = &mut machines[index].up {
+                usage.busy = is_busy;
+                usage.idle = zero_until_timeout(idle);
+                usage.unused = zero_until_timeout(unused);
             }
         }
     }
 }
 
-fn idle(draft: &Draft<'_>, policy: &RayPolicy, instance: &Instance, node: &Node) -> Millis {
-    match policy.scoring {
-        Scoring::RayExact => node.idle,
-        // This is beyond every timeout but `never`.
-        Scoring::Ray if unused(draft, instance, node) > Millis(0) && give_up::is_due(draft, instance) => {
-            Millis::NEVER
-        }
-        Scoring::Ray => memory::idle(draft, node).min(unused(draft, instance, node)),
+/// For how long nothing has run on the node or needed it. The policy compares this with the idle timeout.
+fn idle_time(draft: &Draft<'_>, policy: &RayPolicy, instance: &Instance, node: &Node) -> Millis {
+    if policy.scoring == Scoring::RayExact {
+        return node.idle;
     }
+
+    let unused = unused_time(draft, instance, node);
+    if unused > Millis(0) && never_needed::skips_idle_timeout(draft, instance) {
+        // This exceeds every idle timeout except `never`.
+        return Millis::NEVER;
+    }
+    needed_nodes::idle_time(draft, node).min(unused)
 }
 
-/// Until it has been observed, a node cannot be drained, so nothing may count on its room.
-fn unused(draft: &Draft<'_>, instance: &Instance, node: &Node) -> Millis {
+/// For how long nothing has run on the node. The result is zero until the node has been observed since its record last
+/// changed: it cannot be drained before then, so no launch may count on its removal.
+fn unused_time(draft: &Draft<'_>, instance: &Instance, node: &Node) -> Millis {
     if draft.is_observed(instance) { node.idle } else { Millis(0) }
 }
 
-/// Machines that are gone or about to go. Their nodes are no capacity, even if the workload still lists them.
-fn left_machines(draft: &Draft<'_>) -> BTreeSet<CloudId> {
-    let (mut left, mut used) = (BTreeSet::new(), BTreeSet::new());
+/// The machines that are draining, terminating or gone. Their nodes are not capacity, even if Ray still lists them.
+fn terminating_machines(draft: &Draft<'_>) -> BTreeSet<CloudId> {
+    let mut terminating = BTreeSet::new();
+    let mut in_service = BTreeSet::new();
     for instance in draft.instances.values() {
         let cloud = match instance.state() {
             State::Terminated { cloud, .. } => cloud.as_ref(),
             state => state.cloud(),
         };
-        let of_use = draft.notices.stage(instance) <= Stage::DrainRequested;
-        cloud.map(|cloud| if of_use { &mut used } else { &mut left }.insert(cloud.clone()));
+        let Some(cloud) = cloud else { continue };
+
+        if draft.notices.stage(instance) <= Stage::DrainRequested {
+            in_service.insert(cloud.clone());
+        } else {
+            terminating.insert(cloud.clone());
+        }
     }
-    left.retain(|cloud| !used.contains(cloud));
-    left
+
+    // The machine of a terminated record may be in use again under another record.
+    terminating.retain(|cloud| !in_service.contains(cloud));
+    terminating
 }
 
-fn machine(draft: &Draft<'_>, policy: &RayPolicy, instance: &Instance) -> Machine {
+fn managed_machine(draft: &Draft<'_>, policy: &RayPolicy, instance: &Instance) -> Machine {
     let node = draft.node_of(instance).filter(|node| node.status.is_up());
-    // It is on its way to the new head, so no other machine is bought for the same work.
+    // A machine that will be set up again for a new head counts as starting, so no other is launched for the same work.
     let awaits_setup = awaits_setup(draft, instance);
     Machine {
         instance: instance.id().clone(),
@@ -358,15 +478,15 @@ fn machine(draft: &Draft<'_>, policy: &RayPolicy, instance: &Instance) -> Machin
             || draft.notices.cannot_end(instance)
             || draft.memory.overrides.keeps(instance),
         up: node.map(|node| Up {
-            idle: idle(draft, policy, instance, node),
-            unused: unused(draft, instance, node),
-            ..up(node)
+            idle: idle_time(draft, policy, instance, node),
+            unused: unused_time(draft, instance, node),
+            ..describe_node(node)
         }),
     }
 }
 
-/// A node without a record of ours: the head, or one that somebody else looks after. It is capacity, and stays.
-fn not_ours(policy: &RayPolicy, node: &Node) -> Machine {
+/// Describes a node without an instance record: the head, or an unmanaged worker. It is capacity, and is never removed.
+fn unmanaged_machine(policy: &RayPolicy, node: &Node) -> Machine {
     let head_pool = if node.head { policy.head_pool.clone() } else { None };
     Machine {
         instance: InstanceId::new(alloc::format!("node:{}", node.id)),
@@ -375,11 +495,12 @@ fn not_ours(policy: &RayPolicy, node: &Node) -> Machine {
         stage: Stage::Up,
         outdated: false,
         keep: true,
-        up: Some(up(node)),
+        up: Some(describe_node(node)),
     }
 }
 
-fn up(node: &Node) -> Up {
+/// The resources and the activity of a running node, as Ray reports them.
+fn describe_node(node: &Node) -> Up {
     Up {
         node: node.id.clone(),
         total: node.total.clone(),

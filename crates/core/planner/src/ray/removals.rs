@@ -1,6 +1,7 @@
-//! Removes machines that the policy does not need, as far as they may go.
+//! Applies the removals that a Ray scaling policy proposes. The planner adds the checks that the policies lack:
+//! protected machines stay, a TPU slice is removed only as a whole, and no offering or pool falls below its minimum.
 
-use super::give_up;
+use super::never_needed;
 use super::problem::Question;
 use super::slices::Slices;
 use crate::draft::{Draft, Serial};
@@ -11,113 +12,146 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use ostler_lifecycle::{Instance, StateName};
-use ostler_model::{EndCause, InstanceId, Offering, OfferingId, Pool, PoolName, Timestamp};
+use ostler_model::{EndCause, InstanceId, OfferingId, Pool, PoolName, Timestamp};
 use ostler_scaling::decision::{Removal, Unfit};
 use ostler_scaling::fleet::Stage;
 use ostler_scaling::ray::problem::{Decision, Keep, Machine};
 
-/// Removes machines above a limit first, then idle ones down to the minimum. Returns those that stay for the minimum of a pool
-/// with `requirements`.
-pub(crate) fn removals(
+/// Whether a machine is removed for being idle, as opposed to a forced removal for a limit or a new configuration.
+pub(super) const fn is_idle_removal(removal: &Removal) -> bool {
+    matches!(removal.cause, EndCause::Idle | EndCause::PendingIdle)
+}
+
+/// Applies the forced removals, and then removes idle machines down to the minimums. Returns the idle machines that
+/// stay for the minimum of a pool with `requirements`.
+pub(crate) fn apply_removals(
     draft: &mut Draft<'_>,
-    question: &Question,
+    prepared: &Question,
     decision: &Decision,
-    seen_at: Timestamp,
+    observed_at: Timestamp,
 ) -> Vec<Serial> {
     if decision.removals.is_empty() {
         return Vec::new();
     }
-    let is_idle = |removal: &&Removal| matches!(removal.cause, EndCause::Idle | EndCause::PendingIdle);
-    let (mut idle, bound): (Vec<&Removal>, Vec<&Removal>) = decision.removals.iter().partition(is_idle);
-    let slices = Slices::of(draft);
-    for removal in bound {
-        for serial in candidate(question, removal).into_iter().flat_map(|(serial, _)| slices.with(serial)) {
-            remove(draft, serial, removal.cause, seen_at);
+    let machines = &prepared.problem.machines;
+    let slices = Slices::new(draft);
+    let (mut idle, forced): (Vec<&Removal>, Vec<&Removal>) =
+        decision.removals.iter().partition(|removal| is_idle_removal(removal));
+
+    // A forced removal takes the machine's whole slice with it.
+    for removal in forced {
+        let Some(serial) = removable_instance(prepared, removal) else { continue };
+        for member in slices.slice_members(serial) {
+            remove(draft, member, removal.cause, observed_at);
         }
     }
-    let go = idle.iter().filter_map(|removal| Some(candidate(question, removal)?.0));
-    let needed = slices.split_by(&go.collect::<BTreeSet<_>>());
-    let mut spare = Spare::of(draft, question);
-    let mut shared = above_shared_minimums(draft, question, decision);
-    // The cheapest machines of such an offering are the ones that stay.
+
+    // An idle machine of a slice is removed only if all machines of the slice are idle.
+    let idle_serials: BTreeSet<Serial> =
+        idle.iter().filter_map(|removal| removable_instance(prepared, removal)).collect();
+    let in_needed_slice = slices.members_of_remaining_slices(&idle_serials);
+    let mut offering_surplus = Spare::of(draft, prepared);
+    let mut pool_surplus = surplus_by_pool(draft, prepared, decision);
+
+    // In a pool with a minimum, remove the most expensive machines first, so that the cheapest ones stay.
     idle.sort_by_cached_key(|removal| {
-        let offering = draft.offering(&question.problem.machines[removal.machine].offering);
+        let offering = draft.offering(&machines[removal.machine].offering);
         Reverse(offering.filter(|offering| offering.pool.min > 0).map(|offering| offering.price))
     });
 
-    let for_room = limit_in_the_way(draft, decision);
-    let mut kept = Vec::new();
+    let early_removal_cause = early_removal_cause(draft, decision);
+    let mut kept_for_minimum = Vec::new();
     for removal in idle {
-        let Some((serial, machine)) = candidate(question, removal) else { continue };
-        if needed.contains(&serial) || !spare.has(machine) {
+        let Some(serial) = removable_instance(prepared, removal) else { continue };
+        let machine = &machines[removal.machine];
+        if in_needed_slice.contains(&serial) || !offering_surplus.has(machine) {
             continue;
         }
 
-        let above =
-            shared.get_mut(draft.pool_name(&machine.offering)).filter(|_| serves_a_minimum(draft, machine));
-        if above.as_deref() == Some(&0) {
+        let surplus = if counts_toward_pool_minimum(draft, machine) {
+            pool_surplus.get_mut(draft.pool_name(&machine.offering))
+        } else {
+            None
+        };
+        if surplus.as_deref() == Some(&0) {
             draft.explain(serial, Some(Keep::Min), None);
-            kept.push(serial);
+            kept_for_minimum.push(serial);
             continue;
         }
 
-        let cause = if goes_before_its_timeout(draft, machine) {
-            for_room
-        } else if give_up::is_due(draft, &draft.instances[&serial]) {
+        // The policy calls all of these removals idle, so find the cause that explains the timing to the user.
+        let cause = if is_before_idle_timeout(draft, machine) {
+            early_removal_cause
+        } else if never_needed::skips_idle_timeout(draft, &draft.instances[&serial]) {
             EndCause::NeverNeeded
         } else {
             removal.cause
         };
-        remove(draft, serial, cause, seen_at);
+        remove(draft, serial, cause, observed_at);
+
+        // The removal may have to wait for a later plan. The machine then still counts.
         if !stays(draft.instances[&serial].state().name()) {
-            spare.take(machine);
-            if let Some(above) = above {
-                *above -= 1;
+            offering_surplus.take(machine);
+            if let Some(surplus) = surplus {
+                *surplus -= 1;
             }
         }
     }
-    kept
+    kept_for_minimum
 }
 
-/// The launches in progress that nothing has needed for longer than `pending_idle_timeout`, the newest first.
+/// The requested launches that no demand has needed for longer than `pending_idle_timeout`, newest first.
 pub(super) fn unneeded_launches(
     draft: &Draft<'_>,
-    question: &Question,
+    prepared: &Question,
     decision: &Decision,
 ) -> Vec<InstanceId> {
-    let problem = &question.problem;
-    let Some(timeout) = problem.pending_idle_timeout else { return Vec::new() };
-    let overdue = problem.offerings.iter().filter(|option| option.pending_unneeded > Some(timeout));
-    let overdue: BTreeSet<&OfferingId> = overdue.map(|option| &option.offering.id).collect();
+    let input = &prepared.problem;
+    let Some(timeout) = input.pending_idle_timeout else { return Vec::new() };
+    let timed_out: BTreeSet<&OfferingId> = input
+        .offerings
+        .iter()
+        .filter(|option| option.pending_unneeded > Some(timeout))
+        .map(|option| &option.offering.id)
+        .collect();
 
-    let mut spare = Spare::of(draft, question);
+    let mut surplus = Spare::of(draft, prepared);
     let mut unneeded = Vec::new();
-    for &(machine, _) in decision.kept.iter().rev().filter(|(_, keep)| *keep == Keep::Coming) {
-        let machine = &problem.machines[machine];
-        if machine.stage == Stage::Requested && overdue.contains(&machine.offering) && spare.has(machine) {
-            spare.take(machine);
+    for &(machine, _) in decision.kept.iter().rev().filter(|(_, reason)| *reason == Keep::Coming) {
+        let machine = &input.machines[machine];
+        if machine.stage == Stage::Requested && timed_out.contains(&machine.offering) && surplus.has(machine)
+        {
+            surplus.take(machine);
             unneeded.push(machine.instance.clone());
         }
     }
     unneeded
 }
 
-fn goes_before_its_timeout(draft: &Draft<'_>, machine: &Machine) -> bool {
+/// Whether a running node has not reached its idle timeout yet. The policy removes it only to make room for a launch.
+fn is_before_idle_timeout(draft: &Draft<'_>, machine: &Machine) -> bool {
     let policy = &draft.snapshot.policy;
-    let Some(ray) = policy.ray().filter(|_| !policy.is_ray_exact() && machine.stage == Stage::Up) else {
+    let Some(ray_policy) = policy.ray() else { return false };
+    if policy.is_ray_exact() || machine.stage != Stage::Up {
         return false;
-    };
+    }
 
-    let timeout = idle_timeout_of(draft.offering(&machine.offering), ray);
-    machine.up.as_ref().is_some_and(|up| timeout.is_none_or(|timeout| up.idle <= timeout))
+    let timeout = idle_timeout_of(draft.offering(&machine.offering), ray_policy);
+    machine.up.as_ref().is_some_and(|node| timeout.is_none_or(|timeout| node.idle <= timeout))
 }
 
-/// Which limit the launches would exceed if all idle nodes stayed.
-fn limit_in_the_way(draft: &Draft<'_>, decision: &Decision) -> EndCause {
-    let mut supply = draft.supply(|record| stays(record.state().name()));
-    let short = decision.launches.iter().find(|one| supply.take_up_to(one.offering, one.count) < one.count);
+/// The cause to report for nodes that are removed to make room: the limit that the launches would exceed otherwise.
+fn early_removal_cause(draft: &Draft<'_>, decision: &Decision) -> EndCause {
+    let mut limits = draft.supply(|instance| stays(instance.state().name()));
+    let mut blocker = None;
+    for launch in &decision.launches {
+        if limits.take_up_to(launch.offering, launch.count) < launch.count {
+            blocker = limits.blocker(launch.offering);
+            break;
+        }
+    }
 
-    match short.and_then(|launch| supply.blocker(launch.offering)) {
+    match blocker {
         Some(Unfit::AtLimit { .. }) => EndCause::RoomInLimits,
         Some(Unfit::PoolAtMax { .. } | Unfit::GroupAtMax { .. }) => EndCause::RoomInPool,
         _ if draft.snapshot.policy.max_workers.is_some() => EndCause::RoomInCluster,
@@ -125,91 +159,106 @@ fn limit_in_the_way(draft: &Draft<'_>, decision: &Decision) -> EndCause {
     }
 }
 
-/// How many of their nodes the pools with `requirements` can spare, by name.
-fn above_shared_minimums(
-    draft: &Draft<'_>,
-    question: &Question,
-    decision: &Decision,
-) -> BTreeMap<PoolName, u64> {
-    let mut above = BTreeMap::new();
+/// For each pool whose offerings share a minimum, how many running nodes may be removed.
+fn surplus_by_pool(draft: &Draft<'_>, prepared: &Question, decision: &Decision) -> BTreeMap<PoolName, u64> {
+    let mut surplus = BTreeMap::new();
     for (pool, _) in draft.pools.iter().filter(|(pool, _)| pool.min > 0) {
-        let machines = question.problem.machines.iter().zip(&question.serials);
-        let up = machines.filter(|(machine, serial)| {
+        let machines = prepared.problem.machines.iter().zip(&prepared.serials);
+        let running = machines.filter(|(machine, serial)| {
             draft.pool_name(&machine.offering) == pool.name.as_str()
-                && serves_a_minimum(draft, machine)
+                && counts_toward_pool_minimum(draft, machine)
                 && serial.is_some_and(|serial| stays(draft.instances[&serial].state().name()))
         });
-        let count = up.count() as u64 + u64::from(must_make_way(draft, pool, decision));
-        above.insert(pool.name.clone(), count.saturating_sub(pool.min.into()));
+        let count = running.count() as u64 + u64::from(must_free_a_machine(draft, pool, decision));
+        surplus.insert(pool.name.clone(), count.saturating_sub(pool.min.into()));
     }
-    above
+    surplus
 }
 
-fn serves_a_minimum(draft: &Draft<'_>, machine: &Machine) -> bool {
+fn counts_toward_pool_minimum(draft: &Draft<'_>, machine: &Machine) -> bool {
     machine.stage == Stage::Up && !machine.takes_no_work() && draft.offering(&machine.offering).is_some()
 }
 
-/// Does the minimum fill the pool, while a launch needs the room?
-fn must_make_way(draft: &Draft<'_>, pool: &Pool, decision: &Decision) -> bool {
+/// Whether a pool of fixed size may drop one node below its minimum, because the launches have no room otherwise.
+fn must_free_a_machine(draft: &Draft<'_>, pool: &Pool, decision: &Decision) -> bool {
     let launches = decision.launches.iter().map(|launch| (launch.offering, launch.count));
-    pool.has_fixed_size() && !draft.supply(|record| stays(record.state().name())).allows(launches)
+    pool.has_fixed_size() && !draft.supply(|instance| stays(instance.state().name())).allows(launches)
 }
 
-/// The machine, if it may go. Ray's own policy does not know protected machines, nor that a busy node is not idle.
-fn candidate<'q>(question: &'q Question, removal: &Removal) -> Option<(Serial, &'q Machine)> {
-    let serial = question.serials[removal.machine]?;
-    let machine = &question.problem.machines[removal.machine];
-    let busy = machine.up.as_ref().is_some_and(|up| up.busy);
-    let may_go = !(machine.keep || busy && removal.cause == EndCause::Idle);
-    may_go.then_some((serial, machine))
+/// The instance record of the removal's machine. `None` if the machine is unmanaged or must stay: `ray-exact` does not
+/// know protected machines, and may call a busy node idle.
+fn removable_instance(prepared: &Question, removal: &Removal) -> Option<Serial> {
+    let machine = &prepared.problem.machines[removal.machine];
+    let is_busy = machine.up.as_ref().is_some_and(|node| node.busy);
+    if machine.keep || (is_busy && removal.cause == EndCause::Idle) {
+        return None;
+    }
+    prepared.serials[removal.machine]
 }
 
-/// How many machines each offering has above its minimum. The policies count a machine until it is gone, so without this
-/// another one could follow it below the minimum. A node that is up goes only if enough other nodes are up: a launch
-/// may still fail.
+/// How many machines each offering has above its minimum.
+///
+/// The policies count a machine until it is gone. Without this check, they could remove a second machine while the
+/// first is still draining, and end up below the minimum.
 pub(super) struct Spare {
-    all: BTreeMap<OfferingId, u64>,
-    up: BTreeMap<OfferingId, u64>,
+    /// The surplus of starting and running machines together.
+    active: BTreeMap<OfferingId, u64>,
+    /// The surplus of running machines alone. A running node is removed only from this, since a launch may still fail.
+    running: BTreeMap<OfferingId, u64>,
 }
 
 impl Spare {
-    pub(super) fn of(draft: &Draft<'_>, question: &Question) -> Self {
-        let foreign = question.problem.machines.iter().zip(&question.serials);
-        let foreign: Vec<&OfferingId> =
-            foreign.filter(|(_, serial)| serial.is_none()).map(|(machine, _)| &machine.offering).collect();
-        let above_min = |counts: fn(&Instance) -> bool| {
-            let mut staying: BTreeMap<&OfferingId, u64> = BTreeMap::new();
-            let ours = draft.instances.values().filter(|i| counts(i)).map(Instance::offering);
-            for offering in ours.chain(foreign.iter().copied()) {
-                *staying.entry(offering).or_insert(0) += 1;
-            }
-            let above = |offering: &Offering| {
-                let here = staying.get(&offering.id).copied().unwrap_or(0);
-                (offering.id.clone(), here.saturating_sub(u64::from(offering.min.min(offering.max))))
-            };
-            draft.snapshot.offerings.iter().map(above).collect()
-        };
+    pub(super) fn of(draft: &Draft<'_>, prepared: &Question) -> Self {
         Self {
-            all: above_min(|i| stays(i.state().name())),
-            up: above_min(|i| i.state().name() == StateName::Running),
+            active: surplus_by_offering(draft, prepared, stays),
+            running: surplus_by_offering(draft, prepared, |state| state == StateName::Running),
         }
     }
 
-    /// An offering that the configuration no longer has needs none of its machines, and none needs a node that takes no work.
+    /// Whether the machine's offering keeps its minimum without it. That always holds for an offering that is no longer
+    /// configured, and for a node that accepts no work.
     pub(super) fn has(&self, machine: &Machine) -> bool {
-        let spare = if machine.stage == Stage::Up { &self.up } else { &self.all };
-        machine.takes_no_work() || spare.get(&machine.offering).is_none_or(|spare| *spare > 0)
+        let surplus = if machine.stage == Stage::Up { &self.running } else { &self.active };
+        machine.takes_no_work() || surplus.get(&machine.offering).is_none_or(|count| *count > 0)
     }
 
+    /// Subtracts a machine that is being removed.
     pub(super) fn take(&mut self, machine: &Machine) {
-        let take = |spare: &mut BTreeMap<OfferingId, u64>| {
-            if let Some(spare) = spare.get_mut(&machine.offering) {
-                *spare = spare.saturating_sub(1);
-            }
-        };
-        take(&mut self.all);
-        if machine.stage == Stage::Up {
-            take(&mut self.up);
+        if let Some(count) = self.active.get_mut(&machine.offering) {
+            *count = count.saturating_sub(1);
+        }
+        if machine.stage == Stage::Up
+            && let Some(count) = self.running.get_mut(&machine.offering)
+        {
+            *count = count.saturating_sub(1);
         }
     }
+}
+
+/// For each configured offering, its machines beyond the minimum. Unmanaged nodes always count, and managed machines
+/// count if `is_counted` holds for their state.
+fn surplus_by_offering(
+    draft: &Draft<'_>,
+    prepared: &Question,
+    is_counted: fn(StateName) -> bool,
+) -> BTreeMap<OfferingId, u64> {
+    let managed = draft
+        .instances
+        .values()
+        .filter(|instance| is_counted(instance.state().name()))
+        .map(Instance::offering);
+    let machines = prepared.problem.machines.iter().zip(&prepared.serials);
+    let unmanaged = machines.filter(|(_, serial)| serial.is_none()).map(|(machine, _)| &machine.offering);
+
+    let mut counts: BTreeMap<&OfferingId, u64> = BTreeMap::new();
+    for offering in managed.chain(unmanaged) {
+        *counts.entry(offering).or_insert(0) += 1;
+    }
+
+    let mut surplus = BTreeMap::new();
+    for offering in &draft.snapshot.offerings {
+        let count = counts.get(&offering.id).copied().unwrap_or(0);
+        surplus.insert(offering.id.clone(), count.saturating_sub(u64::from(offering.min.min(offering.max))));
+    }
+    surplus
 }

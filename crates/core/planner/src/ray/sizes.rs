@@ -1,6 +1,6 @@
-//! Ray node types that declare no resources: those of `type: local`, and those whose provider could not be asked. Their
-//! size is measured on their nodes. So is the memory of a type that declares all but that, since Ray Data asks for memory
-//! by itself.
+//! Measures the size of Ray node types that declare no resources, from their running nodes. That is the case for
+//! `type: local`, and when the provider could not be queried. For a type that declares everything but memory, the
+//! memory is measured too, since Ray Data requests memory without being told to.
 
 use crate::draft::Draft;
 use crate::plan::Subject;
@@ -16,104 +16,113 @@ use ostler_model::{Offering, OfferingId, OfferingIx, Resources, Want};
 
 const MEMORY: &str = "memory";
 
-/// The size of a pool's last nodes.
+/// The size that was measured on the most recent nodes of an offering.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Measured {
-    /// The largest amount of each resource.
+    /// The largest amount of each resource on any of the nodes.
     pub resources: Resources,
-    /// A whole size holds only for this launch hash.
+    /// The offering's launch hash at the time. A full measurement is discarded when the hash changes.
     pub launch_hash: String,
 }
 
 impl Measured {
-    fn of(offering: &Offering, resources: Resources) -> Option<Self> {
+    /// Returns `None` if no resource was measured.
+    fn new(offering: &Offering, resources: Resources) -> Option<Self> {
         (!resources.0.is_empty()).then(|| Self { resources, launch_hash: offering.launch_hash.clone() })
     }
 }
 
-/// What has been measured of the offerings that may have workers.
+/// The current measurements of the offerings that may have workers.
 #[derive(Default)]
 pub(crate) struct Sizes {
-    /// Those that declare no resources, each with its size if that is known.
-    whole: BTreeMap<OfferingId, Option<Measured>>,
-    /// Those that declare no memory, and have had a node.
-    memory: BTreeMap<OfferingId, Measured>,
-    /// The requests that ask for memory. Without prices, memory makes a type look larger than those that
-    /// were never launched. So it counts only while there are any.
-    wants_of_memory: BTreeSet<DemandKey>,
+    /// The offerings that declare no resources, each with its size. `None` until one of its nodes has been observed.
+    full_sizes: BTreeMap<OfferingId, Option<Measured>>,
+    /// The memory of the offerings that declare other resources but no memory, and have had a node.
+    memory_sizes: BTreeMap<OfferingId, Measured>,
+    /// The pending demand that requests memory. Measured memory is used only while there is any: without prices, it
+    /// would make a node type look larger than those that were never launched.
+    memory_requests: BTreeSet<DemandKey>,
 }
 
 impl Sizes {
+    /// Measures the running workers. For an offering without any, uses the stored measurement.
     pub(crate) fn of(snapshot: &Snapshot) -> Self {
         let mut sizes = Self::default();
         if snapshot.policy.ray().is_none() {
             return sizes;
         }
 
-        let workers = workers_by_offering(snapshot);
+        let workers = worker_resources_by_offering(snapshot);
         for offering in snapshot.offerings.iter().filter(|offering| offering.max > 0) {
-            let remembered = snapshot.memory.ray.measured.get(&offering.id);
-            let totals = workers.get(&offering.id).into_iter().flatten().copied();
+            let stored = snapshot.memory.ray.measured.get(&offering.id);
+            let observed = workers.get(&offering.id).into_iter().flatten().copied();
+
             if offering.resources.0.is_empty() {
-                let remembered = remembered.filter(|size| size.launch_hash == offering.launch_hash);
-                let size = Measured::of(offering, largest(totals)).or_else(|| remembered.cloned());
-                sizes.whole.insert(offering.id.clone(), size);
+                let stored = stored.filter(|size| size.launch_hash == offering.launch_hash);
+                let size = Measured::new(offering, max_resources(observed)).or_else(|| stored.cloned());
+                sizes.full_sizes.insert(offering.id.clone(), size);
             } else if offering.resources.get(MEMORY).is_zero() {
-                // An older configuration is a better guess than none, and its first new node corrects it.
-                let size = most_memory(offering, totals)
-                    .or_else(|| most_memory(offering, remembered.map(|size| &size.resources).into_iter()));
-                sizes.memory.extend(size.map(|size| (offering.id.clone(), size)));
+                // Memory from an older configuration is a better guess than none, and the first new node corrects it.
+                let size = max_memory(offering, observed)
+                    .or_else(|| max_memory(offering, stored.map(|size| &size.resources).into_iter()));
+                if let Some(size) = size {
+                    sizes.memory_sizes.insert(offering.id.clone(), size);
+                }
             }
         }
 
-        if !sizes.memory.is_empty() {
-            sizes.wants_of_memory = wants_of_memory(snapshot);
+        if !sizes.memory_sizes.is_empty() {
+            sizes.memory_requests = demand_requesting_memory(snapshot);
         }
         sizes
     }
 
-    /// The snapshot with the measured sizes in place of the missing ones. Ray's own autoscaler measures nothing.
+    /// Fills the measured sizes into the snapshot's offerings. `ray-exact` gets none, as Ray's autoscaler measures
+    /// nothing.
     pub(crate) fn fill<'a>(&self, mut snapshot: Cow<'a, Snapshot>) -> Cow<'a, Snapshot> {
         if snapshot.policy.is_ray_exact() {
             return snapshot;
         }
 
-        for n in OfferingIx::all(snapshot.offerings.len()) {
-            let id = &snapshot.offerings[n].id;
-            let memory = self.memory.get(id).filter(|_| !self.wants_of_memory.is_empty());
-            if let Some(size) = self.whole.get(id).and_then(Option::as_ref).or(memory) {
-                snapshot.to_mut().offerings[n].resources.overwrite(&size.resources);
+        for index in OfferingIx::all(snapshot.offerings.len()) {
+            let id = &snapshot.offerings[index].id;
+            let memory_size = if self.memory_requests.is_empty() { None } else { self.memory_sizes.get(id) };
+            if let Some(size) = self.full_sizes.get(id).and_then(Option::as_ref).or(memory_size) {
+                snapshot.to_mut().offerings[index].resources.overwrite(&size.resources);
             }
         }
         snapshot
     }
 
-    /// Remembers the sizes, and says which are unknown. Ray cancels tasks that are reported as impossible, and the next
-    /// machine of a measured offering may be large enough for any task.
+    /// Stores the measurements after a plan, and warns of offerings with an unknown size while demand has no node.
     pub(crate) fn review(self, draft: &mut Draft<'_>) {
+        // Ray cancels tasks that are reported as infeasible. But a measured size is no upper bound: the offering's next
+        // machine may be large enough for any task.
         for demand in &mut draft.report.unplaced {
-            let asks_for_memory = self.wants_of_memory.contains(&demand.key);
-            demand.impossible &= self.whole.is_empty() && !asks_for_memory;
-        }
-        for (offering, _) in self.whole.iter().filter(|(_, size)| size.is_none()) {
-            if !draft.report.unplaced.is_empty() {
-                draft.warn(Subject::Pool(offering.as_str().into()), Reason::SizeUnknown);
-                probe(draft, offering);
+            if !self.full_sizes.is_empty() || self.memory_requests.contains(&demand.key) {
+                demand.impossible = false;
             }
         }
 
-        let known = self.whole.into_iter().filter_map(|(offering, size)| Some((offering, size?)));
-        draft.memory.ray.measured = known.chain(self.memory).collect();
+        for (offering, size) in &self.full_sizes {
+            if size.is_none() && !draft.report.unplaced.is_empty() {
+                draft.warn(Subject::Pool(offering.as_str().into()), Reason::SizeUnknown);
+                launch_host_to_measure(draft, offering);
+            }
+        }
+
+        let known = self.full_sizes.into_iter().filter_map(|(offering, size)| Some((offering, size?)));
+        draft.memory.ray.measured = known.chain(self.memory_sizes).collect();
     }
 }
 
 impl Snapshot {
-    /// The offerings with the memory that their nodes have had, where they declare none.
+    /// The offerings, with the measured memory filled in for those that declare none.
     pub fn offerings_with_measured_memory(&self) -> Vec<Offering> {
         let mut offerings = self.offerings.clone();
         for offering in offerings.iter_mut().filter(|offering| offering.resources.get(MEMORY).is_zero()) {
             let measured = self.memory.ray.measured.get(&offering.id).map(|size| &size.resources);
-            if let Some(size) = most_memory(offering, measured.into_iter()) {
+            if let Some(size) = max_memory(offering, measured.into_iter()) {
                 offering.resources.overwrite(&size.resources);
             }
         }
@@ -121,18 +130,18 @@ impl Snapshot {
     }
 }
 
-fn wants_of_memory(snapshot: &Snapshot) -> BTreeSet<DemandKey> {
+fn demand_requesting_memory(snapshot: &Snapshot) -> BTreeSet<DemandKey> {
     let Some((state, _)) = snapshot.seen() else { return BTreeSet::new() };
-    let asks_for_memory = |want: &Want<'_>| {
-        want.versions().flatten().any(|bundle| !bundle.shape.resources.get(MEMORY).is_zero())
-    };
-
-    let wants = Want::all(&state.demand.tasks, &state.demand.gangs, &state.demand.floors);
-    wants.filter(asks_for_memory).map(DemandKey::of_want).collect()
+    Want::all(&state.demand.tasks, &state.demand.gangs, &state.demand.floors)
+        .filter(|request| {
+            request.versions().flatten().any(|bundle| !bundle.shape.resources.get(MEMORY).is_zero())
+        })
+        .map(DemandKey::of_want)
+        .collect()
 }
 
-/// The resources of each worker that is up.
-fn workers_by_offering(snapshot: &Snapshot) -> BTreeMap<&OfferingId, Vec<&Resources>> {
+/// The total resources of each running worker, grouped by offering.
+fn worker_resources_by_offering(snapshot: &Snapshot) -> BTreeMap<&OfferingId, Vec<&Resources>> {
     let nodes = snapshot.seen().into_iter().flat_map(|(state, _)| state.nodes.iter());
     let mut workers: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for node in nodes.filter(|node| !node.head && node.status.is_up()) {
@@ -143,39 +152,45 @@ fn workers_by_offering(snapshot: &Snapshot) -> BTreeMap<&OfferingId, Vec<&Resour
     workers
 }
 
-fn most_memory<'r>(offering: &Offering, machines: impl Iterator<Item = &'r Resources>) -> Option<Measured> {
+/// A measurement of memory alone: the most that any of the machines has. `None` if none has any.
+fn max_memory<'r>(offering: &Offering, machines: impl Iterator<Item = &'r Resources>) -> Option<Measured> {
     let memory = machines.map(|total| total.get(MEMORY)).max().filter(|memory| !memory.is_zero())?;
-    Measured::of(offering, [(MEMORY, memory)].into_iter().collect())
+    Measured::new(offering, [(MEMORY, memory)].into_iter().collect())
 }
 
-/// The largest amount of each resource that any of these machines has.
-pub(crate) fn largest<'r>(machines: impl Iterator<Item = &'r Resources>) -> Resources {
-    let mut largest = BTreeMap::new();
+/// The largest amount of each resource that any of the machines has.
+pub(crate) fn max_resources<'r>(machines: impl Iterator<Item = &'r Resources>) -> Resources {
+    let mut maximums = BTreeMap::new();
     for (name, amount) in machines.flat_map(Resources::iter) {
-        // Ray adds resources that stand for the node itself and for the placement groups on it.
+        // Skip the resources that Ray adds for the node itself and for its placement groups. No new node has them.
         if !name.starts_with("node:") && !name.contains("_group_") {
-            let known = largest.entry(name.clone()).or_insert(amount);
-            *known = amount.max(*known);
+            let maximum = maximums.entry(name.clone()).or_insert(amount);
+            *maximum = amount.max(*maximum);
         }
     }
-    largest.into_iter().collect()
+    maximums.into_iter().collect()
 }
 
-/// Starts one host of `type: local` to measure it. That type is known by its workers having the head's node type. No
-/// other machine is launched blindly: it may be expensive, and its provider will tell its size.
-fn probe(draft: &mut Draft<'_>, offering: &OfferingId) {
+/// Launches one host of `type: local` in order to measure it. No other kind of machine is launched without knowing its
+/// size: it may be expensive, and its provider will report the size eventually.
+fn launch_host_to_measure(draft: &mut Draft<'_>, offering: &OfferingId) {
+    // With `type: local`, the workers have the same node type as the head.
     let policy = &draft.snapshot.policy;
-    let existing: Vec<&Instance> =
-        draft.instances.values().filter(|one| !one.state().name().is_final()).collect();
-    let has_room = policy.max_workers.is_none_or(|max| existing.len() < max as usize);
-    let is_free =
-        draft.report.hold.is_none() && draft.is_seen(offering) && draft.unavailable(offering).is_none();
-    if policy.head_pool() != Some(offering) || policy.is_ray_exact() || !has_room || !is_free {
+    if policy.head_pool() != Some(offering) || policy.is_ray_exact() {
         return;
     }
-    if existing.iter().all(|one| one.offering() != offering) {
-        let (cause, (serial, id)) = (draft.report.unplaced[0].kind, draft.memory.next_id());
-        let instance = Instance::queued(id, serial, offering.clone(), cause, draft.snapshot.now);
-        draft.create(instance, Reason::Wanted { cause });
+
+    let live: Vec<&Instance> =
+        draft.instances.values().filter(|instance| !instance.state().name().is_final()).collect();
+    let has_room = policy.max_workers.is_none_or(|max| live.len() < max as usize);
+    let may_launch =
+        draft.report.hold.is_none() && draft.is_seen(offering) && draft.unavailable(offering).is_none();
+    if !has_room || !may_launch || live.iter().any(|instance| instance.offering() == offering) {
+        return;
     }
+
+    let cause = draft.report.unplaced[0].kind;
+    let (serial, id) = draft.memory.next_id();
+    let instance = Instance::queued(id, serial, offering.clone(), cause, draft.snapshot.now);
+    draft.create(instance, Reason::Wanted { cause });
 }

@@ -1,6 +1,8 @@
-//! Only the first host of a TPU slice has the resource `TPU-…-head`, and work reserves the slice by requesting it.
-//! Nobody knows which starting host will be the first. So every host counts as having it, and a request takes it from
-//! as many hosts as a slice has.
+//! Makes a request for the resource `TPU-…-head` launch a whole TPU slice.
+//!
+//! Only the first host of a slice has this resource, and a job reserves the slice by requesting it. While the hosts
+//! start, it is unknown which will be the first. So in the policy's input every host has the resource, and each request
+//! takes it from as many hosts as a slice has.
 
 use super::slices::Slices;
 use crate::draft::{Draft, Serial};
@@ -13,117 +15,140 @@ use ostler_scaling::ray::{
     problem::{Decision, Problem},
 };
 
+/// Whether a resource marks the first host of a TPU slice, such as `TPU-v4-16-head`.
 pub(super) fn is_head_resource(name: &str) -> bool {
     name.starts_with("TPU-") && name.ends_with("-head")
 }
 
-pub(super) fn count_once(
+/// Rewrites the input so that each request for a head resource occupies all hosts of a slice. `serials` has the
+/// instance record of each machine in the input.
+pub(super) fn reserve_whole_slices(
     draft: &Draft<'_>,
     policy: &RayPolicy,
     serials: &[Option<Serial>],
-    problem: &mut Cow<'_, Problem>,
+    input: &mut Cow<'_, Problem>,
 ) {
+    // Find the head resources that are requested, each with the number of hosts in its slices.
     let mut hosts_by_resource = BTreeMap::new();
     for (id, &hosts) in &policy.hosts_per_slice {
         let names = draft.offering(id).into_iter().flat_map(|offering| offering.resources.0.keys());
         hosts_by_resource.extend(names.filter(|name| is_head_resource(name)).map(|name| (name, hosts)));
     }
     hosts_by_resource.retain(|name, _| {
-        problem
+        input
             .wants()
-            .flat_map(|want| want.bundles)
+            .flat_map(|request| request.bundles)
             .any(|bundle| !bundle.shape.resources.get(name).is_zero())
     });
     if hosts_by_resource.is_empty() {
         return;
     }
 
-    let problem = problem.to_mut();
-    for name in hosts_by_resource.keys() {
-        share_within_slices(draft, serials, name, problem);
+    let input = input.to_mut();
+    for resource in hosts_by_resource.keys() {
+        copy_resource_to_all_hosts(draft, serials, resource, input);
     }
-    // Work that cannot run anyway must not bring the other hosts.
-    let first = ray::decide(problem);
-    for (name, hosts) in hosts_by_resource {
-        request_other_hosts(name, hosts, &first, problem);
+
+    // A request that cannot be placed anyway must not launch the other hosts, so decide once without them.
+    let preliminary = ray::decide(input);
+    for (resource, hosts_per_slice) in hosts_by_resource {
+        request_other_hosts(resource, hosts_per_slice, &preliminary, input);
     }
 }
 
-/// Each host gets as much of the resource as is free on the first one.
-fn share_within_slices(
+/// Gives every running host of each slice the head resource, with the amount that is free on the slice's first host.
+fn copy_resource_to_all_hosts(
     draft: &Draft<'_>,
     serials: &[Option<Serial>],
-    name: &Arc<str>,
-    problem: &mut Problem,
+    resource: &Arc<str>,
+    input: &mut Problem,
 ) {
-    let places: BTreeMap<Option<Serial>, usize> = serials.iter().copied().zip(0..).collect();
-    let has_it = |serial: &Serial| {
-        draft
-            .offering(draft.instances[serial].offering())
-            .is_some_and(|one| one.resources.0.contains_key(name))
+    let index_by_serial: BTreeMap<Option<Serial>, usize> = serials.iter().copied().zip(0..).collect();
+    let declares_resource = |serial: &Serial| {
+        let offering = draft.offering(draft.instances[serial].offering());
+        offering.is_some_and(|offering| offering.resources.0.contains_key(resource))
     };
 
-    for slice in Slices::of(draft).iter().filter(|slice| slice.iter().all(has_it)) {
+    for slice in Slices::new(draft).iter().filter(|slice| slice.iter().all(declares_resource)) {
         let hosts: Vec<usize> =
-            slice.iter().filter_map(|&serial| places.get(&Some(serial)).copied()).collect();
-        let machines = || hosts.iter().map(|&host| &problem.machines[host]);
-        let free =
-            match machines().filter_map(|host| host.up.as_ref()).find(|up| up.total.0.contains_key(name)) {
-                Some(first) => first.available.get(name),
-                None if machines().any(|host| host.stage.is_coming()) => Quantity::ONE,
-                None => continue,
-            };
+            slice.iter().filter_map(|&serial| index_by_serial.get(&Some(serial)).copied()).collect();
+        let mut machines = hosts.iter().map(|&host| &input.machines[host]);
+        let first_host = machines
+            .clone()
+            .filter_map(|machine| machine.up.as_ref())
+            .find(|node| node.total.0.contains_key(resource));
+        let free = match first_host {
+            Some(first_host) => first_host.available.get(resource),
+            // The first host may be among those that are still starting.
+            None if machines.any(|machine| machine.stage.is_coming()) => Quantity::ONE,
+            None => continue,
+        };
+
         for host in hosts {
-            let Some(up) = &mut problem.machines[host].up else { continue };
-            up.total.0.insert(name.clone(), Quantity::ONE);
-            up.available.0.insert(name.clone(), free);
+            let Some(node) = &mut input.machines[host].up else { continue };
+            node.total.0.insert(resource.clone(), Quantity::ONE);
+            node.available.0.insert(resource.clone(), free);
         }
     }
 }
 
-fn request_other_hosts(name: &Arc<str>, hosts: u32, first: &Decision, problem: &mut Problem) {
-    let mut others = Vec::new();
-    for want in problem.wants() {
-        let unplaced = match want.cause {
-            LaunchCause::Floor => &first.unmet_floors,
-            LaunchCause::Gang => &first.unplaced_gangs,
-            _ => &first.unplaced_tasks,
+/// For each request for the head resource that `preliminary` has placed, adds a request for each other host of its
+/// slice.
+fn request_other_hosts(
+    resource: &Arc<str>,
+    hosts_per_slice: u32,
+    preliminary: &Decision,
+    input: &mut Problem,
+) {
+    let mut additions = Vec::new();
+    for request in input.wants() {
+        let unplaced_entries = match request.cause {
+            LaunchCause::Floor => &preliminary.unmet_floors,
+            LaunchCause::Gang => &preliminary.unplaced_gangs,
+            _ => &preliminary.unplaced_tasks,
         };
-        let left = unplaced.iter().find(|left| left.index == want.index);
+        let unplaced = unplaced_entries.iter().find(|unplaced| unplaced.index == request.index);
+
         for Bundle { shape, count } in
-            want.bundles.iter().filter(|bundle| !bundle.shape.resources.get(name).is_zero())
+            request.bundles.iter().filter(|bundle| !bundle.shape.resources.get(resource).is_zero())
         {
-            let placed = match left {
+            // Only tasks can count as placed in part.
+            let placed = match unplaced {
                 None => *count,
-                Some(left) if want.cause == LaunchCause::Demand && left.count < *count => count - left.count,
+                Some(unplaced) if request.cause == LaunchCause::Demand && unplaced.count < *count => {
+                    count - unplaced.count
+                }
                 Some(_) => continue,
             };
             let bundle = Bundle {
-                shape: on_another_host(shape, name),
-                count: placed.saturating_mul(hosts.saturating_sub(1).into()),
+                shape: shape_for_other_host(shape, resource),
+                count: placed.saturating_mul(hosts_per_slice.saturating_sub(1).into()),
             };
-            others.push((want.cause, want.index, bundle));
+            additions.push((request.cause, request.index, bundle));
         }
     }
 
-    for (cause, index, bundle) in others {
+    // Add each bundle as the same kind of demand as its request. A placement group gets a second group, because its own
+    // strategy may not allow further nodes.
+    for (cause, index, bundle) in additions {
         match cause {
-            LaunchCause::Floor => problem.floors[index].tasks.push(bundle),
-            LaunchCause::Gang => problem.gangs.push(Gang {
+            LaunchCause::Floor => input.floors[index].tasks.push(bundle),
+            LaunchCause::Gang => input.gangs.push(Gang {
                 strategy: Strategy::Pack,
                 bundles: alloc::vec![bundle],
                 fallbacks: Vec::new(),
-                ..problem.gangs[index].clone()
+                ..input.gangs[index].clone()
             }),
-            _ => problem.tasks.push(bundle),
+            _ => input.tasks.push(bundle),
         }
     }
 }
 
-fn on_another_host(shape: &Shape, name: &Arc<str>) -> Shape {
+/// A shape with only the head resource and the original selectors, except for those that select a particular host.
+fn shape_for_other_host(shape: &Shape, resource: &Arc<str>) -> Shape {
     let mut selectors = shape.selectors.clone();
     for selector in &mut selectors {
         selector.0.retain(|term| &*term.key != "ray.io/tpu-worker-id");
     }
-    Shape { resources: [(name.clone(), shape.resources.get(name))].into_iter().collect(), selectors }
+    Shape { resources: [(resource.clone(), shape.resources.get(resource))].into_iter().collect(), selectors }
 }

@@ -1,4 +1,5 @@
-//! Machines that can only end together, such as the hosts of a TPU slice.
+//! Groups machines that can only be terminated together, such as the hosts of a TPU slice. The provider's listing says
+//! which slice a machine belongs to.
 
 use crate::draft::{Draft, Serial};
 use crate::fleet::stays;
@@ -6,38 +7,46 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use ostler_model::{CloudId, OfferingId};
 
-/// The records of the machines that stay, slice by slice.
+/// For each slice, the instance records of its starting and running machines.
 pub(super) struct Slices(Vec<Vec<Serial>>);
 
 impl Slices {
-    pub(super) fn of(draft: &Draft<'_>) -> Self {
-        let machines =
-            draft.snapshot.listings.values().filter_map(|look| look.result.as_ref().ok()).flatten();
-        let slices: BTreeMap<(&CloudId, &OfferingId), &str> =
-            machines.filter_map(|one| Some(((&one.id, &one.pool), one.slice.as_deref()?))).collect();
-        let mut records: BTreeMap<(&OfferingId, &str), Vec<Serial>> = BTreeMap::new();
-        let staying = draft.instances.values().filter(|i| !slices.is_empty() && stays(i.state().name()));
-        for instance in staying {
-            let slice = instance.state().cloud().and_then(|cloud| slices.get(&(cloud, instance.offering())));
-            if let Some(slice) = slice {
-                records.entry((instance.offering(), slice)).or_default().push(instance.serial());
+    pub(super) fn new(draft: &Draft<'_>) -> Self {
+        let listed =
+            draft.snapshot.listings.values().filter_map(|listing| listing.result.as_ref().ok()).flatten();
+        let slice_by_machine: BTreeMap<(&CloudId, &OfferingId), &str> = listed
+            .filter_map(|machine| Some(((&machine.id, &machine.pool), machine.slice.as_deref()?)))
+            .collect();
+        if slice_by_machine.is_empty() {
+            return Self(Vec::new());
+        }
+
+        let mut members: BTreeMap<(&OfferingId, &str), Vec<Serial>> = BTreeMap::new();
+        for instance in draft.instances.values().filter(|instance| stays(instance.state().name())) {
+            let Some(cloud) = instance.state().cloud() else { continue };
+            if let Some(slice) = slice_by_machine.get(&(cloud, instance.offering())) {
+                members.entry((instance.offering(), slice)).or_default().push(instance.serial());
             }
         }
-        Self(records.into_values().collect())
+        Self(members.into_values().collect())
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Vec<Serial>> {
         self.0.iter()
     }
 
-    /// All machines that end with this one, itself included.
-    pub(super) fn with(&self, serial: Serial) -> Vec<Serial> {
+    /// All machines in the same slice as `serial`, including itself. For a machine outside of any slice, only itself.
+    pub(super) fn slice_members(&self, serial: Serial) -> Vec<Serial> {
         self.0.iter().find(|slice| slice.contains(&serial)).cloned().unwrap_or_else(|| [serial].into())
     }
 
-    /// Machines of slices that would only go in part.
-    pub(super) fn split_by(&self, removed: &BTreeSet<Serial>) -> BTreeSet<Serial> {
-        let whole = |slice: &&Vec<Serial>| slice.iter().all(|serial| removed.contains(serial));
-        self.0.iter().filter(|slice| !whole(slice)).flatten().copied().collect()
+    /// All machines of the slices that have at least one member outside of `removed`.
+    pub(super) fn members_of_remaining_slices(&self, removed: &BTreeSet<Serial>) -> BTreeSet<Serial> {
+        self.0
+            .iter()
+            .filter(|slice| slice.iter().any(|serial| !removed.contains(serial)))
+            .flatten()
+            .copied()
+            .collect()
     }
 }

@@ -1,31 +1,31 @@
-//! The stable code of each reason, what it means, and what to do about it.
+//! Assigns a stable code to each [`Reason`], with its meaning and with advice for the operator. `ostler explain` prints
+//! these texts, and `docs/reference/reasons.md` is generated from them.
 
 use super::{HoldReason, Reason};
 use ostler_model::{EndCause, LaunchCause};
 
-/// What a code means, for the reference page and for `explain`.
+/// The documentation of one reason code.
 #[derive(Debug, Clone, Copy)]
 pub struct ReasonDoc {
-    /// The stable code.
+    /// The code, such as `launch_demand`. It does not change between releases.
     pub code: &'static str,
-    /// What it means.
+    /// An explanation of the code for users.
     pub meaning: &'static str,
-    /// What to do about it; empty if nothing needs doing.
+    /// What an operator can do about it. Empty if no action is needed.
     pub advice: &'static str,
 }
 
+/// Generates both [`REASONS`] and [`Reason::code`] from one table, so that every code is documented. Each row is
+/// `pattern => code, meaning, advice;`.
 macro_rules! reasons {
     ($($pattern:pat => $code:literal, $meaning:literal, $advice:literal;)*) => {
-        /// Every code with its meaning, in the order of a life.
+        /// The documentation of every code, roughly in the order of a machine's lifecycle.
         pub const REASONS: &[ReasonDoc] =
             &[$(ReasonDoc { code: $code, meaning: $meaning, advice: $advice }),*];
 
         impl Reason {
-            /// The stable code.
+            /// The reason's stable code, which is documented in [`REASONS`].
             pub const fn code(&self) -> &'static str {
-                use LaunchCause as L;
-                use EndCause as E;
-                use HoldReason as H;
                 match self { $($pattern => $code),* }
             }
         }
@@ -33,21 +33,21 @@ macro_rules! reasons {
 }
 
 reasons! {
-    Self::Wanted { cause: L::Min } => "launch_min", "A new node brings its pool to its minimum.", "";
-    Self::Wanted { cause: L::Floor } => "launch_floor", "A new node provides the capacity that `request_resources` asks for.", "";
-    Self::Wanted { cause: L::Gang } => "launch_gang", "A new node is needed to place a placement group.", "";
-    Self::Wanted { cause: L::Demand } => "launch_demand", "A new node is needed for pending tasks, actors or pods.", "";
-    Self::Wanted { cause: L::Target } => "launch_target", "A new worker brings the Polars cluster to the size that its scheduler requested.", "";
-    Self::Wanted { cause: L::Headroom } => "launch_headroom", "A new node provides headroom.", "";
-    Self::Wanted { cause: L::Replacement } => "launch_replacement", "A new node replaces more expensive or outdated ones, which are drained once it is up.", "";
+    Self::Wanted { cause: LaunchCause::Min } => "launch_min", "A new node brings its pool to its minimum.", "";
+    Self::Wanted { cause: LaunchCause::Floor } => "launch_floor", "A new node provides the capacity that `request_resources` asks for.", "";
+    Self::Wanted { cause: LaunchCause::Gang } => "launch_gang", "A new node is needed to place a placement group.", "";
+    Self::Wanted { cause: LaunchCause::Demand } => "launch_demand", "A new node is needed for pending tasks, actors or pods.", "";
+    Self::Wanted { cause: LaunchCause::Target } => "launch_target", "A new worker brings the Polars cluster to the size that its scheduler requested.", "";
+    Self::Wanted { cause: LaunchCause::Headroom } => "launch_headroom", "A new node provides headroom.", "";
+    Self::Wanted { cause: LaunchCause::Replacement } => "launch_replacement", "A new node replaces more expensive or outdated ones, which are drained once it is up.", "";
     Self::LaunchTurn => "launch_turn", "The provider was asked for the machine.", "";
-    Self::LaunchHeld { why: H::ConcurrentLaunches { .. } } => "held_concurrent", "A launch waits because the limit of concurrent launches is reached.", "Raise `max_concurrent_launches` if the provider can handle more.";
-    Self::LaunchHeld { why: H::UpscalingSpeed { .. } } => "held_speed", "A launch waits because `upscaling_speed` limits how fast the pool grows.", "Raise `upscaling_speed` to grow faster.";
-    Self::LaunchHeld { why: H::RoomTaken } => "held_room", "A launch waits until other nodes are terminated: they count toward the maximum until they are gone.", "";
-    Self::LaunchHeld { why: H::BackingOff { .. } } => "held_backoff", "A launch waits because its pool is backing off after a failure.", "`ostler explain pool:NAME` shows the failure.";
-    Self::LaunchHeld { why: H::AtLimit { .. } } => "held_limit",
+    Self::LaunchHeld { why: HoldReason::ConcurrentLaunches { .. } } => "held_concurrent", "A launch waits because the limit of concurrent launches is reached.", "Raise `max_concurrent_launches` if the provider can handle more.";
+    Self::LaunchHeld { why: HoldReason::UpscalingSpeed { .. } } => "held_speed", "A launch waits because `upscaling_speed` limits how fast the pool grows.", "Raise `upscaling_speed` to grow faster.";
+    Self::LaunchHeld { why: HoldReason::RoomTaken } => "held_room", "A launch waits until other nodes are terminated: they count toward the maximum until they are gone.", "";
+    Self::LaunchHeld { why: HoldReason::BackingOff { .. } } => "held_backoff", "A launch waits because its pool is backing off after a failure.", "`ostler explain pool:NAME` shows the failure.";
+    Self::LaunchHeld { why: HoldReason::AtLimit { .. } } => "held_limit",
         "A launch waits because the machine would exceed one of the `limits`.", "Raise the limit that the message names.";
-    Self::LaunchHeld { why: H::Probing } => "held_probe", "A launch waits for another one, which shows whether the provider has machines again after it refused some.", "";
+    Self::LaunchHeld { why: HoldReason::Probing } => "held_probe", "A launch waits for another one, which shows whether the provider has machines again after it refused some.", "";
     Self::LaunchHeld { .. } => "held_provider", "A launch waits because its provider cannot be reached.", "`ostler status` shows the provider's error.";
     Self::LaunchUnanswered { .. } => "launch_unanswered", "The provider showed no machine in time. Ostler tries again.", "";
     Self::LaunchVanished { .. } => "launch_vanished", "The provider accepted the launch but does not list the machine. It may have been terminated right away. Ostler tries again.", "Check the provider's log, or whether somebody deletes new machines.";
@@ -86,23 +86,23 @@ reasons! {
     Self::NodeDead => "node_dead", "The cluster reports the node as dead. Its machine is terminated.", "";
     Self::NodeLost { .. } => "node_lost", "The cluster no longer lists the node. Its machine is terminated.", "";
     Self::EndAnnounced { .. } => "end_announced", "The provider announced that it will take the machine away. Nothing new is planned on it, and what needs it gets another node. The node is drained once that is up, or when `drain_grace` is left.", "";
-    Self::Removed { cause: E::Idle | E::RoomInPool | E::RoomInCluster | E::RoomInLimits } => "removed_idle", "Nothing needs the node. A Kubernetes node was empty. A Ray node was idle for longer than the idle timeout, or work that waits at a limit needs its place.", "";
-    Self::Removed { cause: E::MaxPerPool } => "removed_max_per_pool", "The pool has more nodes than its maximum allows.", "";
-    Self::Removed { cause: E::MaxTotal } => "removed_max_total", "The cluster has more nodes than its maximum allows.", "";
-    Self::Removed { cause: E::Outdated } => "removed_outdated", "The node was launched with an older configuration.", "";
-    Self::Removed { cause: E::Expired } => "removed_expired", "The node has reached the `max_age` of its pool.", "";
-    Self::Removed { cause: E::Broken } => "removed_broken", "The node had lost a device, or had one of `repair.conditions`, for `repair.after`.", "";
-    Self::Removed { cause: E::PoolGone } => "removed_pool_gone", "The node's pool is no longer configured.", "";
-    Self::Removed { cause: E::PendingIdle | E::NeverNeeded } => "removed_pending_idle", "The node was still starting or has just joined, and nothing needs it any longer.", "";
-    Self::Removed { cause: E::PoolRefused } => "removed_pool_refused", "A queued launch was cancelled because its pool is backing off. Other pools take over its demand.", "";
-    Self::Removed { cause: E::Surplus } => "removed_surplus", "There were more workers than the scheduler requested.", "";
-    Self::Removed { cause: E::Asked } => "removed_asked", "An operator asked to drain this node, or the Polars scheduler asked to delete this worker.", "";
-    Self::Removed { cause: E::Underused } => "removed_underused", "The node was underutilized, and its pods fit on other nodes.", "";
-    Self::Removed { cause: E::Consolidated } => "removed_consolidated", "Its pods or tasks can run for less: on the other nodes, or on cheaper ones that replace it.", "";
-    Self::Removed { cause: E::Unready } => "removed_unready", "The node was not ready for too long.", "";
-    Self::Removed { cause: E::Reclaimed } => "removed_reclaimed", "The provider announced that it will take the machine away: a spot interruption, maintenance or a time limit.", "";
-    Self::Removed { cause: E::Shutdown } => "removed_shutdown", "`ostler down` removes all nodes that Ostler launched.", "";
-    Self::Removed { cause: E::HandedBack } => "handed_back", "`ostler handover` has given the node back to Karpenter. It keeps running.", "";
+    Self::Removed { cause: EndCause::Idle | EndCause::RoomInPool | EndCause::RoomInCluster | EndCause::RoomInLimits } => "removed_idle", "Nothing needs the node. A Kubernetes node was empty. A Ray node was idle for longer than the idle timeout, or work that waits at a limit needs its place.", "";
+    Self::Removed { cause: EndCause::MaxPerPool } => "removed_max_per_pool", "The pool has more nodes than its maximum allows.", "";
+    Self::Removed { cause: EndCause::MaxTotal } => "removed_max_total", "The cluster has more nodes than its maximum allows.", "";
+    Self::Removed { cause: EndCause::Outdated } => "removed_outdated", "The node was launched with an older configuration.", "";
+    Self::Removed { cause: EndCause::Expired } => "removed_expired", "The node has reached the `max_age` of its pool.", "";
+    Self::Removed { cause: EndCause::Broken } => "removed_broken", "The node had lost a device, or had one of `repair.conditions`, for `repair.after`.", "";
+    Self::Removed { cause: EndCause::PoolGone } => "removed_pool_gone", "The node's pool is no longer configured.", "";
+    Self::Removed { cause: EndCause::PendingIdle | EndCause::NeverNeeded } => "removed_pending_idle", "The node was still starting or has just joined, and nothing needs it any longer.", "";
+    Self::Removed { cause: EndCause::PoolRefused } => "removed_pool_refused", "A queued launch was cancelled because its pool is backing off. Other pools take over its demand.", "";
+    Self::Removed { cause: EndCause::Surplus } => "removed_surplus", "There were more workers than the scheduler requested.", "";
+    Self::Removed { cause: EndCause::Asked } => "removed_asked", "An operator asked to drain this node, or the Polars scheduler asked to delete this worker.", "";
+    Self::Removed { cause: EndCause::Underused } => "removed_underused", "The node was underutilized, and its pods fit on other nodes.", "";
+    Self::Removed { cause: EndCause::Consolidated } => "removed_consolidated", "Its pods or tasks can run for less: on the other nodes, or on cheaper ones that replace it.", "";
+    Self::Removed { cause: EndCause::Unready } => "removed_unready", "The node was not ready for too long.", "";
+    Self::Removed { cause: EndCause::Reclaimed } => "removed_reclaimed", "The provider announced that it will take the machine away: a spot interruption, maintenance or a time limit.", "";
+    Self::Removed { cause: EndCause::Shutdown } => "removed_shutdown", "`ostler down` removes all nodes that Ostler launched.", "";
+    Self::Removed { cause: EndCause::HandedBack } => "handed_back", "`ostler handover` has given the node back to Karpenter. It keeps running.", "";
     Self::Removed { .. } => "removed", "The node is removed.", "";
     Self::DrainRejected { .. } => "drain_rejected", "The cluster rejected the drain because the node is in use again. The node stays.", "";
     Self::DrainFailed { .. } => "drain_failed", "The drain could not be started. The node stays.", "";
@@ -155,14 +155,14 @@ reasons! {
     Self::Acted { .. } => "action", "An operator paused or resumed scaling, drained or protected a node, capped a pool, or adopted a machine.", "";
     Self::Protected => "protected", "The node is not scaled down, even if it is idle, outdated or above a maximum.", "Remove its protection in the console.";
     Self::DisruptionPaused => "disruption_paused", "An operator paused disruption. Nodes are still launched, and are drained only by order or before their provider takes them away.", "Run `ostler resume`.";
-    Self::WorkloadHeld { why: H::Paused } => "paused", "Nothing is launched or removed because an operator paused scaling.", "Resume scaling in the console.";
+    Self::WorkloadHeld { why: HoldReason::Paused } => "paused", "Nothing is launched or removed because an operator paused scaling.", "Resume scaling in the console.";
     Self::Would { .. } => "would", "What Ostler would do if it were not in shadow mode.", "";
-    Self::WorkloadHeld { why: H::Shadow } => "shadow", "Ostler is in shadow mode: it reports what it would do, and changes nothing.", "Remove `shadow` from the configuration, or `--shadow` from the command line.";
-    Self::WorkloadHeld { why: H::NoHead } => "held_no_head", "Nothing is launched or removed because the cluster has no running head node.", "Start the head node.";
-    Self::WorkloadHeld { why: H::OtherAutoscaler { .. } } => "held_other_autoscaler", "Nothing is launched or removed because another autoscaler launches nodes for the same cluster.", "Stop one of the two. Ray's own autoscaler stops when the head node is started with `--no-monitor`.";
-    Self::WorkloadHeld { why: H::OtherCluster { .. } } => "held_other_cluster", "Nothing is launched or removed because the observed cluster is not the one that the machines on record joined.", "Correct the workload's address or kubeconfig. If their cluster is gone, run the `ostler adopt` command that `ostler status` shows.";
-    Self::WorkloadHeld { why: H::NodesElsewhere { .. } } => "held_nodes_elsewhere", "Nothing is launched or removed because the provider's machines have joined a cluster, and the observed one has none of their nodes.", "Point the workload's `kubeconfig` at the cluster that the machines join.";
-    Self::WorkloadHeld { why: H::StoreCopied } => "held_store_copied", "Nothing is launched or removed because the store is a copy from another host or port, and its workers may serve another scheduler.", "Give a second cluster a new store. If the service has only moved, run the `ostler adopt` command that `ostler status` shows.";
+    Self::WorkloadHeld { why: HoldReason::Shadow } => "shadow", "Ostler is in shadow mode: it reports what it would do, and changes nothing.", "Remove `shadow` from the configuration, or `--shadow` from the command line.";
+    Self::WorkloadHeld { why: HoldReason::NoHead } => "held_no_head", "Nothing is launched or removed because the cluster has no running head node.", "Start the head node.";
+    Self::WorkloadHeld { why: HoldReason::OtherAutoscaler { .. } } => "held_other_autoscaler", "Nothing is launched or removed because another autoscaler launches nodes for the same cluster.", "Stop one of the two. Ray's own autoscaler stops when the head node is started with `--no-monitor`.";
+    Self::WorkloadHeld { why: HoldReason::OtherCluster { .. } } => "held_other_cluster", "Nothing is launched or removed because the observed cluster is not the one that the machines on record joined.", "Correct the workload's address or kubeconfig. If their cluster is gone, run the `ostler adopt` command that `ostler status` shows.";
+    Self::WorkloadHeld { why: HoldReason::NodesElsewhere { .. } } => "held_nodes_elsewhere", "Nothing is launched or removed because the provider's machines have joined a cluster, and the observed one has none of their nodes.", "Point the workload's `kubeconfig` at the cluster that the machines join.";
+    Self::WorkloadHeld { why: HoldReason::StoreCopied } => "held_store_copied", "Nothing is launched or removed because the store is a copy from another host or port, and its workers may serve another scheduler.", "Give a second cluster a new store. If the service has only moved, run the `ostler adopt` command that `ostler status` shows.";
     Self::WorkloadHeld { .. } => "held_unobserved", "Nothing is launched or removed because the cluster cannot be observed.", "Is it running? Are the address and the token right?";
     Self::ProviderHeld { .. } => "held_provider_failure", "Nothing is launched or removed in the provider's pools because it cannot list its machines.", "The message names the cause.";
     Self::SessionChanged { .. } => "session_changed", "The cluster's control plane was restarted or replaced.", "";

@@ -1,9 +1,10 @@
-//! Why: every launch, removal, refusal and wait has one of these, with a stable code.
+//! The reasons that the planner gives for every launch, removal, refusal and wait. They appear in logs, in
+//! `ostler status` and in `ostler explain`. [`codes`] gives each reason a stable code, and [`messages`] its text.
 
 mod codes;
+mod messages;
 mod unfit;
 mod vocabulary;
-mod words;
 
 pub use codes::{REASONS, ReasonDoc};
 pub use vocabulary::Vocabulary;
@@ -16,511 +17,453 @@ use ostler_model::{
     EndCause, Failure, InstanceId, LaunchCause, Millis, NodeId, OfferingId, Timestamp, Total,
 };
 use ostler_scaling::decision::Unfit;
-use ostler_scaling::kubernetes::problem::{Closed, Keep as NodeStays};
+use ostler_scaling::kubernetes::problem::{Closed, Keep as KubeKeepReason};
 use ostler_scaling::ray::problem::{Fault, Keep};
 use serde::{Deserialize, Serialize};
 
-/// Why something was done, refused, or left waiting.
+/// Why the planner has acted, has refused to act, or is waiting. The names of the variants and fields are serialized.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "reason")]
 pub enum Reason {
-    /// A new machine is wanted.
+    /// A new machine is queued for launch.
     Wanted {
-        /// What for.
+        /// The kind of demand, or the setting, that needs the machine.
         cause: LaunchCause,
     },
-    /// A queued launch was let through.
+    /// A queued launch is sent to the provider.
     LaunchTurn,
-    /// A queued launch waits.
-    LaunchHeld {
-        /// What for.
-        why: HoldReason,
-    },
-    /// The provider did not answer; the launch is asked again.
+    /// A queued launch has to wait.
+    LaunchHeld { why: HoldReason },
+    /// The provider has not responded to a launch in time, so the launch is retried.
     LaunchUnanswered {
-        /// How long it took.
+        /// How long Ostler waited for the response.
         after: Millis,
-        /// How often it has been asked.
+        /// How many times the launch has been requested.
         attempt: u32,
     },
-    /// The provider accepted the launch and does not list the machine; the launch is asked again.
+    /// The provider accepted a launch but does not list the machine, so the launch is retried.
     LaunchVanished {
-        /// How often it has been asked.
+        /// How many times the launch has been requested.
         attempt: u32,
     },
-    /// The provider did not answer as often as it may; given up.
-    LaunchGivenUp {
-        /// How often it was asked.
-        attempts: u32,
-    },
-    /// The provider refused the launch.
-    LaunchRefused {
-        /// What it said.
-        failure: Failure,
-    },
+    /// A launch is abandoned, because none of its attempts has produced a machine.
+    LaunchGivenUp { attempts: u32 },
+    /// The provider has rejected a launch.
+    LaunchRefused { failure: Failure },
     /// Several launches have failed in the same way.
     LaunchesFail {
         /// The pool or offering, and what the failures have in common.
         suspect: String,
         fault: LaunchFault,
         failures: u32,
-        /// The offerings that have failed last.
+        /// The offerings that have failed most recently.
         latest: alloc::vec::Vec<OfferingId>,
-        /// When the next round of attempts may begin, unless it may now.
+        /// When the next round of attempts may begin. `None` if it may begin now.
         retry_at: Option<Timestamp>,
-        /// Once it may: until when only work without another place causes an attempt.
+        /// After the backoff: until when only demand that fits nowhere else causes an attempt.
         last_resort_until: Option<Timestamp>,
     },
-    /// The machine takes far longer to start than those before it.
+    /// A machine is taking far longer to start than earlier ones did.
     StartOverdue,
-    /// Machines of the pool keep being taken away, so other pools come first.
+    /// The provider keeps interrupting the pool's machines, so other pools are preferred.
     PoolLosesMachines {
-        /// When the pool is trusted again.
+        /// When the pool is used normally again.
         until: Timestamp,
     },
-    /// Machines of the pool end before their node is up, or just after; it is left alone for a while.
-    PoolRests {
-        /// Until then.
-        until: Timestamp,
-    },
-    /// The provider lists the machine that was asked for.
+    /// The pool is backing off, because its machines terminate before or just after their nodes come up.
+    PoolRests { until: Timestamp },
+    /// The provider now lists the requested machine.
     MachineAppeared,
-    /// The provider lists a machine that an earlier attempt asked for.
+    /// The provider lists a machine that an earlier launch attempt requested.
     MachineAppearedLate,
-    /// The provider calls the machine by another id now.
+    /// The provider lists the machine under a new id.
     MachineRenamed,
-    /// The provider lists a machine of ours without a record; it has one now.
+    /// The provider lists a machine that belongs to this cluster but had no instance record, so a record was created.
     MachineAdopted,
-    /// Machines have our tags, and nothing proves that they are ours.
+    /// Some machines have this cluster's tags, but there is no proof that it owns them.
     OwnerUnknown {
-        /// The ids of the first few.
+        /// The ids of the first few machines.
         first: alloc::vec::Vec<String>,
-        /// How many in all.
+        /// The total number of machines.
         count: usize,
     },
-    /// There are machines of records that the store does not know yet: it is an old copy.
+    /// The store is an old copy: some machines were launched after its newest instance record.
     StoreOutdated,
     /// The provider no longer lists the machine.
     MachineVanished,
-    /// Preparing the machine begins.
+    /// The setup of the machine begins.
     InstallBegins,
-    /// The machine could not be prepared.
-    InstallRefused {
-        /// What went wrong.
-        failure: Failure,
-    },
-    /// Preparing the machine took too long.
+    /// The setup of the machine has failed.
+    InstallRefused { failure: Failure },
+    /// The setup of the machine has timed out.
     InstallOverdue { after: Millis },
-    /// The node joined the workload.
+    /// The machine's node has joined the cluster.
     NodeJoined,
-    /// Another node runs on the machine of this one.
+    /// A different node is now running on the instance's machine.
     NodeReplaced,
-    /// The node did not join in time.
-    NodeNeverJoined {
-        /// How long it had.
-        after: Millis,
-    },
-    /// No node has joined for the machine, but a live one may run on it.
+    /// The machine's node has not joined the cluster in time.
+    NodeNeverJoined { after: Millis },
+    /// The machine has no known node, but an unmatched live node may be running on it.
     NodeUnmatched {
-        /// That node.
+        /// The unmatched node.
         node: NodeId,
     },
-    /// The machine is left alone because the observed cluster may not be its own.
+    /// The machine is left alone, because it may belong to a different cluster than the observed one.
     OfOtherCluster,
-    /// The machine has joined a cluster, and the observed one does not have its node.
+    /// The machine has joined a cluster, but the observed cluster does not have its node.
     JoinedElsewhere {
-        /// What its provider calls the node.
+        /// The node's name according to the provider.
         node: String,
     },
-    /// The machine has no node, and nothing ties it to the observed cluster.
+    /// The machine has no node, and there is no evidence that it belongs to the observed cluster.
     ClusterUnconfirmed,
     /// The provider would refuse to terminate machines of a pool, so their nodes are not drained.
     CannotRemove {
-        /// What the provider says.
+        /// The provider's explanation.
         why: String,
     },
-    /// A machine whose node was lost with the head is set up for the new one.
+    /// The Ray head was restarted, so a machine that lost its node is set up again for the new head.
     SetUpAgain,
     /// The provider did not terminate the machine, and its node is in use again.
     TerminationTakenBack,
-    /// The workload drains the node.
+    /// The workload is draining the node.
     NodeDraining,
-    /// All that was on the node has left.
+    /// The drain is complete: no work is left on the node.
     NodeDrained,
-    /// The workload took the drain back.
+    /// The drain was cancelled, and the node is back in service.
     NodeBack,
-    /// The node is wanted again: its drain is to be taken back.
+    /// Ostler asks for the drain to be cancelled, usually because the node is needed again.
     DrainTakenBack,
-    /// The drain is no longer allowed.
-    DrainStopped { why: NodeStays },
-    /// The node carries the mark of a drain that no record wants.
+    /// A drain in progress is no longer allowed, and is cancelled.
+    DrainStopped { why: KubeKeepReason },
+    /// The node is marked as draining, but its instance record has not requested a drain.
     DrainLeftOver,
-    /// The workload says that the node is dead.
+    /// The workload reports the node as dead.
     NodeDead,
     /// The workload no longer lists the node.
     NodeLost {
-        /// For how long it has not.
+        /// For how long the node has been missing.
         after: Millis,
     },
-    /// The provider will take the machine away.
+    /// The provider has announced that it will take the machine away, for example in a spot interruption notice.
     EndAnnounced {
-        /// When, if it says so.
+        /// The announced time. `None` if the provider gives none.
         at: Option<Timestamp>,
         why: String,
     },
-    /// A machine is removed.
+    /// The machine is being removed.
     Removed { cause: EndCause },
-    /// The workload refused to let the node go.
-    DrainRejected {
-        /// What it said.
-        message: String,
-    },
-    /// The workload could not be asked to let the node go.
-    DrainFailed {
-        /// What went wrong.
-        failure: Failure,
-    },
-    /// The workload did nothing about the drain.
-    DrainOverdue {
-        /// For how long.
-        after: Millis,
-    },
-    /// The node is gone, so its machine goes.
+    /// The workload has rejected the drain request.
+    DrainRejected { message: String },
+    /// The drain request could not be delivered to the workload.
+    DrainFailed { failure: Failure },
+    /// The workload has not started the drain in time.
+    DrainOverdue { after: Millis },
+    /// The node is gone, so its machine is terminated.
     MachineLeftOver,
-    /// Another record owns the machine of this one.
+    /// The instance's machine now belongs to another instance record.
     MachineOwnedByOther,
-    /// The provider did not end the machine; it is asked again.
-    TerminationRefused {
-        /// What it said.
-        failure: Failure,
-    },
-    /// The provider has not ended the machine in time; it is asked again.
-    TerminationOverdue {
-        /// How long it had.
-        after: Millis,
-    },
-    /// A record has not moved on for long.
-    Stuck {
-        /// Where it is.
-        state: StateName,
-    },
-    /// A record was left aside, or used with a correction.
-    BadRecord {
-        /// Which, and what is wrong.
-        fault: Fault,
-    },
-    /// A record of an observation could not be understood.
+    /// The provider has failed to terminate the machine, so the termination is retried.
+    TerminationRefused { failure: Failure },
+    /// The provider has not terminated the machine in time, so the termination is retried.
+    TerminationOverdue { after: Millis },
+    /// An instance record has been in the same state for unusually long.
+    Stuck { state: StateName },
+    /// An inconsistent entry in the scaling policy's input was skipped or corrected.
+    BadRecord { fault: Fault },
+    /// An entry in an observation could not be parsed, and was skipped.
     Unreadable {
-        /// What it was.
+        /// A description of the entry.
         record: String,
     },
-    /// A node has a status that we do not know.
+    /// The workload reports a node status that Ostler does not know.
     UnknownNodeStatus {
-        /// Which node.
         node: String,
-        /// The number of the status.
+        /// The numeric value of the status.
         status: i32,
     },
-    /// Demand that no pool can take.
+    /// No pool can provide a node for some demand.
     Infeasible {
-        /// Pool by pool.
+        /// The reason for each offering.
         why: alloc::vec::Vec<(OfferingId, Unfit)>,
     },
-    /// A pool cannot give all of its headroom.
+    /// A pool cannot provide all of its configured headroom.
     HeadroomShort {
-        /// How many places are missing.
+        /// How many headroom slots are missing.
         missing: u64,
-        /// For the pool, or for each of its offerings.
+        /// The reason for the pool, or for each of its offerings.
         why: alloc::vec::Vec<(OfferingId, Unfit)>,
     },
-    /// A pod waits for something else than room, or for somebody else.
-    PodIgnored {
-        /// What it says.
-        why: String,
-    },
-    /// A machine stays.
+    /// A pending pod triggers no scale-up, because it waits for something other than capacity, or for another
+    /// controller.
+    PodIgnored { why: String },
+    /// A machine of a Ray or Polars cluster is not removed.
     Kept { why: Keep },
-    /// A node of a Kubernetes cluster stays.
-    NodeKept { why: NodeStays },
-    /// A node of a Kubernetes cluster should get no more pods.
-    NodeClosed {
-        /// What makes it a node that should go.
-        why: Closed,
-    },
-    /// The scheduler does not place a pod where it should fit.
+    /// A Kubernetes node is not removed.
+    NodeKept { why: KubeKeepReason },
+    /// A Kubernetes node is tainted so that new pods avoid it.
+    NodeClosed { why: Closed },
+    /// kube-scheduler has not placed a pod on a node on which it should fit.
     NotTaken {
-        /// The pool, or the node if it is of none.
+        /// The node's offering, or the node itself if it is unmanaged.
         by: String,
         node: NodeId,
     },
-    /// Ray does not start a pending task on free nodes where it fits.
+    /// Ray has not started a pending task on idle nodes on which it fits.
     TasksNotTaken {
-        /// One node, or two if the tasks are to blame.
+        /// One node if that node is suspected, or two if the tasks are.
         nodes: alloc::vec::Vec<NodeId>,
     },
-    /// Nodes of a pool have less than it declares.
+    /// The nodes of a pool have fewer resources than the pool declares.
     NodesSmaller {
-        /// Resource by resource.
+        /// The observed and the declared amount of each affected resource, as text.
         what: String,
     },
-    /// A pool declares no resources, and none of its nodes has been seen.
+    /// A pool declares no resources, and none of its nodes has been observed yet.
     SizeUnknown,
-    /// Ray reports as many shapes of demand as it may: there are probably more.
+    /// Ray reports its maximum number of demand shapes, so further demand is probably hidden.
     DemandCut,
-    /// Another autoscaler runs that cannot launch nodes.
+    /// Another autoscaler is running, but cannot launch nodes.
     OtherAutoscaler { name: String },
-    /// Nodes of a pool are not as it declares.
+    /// The taints or labels of a pool's nodes differ from what the pool declares.
     NodesDiffer {
-        /// Taints that are not declared.
+        /// The taints that the nodes have but the pool does not declare.
         taints: alloc::vec::Vec<String>,
-        /// Labels that are missing.
+        /// The declared labels that the nodes do not have.
         labels: alloc::vec::Vec<String>,
     },
-    /// One machine is launched to see whether the nodes of a pool are still worse than it declares.
+    /// A trial machine is launched, to check whether a pool's nodes are still worse than it declares.
     PoolTried,
     /// The node of a running machine is not ready.
     NodeUnready,
-    /// Node objects have outlived their machines.
+    /// Node objects still exist although their machines were terminated.
     NodesLeftOver {
         count: u32,
-        /// The first few.
+        /// The names of the first few nodes.
         nodes: alloc::vec::Vec<String>,
     },
     /// Several drains of a node have failed in a row.
     DrainsKeepFailing {
         times: u32,
-        /// When the next one may begin.
+        /// When the next drain may begin.
         until: Timestamp,
-        /// The last one failed long before its timeout.
+        /// Whether the last drain failed long before its timeout.
         #[serde(default, skip_serializing_if = "core::ops::Not::not")]
         ended_early: bool,
     },
-    /// So many nodes are not ready at once that none of them is removed or replaced for it.
+    /// So many nodes are unready at once that none is removed or replaced for being unready.
     TooManyUnready {
         unready: u32,
-        /// Of so many.
+        /// The total number of nodes.
         nodes: u32,
     },
     /// The Node object of a running machine was deleted.
     NodeDeleted,
-    /// A node should go, and a pod keeps it.
+    /// A Kubernetes node is due for removal, but one of its pods cannot be evicted.
     Overdue { cause: EndCause, pod: String, by: ostler_model::kube::EvictionBlocker },
-    /// A Ray node should go, and its actors or bundles keep it.
+    /// A Ray node is due for removal, but has actors or placement group bundles.
     OverdueStateful { cause: EndCause },
-    /// A node offers fewer of a device than it once did.
+    /// A node has fewer of a device, such as GPUs, than it had before.
     DeviceLost { device: String, has: String, had: String },
     /// A node has one of the conditions that count as broken.
     NodeCondition { condition: String },
     /// So many nodes are broken at once that none of them is replaced.
     TooManyBroken {
         broken: u32,
-        /// Of so many.
+        /// The total number of nodes in the pool or the cluster.
         nodes: u32,
     },
     /// A schedule raises the minimum of a pool.
     Scheduled {
-        /// Which of its entries.
+        /// The name of the schedule's entry.
         name: String,
-        /// To how many.
+        /// The raised minimum.
         min: u32,
     },
     /// Another machine of a pool would exceed one of the workload's `limits`.
     LimitReached { limit: Total },
-    /// Its provider wants a node renewed.
+    /// The provider reports that a node is outdated and should be replaced.
     RenewalDue { why: String },
-    /// A node goes before its replacement is launched.
+    /// A node is drained before its replacement is launched.
     DrainedFirst {
-        /// Why it is replaced.
+        /// Why the node is replaced.
         cause: EndCause,
     },
-    /// The cluster will be stopped unless work arrives.
+    /// The cluster is idle, and will be stopped unless work arrives.
     IdleWarning {
-        /// Since when it is idle.
+        /// Since when the cluster has been idle.
         since: Timestamp,
-        /// When it is stopped.
+        /// When the cluster will be stopped.
         at: Timestamp,
     },
-    /// The cluster is to be stopped now.
+    /// The cluster is stopped now, because it has been idle for too long.
     IdleStop {
-        /// Since when it is idle.
+        /// Since when the cluster has been idle.
         since: Timestamp,
     },
-    /// An operator did something by hand.
+    /// An operator has taken a manual action, such as a pause or a drain.
     Acted { action: Action },
-    /// An operator protects the node.
+    /// An operator has protected the node from removal.
     Protected,
-    /// An operator has stopped all voluntary removals.
+    /// An operator has paused all voluntary removals.
     DisruptionPaused,
-    /// A pool has machines and has left the configuration.
+    /// A pool still has machines, but is no longer configured.
     PoolGone,
-    /// What would be done, were it not that nothing may be.
+    /// An action that Ostler would take if it were not in shadow mode.
     Would { what: String },
-    /// Nothing is decided for the workload.
-    WorkloadHeld {
-        /// Why not.
-        why: HoldReason,
-    },
-    /// Nothing is decided for a provider's pools.
-    ProviderHeld {
-        /// Which provider.
-        provider: String,
-        /// What is wrong with it.
-        failure: Failure,
-    },
+    /// Scaling is on hold for the whole workload.
+    WorkloadHeld { why: HoldReason },
+    /// Scaling is on hold for a provider's pools, because its machines cannot be listed.
+    ProviderHeld { provider: String, failure: Failure },
     /// The workload's control plane was replaced.
     SessionChanged {
-        /// The new one.
+        /// The id of the new session.
         session: String,
     },
-    /// A number of workers was asked for.
+    /// A Polars scheduler's request for a number of workers was accepted.
     TargetAccepted {
-        /// Counts the requests that were accepted.
+        /// The sequence number among the accepted requests.
         seq: u64,
-        /// Workers in all.
+        /// The requested total number of workers.
         amount: u32,
-        /// Workers that must stay.
+        /// How many workers the request lists to keep.
         keep: u32,
-        /// Workers that go first.
+        /// How many workers the request lists to delete first.
         delete: u32,
     },
-    /// A request was outside of the bounds.
+    /// A Polars request was outside of the configured minimum and maximum.
     TargetClamped {
-        /// What was asked for.
+        /// The requested number of workers.
         amount: u32,
-        /// What is aimed for.
+        /// The number of workers that applies instead.
         to: u32,
-        /// The fewest.
         min: u32,
-        /// The most.
         max: u32,
     },
-    /// More workers must stay than were asked for.
+    /// A Polars request lists more workers to keep than it requests in total. All of them stay.
     KeepWins {
-        /// What was asked for, within the bounds.
+        /// The requested number of workers, clamped to the minimum and maximum.
         amount: u32,
-        /// Workers that must stay.
+        /// How many workers the request lists to keep.
         keep: u32,
     },
-    /// Names that no worker has, or none any longer.
+    /// A Polars request names workers that do not exist, or no longer do.
     NamesUnknown {
-        /// The first few.
+        /// The first few names.
         first: alloc::vec::Vec<String>,
-        /// How many in all.
+        /// The total number of unknown names.
         count: u32,
     },
-    /// A request was refused: the provider decides itself which machine ends, and some must stay.
+    /// A Polars request was refused: it keeps some workers, but the provider cannot choose which machines it
+    /// terminates.
     TargetRefused {
-        /// What was asked for.
+        /// The requested number of workers.
         amount: u32,
-        /// The pool that would have to shrink.
+        /// The offering that would have to shrink.
         pool: OfferingId,
     },
-    /// A request was refused: one of the workers to keep has a name that Ostler never gave.
+    /// A Polars request was refused: it keeps a worker whose name Ostler has never issued.
     TargetNameUnknown {
-        /// What was asked for.
+        /// The requested number of workers.
         amount: u32,
         name: InstanceId,
     },
-    /// Workers are wanted that no pool can give just now.
+    /// No pool can provide some of the requested Polars workers at the moment.
     TargetShort { missing: u32 },
-    /// Workers are too many and may not go.
+    /// There are more Polars workers than requested, but they may not be removed.
     TargetHeld { surplus: u32 },
-    /// A worker does not answer, and must stay.
+    /// A worker does not respond, but must be kept.
     KeptUnready {
-        /// For how long it has not.
+        /// For how long the worker has not responded.
         after: Millis,
     },
-    /// An event did not fit its record; a fault in Ostler that cost this record only.
+    /// An event was not valid for the state of its instance record. This is a bug in Ostler, and affects only that
+    /// record.
     Illegal {
-        /// What was tried.
+        /// A description of the attempted transition.
         message: String,
     },
 }
 
-/// What something waits for.
+/// Why a launch, or the scaling of a whole workload, is on hold.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "hold")]
 pub enum HoldReason {
-    /// As many launches are under way as may be.
-    ConcurrentLaunches {
-        /// The bound.
-        limit: u32,
-    },
-    /// The pool grows at its speed.
+    /// The limit of concurrent launches is reached.
+    ConcurrentLaunches { limit: u32 },
+    /// `upscaling_speed` limits how fast the pool grows.
     UpscalingSpeed {
-        /// Launches of the pool that may be under way.
+        /// How many launches of the pool may be in progress at once.
         allowed: u64,
     },
-    /// Machines on their way out still take the room.
+    /// Machines that are being removed still count toward a maximum.
     RoomTaken,
     /// The machine would exceed one of the workload's `limits`.
     AtLimit { limit: Total },
-    /// The provider refused a moment ago.
-    BackingOff {
-        /// Until then.
-        until: Timestamp,
-    },
-    /// The provider refused before, and a single launch shows first whether that is over.
+    /// The pool is backing off after a failed launch.
+    BackingOff { until: Timestamp },
+    /// The provider has refused earlier launches, so a single launch first tests whether it has recovered.
     Probing,
-    /// The provider could not be listed.
+    /// The provider's machines could not be listed.
     ProviderUnseen,
     /// The workload could not be observed.
     Unobserved {
-        /// What is wrong, `None` before the first look.
+        /// The error. `None` before the first observation.
         failure: Option<Failure>,
     },
-    /// The workload has no head that is up.
+    /// The Ray cluster has no running head node.
     NoHead,
-    /// The workload has another session than the machines on record, and is not known to have restarted.
+    /// The observed cluster has a different session than the one that the machines joined, and no restart explains
+    /// that.
     OtherCluster {
         session: String,
-        /// The session of the machines.
+        /// The session that the machines joined.
         former: String,
-        /// `HOST:PORT` of the raylet of their head, which the workload is to check. Ray only.
+        /// `HOST:PORT` of the raylet on the former head node, which the workload should check. Ray only.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         former_head: Option<String>,
     },
-    /// Machines have joined a cluster, and the workload has none of their nodes.
+    /// The machines have joined a cluster, but the observed cluster has none of their nodes.
     NodesElsewhere {
-        /// One of those nodes.
+        /// One of the missing nodes, as an example.
         node: String,
     },
-    /// The store is a copy, and serves a Polars scheduler at another place than the original.
+    /// The store is a copy, and serves a Polars scheduler from another host or port than the original.
     StoreCopied,
-    /// An operator paused scaling.
+    /// An operator has paused scaling.
     Paused,
     /// Another autoscaler launches nodes for the workload.
     OtherAutoscaler { name: String },
-    /// It only says what it would do.
+    /// Ostler is in shadow mode, and only reports what it would do.
     Shadow,
 }
 
-/// Names that a note lists; the rest are counted.
-const NAMES_SHOWN: usize = 5;
-/// Bytes of a name that a note shows: names come from outside.
-const NAME_SHOWN: usize = 64;
+/// The most names that a reason lists. Further ones are only counted.
+const LISTED_NAMES_MAX: usize = 5;
+/// Worker names are truncated to this many bytes, since they are untrusted input.
+const NAME_BYTES_MAX: usize = 64;
 
 impl Reason {
-    /// The reason for leaving these machines alone.
+    /// Builds [`Reason::OwnerUnknown`] for machines that are left alone.
     pub fn owner_unknown(machines: &[crate::UnownedMachine]) -> Self {
-        let first = machines.iter().take(NAMES_SHOWN).map(|machine| machine.cloud.as_str().into()).collect();
+        let first =
+            machines.iter().take(LISTED_NAMES_MAX).map(|machine| machine.cloud.as_str().into()).collect();
         Self::OwnerUnknown { first, count: machines.len() }
     }
 
+    /// Builds [`Reason::NamesUnknown`] for worker names in a Polars request.
     pub(crate) fn names_unknown(names: &[InstanceId]) -> Self {
-        let short = |name: &InstanceId| {
+        let truncate = |name: &InstanceId| {
             let text = name.as_str();
-            String::from(&text[..text.floor_char_boundary(NAME_SHOWN)])
+            String::from(&text[..text.floor_char_boundary(NAME_BYTES_MAX)])
         };
         Self::NamesUnknown {
-            first: names.iter().take(NAMES_SHOWN).map(short).collect(),
+            first: names.iter().take(LISTED_NAMES_MAX).map(truncate).collect(),
             count: u32::try_from(names.len()).unwrap_or(u32::MAX),
         }
     }
-}
 
-impl Reason {
-    /// Does the node only wait for its turn to be removed or replaced?
+    /// Whether a Kubernetes node is kept only until it can be removed or replaced.
     pub const fn foretells_removal(&self) -> bool {
         use ostler_scaling::kubernetes::problem::Keep::{
             AwaitsTurn, DrainBudget, Due, NotLongEnough, ReplacementComing,

@@ -1,4 +1,5 @@
-//! Why pools cannot take some demand.
+//! Formats the reasons for which offerings cannot provide a node for some demand. Each reason is an [`Unfit`]. A pool
+//! may have hundreds of offerings, so equal reasons are merged, and the offerings of a large pool are summarized.
 
 use super::Vocabulary;
 use alloc::boxed::Box;
@@ -10,64 +11,105 @@ use core::cmp::Reverse;
 use ostler_model::{OfferingId, Quantity};
 use ostler_scaling::decision::Unfit;
 
-/// More offerings of one pool than this are summarized, in at most as many reasons.
-const OFFERINGS_NAMED: usize = 3;
+/// A pool with more offerings than this is summarized, in at most this many reasons.
+const NAMED_OFFERINGS_MAX: usize = 3;
+
+/// One line of the output: a reason, and the pools or offerings that it applies to.
+struct ReasonLine {
+    text: String,
+    is_temporary: bool,
+    pools: Vec<String>,
+}
+
+/// The offerings of one pool that are ruled out for the same kind of reason.
+struct ReasonGroup<'a> {
+    offering_count: usize,
+    /// The reason of the offering that comes closest to fitting.
+    closest: &'a Unfit,
+}
 
 impl Vocabulary {
-    /// Pools with the same reason share it, and those that would do but for a limit come first:
-    /// `gpu: backing off after a failure`, `head, cpu: no GPU`.
-    pub fn unfits(self, why: &[(OfferingId, Unfit)]) -> Vec<String> {
-        let mut reasons: Vec<(bool, String, Vec<String>)> = Vec::new();
-        for (pool, unfit) in self.summarize(why) {
+    /// One line for each distinct reason, such as `gpu: backing off after a failure` or `head, cpu: no GPU`. Limits and
+    /// backoffs come first, since those pools would otherwise fit.
+    pub fn unfits(self, unfits: &[(OfferingId, Unfit)]) -> Vec<String> {
+        let mut lines: Vec<ReasonLine> = Vec::new();
+        for (pool, unfit) in self.summarize_large_pools(unfits) {
             let text = self.unfit(unfit);
-            match reasons.iter_mut().find(|(_, known, _)| *known == text) {
-                Some((.., pools)) => pools.push(pool),
-                None => reasons.push((!would_fit(unfit), text, alloc::vec![pool])),
+            match lines.iter_mut().find(|line| line.text == text) {
+                Some(line) => line.pools.push(pool),
+                None => lines.push(ReasonLine {
+                    text,
+                    is_temporary: is_temporary(unfit),
+                    pools: alloc::vec![pool],
+                }),
             }
         }
-        reasons.sort_by_key(|(never, ..)| *never);
-        reasons.iter().map(|(_, text, pools)| format!("{}: {text}", pools.join(", "))).collect()
+
+        lines.sort_by_key(|line| !line.is_temporary);
+        lines.iter().map(|ReasonLine { pools, text, .. }| format!("{}: {text}", pools.join(", "))).collect()
     }
 
-    /// Pools and their reasons. A pool with many offerings is named once, with the reasons that matter most: a limit if there is one,
-    /// and otherwise the most common ones, each for the offering that comes closest.
-    fn summarize(self, why: &[(OfferingId, Unfit)]) -> Vec<(String, &Unfit)> {
-        let group = |id: &'_ OfferingId| id.as_str().find('/').filter(|_| self == Self::Kubernetes);
-        let same_pool = |a: &(OfferingId, Unfit), b: &(OfferingId, Unfit)| {
-            group(&a.0).is_some_and(|end| b.0.as_str().starts_with(&a.0.as_str()[..=end]))
-        };
-        let mut all = Vec::new();
-        for offerings in why.chunk_by(same_pool) {
-            let first = &offerings[0].0;
-            let Some(end) = group(first).filter(|_| offerings.len() > OFFERINGS_NAMED) else {
-                all.extend(offerings.iter().map(|(id, unfit)| (id.to_string(), unfit)));
-                continue;
-            };
-            let is_limited = offerings.iter().any(|(_, unfit)| would_fit(unfit));
-            let mut kinds: BTreeMap<String, (usize, &Unfit)> = BTreeMap::new();
-            for (_, unfit) in offerings.iter().filter(|(_, unfit)| would_fit(unfit) == is_limited) {
-                let (count, closest) = kinds.entry(self.kind_of_unfit(unfit)).or_insert((0, unfit));
-                *count += 1;
-                if size(unfit) > size(closest) {
-                    *closest = unfit;
+    /// Pairs each reason with the name to show for it: that of its offering, or that of its pool if the pool is large.
+    fn summarize_large_pools(self, unfits: &[(OfferingId, Unfit)]) -> Vec<(String, &Unfit)> {
+        let mut named = Vec::new();
+        for offerings in unfits.chunk_by(|(a, _), (b, _)| {
+            self.pool_prefix(a).is_some() && self.pool_prefix(a) == self.pool_prefix(b)
+        }) {
+            match self.pool_prefix(&offerings[0].0) {
+                Some(pool) if offerings.len() > NAMED_OFFERINGS_MAX => {
+                    named.extend(self.summarize_pool(pool, offerings))
                 }
+                _ => named.extend(offerings.iter().map(|(id, unfit)| (id.to_string(), unfit))),
             }
-            let mut kinds: Vec<_> = kinds.into_values().collect();
-            kinds.sort_by_key(|(count, _)| Reverse(*count));
-            let (pool, total) = (&first.as_str()[..end], offerings.len());
-            all.extend(kinds.into_iter().take(OFFERINGS_NAMED).map(|(count, unfit)| {
-                (if count == total { pool.to_string() } else { format!("{pool} ({count}/{total})") }, unfit)
-            }));
         }
-        all
+        named
     }
 
-    /// The same for demand that differs in its amounts only.
-    pub fn kinds_of_unfit(self, why: &[(OfferingId, Unfit)]) -> String {
-        why.iter().map(|(pool, unfit)| format!("{pool}: {}; ", self.kind_of_unfit(unfit))).collect()
+    /// The `POOL` of an id of the form `POOL/OFFERING`. `None` for other ids, and for other workloads than Kubernetes.
+    fn pool_prefix(self, id: &OfferingId) -> Option<&str> {
+        if self != Self::Kubernetes {
+            return None;
+        }
+        id.as_str().split_once('/').map(|(pool, _)| pool)
     }
 
-    fn kind_of_unfit(self, unfit: &Unfit) -> String {
+    /// The most common reasons among the offerings of one pool, each named like `general (100/300)`.
+    fn summarize_pool<'a>(
+        self,
+        pool: &str,
+        offerings: &'a [(OfferingId, Unfit)],
+    ) -> Vec<(String, &'a Unfit)> {
+        // If only a limit or a backoff blocks some offerings, the reasons of the others do not matter.
+        let has_temporary = offerings.iter().any(|(_, unfit)| is_temporary(unfit));
+        let mut groups: BTreeMap<String, ReasonGroup<'a>> = BTreeMap::new();
+        for (_, unfit) in offerings.iter().filter(|(_, unfit)| is_temporary(unfit) == has_temporary) {
+            let group = groups
+                .entry(self.text_without_amounts(unfit))
+                .or_insert(ReasonGroup { offering_count: 0, closest: unfit });
+            group.offering_count += 1;
+            if node_amount(unfit) > node_amount(group.closest) {
+                group.closest = unfit;
+            }
+        }
+
+        let mut groups: Vec<_> = groups.into_values().collect();
+        groups.sort_by_key(|group| Reverse(group.offering_count));
+
+        let total = offerings.len();
+        let mut named = Vec::new();
+        for ReasonGroup { offering_count: count, closest } in groups.into_iter().take(NAMED_OFFERINGS_MAX) {
+            let name = if count == total { pool.to_string() } else { format!("{pool} ({count}/{total})") };
+            named.push((name, closest));
+        }
+        named
+    }
+
+    /// A key for grouping demand. It is equal for two lists of reasons that differ only in the amounts of resources.
+    pub fn kinds_of_unfit(self, unfits: &[(OfferingId, Unfit)]) -> String {
+        unfits.iter().map(|(pool, unfit)| format!("{pool}: {}; ", self.text_without_amounts(unfit))).collect()
+    }
+
+    fn text_without_amounts(self, unfit: &Unfit) -> String {
         match unfit {
             Unfit::TooLarge { resource, .. } | Unfit::TakenByDaemons { resource, .. } => {
                 format!("not enough {resource}")
@@ -76,19 +118,21 @@ impl Vocabulary {
         }
     }
 
-    /// What becomes of demand that no pool can take now: does it wait for a limit, or for another configuration?
-    pub fn verdict(self, why: &[(OfferingId, Unfit)]) -> String {
-        match why {
-            [] => format!("no {} is configured", self.pool()),
-            _ if why.iter().any(|(_, unfit)| would_fit(unfit)) => "waiting for capacity".to_string(),
-            _ => format!("does not fit any {}", self.pool()),
+    /// A short status for demand without a node. It says whether waiting may help, or the configuration must change.
+    pub fn verdict(self, unfits: &[(OfferingId, Unfit)]) -> String {
+        if unfits.is_empty() {
+            format!("no {} is configured", self.pool())
+        } else if unfits.iter().any(|(_, unfit)| is_temporary(unfit)) {
+            "waiting for capacity".to_string()
+        } else {
+            format!("does not fit any {}", self.pool())
         }
     }
 
-    /// Why one pool cannot take it: `at its maximum of 3 nodes`.
+    /// The text of one reason, such as `at its maximum describe 3 nodes`.
     pub fn unfit(self, unfit: &Unfit) -> String {
         let amount = |resource: &str, quantity| self.amount(resource, quantity);
-        let instead_of = |resource: &str, declared: &Option<Box<Quantity>>| {
+        let declared_suffix = |resource: &str, declared: &Option<Box<Quantity>>| {
             declared
                 .as_deref()
                 .map(|&declared| format!(" instead of the declared {}", amount(resource, declared)))
@@ -99,13 +143,16 @@ impl Vocabulary {
                 format!("no {resource}")
             }
             Unfit::TooLarge { resource, asked, has, declared } => {
-                let declared = instead_of(resource, declared);
-                let (asked, has) = (amount(resource, *asked), amount(resource, *has));
+                let declared = declared_suffix(resource, declared);
+                let asked = amount(resource, *asked);
+                let has = amount(resource, *has);
                 format!("not enough {resource} ({asked} requested, {has} per {}{declared})", self.node())
             }
             Unfit::TakenByDaemons { resource, asked, has, taken, daemons, declared } => {
-                let declared = instead_of(resource, declared);
-                let [asked, has, taken] = [asked, has, taken].map(|quantity| amount(resource, *quantity));
+                let declared = declared_suffix(resource, declared);
+                let asked = amount(resource, *asked);
+                let has = amount(resource, *has);
+                let taken = amount(resource, *taken);
                 format!(
                     "not enough {resource} ({asked} requested, {has} per node{declared}, {taken} of it for DaemonSets: {daemons})"
                 )
@@ -129,7 +176,8 @@ impl Vocabulary {
                 format!("its group is at its maximum of {}", self.nodes((*max).into()))
             }
             Unfit::NoRoom { resource, asked, free } => {
-                let (asked, free) = (amount(resource, *asked), amount(resource, *free));
+                let asked = amount(resource, *asked);
+                let free = amount(resource, *free);
                 format!("not enough {resource} ({asked} requested, {free} free)")
             }
             Unfit::Unschedulable => "cordoned".to_string(),
@@ -157,16 +205,16 @@ impl Vocabulary {
     }
 }
 
-/// What a node has of the resource that is too small.
-fn size(unfit: &Unfit) -> Quantity {
+/// How much a node has of the resource that it has too little of. Zero for other kinds of reasons.
+fn node_amount(unfit: &Unfit) -> Quantity {
     match unfit {
         Unfit::TooLarge { has, .. } | Unfit::TakenByDaemons { has, .. } => *has,
         _ => Quantity::ZERO,
     }
 }
 
-/// Would the pool do, were it not for a limit or a failure that passes?
-const fn would_fit(unfit: &Unfit) -> bool {
+/// Whether the offering would fit, and is blocked only by a limit or a backoff.
+const fn is_temporary(unfit: &Unfit) -> bool {
     matches!(
         unfit,
         Unfit::PoolAtMax { .. }
@@ -189,17 +237,17 @@ mod tests {
             has: Quantity::units(cpu),
             declared: None,
         };
-        let of = |unfit: &dyn Fn(i64) -> Unfit| {
+        let describe = |unfit: &dyn Fn(i64) -> Unfit| {
             let offerings = (1..=300).map(|n| (OfferingId::new(format!("general/type-{n}")), unfit(n)));
             let why: Vec<_> = offerings.chain([("gpu/large".into(), Unfit::BackingOff)]).collect();
             Vocabulary::Kubernetes.unfits(&why).join("; ")
         };
         assert_eq!(
-            of(&too_large),
+            describe(&too_large),
             "gpu/large: backing off after a failure; general: not enough cpu (400 requested, 300 per node)"
         );
         assert_eq!(
-            of(&|n| if n > 200 { Unfit::GroupAtMax { max: 5 } } else { too_large(n) }),
+            describe(&|n| if n > 200 { Unfit::GroupAtMax { max: 5 } } else { too_large(n) }),
             "general (100/300): its group is at its maximum of 5 nodes; gpu/large: backing off after a failure"
         );
     }

@@ -1,5 +1,6 @@
-//! The terms that people know from the system that Ostler scales: a Ray user reads "node type" and "placement group",
-//! a Kubernetes user "node pool" and "pod", a Polars user "worker". Amounts are in that system's notation.
+//! Chooses the terms for messages according to the system that Ostler scales. A Ray user reads "node type" and
+//! "placement group", a Kubernetes user "node pool" and "pod", and a Polars user "worker". Amounts use that system's
+//! notation too.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -8,19 +9,19 @@ use ostler_model::{
     Floor, Gang, LaunchCause, Policy, Quantity, Resources, Selector, Shape, Want, WorkloadPolicy, counted,
 };
 
-/// Whose terms a text uses.
+/// The system whose terminology a message uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Vocabulary {
-    /// Nodes of node types, for tasks, actors and placement groups.
+    /// Uses "node", "node type", "task or actor" and "placement group".
     Ray,
-    /// Nodes of node pools, for pods.
+    /// Uses "node", "node pool" and "pod".
     Kubernetes,
-    /// Workers, as many as the scheduler requests.
+    /// Uses "worker" and "pool".
     Polars,
 }
 
 impl Vocabulary {
-    /// For a workload with this policy.
+    /// The vocabulary of a workload with this policy.
     pub const fn of(policy: &Policy) -> Self {
         match policy.workload {
             WorkloadPolicy::Ray(_) => Self::Ray,
@@ -29,7 +30,7 @@ impl Vocabulary {
         }
     }
 
-    /// For a workload of this `kind`, as the configuration and the API spell it.
+    /// The vocabulary for a workload's `kind` in the configuration or the API. Any other kind gets that of Ray.
     pub fn of_kind(kind: &str) -> Self {
         match kind {
             "kubernetes" => Self::Kubernetes,
@@ -38,7 +39,7 @@ impl Vocabulary {
         }
     }
 
-    /// `node` or `worker`.
+    /// The word for one node: `node` or `worker`.
     pub const fn node(self) -> &'static str {
         match self {
             Self::Ray | Self::Kubernetes => "node",
@@ -46,12 +47,12 @@ impl Vocabulary {
         }
     }
 
-    /// `1 node`, `2 nodes`.
+    /// A number of nodes, such as `1 node` or `2 workers`.
     pub fn nodes(self, count: u64) -> String {
         counted(count, self.node())
     }
 
-    /// What a pool of the configuration is called.
+    /// The word for a configured pool.
     pub const fn pool(self) -> &'static str {
         match self {
             Self::Ray => "node type",
@@ -60,7 +61,7 @@ impl Vocabulary {
         }
     }
 
-    /// The system that is scaled.
+    /// How a message refers to the whole cluster.
     pub const fn cluster(self) -> &'static str {
         match self {
             Self::Ray => "the Ray cluster",
@@ -69,7 +70,7 @@ impl Vocabulary {
         }
     }
 
-    /// The setting that limits the nodes of all pools together.
+    /// The name of the setting that limits the nodes of all pools together.
     pub const fn max_total(self) -> &'static str {
         match self {
             Self::Ray | Self::Polars => "max_workers",
@@ -77,9 +78,9 @@ impl Vocabulary {
         }
     }
 
-    /// What one entry of the demand is, for one (`false`) or several.
-    pub const fn demand(self, kind: LaunchCause, several: bool) -> &'static str {
-        match (self, kind, several) {
+    /// The word for a kind of demand, such as `pod` or `placement groups`.
+    pub const fn demand(self, kind: LaunchCause, is_plural: bool) -> &'static str {
+        match (self, kind, is_plural) {
             (_, LaunchCause::Gang, false) => "placement group",
             (_, LaunchCause::Gang, true) => "placement groups",
             (_, LaunchCause::Floor, _) => "request_resources",
@@ -90,14 +91,14 @@ impl Vocabulary {
         }
     }
 
-    /// `{CPU: 4, memory: 8GiB}`, or `{cpu: 500m, memory: 8Gi}` in Kubernetes.
+    /// Formats resources, such as `{CPU: 4, memory: 8GiB}`, or `{cpu: 500m, memory: 8Gi}` for Kubernetes.
     pub fn resources(self, resources: &Resources) -> String {
-        let each =
-            |(name, amount): (&alloc::sync::Arc<str>, _)| format!("{name}: {}", self.amount(name, amount));
-        format!("{{{}}}", resources.iter().map(each).collect::<Vec<_>>().join(", "))
+        let entries: Vec<String> =
+            resources.iter().map(|(name, amount)| format!("{name}: {}", self.amount(name, amount))).collect();
+        format!("{{{}}}", entries.join(", "))
     }
 
-    /// An amount of a resource: `4`, `8GiB`; in Kubernetes `500m`, `8Gi`.
+    /// Formats an amount of one resource, such as `4` or `8GiB`, or `500m` or `8Gi` for Kubernetes.
     pub fn amount(self, resource: &str, amount: Quantity) -> String {
         let is_bytes = match self {
             Self::Kubernetes => {
@@ -106,15 +107,17 @@ impl Vocabulary {
             Self::Ray | Self::Polars => matches!(resource, "memory" | "object_store_memory"),
         };
         let ten_thousandths = amount.as_ten_thousandths();
-        match self {
-            _ if is_bytes => self.bytes(ten_thousandths / 10_000),
-            Self::Kubernetes if ten_thousandths % 10_000 != 0 => format!("{}m", ten_thousandths / 10),
-            _ => amount.to_string(),
+        if is_bytes {
+            self.format_bytes(ten_thousandths / 10_000)
+        } else if self == Self::Kubernetes && ten_thousandths % 10_000 != 0 {
+            format!("{}m", ten_thousandths / 10)
+        } else {
+            amount.to_string()
         }
     }
 
-    /// In the largest unit that leaves something before the point, with two digits after it at most.
-    fn bytes(self, bytes: i128) -> String {
+    /// Formats bytes in the largest binary unit that gives at least 1, with at most two decimals: `1.5GiB`.
+    fn format_bytes(self, bytes: i128) -> String {
         const UNITS: [&str; 7] = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
         let power =
             (1..UNITS.len()).rev().find(|&power| bytes.unsigned_abs() >> (10 * power) > 0).unwrap_or(0);
@@ -125,36 +128,44 @@ impl Vocabulary {
         format!("{sign}{number}{}{unit}", UNITS[power])
     }
 
-    /// What one task needs: `{CPU: 4} with zone in (a)`.
+    /// Formats the resources and label selectors of one task, such as `{CPU: 4} with zone in (a)`.
     pub fn shape(self, shape: &Shape) -> String {
-        let named = shape.selectors.iter().filter(|selector| !selector.0.is_empty());
-        let labels: Vec<String> = named.map(Selector::to_string).collect();
-        let with = if labels.is_empty() { "" } else { " with " };
-        format!("{}{with}{}", self.resources(&shape.resources), labels.join(" or "))
+        let selectors: Vec<String> = shape
+            .selectors
+            .iter()
+            .filter(|selector| !selector.0.is_empty())
+            .map(Selector::to_string)
+            .collect();
+        let with = if selectors.is_empty() { "" } else { " with " };
+        format!("{}{with}{}", self.resources(&shape.resources), selectors.join(" or "))
     }
 
-    /// `STRICT_SPREAD placement group 0a1b: 2 × {CPU: 2}`.
+    /// Formats a placement group, such as `STRICT_SPREAD placement group 0a1b: 2 × {CPU: 2}`.
     pub fn gang(self, gang: &Gang) -> String {
         let bundles = gang.bundles.iter().map(|bundle| (bundle.count, &bundle.shape));
-        format!("{} placement group {}: {}", gang.strategy, gang.id, self.parts(bundles))
+        format!("{} placement group {}: {}", gang.strategy, gang.id, self.format_bundles(bundles))
     }
 
-    /// `request_resources: 2 × {CPU: 2}`.
+    /// Formats a call of `request_resources`, such as `request_resources: 2 × {CPU: 2}`.
     pub fn floor(self, floor: &Floor) -> String {
         let tasks = floor.tasks.iter().map(|task| (task.count, &task.shape));
-        format!("request_resources: {}", self.parts(tasks))
+        format!("request_resources: {}", self.format_bundles(tasks))
     }
 
-    /// Any of these three.
-    pub fn want(self, want: Want<'_>) -> String {
-        match (want.gang, want.bundles) {
+    /// Formats any Ray demand: a placement group, a task, or a call of `request_resources`.
+    pub fn want(self, request: Want<'_>) -> String {
+        match (request.gang, request.bundles) {
             (Some(gang), _) => self.gang(gang),
-            (None, [task]) if want.cause == LaunchCause::Demand => self.shape(&task.shape),
+            (None, [task]) if request.cause == LaunchCause::Demand => self.shape(&task.shape),
             (None, tasks) => self.floor(&Floor { tasks: tasks.to_vec() }),
         }
     }
 
-    fn parts<'s>(self, parts: impl Iterator<Item = (u64, &'s Shape)>) -> String {
-        parts.map(|(count, shape)| format!("{count} × {}", self.shape(shape))).collect::<Vec<_>>().join(" + ")
+    /// Formats shapes with their counts, such as `2 × {CPU: 2} + 1 × {GPU: 1}`.
+    fn format_bundles<'s>(self, bundles: impl Iterator<Item = (u64, &'s Shape)>) -> String {
+        bundles
+            .map(|(count, shape)| format!("{count} × {}", self.shape(shape)))
+            .collect::<Vec<_>>()
+            .join(" + ")
     }
 }

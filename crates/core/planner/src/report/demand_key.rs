@@ -1,4 +1,5 @@
-//! Names demand by what it asks for. Its position in a workload's lists changes whenever other demand comes or goes.
+//! Identifies pending demand by a hash of what it requests. An index into the workload's lists would not do, because it
+//! changes whenever other demand appears or disappears.
 
 use crate::report::Report;
 use alloc::collections::BTreeMap;
@@ -6,27 +7,32 @@ use alloc::vec::Vec;
 use ostler_model::kube::PodSpec;
 use ostler_model::{Demand, LaunchCause, Want, fingerprint};
 
-/// The same in every observation that has this demand, however many tasks or pods of it wait.
+/// A key that is the same in every observation that contains the demand, however many of its tasks or pods are pending.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct DemandKey(u64);
 
 impl DemandKey {
+    /// The key of the Kubernetes pods with this spec.
     pub fn of_pods(spec: &PodSpec) -> Self {
         Self(fingerprint(spec))
     }
 
-    pub fn of_want(want: Want<'_>) -> Self {
-        Self(match (want.gang, want.cause) {
-            (Some(gang), _) => fingerprint(&gang.id),
-            (None, LaunchCause::Demand) => fingerprint(&want.bundles.first().map(|task| &task.shape)),
-            (None, _) => want.bundles.iter().fold(0, |hash, one| fingerprint(&(hash, &one.shape, one.count))),
-        })
+    /// The key of Ray demand: the id of a placement group, the shape of tasks, or all bundles of `request_resources`.
+    pub fn of_want(request: Want<'_>) -> Self {
+        if let Some(gang) = request.gang {
+            return Self(fingerprint(&gang.id));
+        }
+        if request.cause == LaunchCause::Demand {
+            return Self(fingerprint(&request.bundles.first().map(|task| &task.shape)));
+        }
+        Self(request.bundles.iter().fold(0, |hash, bundle| fingerprint(&(hash, &bundle.shape, bundle.count))))
     }
 }
 
 impl Report {
-    /// The report as it is published beside an observation, which may be newer than the plan. The published format
-    /// points into the lists of that observation, so demand that is no longer there is left out.
+    /// A copy of the report for publishing together with an observation that may be newer than the plan. The published
+    /// format refers to demand by its index in that observation, so indexes are updated, and vanished demand is
+    /// dropped.
     #[must_use]
     pub fn published_with(&self, demand: &Demand, specs: &[PodSpec]) -> Self {
         let mut report = self.clone();
@@ -34,21 +40,22 @@ impl Report {
             return report;
         }
 
-        let wants = Want::all(&demand.tasks, &demand.gangs, &demand.floors);
-        let wants = wants.map(|want| (DemandKey::of_want(want), want.index));
-        let mut positions: BTreeMap<DemandKey, Vec<usize>> = BTreeMap::new();
-        for (key, index) in wants.chain(specs.iter().map(DemandKey::of_pods).zip(0..)) {
-            positions.entry(key).or_default().push(index);
+        // Ray may list equal tasks more than once, so a key can have several indexes.
+        let mut indexes_by_key: BTreeMap<DemandKey, Vec<usize>> = BTreeMap::new();
+        for request in Want::all(&demand.tasks, &demand.gangs, &demand.floors) {
+            indexes_by_key.entry(DemandKey::of_want(request)).or_default().push(request.index);
+        }
+        for (index, spec) in specs.iter().enumerate() {
+            indexes_by_key.entry(DemandKey::of_pods(spec)).or_default().push(index);
         }
 
-        report.unplaced.retain_mut(|left| {
-            let Some(equal) = positions.get(&left.key) else { return false };
-            // Ray may list equal tasks more than once.
-            if !equal.contains(&left.index) {
-                left.index = equal[0];
+        for mut unplaced in core::mem::take(&mut report.unplaced) {
+            let Some(indexes) = indexes_by_key.get(&unplaced.key) else { continue };
+            if !indexes.contains(&unplaced.index) {
+                unplaced.index = indexes[0];
             }
-            true
-        });
+            report.unplaced.push(unplaced);
+        }
         report
     }
 }
@@ -60,7 +67,7 @@ mod tests {
     use ostler_model::{Quantity, Shape, Task, Timestamp};
 
     fn report(keys: impl Iterator<Item = DemandKey>) -> Report {
-        let left = |(index, key)| DemandReport {
+        let unplaced = |(index, key)| DemandReport {
             kind: LaunchCause::Demand,
             key,
             index,
@@ -70,11 +77,11 @@ mod tests {
             impossible: true,
             why: Vec::new(),
         };
-        Report { unplaced: keys.enumerate().map(left).collect(), ..Report::empty(Timestamp(0)) }
+        Report { unplaced: keys.enumerate().map(unplaced).collect(), ..Report::empty(Timestamp(0)) }
     }
 
     fn positions(report: &Report) -> Vec<(usize, &str)> {
-        report.unplaced.iter().map(|left| (left.index, &*left.demand)).collect()
+        report.unplaced.iter().map(|unplaced| (unplaced.index, &*unplaced.demand)).collect()
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! When a node that nothing needs will go, if nothing needs it until then.
+//! Predicts when an unneeded node will be removed if it stays unneeded, for display in the report.
 
 use crate::draft::Explained;
 use crate::memory::Memory;
@@ -9,40 +9,49 @@ use alloc::collections::BTreeMap;
 use core::cell::OnceCell;
 use ostler_lifecycle::Instance;
 use ostler_model::{Millis, NodeId, NodeStatus, Timestamp};
-use ostler_scaling::kubernetes::problem::Keep as NodeStays;
+use ostler_scaling::kubernetes::problem::Keep as KubeKeepReason;
 use ostler_scaling::ray::problem::Keep;
 
+/// Predicts the removal times of the nodes in one snapshot.
 pub(crate) struct GoesAt<'a> {
     snapshot: &'a Snapshot,
     memory: &'a Memory,
-    /// How long each node has been idle; only needed if one is.
-    idle: OnceCell<BTreeMap<&'a NodeId, Millis>>,
+    /// How long each Ray node without running tasks has been idle. Built on first use.
+    idle_times: OnceCell<BTreeMap<&'a NodeId, Millis>>,
 }
 
 impl<'a> GoesAt<'a> {
     pub(crate) fn new(snapshot: &'a Snapshot, memory: &'a Memory) -> Self {
-        Self { snapshot, memory, idle: OnceCell::new() }
+        Self { snapshot, memory, idle_times: OnceCell::new() }
     }
 
-    pub(crate) fn of(&self, instance: &Instance, why: &Explained) -> Option<Timestamp> {
+    /// When the instance's node will be removed. `None` unless a running timer is the only thing that keeps it.
+    pub(crate) fn expected_removal(&self, instance: &Instance, explanation: &Explained) -> Option<Timestamp> {
         let node = instance.state().node()?;
-        match (why.kept, why.reason.as_deref()) {
-            _ if self.memory.overrides.has_a_pause() => None,
+        if self.memory.overrides.has_a_pause() {
+            return None;
+        }
+
+        match (explanation.kept, explanation.reason.as_deref()) {
             (_, Some(Reason::Protected)) => None,
-            (_, Some(Reason::NodeKept { why: NodeStays::NotLongEnough })) => Some(why.waste?.until),
+            // For a Kubernetes node, the scaling policy has computed the end of the wait.
+            (_, Some(Reason::NodeKept { why: KubeKeepReason::NotLongEnough })) => {
+                Some(explanation.waste?.until)
+            }
+            // A Ray node is removed one idle timeout after it became idle.
             (Some(Keep::NotIdleLongEnough), _) => {
-                let (_, seen_at) = self.snapshot.seen()?;
+                let (_, observed_at) = self.snapshot.seen()?;
                 let offering =
                     self.snapshot.offerings.iter().find(|offering| offering.id == *instance.offering());
                 let timeout = idle_timeout_of(offering, self.snapshot.policy.ray()?)?;
-                Some(seen_at - *self.idle().get(node)? + timeout)
+                Some(observed_at - *self.idle_times().get(node)? + timeout)
             }
             _ => None,
         }
     }
 
-    fn idle(&self) -> &BTreeMap<&'a NodeId, Millis> {
-        self.idle.get_or_init(|| {
+    fn idle_times(&self) -> &BTreeMap<&'a NodeId, Millis> {
+        self.idle_times.get_or_init(|| {
             let nodes = self.snapshot.seen().into_iter().flat_map(|(state, _)| state.nodes.iter());
             nodes
                 .filter(|node| node.status != NodeStatus::Running)

@@ -1,4 +1,5 @@
-//! The complete state after a plan, for `status`, `explain` and the workload.
+//! The report that each plan produces: the state of every pool, instance and pending request, with the reasons. `ostler
+//! status`, `ostler explain` and the web console show it, and the workload publishes parts of it to its cluster.
 
 pub(crate) mod demand_key;
 pub(crate) mod goes_at;
@@ -31,65 +32,65 @@ use ostler_scaling::polars::Answer;
 use ostler_scaling::ray::problem::{Fault, Keep};
 use serde::{Deserialize, Serialize};
 
-/// What is, and why.
+/// The state of one workload after a plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
-    /// When it was made.
+    /// The time of the plan.
     pub at: Timestamp,
-    /// Why nothing is decided for the workload, if nothing is.
+    /// Why scaling is on hold for the whole workload. `None` if it is not.
     pub hold: Option<HoldReason>,
-    /// What operators asked for by hand.
+    /// The manual overrides of operators, such as pauses and protected nodes.
     #[serde(default, skip_serializing_if = "Overrides::is_empty")]
     pub overrides: Overrides,
-    /// Warnings that still apply.
+    /// The warnings that currently apply.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Note>,
-    /// Its pools, in the order of the configuration; then those that have left it and still have nodes.
+    /// The configured pools and offerings in their order, followed by removed ones that still have nodes.
     pub pools: Vec<PoolReport>,
-    /// Its records that are not final, oldest first.
+    /// The live instance records, oldest first.
     pub instances: Vec<InstanceReport>,
-    /// Machines with its tags that are left alone, because they may belong to another cluster.
+    /// Machines that have the workload's tags, but are left alone because they may belong to another cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unowned: Vec<UnownedMachine>,
-    /// Machines on record that would be terminated or set up, if Ostler could tell that nothing runs on them.
+    /// Managed machines that would be terminated or set up again if Ostler could tell that nothing runs on them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub held: Vec<HeldMachine>,
-    /// Demand that fits nowhere.
+    /// The demand that fits on no existing or new node.
     pub unplaced: Vec<DemandReport>,
-    /// Records that are wrong.
+    /// Inconsistencies that the scaling policy found in its input. Ray only.
     pub faults: Vec<Fault>,
     /// The requested number of workers. Polars only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<TargetReport>,
-    /// Pending pods. Kubernetes only.
+    /// A summary of the pending pods. Kubernetes only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pods: Option<PodsReport>,
-    /// The cost of the last launch for demand; in shadow mode, of the one that Ostler would make.
+    /// The cost of the last scale-up. In shadow mode, the cost of the scale-up that Ostler would make.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_launch: Option<LastLaunch>,
-    /// The room that is kept free, and what it costs. Only with `headroom`.
+    /// The spare capacity that is kept free, and its cost. `None` without `headroom`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub headroom: Option<HeadroomReport>,
-    /// What Ostler would do now. Shadow mode only.
+    /// The actions that Ostler would take now, as text. Shadow mode only.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub would: Vec<String>,
-    /// The same for programs.
+    /// The launches and removals that Ostler would make now, in machine-readable form. Shadow mode only.
     #[serde(default, skip_serializing_if = "WouldChange::is_empty")]
     pub would_change: WouldChange,
-    /// The order in which nodes should become empty. It is for the workload, and is not published.
+    /// The order in which nodes should become empty. The workload derives pod deletion costs from it. Not serialized.
     #[serde(skip)]
     pub emptying: Vec<NodeId>,
-    /// Launches in progress that should be cancelled if their provider can. This is not published either.
+    /// The launches in progress that should be cancelled if their provider supports that. Not serialized.
     #[serde(skip)]
     pub unneeded_launches: Vec<InstanceId>,
 }
 
-/// What a shadow would launch and remove now.
+/// The nodes that Ostler would launch and remove if it were not in shadow mode.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct WouldChange {
-    /// How many nodes of each pool.
+    /// The number of nodes to launch, by offering.
     pub launch: BTreeMap<OfferingId, u64>,
-    /// Which nodes, each with its pool.
+    /// The nodes to remove, each with its offering.
     pub remove: BTreeMap<NodeId, OfferingId>,
 }
 
@@ -99,187 +100,178 @@ impl WouldChange {
     }
 }
 
-/// A machine that is left alone because work may run on it.
+/// A machine that is left alone because work may be running on it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeldMachine {
     pub instance: InstanceId,
-    /// The provider's id.
+    /// The provider's id of the machine.
     pub cloud: CloudId,
+    #[serde(rename = "pool")]
     pub pool: OfferingId,
-    /// What it costs for an hour; zero if its pool has no price.
+    /// The price per hour. Zero if the offering has no price.
     pub price: Price,
     pub reason: Reason,
 }
 
 impl HeldMachine {
-    /// Does `ostler adopt` end the hold? It does not if a node of this cluster may run on the machine.
+    /// Whether `ostler adopt` would end the hold. It does not if a node of this cluster may be running on the machine.
     pub const fn is_adoptable(&self) -> bool {
         !matches!(self.reason, Reason::NodeUnmatched { .. })
     }
 }
 
-/// Pending pods, and what happens to them.
+/// A summary of the pending pods of a Kubernetes cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct PodsReport {
     /// The number of pending pods.
+    #[serde(rename = "waiting")]
     pub waiting: u64,
-    /// How many of them fit on a node that exists, is on its way, or is launched now.
+    /// How many pending pods fit on a node that exists, is starting, or is launched by this plan.
     pub placed: u64,
-    /// Pods for which a node is launched now or on its way: unique id, and the pool of that node. The first few
-    /// hundred.
+    /// The first few hundred pods that wait for a new or starting node: the pod's UID, and the node's offering.
+    #[serde(rename = "bring_nodes")]
     pub bring_nodes: Vec<(String, OfferingId)>,
-    /// Pods for which Ostler launches no node: name, and why. The first few hundred.
+    /// The first few hundred pods that do not trigger a scale-up: the pod's name, and the reason.
     pub ignored: Vec<(String, String)>,
-    /// Nodes that nothing needs, whether or not they may go yet.
+    /// The number of unneeded nodes, whether or not they may be removed yet.
     #[serde(default)]
     pub unneeded_nodes: u64,
-    /// The answer to each ProvisioningRequest, by its unique id.
+    /// The UID and the outcome of each ProvisioningRequest.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requests: Vec<(String, Provisioning)>,
-    /// How many nodes would be launched now. Shadow mode only.
+    /// How many nodes of each offering would be launched now. Shadow mode only.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub would_launch: BTreeMap<OfferingId, u64>,
-    /// The nodes that would be removed or replaced now. Shadow mode only.
+    /// The nodes that would be removed or replaced now, each with its offering. Shadow mode only.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub would_remove: BTreeMap<NodeId, OfferingId>,
 }
 
-/// The last request of a Polars scheduler, and its result.
+/// The last request of a Polars scheduler, and how far it is met.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TargetReport {
-    /// The request; `None` before the first.
+    /// The last accepted request. `None` before the first.
     pub target: Option<Target>,
-    /// A later request that was refused.
+    /// The last refused request, if it came after `target`.
     pub refused: Option<RefusedRequest>,
-    /// The scale as the scheduler sees it.
+    /// The scale that is reported to the scheduler.
     pub scale: Scale,
-    /// Workers that no pool can give at the moment.
+    /// How many requested workers no offering can provide at the moment.
     pub short: u32,
-    /// Workers that are too many but cannot go.
+    /// How many surplus workers cannot be removed at the moment.
     pub held: u32,
 }
 
 impl TargetReport {
-    pub(crate) fn new(target_status: &TargetStatus<'_>, answer: &Answer) -> Self {
+    pub(crate) fn new(target_status: &TargetStatus<'_>, decision: &Answer) -> Self {
         Self {
             target: target_status.memory.polars.target.clone(),
             refused: target_status.memory.polars.refused.clone(),
             scale: target_status.scale(),
-            short: answer.short,
-            held: answer.held,
+            short: decision.short,
+            held: decision.held,
         }
     }
 }
 
-/// One pool.
+/// One row in the table of pools. It describes a whole pool, or one offering of a pool with `requirements`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolReport {
     /// The name of a pool, or `POOL/OFFERING`.
     pub pool: OfferingId,
-    /// The name has a `/` and is yet that of a whole pool, as a node type of `ray up` may be.
+    /// Whether the pool's own name contains a `/`, as a node type of `ray up` may. The row is then not an offering's.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub has_slash_in_name: bool,
-    /// Capacity of each machine.
+    /// The capacity of each machine.
     pub resources: Resources,
-    /// Workers at least.
+    /// The minimum number of workers.
     pub min: u32,
-    /// Workers at most.
+    /// The maximum number of workers.
     pub max: u32,
-    /// Price of one machine for an hour.
+    /// The price of one machine per hour.
     #[serde(default, skip_serializing_if = "Price::is_zero")]
     pub price: Price,
-    /// Records of it by state, without final ones.
+    /// The number of live instance records in each state.
     pub states: BTreeMap<StateName, u32>,
-    /// The provider refused it and is not asked again before this time.
+    /// After failed launches, the time before which no further launch is attempted.
     pub backing_off_until: Option<Timestamp>,
-    /// What the provider said last, until it gave a machine.
+    /// The provider's last error. Cleared when the provider delivers a machine.
     pub last_refusal: Option<Failure>,
-    /// Schedules and limits that decide its size at the moment.
+    /// The schedules and limits that currently determine the size.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reasons: Vec<Reason>,
 }
 
-/// One record.
+/// The state of one instance record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceReport {
-    /// Its id.
     pub instance: InstanceId,
+    #[serde(rename = "pool")]
     pub pool: OfferingId,
-    /// Where it is.
     pub state: StateName,
+    /// When the instance entered its state or, if its termination keeps failing, since when that has been so.
     pub since: Timestamp,
-    /// Its machine.
+    /// The provider's id of the machine. `None` until the provider lists it.
     pub cloud: Option<CloudId>,
+    /// The workload's id of the node. `None` while the instance has no node.
     pub node: Option<NodeId>,
-    /// What it was made for.
+    /// Why the machine was launched. `None` if it was adopted.
     pub launched_for: Option<LaunchCause>,
-    /// Why it stays.
+    /// Why the machine is not removed. Ray and Polars only; Kubernetes uses `reason`.
     pub kept: Option<Keep>,
-    /// What it waits for, or why it goes.
+    /// What the instance is waiting for, or why it is kept or being removed.
     pub reason: Option<Reason>,
-    /// When it goes if nothing needs it until then.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// When the node will be removed if it stays unneeded.
+    #[serde(default, rename = "goes_at", skip_serializing_if = "Option::is_none")]
     pub goes_at: Option<Timestamp>,
-    /// Why its node is closed: the scheduler places a pod there only if no open node has room.
+    /// Why the node is closed, that is, tainted so that kube-scheduler uses it only if no other node has room.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closed: Option<Reason>,
-    /// What its node costs for nothing, if it is unneeded.
+    /// What removing or replacing the node would save, if it is unneeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waste: Option<Waste>,
-    /// What its node has cost beyond the worth of its pods.
+    /// How much the node has cost beyond the value of its pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overspend: Option<Overspend>,
 }
 
-/// Demand that fits nowhere.
+/// Equal pods, tasks or other requests that fit on no existing or new node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DemandReport {
-    /// Which list of the workload's demand it is from.
+    /// The kind of demand: tasks or pods, a placement group, or `request_resources`.
     pub kind: LaunchCause,
-    /// Names the demand for as long as it lasts. A report that was read from JSON has only `index`.
+    /// Identifies the demand across observations. Not serialized, so a report that was read from JSON has only `index`.
     #[serde(skip)]
     pub key: DemandKey,
-    /// The position in that list, in the observation that the report was planned from or is published with.
+    /// The index in the workload's list of this kind, in the observation that the report was planned from or is
+    /// published with.
     pub index: usize,
-    /// What it asks for, in words.
+    /// A description of the request, for display.
     pub demand: String,
-    /// How many of it.
+    /// How many such requests have no node.
     pub count: u64,
-    /// No node could ever run it, whatever the limits are and however little is in use.
+    /// Whether no node could ever run the request, regardless of limits and of current usage.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub impossible: bool,
-    /// Why no pool can take it.
+    /// For each offering, why no node of it is launched.
     pub why: Vec<(OfferingId, Unfit)>,
-    /// What would get such a pod a node.
+    /// The offering that comes closest, and what would have to change for it. Kubernetes only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remedy: Option<ostler_scaling::kubernetes::problem::Remedy>,
 }
 
 impl Report {
+    /// The report at the start of a plan, with one row for each offering.
     pub(crate) fn new(snapshot: &Snapshot) -> Self {
         Self {
-            at: snapshot.now,
-            hold: None,
             overrides: snapshot.memory.overrides.clone(),
-            warnings: Vec::new(),
             pools: snapshot.offerings.iter().map(PoolReport::new).collect(),
-            instances: Vec::new(),
-            unowned: Vec::new(),
-            held: Vec::new(),
-            unplaced: Vec::new(),
-            faults: Vec::new(),
-            target: None,
-            pods: None,
             last_launch: snapshot.memory.last_launch,
-            headroom: None,
-            would: Vec::new(),
-            would_change: WouldChange::default(),
-            emptying: Vec::new(),
-            unneeded_launches: Vec::new(),
+            ..Self::empty(snapshot.now)
         }
     }
 
-    /// A report of nothing, for plans that only take note of something.
+    /// An empty report, for plans that only update the memory.
     pub(crate) fn empty(at: Timestamp) -> Self {
         Self {
             at,
@@ -303,47 +295,71 @@ impl Report {
         }
     }
 
+    /// The rank of each node in the order in which nodes should become empty.
     pub fn node_order(&self) -> ostler_model::kube::deletion_costs::NodeOrder {
         self.emptying.iter().cloned().zip(0..).collect()
     }
 
-    /// What a machine of this offering costs for an hour; zero if that is not known.
+    /// The price of one machine of the offering per hour. Zero if it is unknown.
     pub fn price_of(&self, offering: &OfferingId) -> Price {
-        self.pools.iter().find(|one| one.pool == *offering).map_or(Price::ZERO, |one| one.price)
+        self.pools.iter().find(|row| row.pool == *offering).map_or(Price::ZERO, |row| row.price)
     }
 
-    /// Fills in the records as they are after the plan, and the counts of the offerings.
+    /// Adds the live instance records as they are after the plan, and counts them in the rows of their offerings.
     pub(crate) fn fill(
         &mut self,
         instances: &BTreeMap<Serial, Instance>,
-        mut explained: BTreeMap<Serial, Explained>,
-        goes_at: &GoesAt<'_>,
+        mut explanations: BTreeMap<Serial, Explained>,
+        removal_times: &GoesAt<'_>,
     ) {
-        self.instances.reserve(explained.len());
-        for (serial, instance) in instances.iter().filter(|(_, i)| !i.state().name().is_final()) {
-            if let Some(offering) = self.pools.iter_mut().find(|p| p.pool == *instance.offering()) {
-                *offering.states.entry(instance.state().name()).or_insert(0) += 1;
+        self.instances.reserve(explanations.len());
+        for (serial, instance) in instances.iter().filter(|(_, instance)| !instance.state().name().is_final())
+        {
+            if let Some(row) = self.pools.iter_mut().find(|row| row.pool == *instance.offering()) {
+                *row.states.entry(instance.state().name()).or_insert(0) += 1;
             }
-            let why = explained.get_mut(serial).map(core::mem::take).unwrap_or_default();
-            let goes_at = goes_at.of(instance, &why);
-            let Explained { kept, reason, closed, waste, overspend } = why;
-            let ending = instance.state().end_cause().map(|cause| Reason::Removed { cause });
-            self.instances.push(InstanceReport {
-                kept: if ending.is_some() { None } else { kept },
-                waste: waste.filter(|_| ending.is_none()),
-                overspend,
-                closed: closed.filter(|_| ending.is_none()).map(|why| Reason::NodeClosed { why }),
-                reason: reason.map(|reason| *reason).or(ending),
-                goes_at,
-                ..describe(instance)
-            });
+
+            let explanation = explanations.get_mut(serial).map(core::mem::take).unwrap_or_default();
+            let mut report = InstanceReport::new(instance);
+            report.goes_at = removal_times.expected_removal(instance, &explanation);
+            report.overspend = explanation.overspend;
+            report.reason = explanation.reason.map(|reason| *reason);
+
+            // Once a machine is being removed, the cause replaces the reasons for keeping or closing it.
+            if let Some(cause) = instance.state().end_cause() {
+                report.reason.get_or_insert(Reason::Removed { cause });
+            } else {
+                report.kept = explanation.kept;
+                report.waste = explanation.waste;
+                report.closed = explanation.closed.map(|why| Reason::NodeClosed { why });
+            }
+            self.instances.push(report);
         }
-        self.add_up_headroom();
+        self.sum_headroom_cost();
     }
 }
 
 impl InstanceReport {
-    /// The keys of the taints that its node should have because it is closed.
+    /// Describes the instance record, without any reasons.
+    fn new(instance: &Instance) -> Self {
+        Self {
+            instance: instance.id().clone(),
+            pool: instance.offering().clone(),
+            state: instance.state().name(),
+            since: instance.failed_termination().map_or(instance.since(), |failed| failed.since),
+            cloud: instance.state().cloud().cloned(),
+            node: instance.state().node().cloned(),
+            launched_for: instance.launched_for(),
+            kept: None,
+            reason: None,
+            goes_at: None,
+            closed: None,
+            waste: None,
+            overspend: None,
+        }
+    }
+
+    /// The keys of the taints that the node should have because it is closed to new pods.
     pub fn taints(&self) -> &'static [&'static str] {
         if let Some(Reason::NodeClosed { why }) = self.closed { why.taints() } else { &[] }
     }
@@ -363,23 +379,5 @@ impl PoolReport {
             last_refusal: None,
             reasons: Vec::new(),
         }
-    }
-}
-
-fn describe(instance: &Instance) -> InstanceReport {
-    InstanceReport {
-        instance: instance.id().clone(),
-        pool: instance.offering().clone(),
-        state: instance.state().name(),
-        since: instance.failed_termination().map_or(instance.since(), |failed| failed.since),
-        cloud: instance.state().cloud().cloned(),
-        node: instance.state().node().cloned(),
-        launched_for: instance.launched_for(),
-        kept: None,
-        reason: None,
-        goes_at: None,
-        closed: None,
-        waste: None,
-        overspend: None,
     }
 }

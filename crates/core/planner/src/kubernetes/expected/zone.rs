@@ -1,9 +1,10 @@
-//! Guesses the zone of the next node where the provider chooses it, as for a node group in three zones.
+//! Guesses the zone of the next node for offerings whose provider chooses it, such as a node group in three zones.
 //!
-//! Without a guess, such an offering would suit no pod that depends on zones. A guess may be wrong, so it is made only
-//! while pods wait that no other new node would take.
+//! Without a zone, the template node suits no pod that depends on zones. A guess may be wrong, so it is made only while
+//! pods are pending that no other new node would take. The search simulates a node in each possible zone, and picks the
+//! zone that helps the most pod specs.
 
-use super::{Expected, Observations};
+use super::{ExpectedNode, NodePredictor};
 use crate::attempts::{LaunchFault, TRIALS};
 use crate::draft::Draft;
 use crate::kubernetes::zones::{depends_on_zone, known_zones, pending_specs, zone_of};
@@ -16,154 +17,182 @@ use ostler_model::{NodeId, Offering, OfferingId, OfferingIx, SpecIx};
 use ostler_scaling::kubernetes::scheduler::ledger::Ledger;
 
 const REGION: &str = "topology.kubernetes.io/region";
-/// A node group seldom spans more zones.
-const USUAL_ZONES: usize = 3;
+/// The number of zones that a node group is assumed to span at most.
+const TYPICAL_ZONE_COUNT: usize = 3;
 
-/// The zone to expect of each offering that could help a pending pod by it.
-pub(super) fn guesses(draft: &Draft<'_>, observations: &Observations<'_>) -> BTreeMap<OfferingId, Arc<str>> {
+/// Returns a zone for each offering that could run a pending pod if its next node came up in that zone.
+pub(super) fn guess_zones(
+    draft: &Draft<'_>,
+    predictor: &NodePredictor<'_>,
+) -> BTreeMap<OfferingId, Arc<str>> {
     let Some((policy, cluster)) = draft.snapshot.kubernetes() else { return BTreeMap::new() };
     let has_zones = cluster.nodes.iter().any(|node| zone_of(node).is_some());
-    if !has_zones || !draft.snapshot.offerings.iter().any(has_open_zone) {
+    if !has_zones || !draft.snapshot.offerings.iter().any(provider_chooses_zone) {
         return BTreeMap::new();
     }
 
-    let zonal = pending_specs(cluster).filter(|(_, spec)| {
-        depends_on_zone(spec) && !policy.is_expendable(spec) && policy.follows_scheduler(&spec.scheduler)
-    });
-    let specs: Vec<SpecIx> = zonal.map(|(number, _)| number).collect();
-    if specs.is_empty() {
+    let zonal_specs: Vec<SpecIx> = pending_specs(cluster)
+        .filter(|(_, spec)| {
+            depends_on_zone(spec) && !policy.is_expendable(spec) && policy.follows_scheduler(&spec.scheduler)
+        })
+        .map(|(index, _)| index)
+        .collect();
+    if zonal_specs.is_empty() {
         return BTreeMap::new();
     }
 
-    let labels = ZoneLabels::of(cluster);
-    Search { draft, observations, policy, cluster, specs, labels, zones: known_zones(cluster) }.run()
+    let zone_labels = ZoneLabels::of(cluster);
+    ZoneSearch { draft, predictor, policy, cluster, zonal_specs, zone_labels, zones: known_zones(cluster) }
+        .run()
 }
 
-/// A pool with `requirements` gets an offering for each zone instead.
-fn has_open_zone(offering: &Offering) -> bool {
+/// Whether the offering leaves its zone to the provider. A pool with `requirements` gets an offering per zone instead.
+fn provider_chooses_zone(offering: &Offering) -> bool {
     !offering.is_from_catalogue() && !offering.labels.keys().any(|key| is_zone_label(key))
 }
 
-struct Search<'a, 'd> {
+struct ZoneSearch<'a, 'd> {
     draft: &'a Draft<'d>,
-    observations: &'a Observations<'a>,
+    predictor: &'a NodePredictor<'a>,
     policy: &'a KubePolicy,
     cluster: &'a Cluster,
-    /// Those of the pending pods that depend on zones.
-    specs: Vec<SpecIx>,
-    labels: ZoneLabels,
+    /// The specs of the pending pods that depend on zones.
+    zonal_specs: Vec<SpecIx>,
+    zone_labels: ZoneLabels,
+    /// All zones that the cluster is known to have.
     zones: BTreeSet<&'a str>,
 }
 
-impl<'a> Search<'a, '_> {
+impl<'a> ZoneSearch<'a, '_> {
     fn run(&self) -> BTreeMap<OfferingId, Arc<str>> {
         let offerings = &self.draft.snapshot.offerings;
-        let as_expected = self.fitting(offerings.iter().map(|offering| (offering, None)));
-        let supply = self.draft.supply(|_| true);
+        let fitting_without_guess = self.fitting_specs(offerings.iter().map(|offering| (offering, None)));
+        let limits = self.draft.supply(|_| true);
 
+        // Find the specs that can get a node without a guess, and the offerings that help no spec without one.
         let mut served = BTreeSet::new();
         let mut candidates = Vec::new();
-        for ((place, offering), fitting) in OfferingIx::enumerate(offerings).zip(as_expected) {
-            if fitting.is_empty() && has_open_zone(offering) {
+        for ((index, offering), fitting) in OfferingIx::enumerate(offerings).zip(fitting_without_guess) {
+            if fitting.is_empty() && provider_chooses_zone(offering) {
                 candidates.extend(self.possible_zones(offering).into_iter().map(|zone| (offering, zone)));
-            } else if self.draft.is_open(offering) && supply.left(place) > 0 {
+            } else if self.draft.is_open(offering) && limits.left(index) > 0 {
                 served.extend(fitting);
             }
         }
 
-        let as_guessed = self.fitting(candidates.iter().map(|&(offering, zone)| (offering, Some(zone))));
-        let helped = as_guessed.iter().map(|fitting| fitting.difference(&served).count());
-        let mut useful: Vec<_> = helped.zip(candidates).filter(|(helped, _)| *helped > 0).collect();
-        useful.sort_by_key(|(helped, _)| Reverse(*helped));
-
-        let mut best = BTreeMap::new();
-        for (_, (offering, zone)) in useful {
-            best.entry(offering.id.clone()).or_insert_with(|| zone.into());
+        // Rank the guesses by how many further specs they help. The sort is stable, so the likelier zone wins a tie.
+        let fitting_with_guess =
+            self.fitting_specs(candidates.iter().map(|&(offering, zone)| (offering, Some(zone))));
+        let mut ranked = Vec::new();
+        for (candidate, fitting) in candidates.into_iter().zip(&fitting_with_guess) {
+            let helped = fitting.difference(&served).count();
+            if helped > 0 {
+                ranked.push((helped, candidate));
+            }
         }
-        best
+        ranked.sort_by_key(|(helped, _)| Reverse(*helped));
+
+        let mut best_zones = BTreeMap::new();
+        for (_, (offering, zone)) in ranked {
+            best_zones.entry(offering.id.clone()).or_insert_with(|| zone.into());
+        }
+        best_zones
     }
 
-    /// For each of these new nodes, the pending specs that it would take.
-    fn fitting<'o>(
+    /// For each new node, given by its offering and optionally its zone, the zonal specs that would fit on it.
+    fn fitting_specs<'o>(
         &self,
-        new: impl Iterator<Item = (&'o Offering, Option<&'o str>)>,
+        new_nodes: impl Iterator<Item = (&'o Offering, Option<&'o str>)>,
     ) -> Vec<BTreeSet<SpecIx>> {
-        let mut nodes = Vec::new();
-        for (offering, zone) in new {
-            let expected = Expected { zone: zone.map(Arc::from), ..self.observations.expected_of(offering) };
-            nodes.push(expected.node(self.draft, offering, &self.labels));
+        let mut templates = Vec::new();
+        for (offering, zone) in new_nodes {
+            let expected =
+                ExpectedNode { guessed_zone: zone.map(Arc::from), ..self.predictor.predict(offering) };
+            templates.push(expected.into_template_node(self.draft, offering, &self.zone_labels));
         }
-        if nodes.is_empty() {
+        if templates.is_empty() {
             return Vec::new();
         }
 
-        let mut ledger = Ledger::new(self.cluster, self.policy);
-        let mut all = Vec::new();
-        for node in &nodes {
-            let mark = ledger.mark();
-            let place = ledger.add_node(node);
-            all.push(self.specs.iter().copied().filter(|&spec| ledger.fits(spec, place)).collect());
-            ledger.back_to(mark);
+        // Add one node at a time, since each could change the topology that the others are tested against.
+        let mut simulated = Ledger::new(self.cluster, self.policy);
+        let mut fitting = Vec::new();
+        for template in &templates {
+            let checkpoint = simulated.mark();
+            let node = simulated.add_node(template);
+            fitting
+                .push(self.zonal_specs.iter().copied().filter(|&spec| simulated.fits(spec, node)).collect());
+            simulated.back_to(checkpoint);
         }
-        all
+        fitting
     }
 
-    /// The likeliest come first: a node group grows where it has the fewest nodes.
+    /// The zones in which the offering's next node may come up, the likeliest first. Empty if no guess should be made.
     fn possible_zones(&self, offering: &Offering) -> Vec<&'a str> {
         let nodes = self.nodes_of(offering);
-        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+        let mut nodes_per_zone: BTreeMap<&str, usize> = BTreeMap::new();
         for zone in nodes.iter().copied().filter_map(zone_of) {
-            *counts.entry(zone).or_default() += 1;
+            *nodes_per_zone.entry(zone).or_default() += 1;
         }
-        if counts.is_empty() && self.had_nodes_without_topology(offering)
-            || self.repeats_a_useless_zone(&nodes)
-            || self.waits_after_wrong_guesses(offering)
+        if (nodes_per_zone.is_empty() && self.had_nodes_without_topology(offering))
+            || self.keeps_landing_in_useless_zone(&nodes)
+            || self.is_backing_off_after_wrong_guesses(offering)
         {
             return Vec::new();
         }
 
-        let is_in_one_zone = counts.len() == 1 && nodes.len() >= USUAL_ZONES;
-        let has_shown_all = is_in_one_zone || counts.len() >= USUAL_ZONES;
+        // With three nodes in a single zone, or nodes in three zones, the group has probably shown all of its zones.
+        let is_single_zone = nodes_per_zone.len() == 1 && nodes.len() >= TYPICAL_ZONE_COUNT;
+        let has_shown_all_zones = is_single_zone || nodes_per_zone.len() >= TYPICAL_ZONE_COUNT;
         let mut zones: Vec<&str> = self.zones.iter().copied().collect();
-        zones.retain(|zone| !has_shown_all || counts.contains_key(zone));
-        zones.sort_by_key(|zone| counts.get(zone).copied());
+        zones.retain(|zone| !has_shown_all_zones || nodes_per_zone.contains_key(zone));
+
+        // A node group grows in the zone in which it has the fewest nodes.
+        zones.sort_by_key(|zone| nodes_per_zone.get(zone).copied());
         zones
     }
 
-    /// Once each zone has had its chance, a further guess waits as long as a trial does.
-    fn waits_after_wrong_guesses(&self, offering: &Offering) -> bool {
+    /// Whether the offering must wait before the next guess. The first two unusable nodes cause no wait, so that each
+    /// of three zones gets a chance. After that, guesses back off like trial launches.
+    fn is_backing_off_after_wrong_guesses(&self, offering: &Offering) -> bool {
         self.draft.memory.attempts.with_fault(LaunchFault::Unusable).any(|suspect| {
-            let trials = suspect.failures.saturating_sub(USUAL_ZONES as u32 - 1);
-            suspect.has_failed(offering) && self.draft.snapshot.now < suspect.at + TRIALS.after(trials)
+            let excess_failures = suspect.failures.saturating_sub(TYPICAL_ZONE_COUNT as u32 - 1);
+            suspect.has_failed(offering)
+                && self.draft.snapshot.now < suspect.at + TRIALS.after(excess_failures)
         })
     }
 
     fn nodes_of(&self, offering: &Offering) -> Vec<&'a KubeNode> {
-        let records = self.draft.instances.values().filter(|record| *record.offering() == offering.id);
-        let ids: BTreeSet<&NodeId> = records.filter_map(|record| record.state().node()).collect();
+        let instances = self.draft.instances.values().filter(|instance| *instance.offering() == offering.id);
+        let ids: BTreeSet<&NodeId> = instances.filter_map(|instance| instance.state().node()).collect();
         self.cluster.nodes.iter().filter(|node| ids.contains(&node.id)).collect()
     }
 
-    /// Nodes in different zones would still have shared their region.
+    /// Whether the offering's earlier nodes had no topology labels. Only labels that all nodes share are learned, but
+    /// nodes in different zones would still have shared their region.
     fn had_nodes_without_topology(&self, offering: &Offering) -> bool {
-        let learned = self.observations.learned.get(&offering.id);
-        learned.is_some_and(|own| !own.labels.contains_key(ZONE) && !own.labels.contains_key(REGION))
+        let learned = self.predictor.learned.get(&offering.id);
+        learned
+            .is_some_and(|learned| !learned.labels.contains_key(ZONE) && !learned.labels.contains_key(REGION))
     }
 
-    /// Have two nodes come up in one zone since the pods began to wait, and stayed empty? Then more would do the same.
-    fn repeats_a_useless_zone(&self, nodes: &[&KubeNode]) -> bool {
+    /// Whether two of `nodes` have come up in the same zone since the pods became pending, and are still empty. Further
+    /// nodes would probably do the same.
+    fn keeps_landing_in_useless_zone(&self, nodes: &[&KubeNode]) -> bool {
         let pods = &self.cluster.pods;
-        let waiting = pods.iter().filter(|pod| pod.waits() && self.specs.contains(&pod.spec));
-        let since = waiting.map(|pod| pod.created_at).min().unwrap_or_default();
+        let pending = pods.iter().filter(|pod| pod.waits() && self.zonal_specs.contains(&pod.spec));
+        let pending_since = pending.map(|pod| pod.created_at).min().unwrap_or_default();
 
-        let mut empty: BTreeMap<&NodeId, Option<&str>> = nodes
+        let mut zone_by_empty_node: BTreeMap<&NodeId, Option<&str>> = nodes
             .iter()
-            .filter(|node| node.created_at >= since)
+            .filter(|node| node.created_at >= pending_since)
             .map(|node| (&node.id, zone_of(node)))
             .collect();
         for node in pods.iter().filter(|pod| !pod.is_of_node()).filter_map(|pod| pod.node.as_ref()) {
-            empty.remove(node);
+            zone_by_empty_node.remove(node);
         }
-        empty.values().collect::<BTreeSet<_>>().len() < empty.len()
+
+        let distinct_zones: BTreeSet<_> = zone_by_empty_node.values().collect();
+        distinct_zones.len() < zone_by_empty_node.len()
     }
 }

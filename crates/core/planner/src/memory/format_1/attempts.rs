@@ -1,5 +1,6 @@
-//! Releases up to 0.5 store each kind of failed launch in a field of its own. Those fields are read if a memory has no
-//! `attempts`. The ones about single offerings are still written, so that their back-offs survive a rollback.
+//! Converts failed launches to and from the format of releases up to 0.5, which store each kind of failure in a field
+//! of its own. Those legacy fields are read if a stored memory has no `attempts`. The fields about single offerings are
+//! still written, so that their backoffs survive a rollback.
 
 use super::is_default;
 use crate::attempts::attributes::Attributes;
@@ -11,6 +12,7 @@ use alloc::vec::Vec;
 use ostler_model::{Failure, Offering, OfferingId, Pool, PoolName, ProviderId, Timestamp};
 use serde::{Deserialize, Serialize};
 
+/// An [`OfferingMemory`], plus the legacy fields `refusal`, `losses` and `reclaimed_at`.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct StoredOffering {
     refusal: Option<Refusal>,
@@ -28,6 +30,7 @@ pub(super) struct StoredOffering {
     pending_unneeded_since: Option<Timestamp>,
 }
 
+/// The consecutive launches of one offering that the provider has refused.
 #[derive(Serialize, Deserialize)]
 struct Refusal {
     at: Timestamp,
@@ -37,6 +40,7 @@ struct Refusal {
     provider: Option<ProviderId>,
 }
 
+/// The consecutive machines of one offering that the provider has taken away.
 #[derive(Serialize, Deserialize)]
 struct Losses {
     at: Timestamp,
@@ -44,12 +48,14 @@ struct Losses {
     serial: u64,
 }
 
+/// The consecutive trial launches of one pool whose nodes were unusable.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Trials {
     at: Timestamp,
     in_a_row: u32,
 }
 
+/// The backoff of a whole pool, after failures in several of its offerings. This type is only read.
 #[derive(Deserialize)]
 pub(super) struct PoolBackoff {
     pool: PoolName,
@@ -62,6 +68,7 @@ pub(super) struct PoolBackoff {
     working: Vec<PoolAttempt>,
 }
 
+/// One launch that a [`PoolBackoff`] lists as failed or as working.
 #[derive(Deserialize)]
 struct PoolAttempt {
     offering: OfferingId,
@@ -76,23 +83,28 @@ impl From<StoredOffering> for OfferingMemory {
     }
 }
 
-pub(super) fn write_offerings(
+/// Converts the memory of each offering, and copies the offering's failures into its legacy fields.
+pub(super) fn to_stored_offerings(
     offerings: BTreeMap<OfferingId, OfferingMemory>,
     attempts: &FailedAttempts,
 ) -> BTreeMap<OfferingId, StoredOffering> {
-    let mut all = BTreeMap::new();
+    let mut stored_offerings = BTreeMap::new();
     for (id, OfferingMemory { shortage, late, smaller, timed_out_at, pending_unneeded_since }) in offerings {
-        let rest = StoredOffering::default();
-        all.insert(
-            id,
-            StoredOffering { shortage, late, smaller, timed_out_at, pending_unneeded_since, ..rest },
-        );
+        let stored = StoredOffering {
+            shortage,
+            late,
+            smaller,
+            timed_out_at,
+            pending_unneeded_since,
+            ..Default::default()
+        };
+        stored_offerings.insert(id, stored);
     }
 
     for suspect in &attempts.suspects {
         let Suspect { at, in_a_row, .. } = *suspect;
         for attempt in &suspect.failed {
-            let Some(stored) = all.get_mut(&attempt.offering) else { continue };
+            let Some(stored) = stored_offerings.get_mut(&attempt.offering) else { continue };
             match (suspect.fault, &suspect.refusal) {
                 (_, Some(failure)) => {
                     let failure = Failure { scope: attempt.scope.clone(), ..failure.clone() };
@@ -107,38 +119,52 @@ pub(super) fn write_offerings(
             }
         }
     }
-    all
+    stored_offerings
 }
 
-pub(super) fn write_trials(attempts: &FailedAttempts) -> BTreeMap<PoolName, Trials> {
-    let pacing = attempts.with_fault(LaunchFault::Unusable).filter_map(|one| attempts.on_trial(&one.pool));
-    pacing.map(|one| (one.pool.clone(), Trials { at: one.at, in_a_row: one.in_a_row })).collect()
+/// The backoff of each pool's trial launches, in the legacy form.
+pub(super) fn to_stored_trials(attempts: &FailedAttempts) -> BTreeMap<PoolName, Trials> {
+    attempts
+        .with_fault(LaunchFault::Unusable)
+        .filter_map(|suspect| attempts.on_trial(&suspect.pool))
+        .map(|suspect| (suspect.pool.clone(), Trials { at: suspect.at, in_a_row: suspect.in_a_row }))
+        .collect()
 }
 
 impl super::StoredMemory {
-    /// The failed attempts of a release up to 0.5. Crashes of single offerings are found again in their records.
-    pub(super) fn earlier_attempts(&self) -> FailedAttempts {
-        let mut suspects: Vec<Suspect> = self.pool_backoffs.iter().map(|one| self.of_pool(one)).collect();
+    /// Rebuilds the failed launches from the legacy fields. Crashes of single offerings are not stored there, but the
+    /// next plan finds them in the instance records.
+    pub(super) fn attempts_from_legacy_fields(&self) -> FailedAttempts {
+        let mut suspects: Vec<Suspect> =
+            self.pool_backoffs.iter().map(|backoff| self.suspect_from_pool_backoff(backoff)).collect();
         for (id, stored) in &self.pools {
-            let is_of_pool = |suspect: &Suspect| {
+            // Skip a refusal that the backoff of the offering's pool already includes.
+            let includes_refusal = |suspect: &Suspect| {
                 suspect.refusal.is_some() && suspect.failed.iter().any(|attempt| attempt.offering == *id)
             };
-            if let Some(refusal) = stored.refusal.as_ref().filter(|_| !suspects.iter().any(is_of_pool)) {
-                let mut suspect = self.of_offering(id, LaunchFault::Refused, refusal.at, refusal.in_a_row);
+            if let Some(refusal) = &stored.refusal
+                && !suspects.iter().any(includes_refusal)
+            {
+                let mut suspect = self.suspect_from_offering_failure(
+                    id,
+                    LaunchFault::Refused,
+                    refusal.at,
+                    refusal.in_a_row,
+                );
                 suspect.failed[0].scope.clone_from(&refusal.failure.scope);
                 suspect.provider.clone_from(&refusal.provider);
                 suspects.push(Suspect { refusal: Some(refusal.failure.clone()), ..suspect });
             }
             if let Some(Losses { at, in_a_row, serial }) = stored.losses {
-                let mut suspect = self.of_offering(id, LaunchFault::Lost, at, in_a_row);
+                let mut suspect = self.suspect_from_offering_failure(id, LaunchFault::Lost, at, in_a_row);
                 suspect.failed[0].batch = serial.saturating_add(1);
                 suspects.push(suspect);
             }
             if let Some(at) = stored.reclaimed_at {
-                suspects.push(self.of_offering(id, LaunchFault::Reclaimed, at, 1));
+                suspects.push(self.suspect_from_offering_failure(id, LaunchFault::Reclaimed, at, 1));
             }
             if let Some(at) = stored.timed_out_at {
-                suspects.push(self.of_offering(id, LaunchFault::Late, at, 1));
+                suspects.push(self.suspect_from_offering_failure(id, LaunchFault::Late, at, 1));
             }
         }
         for (pool, &Trials { at, in_a_row }) in &self.trials {
@@ -147,28 +173,34 @@ impl super::StoredMemory {
         FailedAttempts { suspects, ..FailedAttempts::default() }
     }
 
-    fn of_pool(&self, backoff: &PoolBackoff) -> Suspect {
-        let attempt = |stored: &PoolAttempt| Attempt {
+    fn suspect_from_pool_backoff(&self, backoff: &PoolBackoff) -> Suspect {
+        let to_attempt = |stored: &PoolAttempt| Attempt {
             attributes: stored.attributes.clone(),
             round: backoff.rounds,
             batch: stored.serial.saturating_add(1),
-            ..Attempt::of(&self.offering(&stored.offering), backoff.at)
+            ..Attempt::of(&self.offering_or_placeholder(&stored.offering), backoff.at)
         };
         let fault = if backoff.during_startup { LaunchFault::Crashed } else { LaunchFault::Refused };
         Suspect {
-            refusal: (!backoff.during_startup).then(|| backoff.failure.clone()),
+            refusal: if backoff.during_startup { None } else { Some(backoff.failure.clone()) },
             in_a_row: backoff.rounds,
             failures: backoff.failed.len() as u32,
             round: backoff.rounds,
             tries: backoff.failures_in_round,
-            failed: backoff.failed.iter().map(attempt).collect(),
-            working: backoff.working.iter().map(attempt).collect(),
+            failed: backoff.failed.iter().map(to_attempt).collect(),
+            working: backoff.working.iter().map(to_attempt).collect(),
             ..Suspect::new(backoff.pool.clone(), fault, backoff.at)
         }
     }
 
-    fn of_offering(&self, id: &OfferingId, fault: LaunchFault, at: Timestamp, in_a_row: u32) -> Suspect {
-        let offering = self.offering(id);
+    fn suspect_from_offering_failure(
+        &self,
+        id: &OfferingId,
+        fault: LaunchFault,
+        at: Timestamp,
+        in_a_row: u32,
+    ) -> Suspect {
+        let offering = self.offering_or_placeholder(id);
         let failed =
             alloc::vec![Attempt { batch: self.serial.saturating_add(1), ..Attempt::of(&offering, at) }];
         Suspect {
@@ -180,7 +212,8 @@ impl super::StoredMemory {
         }
     }
 
-    fn offering(&self, id: &OfferingId) -> Offering {
+    /// The remembered configuration of the offering, or an empty offering with this id.
+    fn offering_or_placeholder(&self, id: &OfferingId) -> Offering {
         let unknown = || Offering::new(id.clone(), Pool::named(id.presumed_pool()).into());
         self.known_pools.get(id).cloned().unwrap_or_else(unknown)
     }

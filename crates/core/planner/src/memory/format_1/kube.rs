@@ -1,9 +1,10 @@
-//! The stored memory of a Kubernetes cluster. It has one collection for each fact about nodes.
+//! The serialized form of [`KubeMemory`]. The planner keeps one struct for each node, but the store has one collection
+//! for each fact about nodes, keyed by node.
 
 use super::retired::{Consolidation, Retired};
 use crate::evidence::partition::Partition;
 use crate::headroom::Growth;
-use crate::memory::unneeded::Clock;
+use crate::memory::unneeded::TimerState;
 use crate::memory::{
     ActiveChange, FailedDrains, KubeMemory, LastMove, Learned, NodeMemory, Nodes, NotTaken, TakenTurn,
     UnneededTimer,
@@ -17,11 +18,15 @@ use ostler_scaling::kubernetes::overspend::Overspend;
 use ostler_scaling::kubernetes::problem::Seats;
 use serde::{Deserialize, Serialize};
 
+/// Most fields are documented at their counterparts in [`KubeMemory`] and [`NodeMemory`].
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 pub(in crate::memory) struct StoredKube {
+    /// The unneeded timers that are counting up.
     unneeded_since: BTreeMap<NodeId, Timestamp>,
+    /// The nodes whose unneeded timer has `is_above_threshold` set.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     used: BTreeSet<NodeId>,
+    /// When each decaying unneeded timer reaches zero.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     waste_fades_at: BTreeMap<NodeId, Timestamp>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -38,16 +43,19 @@ pub(in crate::memory) struct StoredKube {
     broken_since: BTreeMap<NodeId, Timestamp>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     released_at: BTreeMap<NodeId, Timestamp>,
+    /// The highest device counts of each node.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     devices: BTreeMap<NodeId, Resources>,
     drain_failed: BTreeMap<NodeId, Timestamp>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     failed_drains: BTreeMap<NodeId, FailedDrains>,
+    /// [`KubeMemory::recent_drains`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     disruptions: Vec<Disruption>,
     learned: BTreeMap<OfferingId, Learned>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     not_taken: Vec<NotTaken>,
+    /// [`KubeMemory::changes`], including plain removals.
     replacing: Vec<StoredChange>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     consolidation: Option<Consolidation>,
@@ -55,6 +63,7 @@ pub(in crate::memory) struct StoredKube {
     other_consolidations: Vec<Consolidation>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     last_moves: BTreeMap<Arc<str>, LastMove>,
+    /// The expected moves of all changes together.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     moves: BTreeMap<Arc<str>, Arc<str>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -70,33 +79,43 @@ struct StoredChange {
     old: BTreeSet<NodeId>,
     new: BTreeSet<InstanceId>,
     since: Timestamp,
-    /// Positions in [`StoredKube::moves`].
+    /// The moves of this change, as indexes into the sorted entries of [`StoredKube::moves`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     moves: Vec<usize>,
 }
 
-fn write_changes(changes: Vec<ActiveChange>, moves: &BTreeMap<Arc<str>, Arc<str>>) -> Vec<StoredChange> {
-    let positions: BTreeMap<&Arc<str>, usize> = moves.keys().zip(0..).collect();
-    let stored = |change: ActiveChange| StoredChange {
-        moves: change.moves.keys().map(|pod| positions[pod]).collect(),
-        old: change.old,
-        new: change.new,
-        since: change.progress_at,
-    };
-    changes.into_iter().filter(|change| !change.old.is_empty()).map(stored).collect()
+/// Converts the changes that still have nodes to remove. `moves` are the expected moves of all changes.
+fn to_stored_changes(changes: Vec<ActiveChange>, moves: &BTreeMap<Arc<str>, Arc<str>>) -> Vec<StoredChange> {
+    let index_by_pod: BTreeMap<&Arc<str>, usize> = moves.keys().zip(0..).collect();
+    changes
+        .into_iter()
+        .filter(|change| !change.old.is_empty())
+        .map(|change| StoredChange {
+            moves: change.moves.keys().map(|pod| index_by_pod[pod]).collect(),
+            old: change.old,
+            new: change.new,
+            since: change.progress_at,
+        })
+        .collect()
 }
 
-fn read_changes(stored: Vec<StoredChange>, moves: BTreeMap<Arc<str>, Arc<str>>) -> Vec<ActiveChange> {
+fn from_stored_changes(stored: Vec<StoredChange>, moves: BTreeMap<Arc<str>, Arc<str>>) -> Vec<ActiveChange> {
     let mut unclaimed: BTreeMap<usize, _> = moves.into_iter().enumerate().collect();
     let mut changes = Vec::new();
     for change in stored {
-        let moves = change.moves.iter().filter_map(|position| unclaimed.remove(position)).collect();
-        changes.push(ActiveChange { moves, ..ActiveChange::begin(change.old, change.new, change.since) });
+        let mut restored = ActiveChange::new(change.old, change.new, change.since);
+        for index in change.moves {
+            if let Some((pod, target)) = unclaimed.remove(&index) {
+                restored.moves.insert(pod, target);
+            }
+        }
+        changes.push(restored);
     }
 
-    // Releases up to 0.4 do not say which change a move is part of. The next plan finds that out.
+    // Releases up to 0.4 do not store which change a move belongs to. Keep those moves in a change without nodes, and
+    // the next plan assigns them.
     if !unclaimed.is_empty() {
-        let without_nodes = ActiveChange::begin(BTreeSet::new(), BTreeSet::new(), Timestamp(0));
+        let without_nodes = ActiveChange::new(BTreeSet::new(), BTreeSet::new(), Timestamp(0));
         changes.push(ActiveChange { moves: unclaimed.into_values().collect(), ..without_nodes });
     }
     changes
@@ -105,21 +124,21 @@ fn read_changes(stored: Vec<StoredChange>, moves: BTreeMap<Arc<str>, Arc<str>>) 
 impl From<KubeMemory> for StoredKube {
     fn from(kube: KubeMemory) -> Self {
         let nodes = &kube.nodes;
-        let moves = kube.moves();
+        let moves = kube.expected_moves();
         Self {
-            unneeded_since: column(nodes, |node| node.unneeded?.running_since()),
-            used: column(nodes, |node| node.unneeded.filter(|timer| timer.is_above_threshold))
+            unneeded_since: values_by_node(nodes, |node| node.unneeded?.running_since()),
+            used: values_by_node(nodes, |node| node.unneeded.filter(|timer| timer.is_above_threshold))
                 .into_keys()
                 .collect(),
-            waste_fades_at: column(nodes, |node| node.unneeded?.runs_out_at()),
-            long_waits: column(nodes, |node| node.unneeded?.long_wait),
-            overspend: column(nodes, |node| node.overspend),
-            unready_since: column(nodes, |node| node.unready_since),
-            broken_since: column(nodes, |node| node.broken_since),
-            released_at: column(nodes, |node| node.released_at),
-            devices: column(nodes, |node| node.most_devices.clone()),
-            drain_failed: column(nodes, |node| node.drain_failed_at),
-            failed_drains: column(nodes, |node| node.failed_drains),
+            waste_fades_at: values_by_node(nodes, |node| node.unneeded?.expires_at()),
+            long_waits: values_by_node(nodes, |node| node.unneeded?.long_wait),
+            overspend: values_by_node(nodes, |node| node.overspend),
+            unready_since: values_by_node(nodes, |node| node.unready_since),
+            broken_since: values_by_node(nodes, |node| node.broken_since),
+            released_at: values_by_node(nodes, |node| node.released_at),
+            devices: values_by_node(nodes, |node| node.most_devices.clone()),
+            drain_failed: values_by_node(nodes, |node| node.drain_failed_at),
+            failed_drains: values_by_node(nodes, |node| node.failed_drains),
             consolidation: kube.retired.consolidation,
             other_consolidations: kube.retired.other_consolidations,
             last_moves: kube.last_moves,
@@ -128,7 +147,7 @@ impl From<KubeMemory> for StoredKube {
             disruptions: kube.recent_drains,
             learned: kube.learned,
             not_taken: kube.not_taken,
-            replacing: write_changes(kube.changes, &moves),
+            replacing: to_stored_changes(kube.changes, &moves),
             moves,
             seats: kube.seats,
             growth: kube.growth,
@@ -137,18 +156,21 @@ impl From<KubeMemory> for StoredKube {
     }
 }
 
-fn column<T>(nodes: &Nodes, fact: impl Fn(&NodeMemory) -> Option<T>) -> BTreeMap<NodeId, T> {
-    nodes.iter().filter_map(|(id, node)| fact(node).map(|fact| (id.clone(), fact))).collect()
+/// One field of every node for which it is set.
+fn values_by_node<T>(nodes: &Nodes, field: impl Fn(&NodeMemory) -> Option<T>) -> BTreeMap<NodeId, T> {
+    nodes.iter().filter_map(|(id, node)| field(node).map(|value| (id.clone(), value))).collect()
 }
 
 impl From<StoredKube> for KubeMemory {
     fn from(stored: StoredKube) -> Self {
-        let fading = stored.waste_fades_at.into_iter().map(|(id, until)| (id, Clock::RunsDown { until }));
-        let running = stored.unneeded_since.into_iter().map(|(id, since)| (id, Clock::Runs { since }));
-        let timers = fading.chain(running).map(|(id, clock)| {
+        let decaying =
+            stored.waste_fades_at.into_iter().map(|(id, until)| (id, TimerState::Decaying { until }));
+        let counting =
+            stored.unneeded_since.into_iter().map(|(id, since)| (id, TimerState::Counting { since }));
+        let timers = decaying.chain(counting).map(|(id, state)| {
             let long_wait = stored.long_waits.get(&id).copied();
             let is_above_threshold = stored.used.contains(&id);
-            (id, UnneededTimer { clock, long_wait, is_above_threshold })
+            (id, UnneededTimer { state, long_wait, is_above_threshold })
         });
 
         let mut nodes = Nodes::default();
@@ -173,7 +195,7 @@ impl From<StoredKube> for KubeMemory {
             recent_drains: stored.disruptions,
             learned: stored.learned,
             not_taken: stored.not_taken,
-            changes: read_changes(stored.replacing, stored.moves),
+            changes: from_stored_changes(stored.replacing, stored.moves),
             seats: stored.seats,
             growth: stored.growth,
             turn: stored.turn,

@@ -1,4 +1,5 @@
-//! The memory as stores, recordings and plans have it. The names and the order of these fields are released.
+//! Version 1 of the serialized form of [`Memory`], as it appears in stores, recordings and plans. The names and the
+//! order of the fields are released, and must not change.
 //!
 //! A field may be added if earlier releases can ignore it. Any other change needs a new format (ADR 2).
 
@@ -27,6 +28,7 @@ use ostler_model::{
 };
 use serde::{Deserialize, Serialize};
 
+/// [`Memory`] with the fields of Ray and Polars at the top level. Each field is documented at its counterpart there.
 #[derive(Serialize, Deserialize)]
 pub(super) struct StoredMemory {
     seed: u64,
@@ -38,15 +40,19 @@ pub(super) struct StoredMemory {
     session: String,
     #[serde(default, skip_serializing_if = "Identity::is_empty")]
     identity: Identity,
+    /// [`Memory::offerings`], and the failed launches of each offering in the form that releases up to 0.5 read.
     pools: BTreeMap<OfferingId, StoredOffering>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     attempts: Option<FailedAttempts>,
+    /// Written by releases up to 0.5. Read only if `attempts` is missing.
     #[serde(default, skip_serializing)]
     pool_backoffs: Vec<PoolBackoff>,
+    /// Written for releases up to 0.5. Read only if `attempts` is missing.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     trials: BTreeMap<PoolName, Trials>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     on_trial: Option<InstanceId>,
+    /// [`Memory::known_offerings`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     known_pools: BTreeMap<OfferingId, Offering>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -95,8 +101,10 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 impl From<Memory> for StoredMemory {
     fn from(memory: Memory) -> Self {
-        // Without `attempts`, a timeout would be read as the failure of an earlier release.
+        // If `attempts` were left out, a reader would take the memory for that of release 0.5, and would count each
+        // `timed_out_at` as a failed launch.
         let has_timeouts = memory.offerings.values().any(|offering| offering.timed_out_at.is_some());
+        let writes_attempts = has_timeouts || !is_default(&memory.attempts);
         Self {
             seed: memory.seed,
             serial: memory.serial,
@@ -104,10 +112,10 @@ impl From<Memory> for StoredMemory {
             sites: memory.sites,
             session: memory.session,
             identity: memory.identity,
-            pools: attempts::write_offerings(memory.offerings, &memory.attempts),
+            pools: attempts::to_stored_offerings(memory.offerings, &memory.attempts),
             pool_backoffs: Vec::new(),
-            trials: attempts::write_trials(&memory.attempts),
-            attempts: (has_timeouts || !is_default(&memory.attempts)).then_some(memory.attempts),
+            trials: attempts::to_stored_trials(&memory.attempts),
+            attempts: if writes_attempts { Some(memory.attempts) } else { None },
             on_trial: memory.on_trial,
             known_pools: memory.known_offerings,
             measured: memory.ray.measured,
@@ -136,7 +144,7 @@ impl From<Memory> for StoredMemory {
 
 impl From<StoredMemory> for Memory {
     fn from(mut stored: StoredMemory) -> Self {
-        let attempts = stored.attempts.take().unwrap_or_else(|| stored.earlier_attempts());
+        let attempts = stored.attempts.take().unwrap_or_else(|| stored.attempts_from_legacy_fields());
         Self {
             seed: stored.seed,
             serial: stored.serial,

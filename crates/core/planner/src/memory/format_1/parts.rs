@@ -1,4 +1,5 @@
-//! The stored form of the parts of the memory that have the same shape in the planner.
+//! The serialized form of the memory's types that map field by field to the store's format. Listing the stored names
+//! here lets the planner rename its own fields without changing the format.
 
 use super::is_default;
 use crate::action::Overrides;
@@ -26,8 +27,8 @@ use ostler_scaling::kubernetes::problem::Turn;
 use ostler_scaling::quote::Quote;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Serializes each of the planner's types through a struct of its own. A line reads
-/// `stored_name: Type = name_in_the_planner`, and only its right side may change.
+/// Implements `Serialize` and `Deserialize` for each listed type through a private struct. Each field is written as
+/// `stored_name: Type = name_in_the_planner`. Only the name on the right may change.
 macro_rules! stored_as {
     ($($(#[$outer:meta])* $name:ident {
         $($(#[$inner:meta])* $stored:ident: $type:ty = $field:ident,)*

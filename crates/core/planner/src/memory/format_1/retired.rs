@@ -1,4 +1,5 @@
-//! What only releases up to 0.4 use. It is stored again unchanged, so that they find it after a rollback.
+//! Stored fields that only releases up to 0.4 use. The current release does not interpret them, but writes them back
+//! unchanged, so that an older release finds them after a rollback.
 
 use super::is_default;
 use alloc::collections::BTreeSet;
@@ -6,12 +7,14 @@ use alloc::vec::Vec;
 use ostler_model::{PoolName, Price, Timestamp};
 use serde::{Deserialize, Serialize};
 
+/// The legacy fields of a Kubernetes cluster's memory.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Retired {
     pub(super) consolidation: Option<Consolidation>,
     pub(super) other_consolidations: Vec<Consolidation>,
 }
 
+/// The consolidation state of releases up to 0.4. The fields are opaque here, and their names must not change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Consolidation {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]

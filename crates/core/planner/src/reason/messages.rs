@@ -1,4 +1,5 @@
-//! Reasons as people read them: in a table, after a name, or after "Removing 2 nodes:".
+//! The English text of each reason. The texts are sentence fragments, because they appear in a table, after the name of
+//! a node or pool, or after a heading such as "Removing 2 nodes:".
 
 use super::{HoldReason, Reason, Vocabulary};
 use crate::attempts::LaunchFault;
@@ -6,18 +7,18 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use ostler_model::{EndCause, LaunchCause, Millis, NodeId, Timestamp, counted};
-use ostler_scaling::kubernetes::problem::{Closed, Elsewhere, Keep as NodeStays};
+use ostler_scaling::kubernetes::problem::{Closed, Elsewhere, Keep as KubeKeepReason};
 use ostler_scaling::ray::problem::{FaultKind, Keep};
 
 impl Reason {
-    /// In the terms of the workload's users. `now` turns points in time into "for 30 s".
-    pub fn text(&self, words: Vocabulary, now: Timestamp) -> String {
-        let node = words.node();
+    /// The reason's text in the workload's vocabulary. Timestamps are shown relative to `now`, as in "for 30 s".
+    pub fn text(&self, vocabulary: Vocabulary, now: Timestamp) -> String {
+        let node = vocabulary.node();
         match self {
-            Self::Wanted { cause } => format!("new {node} {}", words.launch_cause(*cause)),
+            Self::Wanted { cause } => format!("new {node} {}", vocabulary.launch_cause(*cause)),
             Self::LaunchTurn => "launching".to_string(),
-            Self::LaunchHeld { why } => format!("waiting: {}", why.text(words, now)),
-            Self::WorkloadHeld { why } => why.text(words, now),
+            Self::LaunchHeld { why } => format!("waiting: {}", why.text(vocabulary, now)),
+            Self::WorkloadHeld { why } => why.text(vocabulary, now),
             Self::LaunchUnanswered { after, attempt } => {
                 format!("no machine after {after} (attempt {attempt}), trying again")
             }
@@ -31,24 +32,27 @@ impl Reason {
             Self::LaunchesFail { suspect, fault, failures, latest, retry_at, last_resort_until } => {
                 let latest: Vec<&str> = latest.iter().map(|offering| offering.as_str()).collect();
                 let next = match retry_at {
-                    Some(at) => format!("next attempt in {}", left(*at, now)),
+                    Some(at) => format!("next attempt in {}", time_until(*at, now)),
                     None => format!(
                         "next attempt in {}, or when nothing else will do",
-                        left(last_resort_until.unwrap_or(now), now)
+                        time_until(last_resort_until.unwrap_or(now), now)
                     ),
                 };
                 format!(
                     "suspecting {suspect}: {failures} launches {} (latest: {}); {next}",
-                    outcome(*fault),
+                    launch_fault_text(*fault),
                     latest.join(", ")
                 )
             }
             Self::StartOverdue => "starting unusually slowly; no longer counted as capacity".to_string(),
             Self::PoolLosesMachines { until } => {
-                format!("its machines keep being taken away; it is a last resort for {}", left(*until, now))
+                format!(
+                    "its machines keep being taken away; it is a last resort for {}",
+                    time_until(*until, now)
+                )
             }
             Self::PoolRests { until } => {
-                format!("its {node}s fail during startup; backing off for {}", left(*until, now))
+                format!("its {node}s fail during startup; backing off for {}", time_until(*until, now))
             }
             Self::MachineAppeared => "machine created".to_string(),
             Self::MachineAppearedLate => "machine created by an earlier attempt".to_string(),
@@ -69,16 +73,16 @@ impl Reason {
             Self::InstallBegins => "setting up".to_string(),
             Self::InstallRefused { failure } => format!("setup failed: {failure}"),
             Self::InstallOverdue { after } => format!("setup did not finish within {after}"),
-            Self::NodeJoined if words == Vocabulary::Polars => "worker is ready".to_string(),
+            Self::NodeJoined if vocabulary == Vocabulary::Polars => "worker is ready".to_string(),
             Self::NodeJoined => "node joined the cluster".to_string(),
             Self::NodeReplaced => format!("another {node} is now running on its machine"),
-            Self::NodeNeverJoined { after } if words == Vocabulary::Polars => {
+            Self::NodeNeverJoined { after } if vocabulary == Vocabulary::Polars => {
                 format!("worker was not ready within {after}")
             }
             Self::NodeNeverJoined { after } => format!("node did not join the cluster within {after}"),
             Self::NodeUnmatched { node: other } => {
                 let option =
-                    if words == Vocabulary::Ray { "`RAY_CLOUD_INSTANCE_ID`" } else { "`--provider-id`" };
+                    if vocabulary == Vocabulary::Ray { "`RAY_CLOUD_INSTANCE_ID`" } else { "`--provider-id`" };
                 format!(
                     "a machine stays because {node} {other} may run on it; start {node}s with {option}, \
                      or terminate the machine at its provider"
@@ -88,13 +92,13 @@ impl Reason {
             Self::JoinedElsewhere { node } => {
                 format!(
                     "left alone: it has joined as node {node}, but {} has no node of its pool",
-                    words.cluster()
+                    vocabulary.cluster()
                 )
             }
             Self::ClusterUnconfirmed => {
                 format!(
                     "left alone: it has no node in {}, and may be running in another cluster",
-                    words.cluster()
+                    vocabulary.cluster()
                 )
             }
             Self::CannotRemove { why } => format!("its {node}s cannot be removed at the moment: {why}"),
@@ -105,16 +109,20 @@ impl Reason {
             Self::NodeDraining => "draining".to_string(),
             Self::NodeDrained => "drained".to_string(),
             Self::NodeBack => "drain was cancelled".to_string(),
-            Self::DrainStopped { why } => format!("stopping the drain: {}", words.node_stays(why)),
+            Self::DrainStopped { why } => {
+                format!("stopping the drain: {}", vocabulary.kube_keep_reason_text(why))
+            }
             Self::DrainTakenBack => "needed again, cancelling the drain".to_string(),
             Self::DrainLeftOver => "removing the taint of an earlier drain".to_string(),
             Self::NodeDead => format!("{node} died"),
-            Self::NodeLost { after } => format!("{} has not listed the {node} for {after}", words.cluster()),
+            Self::NodeLost { after } => {
+                format!("{} has not listed the {node} for {after}", vocabulary.cluster())
+            }
             Self::EndAnnounced { at: Some(at), why } if now < *at => {
-                format!("its provider will take the machine away in {}: {why}", left(*at, now))
+                format!("its provider will take the machine away in {}: {why}", time_until(*at, now))
             }
             Self::EndAnnounced { why, .. } => format!("its machine may be taken away at any time: {why}"),
-            Self::Removed { cause } => words.end_cause(*cause).to_string(),
+            Self::Removed { cause } => vocabulary.end_cause(*cause).to_string(),
             Self::DrainRejected { message } => format!("drain rejected: {message}"),
             Self::DrainFailed { failure } => format!("drain failed: {failure}"),
             Self::DrainOverdue { after } => format!("drain did not start within {after}"),
@@ -123,19 +131,21 @@ impl Reason {
             Self::TerminationRefused { failure } => format!("termination failed, trying again: {failure}"),
             Self::TerminationOverdue { after } => format!("not terminated after {after}, trying again"),
             Self::Stuck { state } => format!("stuck in state `{state}`"),
-            Self::BadRecord { fault } => format!("{} {}", fault.record, words.fault(fault.kind)),
+            Self::BadRecord { fault } => format!("{} {}", fault.record, vocabulary.fault_text(fault.kind)),
             Self::Unreadable { record } => format!("skipped, cannot be read: {record}"),
             Self::UnknownNodeStatus { status, .. } => format!("unknown status {status}"),
             Self::PodIgnored { why } | Self::Would { what: why } | Self::Illegal { message: why } => {
                 why.clone()
             }
-            Self::Infeasible { why } if why.is_empty() => words.verdict(why),
-            Self::Infeasible { why } => format!("{}; {}", words.verdict(why), words.unfits(why).join("; ")),
-            Self::Kept { why } => words.keep(*why).to_string(),
-            Self::NodeKept { why } => words.node_stays(why),
+            Self::Infeasible { why } if why.is_empty() => vocabulary.verdict(why),
+            Self::Infeasible { why } => {
+                format!("{}; {}", vocabulary.verdict(why), vocabulary.unfits(why).join("; "))
+            }
+            Self::Kept { why } => vocabulary.keep_reason_text(*why).to_string(),
+            Self::NodeKept { why } => vocabulary.kube_keep_reason_text(why),
             Self::NodeClosed { why: Closed::Unneeded } => "closed to new pods: it is not needed".to_string(),
             Self::NodeClosed { why: Closed::Due { cause, .. } } => {
-                format!("closed to new pods: {}", words.end_cause(*cause))
+                format!("closed to new pods: {}", vocabulary.end_cause(*cause))
             }
             Self::NodeClosed { why: Closed::Reserved { .. } } => {
                 "closed until cheaper new nodes are filled, so that its room is left for larger pods"
@@ -170,7 +180,7 @@ impl Reason {
                 }
             },
             Self::HeadroomShort { missing, why } => {
-                format!("its headroom is short by {missing}; {}", words.unfits(why).join("; "))
+                format!("its headroom is short by {missing}; {}", vocabulary.unfits(why).join("; "))
             }
             Self::NodesSmaller { what } => format!("its nodes have less than configured: {what}"),
             Self::SizeUnknown => "its size is not known yet, so waiting work may fit after all".to_string(),
@@ -183,11 +193,13 @@ impl Reason {
                 )
             }
             Self::NodesDiffer { taints, labels } => {
-                let parts =
+                let differences =
                     [("have taints that are not configured", taints), ("lack configured labels", labels)];
-                let parts = parts.iter().filter(|(_, list)| !list.is_empty());
-                let parts: Vec<String> =
-                    parts.map(|(what, list)| format!("{what}: {}", list.join(", "))).collect();
+                let parts: Vec<String> = differences
+                    .iter()
+                    .filter(|(_, names)| !names.is_empty())
+                    .map(|(difference, names)| format!("{difference}: {}", names.join(", ")))
+                    .collect();
                 format!("its nodes {}", parts.join("; "))
             }
             Self::PoolTried => "launching one machine to see whether new nodes are as configured".to_string(),
@@ -198,12 +210,12 @@ impl Reason {
                 nodes.join(" ")
             ),
             Self::DrainsKeepFailing { times, until, ended_early: true } => {
-                format!("{times} drains in a row have failed; trying again in {}", left(*until, now))
+                format!("{times} drains in a row have failed; trying again in {}", time_until(*until, now))
             }
             Self::DrainsKeepFailing { times, until, ended_early: false } => format!(
                 "{times} drains in a row have failed; trying again in {}. If its pods need longer to move, raise \
                  `drain.timeout`",
-                left(*until, now)
+                time_until(*until, now)
             ),
             Self::TooManyUnready { unready, nodes } => {
                 format!(
@@ -212,10 +224,10 @@ impl Reason {
             }
             Self::NodeDeleted => "its Node object was deleted; keeping its machine for now".to_string(),
             Self::Overdue { cause, pod, by } => {
-                format!("overdue: {}, but pod {pod} cannot be evicted: {by}", words.end_cause(*cause))
+                format!("overdue: {}, but pod {pod} cannot be evicted: {by}", vocabulary.end_cause(*cause))
             }
             Self::OverdueStateful { cause } => {
-                format!("overdue: {}, but it has actors or a placement group", words.end_cause(*cause))
+                format!("overdue: {}, but it has actors or a placement group", vocabulary.end_cause(*cause))
             }
             Self::DeviceLost { device, has, had } => format!("broken: it offers {has} of its {had} {device}"),
             Self::NodeCondition { condition } => format!("broken: it has the condition {condition}"),
@@ -234,22 +246,28 @@ impl Reason {
             Self::LimitReached { limit } => format!("another {node} would exceed {limit}"),
             Self::RenewalDue { why } => format!("due for renewal: {why}"),
             Self::DrainedFirst { cause } => {
-                format!("{}; is removed first to make room for its replacement", words.end_cause(*cause))
+                format!("{}; is removed first to make room for its replacement", vocabulary.end_cause(*cause))
             }
             Self::IdleWarning { at, .. } => {
-                format!("the cluster is idle, and will be stopped in {} unless work arrives", left(*at, now))
+                format!(
+                    "the cluster is idle, and will be stopped in {} unless work arrives",
+                    time_until(*at, now)
+                )
             }
             Self::IdleStop { since } => {
-                format!("stopping the cluster: it has been idle for {}", left(now, *since))
+                format!("stopping the cluster: it has been idle for {}", time_until(now, *since))
             }
             Self::ProviderHeld { failure, .. } => format!("cannot list machines: {failure}"),
-            Self::SessionChanged { session } => format!("{} was restarted: {session}", words.cluster()),
+            Self::SessionChanged { session } => format!("{} was restarted: {session}", vocabulary.cluster()),
             Self::TargetAccepted { seq, amount, keep, delete } => {
                 let lists = match (keep, delete) {
                     (0, 0) => String::new(),
                     _ => format!(", {keep} to keep, {delete} to delete"),
                 };
-                format!("the scheduler requested {}{lists} (request {seq})", words.nodes((*amount).into()))
+                format!(
+                    "the scheduler requested {}{lists} (request {seq})",
+                    vocabulary.nodes((*amount).into())
+                )
             }
             Self::TargetClamped { amount, to, min, max } => {
                 format!("requested {amount}, limited to {to} (minimum {min}, maximum {max})")
@@ -270,12 +288,12 @@ impl Reason {
                 format!("refused to scale to {amount}: {name} must be kept, but no worker has that name")
             }
             Self::TargetShort { missing } => {
-                format!("{} cannot be launched at the moment", words.nodes((*missing).into()))
+                format!("{} cannot be launched at the moment", vocabulary.nodes((*missing).into()))
             }
             Self::TargetHeld { surplus } => {
                 format!(
                     "{} too many: still in use, or the provider does not answer",
-                    words.nodes((*surplus).into())
+                    vocabulary.nodes((*surplus).into())
                 )
             }
             Self::KeptUnready { after } => format!("not responding for {after}, but must be kept"),
@@ -284,17 +302,20 @@ impl Reason {
 }
 
 impl HoldReason {
-    /// In the terms of the workload's users.
-    pub fn text(&self, words: Vocabulary, now: Timestamp) -> String {
-        let (pool, cluster) = (words.pool(), words.cluster());
+    /// The hold's text in the workload's vocabulary. Timestamps are shown relative to `now`.
+    pub fn text(&self, vocabulary: Vocabulary, now: Timestamp) -> String {
+        let pool = vocabulary.pool();
+        let cluster = vocabulary.cluster();
         match self {
             Self::ConcurrentLaunches { limit } => {
                 format!("at the limit of concurrent launches ({limit})")
             }
             Self::UpscalingSpeed { allowed } => format!("its {pool} grows by at most {allowed} at a time"),
-            Self::RoomTaken => format!("the maximum is reached until other {}s are terminated", words.node()),
+            Self::RoomTaken => {
+                format!("the maximum is reached until other {}s are terminated", vocabulary.node())
+            }
             Self::BackingOff { until } => {
-                format!("its {pool} is backing off for {} after a failure", left(*until, now))
+                format!("its {pool} is backing off for {} after a failure", time_until(*until, now))
             }
             Self::AtLimit { limit } => format!("it would exceed {limit}"),
             Self::Probing => format!("a trial launch is checking whether its {pool} is available again"),
@@ -304,7 +325,7 @@ impl HoldReason {
             Self::Paused => "scaling is paused".to_string(),
             Self::NoHead => format!("{cluster} has no running head node"),
             Self::OtherCluster { session, former, .. } => {
-                let setting = if words == Vocabulary::Ray { "address" } else { "kubeconfig" };
+                let setting = if vocabulary == Vocabulary::Ray { "address" } else { "kubeconfig" };
                 format!(
                     "this is another cluster ({session}) than the one that the machines joined ({former}); check the \
                      workload's {setting}"
@@ -326,13 +347,13 @@ impl HoldReason {
     }
 }
 
-/// In whole seconds, rounded up: nobody waits for 29.8 s.
-fn left(until: Timestamp, now: Timestamp) -> Millis {
+/// The time from `now` to `until`, rounded up to whole seconds, so that a message says 30 s and not 29.8 s.
+fn time_until(until: Timestamp, now: Timestamp) -> Millis {
     Millis::secs(until.since(now).0.div_ceil(1000))
 }
 
 impl Vocabulary {
-    /// What a new node is for, after "Adding 2 nodes".
+    /// The purpose of a launch, as text to follow "Adding 2 nodes".
     pub const fn launch_cause(self, cause: LaunchCause) -> &'static str {
         match (cause, self) {
             (LaunchCause::Min, _) => "to reach the minimum",
@@ -346,7 +367,7 @@ impl Vocabulary {
         }
     }
 
-    /// Why a node goes, after "Removing 2 nodes:".
+    /// The cause of a removal, as text to follow "Removing 2 nodes:".
     pub const fn end_cause(self, cause: EndCause) -> &'static str {
         match (cause, self) {
             (EndCause::Outdated, _) => "launched with an older configuration",
@@ -390,8 +411,9 @@ impl Vocabulary {
         }
     }
 
-    const fn keep(self, keep: Keep) -> &'static str {
-        match (keep, self) {
+    /// Why a Ray node or a Polars worker is not removed.
+    const fn keep_reason_text(self, reason: Keep) -> &'static str {
+        match (reason, self) {
             (Keep::Head, _) => "head node",
             (Keep::Busy, _) => "in use",
             (Keep::NeededByDemand, _) => "needed for pending tasks or actors",
@@ -410,63 +432,71 @@ impl Vocabulary {
         }
     }
 
-    fn node_stays(self, why: &NodeStays) -> String {
+    /// Why a Kubernetes node is not removed.
+    fn kube_keep_reason_text(self, why: &KubeKeepReason) -> String {
         let text = match why {
-            NodeStays::NotOurs => "not managed by Ostler",
-            NodeStays::Coming => "starting",
-            NodeStays::NodeNotReady { node } => return format!("starting: node {node} is not ready"),
-            NodeStays::NodeTainted { node, taint } => {
+            KubeKeepReason::NotOurs => "not managed by Ostler",
+            KubeKeepReason::Coming => "starting",
+            KubeKeepReason::NodeNotReady { node } => return format!("starting: node {node} is not ready"),
+            KubeKeepReason::NodeTainted { node, taint } => {
                 return format!(
                     "starting: node {node} has the taint {taint}, which is not in its pool's `taints`"
                 );
             }
-            NodeStays::Leaving => "shutting down",
-            NodeStays::NeededByPending => "needed for pending pods",
-            NodeStays::Headroom => "needed as headroom",
-            NodeStays::Min => "needed for the minimum of its pool",
-            NodeStays::Used { percent } => {
+            KubeKeepReason::Leaving => "shutting down",
+            KubeKeepReason::NeededByPending => "needed for pending pods",
+            KubeKeepReason::Headroom => "needed as headroom",
+            KubeKeepReason::Min => "needed for the minimum of its pool",
+            KubeKeepReason::Used { percent } => {
                 return format!("{percent}% utilized, which reaches the threshold, and consolidation is off");
             }
-            NodeStays::TakesPods => "needed for the pods of nodes that are to be removed",
-            NodeStays::NoPlace { pod, why } => return format!("pod {pod} {}", elsewhere(*why)),
-            NodeStays::Spread { pod } => return format!("keeps pod {pod} apart from its other replicas"),
-            NodeStays::Due { cause, pod } => {
+            KubeKeepReason::TakesPods => "needed for the pods of nodes that are to be removed",
+            KubeKeepReason::NoPlace { pod, why } => return format!("pod {pod} {}", immovable_pod_text(*why)),
+            KubeKeepReason::Spread { pod } => {
+                return format!("keeps pod {pod} apart from its other replicas");
+            }
+            KubeKeepReason::Due { cause, pod } => {
                 return format!("{}, but pod {pod} fits on no other node", self.end_cause(*cause));
             }
-            NodeStays::AwaitsTurn { cause } => {
+            KubeKeepReason::AwaitsTurn { cause } => {
                 return format!(
                     "{}, but waits for other nodes that are starting or leaving, or for the scheduler",
                     self.end_cause(*cause)
                 );
             }
-            NodeStays::Blocked { pod, by } => return format!("pod {pod} cannot be evicted: {by}"),
-            NodeStays::NotLongEnough => "unneeded for less than `scale_down.unneeded`",
-            NodeStays::Quiet => "scale-down pauses after a new node (`scale_down.delay_after_add`)",
-            NodeStays::PendingPod { pod } => return format!("pod {pod} is pending and could run here"),
-            NodeStays::DrainBudget => "the disruption budget allows no more drains at the moment",
-            NodeStays::Held => {
+            KubeKeepReason::Blocked { pod, by } => return format!("pod {pod} cannot be evicted: {by}"),
+            KubeKeepReason::NotLongEnough => "unneeded for less than `scale_down.unneeded`",
+            KubeKeepReason::Quiet => "scale-down pauses after a new node (`scale_down.delay_after_add`)",
+            KubeKeepReason::PendingPod { pod } => return format!("pod {pod} is pending and could run here"),
+            KubeKeepReason::DrainBudget => "the disruption budget allows no more drains at the moment",
+            KubeKeepReason::Held => {
                 "an annotation keeps it, another autoscaler is removing it, or a pod on it cannot be read"
             }
-            NodeStays::DrainFailed => "its last drain failed",
-            NodeStays::TooManyUnready => "not ready, but too many nodes are not ready at once",
-            NodeStays::Unseen => "its provider cannot be reached",
-            NodeStays::CannotRemove => "its provider cannot remove it at the moment",
-            NodeStays::Paused => "an operator has paused removals",
-            NodeStays::Off => "scale-down is disabled",
-            NodeStays::Rollout { node, taint } => {
+            KubeKeepReason::DrainFailed => "its last drain failed",
+            KubeKeepReason::TooManyUnready => "not ready, but too many nodes are not ready at once",
+            KubeKeepReason::Unseen => "its provider cannot be reached",
+            KubeKeepReason::CannotRemove => "its provider cannot remove it at the moment",
+            KubeKeepReason::Paused => "an operator has paused removals",
+            KubeKeepReason::Off => "scale-down is disabled",
+            KubeKeepReason::Rollout { node, taint } => {
                 return format!("its pool is being rolled: node {node} has the taint {taint}");
             }
-            NodeStays::Replacing => "replaces nodes that are still draining",
-            NodeStays::ReplacementComing => "waiting for its replacement",
-            NodeStays::Bounced => "the last move of its pods saved nothing",
-            NodeStays::MovesCostMore => "moving its pods would cost more than it saves (`cost.per_move`)",
-            NodeStays::NotLookedAt => "will be checked in a later pass",
-            NodeStays::CannotJudge { what } => return format!("cannot tell whether it is needed: {what}"),
+            KubeKeepReason::Replacing => "replaces nodes that are still draining",
+            KubeKeepReason::ReplacementComing => "waiting for its replacement",
+            KubeKeepReason::Bounced => "the last move of its pods saved nothing",
+            KubeKeepReason::MovesCostMore => {
+                "moving its pods would cost more than it saves (`cost.per_move`)"
+            }
+            KubeKeepReason::NotLookedAt => "will be checked in a later pass",
+            KubeKeepReason::CannotJudge { what } => {
+                return format!("cannot tell whether it is needed: {what}");
+            }
         };
         text.to_string()
     }
 
-    const fn fault(self, kind: FaultKind) -> &'static str {
+    /// What is inconsistent about an entry in the scaling policy's input, as text to follow the entry's name.
+    const fn fault_text(self, kind: FaultKind) -> &'static str {
         match (kind, self) {
             (FaultKind::UnknownPool, Self::Ray) => "belongs to a node type that is not configured",
             (FaultKind::UnknownPool, _) => "belongs to a pool that is not configured",
@@ -482,7 +512,8 @@ impl Vocabulary {
     }
 }
 
-const fn elsewhere(why: Option<Elsewhere>) -> &'static str {
+/// Why a pod cannot move to another node, as text to follow the pod's name.
+const fn immovable_pod_text(why: Option<Elsewhere>) -> &'static str {
     let Some(why) = why else { return "fits on no other node" };
     match why {
         Elsewhere::Alone => "fits on no other node: there is none that stays",
@@ -499,7 +530,8 @@ const fn elsewhere(why: Option<Elsewhere>) -> &'static str {
     }
 }
 
-const fn outcome(fault: LaunchFault) -> &'static str {
+/// How launches have failed, as text to follow "3 launches".
+const fn launch_fault_text(fault: LaunchFault) -> &'static str {
     match fault {
         LaunchFault::Refused => "were refused",
         LaunchFault::Crashed => "ended during startup",

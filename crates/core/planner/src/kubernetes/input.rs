@@ -1,0 +1,98 @@
+//! Builds the input of `scaling::kubernetes` from the instance records, the planner's memory and the observed cluster.
+//!
+//! The offerings come first, each with a template of its next node. The machines refer to them by index. Last, the
+//! maximums of the offerings are lowered by the room that is reserved for replacing machines. Nothing changes the input
+//! once it is built.
+
+use super::repair::BrokenNodes;
+use super::{machines, offerings};
+use crate::draft::{Draft, Serial};
+use crate::supply::places;
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+use ostler_model::kube::{Cluster, KubePolicy, PodSpec};
+use ostler_model::{LaunchCause, Timestamp};
+use ostler_scaling::kubernetes::problem::{Machine, Problem, Turn, WORK};
+use ostler_scaling::kubernetes::tuning::Tuning;
+use ostler_scaling::markets::Markets;
+
+/// The input of the scaling policy, with the mapping from its machines back to instance records.
+pub(super) struct PreparedInput<'a> {
+    pub(super) input: Problem<'a>,
+    /// The instance record of each machine in `input`, by the same index. `None` for an unmanaged node.
+    pub(super) serials: Vec<Option<Serial>>,
+}
+
+impl<'a> PreparedInput<'a> {
+    pub(super) fn new(
+        draft: &Draft<'_>,
+        policy: &'a KubePolicy,
+        cluster: &'a Cluster,
+        broken: &BrokenNodes,
+        auto_headroom: &[(PodSpec, u64)],
+    ) -> Self {
+        let snapshot = draft.snapshot;
+        let memory = &draft.memory.kube;
+        let tuning = Tuning::without(&policy.ablated_rules);
+
+        // When a maximum allows only a few more machines, pending pods should not use them up with small ones.
+        let mut too_small = BTreeSet::new();
+        if tuning.saves_the_last_places && cluster.pods.iter().any(|pod| pod.waits()) {
+            too_small = places::too_small(draft);
+        }
+        let offerings = offerings::offering_options(draft, cluster, &too_small);
+        let (machines, serials) = machines::describe_machines(draft, policy, cluster, &offerings, broken);
+        let offerings = offerings::with_reserved_room(offerings, policy, &machines);
+
+        let refuses_deletion_costs = snapshot.seen().is_some_and(|(state, _)| state.refuses_deletion_costs);
+        let input = Problem {
+            now: snapshot.now,
+            cluster,
+            policy,
+            tuning,
+            quiet_until: last_node_created_at(cluster, &machines).map(|at| at + policy.delay_after_add),
+            offerings,
+            machines,
+            max_machines: snapshot.policy.max_workers.map(u64::from),
+            allowances: draft.allowances(|_| true),
+            markets: Markets::of(&snapshot.offerings, snapshot.policy.max_spot_share),
+            too_many_unready: memory.partition.is_some(),
+            moves: memory.expected_moves(),
+            is_growing: has_recent_scale_up(draft, policy),
+            sets_deletion_costs: policy.deletion_costs && !refuses_deletion_costs,
+            auto_headroom: auto_headroom.to_vec(),
+            disruptions: memory.recent_drains.clone(),
+            work: WORK,
+            turn: scan_cursor(draft),
+        };
+        Self { input, serials }
+    }
+}
+
+/// When the newest managed node was created. `None` if there is no managed node.
+fn last_node_created_at(cluster: &Cluster, machines: &[Machine]) -> Option<Timestamp> {
+    machines
+        .iter()
+        .filter(|machine| machine.offering.is_some())
+        .filter_map(|machine| cluster.nodes.get(machine.node?))
+        .map(|node| node.created_at)
+        .max()
+}
+
+/// Whether a live machine was launched for pending pods within the `lifetime` of the cost policy.
+fn has_recent_scale_up(draft: &Draft<'_>, policy: &KubePolicy) -> bool {
+    draft.instances.values().any(|instance| {
+        let age = instance.history().first().map(|first| draft.snapshot.now.since(first.at));
+        !instance.state().name().is_final()
+            && instance.launched_for() == Some(LaunchCause::Demand)
+            && age.is_some_and(|age| age < policy.cost.lifetime)
+    })
+}
+
+/// The node at which scale-down begins its scan, if the cluster is too large to examine in one plan.
+fn scan_cursor(draft: &Draft<'_>) -> Turn {
+    let Some(last_scan) = &draft.memory.kube.turn else { return Turn::default() };
+
+    // Planning the same moment twice must give the same plan, so the scan advances only when time does.
+    if last_scan.at == draft.snapshot.now { last_scan.from.clone() } else { last_scan.next.clone() }
+}

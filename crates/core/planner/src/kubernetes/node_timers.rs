@@ -1,0 +1,118 @@
+//! Carries the timers of nodes from one plan to the next, since the scaling policy keeps no state.
+//!
+//! Before the decision, the unready timers are updated from the cluster. After it, the unneeded timers, the overspend
+//! of each node and the scan cursor are updated from the decision, and expired entries are dropped.
+
+use super::input::PreparedInput;
+use crate::draft::Draft;
+use crate::memory::{KubeMemory, TakenTurn, UnneededTimer};
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+use ostler_model::kube::Cluster;
+use ostler_model::{Millis, NodeId};
+use ostler_scaling::fleet::MachineIx;
+use ostler_scaling::kubernetes::problem::{Decision, Problem, Turn};
+
+/// The most nodes whose overspend is stored. The nodes that overspend the most per hour are kept.
+const OVERSPEND_ENTRIES_MAX: usize = 1_000;
+
+/// Stores since when each node has been unready. Only time that Ostler has observed counts, so with a new store the
+/// whole timeout starts again.
+pub(super) fn update_unready_timers(draft: &mut Draft<'_>, cluster: &Cluster) {
+    let now = draft.snapshot.now;
+    let nodes = &mut draft.memory.kube.nodes;
+
+    let mut timers = Vec::new();
+    for node in cluster.nodes.iter().filter(|node| !node.ready) {
+        let mut since = nodes.get(&node.id).unready_since.unwrap_or(now);
+        // The node may have been ready between two observations. Its Ready condition then has a later transition time.
+        if node.ready_since <= now {
+            since = since.max(node.ready_since);
+        }
+        timers.push((node.id.clone(), since));
+    }
+    nodes.set_all(|node| &mut node.unready_since, timers);
+}
+
+/// Stores the parts of the decision that the next plan needs, and drops the entries that have expired.
+pub(super) fn update_from_decision(draft: &mut Draft<'_>, prepared: &PreparedInput<'_>, decision: &Decision) {
+    let now = draft.snapshot.now;
+    let input = &prepared.input;
+    let memory = &mut draft.memory.kube;
+
+    update_unneeded_timers(memory, input, decision);
+    update_overspend(memory, input, decision);
+
+    // Forget failed drains after their delay, and past drains once no disruption budget counts them.
+    let existing: BTreeSet<&NodeId> = input.cluster.nodes.iter().map(|node| &node.id).collect();
+    memory.nodes.update_each(|id, node| {
+        node.drain_failed_at
+            .take_if(|at| !existing.contains(id) || now.since(*at) >= input.policy.delay_after_failure);
+    });
+    memory.recent_drains.retain(|drain| input.policy.budgets.iter().any(|budget| budget.counts(drain, now)));
+
+    // No cursor is needed while one plan can examine all nodes.
+    let examined_all = input.turn == Turn::default() && decision.turn == Turn::default();
+    memory.turn = if examined_all {
+        None
+    } else {
+        Some(TakenTurn { at: now, from: input.turn.clone(), next: decision.turn.clone() })
+    };
+}
+
+/// Stores how much each node has cost beyond the value of its pods.
+fn update_overspend(memory: &mut KubeMemory, input: &Problem<'_>, decision: &Decision) {
+    let mut entries = decision.overspend.clone();
+    entries.sort_by_key(|(_, overspend)| Reverse(overspend.per_hour));
+    entries.truncate(OVERSPEND_ENTRIES_MAX);
+
+    let by_node = entries
+        .into_iter()
+        .map(|(machine, overspend)| (NodeId::new(input.machines[machine].name.clone()), overspend));
+    memory.nodes.set_all(|node| &mut node.overspend, by_node);
+}
+
+/// Counts up the timers of the nodes that the decision found unneeded, and lets all other timers decay.
+fn update_unneeded_timers(memory: &mut KubeMemory, input: &Problem<'_>, decision: &Decision) {
+    // The configured wait of each node that has a timer. It caps the time that the timer keeps while it decays.
+    let mut configured_waits: BTreeMap<&NodeId, Millis> = BTreeMap::new();
+    for machine in (0..input.machines.len()).map(MachineIx) {
+        if input.machines[machine].unneeded_since.is_some()
+            && let Some(id) = node_id(input, machine)
+        {
+            configured_waits.insert(id, input.unneeded_for(machine, false));
+        }
+    }
+    let configured_wait = |id: &NodeId| configured_waits.get(id).copied().unwrap_or_default();
+
+    let mut counting = BTreeMap::new();
+    for &machine in &decision.unneeded {
+        let Some(id) = node_id(input, machine) else { continue };
+        let mut timer =
+            UnneededTimer::start_or_resume(memory.nodes.get(id).unneeded, input.now, configured_wait(id));
+        timer.is_above_threshold = decision.used.binary_search(&machine).is_ok();
+        counting.insert(id, timer);
+    }
+
+    // The policy may make a node wait for longer than configured. Its timer may then keep more time too.
+    for &(machine, waste) in &decision.waste {
+        if let Some(timer) = node_id(input, machine).and_then(|id| counting.get_mut(id)) {
+            let wait = waste.until.since(waste.since);
+            timer.long_wait = if wait > input.unneeded_for(machine, false) { Some(wait) } else { None };
+        }
+    }
+
+    // Let every timer decay, and then overwrite those of the unneeded nodes.
+    memory.nodes.update_each(|id, node| {
+        node.unneeded = node.unneeded.and_then(|timer| timer.decay(input.now, configured_wait(id)));
+    });
+    for (id, timer) in counting {
+        memory.nodes.update(id, |node| node.unneeded = Some(timer));
+    }
+}
+
+fn node_id<'a>(input: &Problem<'a>, machine: MachineIx) -> Option<&'a NodeId> {
+    let node = input.cluster.nodes.get(input.machines[machine].node?)?;
+    Some(&node.id)
+}

@@ -1,0 +1,81 @@
+//! Decides whether a Polars worker may be terminated. The protocol has no drain: the scheduler lists its busy workers
+//! only when it sends a request, and that list is accurate only for a moment.
+
+use crate::draft::{Draft, Serial};
+use crate::memory::Memory;
+use crate::polars::target_status::Names;
+use ostler_lifecycle::StateName;
+use ostler_model::{InstanceId, Millis, Timestamp};
+
+/// For this long after a scale-down request, the workers that it does not keep are assumed to run no query.
+pub(crate) const KEEP_LIST_VALIDITY: Millis = Millis::secs(15);
+
+/// Why a worker may not be terminated.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Protection {
+    /// The last request lists the worker as one to keep.
+    Kept,
+    /// There is no recent scale-down request, so the scheduler may have started a query on the worker.
+    MayBeBusy,
+}
+
+impl Memory {
+    /// Why the worker may not be terminated, or `None` if it may. `since` is when the worker stopped responding or got
+    /// an interruption notice, if it did. Only a request after that time can release it.
+    pub(crate) fn worker_protection(
+        &self,
+        name: &InstanceId,
+        since: Option<Timestamp>,
+        now: Timestamp,
+    ) -> Option<Protection> {
+        let Some(target) = &self.polars.target else { return Some(Protection::MayBeBusy) };
+        if target.request.keep.contains(name) {
+            return Some(Protection::Kept);
+        }
+
+        let is_recent = now.since(target.accepted_at) <= KEEP_LIST_VALIDITY
+            && since.is_none_or(|since| since < target.accepted_at);
+        if target.fewer && is_recent { None } else { Some(Protection::MayBeBusy) }
+    }
+}
+
+impl Draft<'_> {
+    /// [`Memory::worker_protection`] for an instance record. Always `None` for other workloads than Polars.
+    fn worker_protection(&self, serial: Serial, since: Option<Timestamp>) -> Option<Protection> {
+        let snapshot = self.snapshot;
+        let instance = self.instances.get(&serial)?;
+        snapshot.policy.polars()?;
+
+        let names = Names::of_listings(&snapshot.listings, &snapshot.workload);
+        self.memory.worker_protection(names.worker_name(instance), since, snapshot.now)
+    }
+
+    /// Whether the last request lists the worker as one to keep.
+    pub(crate) fn is_protected(&self, serial: Serial) -> bool {
+        self.worker_protection(serial, None) == Some(Protection::Kept)
+    }
+
+    /// Whether the scheduler has asked to delete the worker, or has just requested a scale-down that does not keep it.
+    pub(crate) fn is_released(&self, serial: Serial) -> bool {
+        let names = Names::of_listings(&self.snapshot.listings, &self.snapshot.workload);
+        let name = names.worker_name(&self.instances[&serial]);
+        self.memory.polars.target.as_ref().is_some_and(|target| target.request.delete.contains(name))
+            || self.memory.worker_protection(name, None, self.snapshot.now).is_none()
+    }
+
+    /// Whether a request has arrived since the worker's termination began that neither scales down nor releases it.
+    pub(crate) fn is_wanted_again(&self, serial: Serial) -> bool {
+        let instance = &self.instances[&serial];
+        let Some(target) = &self.memory.polars.target else { return false };
+
+        let terminating = instance.history().iter().find(|entered| entered.state == StateName::Terminating);
+        terminating.is_some_and(|entered| entered.at < target.accepted_at)
+            && !target.fewer
+            && !self.is_released(serial)
+    }
+
+    /// Whether a query may be running on a worker that stopped responding, or got an interruption notice, at `since`.
+    pub(crate) fn may_be_busy(&self, serial: Serial, since: Timestamp) -> bool {
+        self.worker_protection(serial, Some(since)).is_some()
+    }
+}

@@ -1,0 +1,57 @@
+//! Handles `request_resources` calls that duplicate a placement group. Ray Train asks for its workers in both ways.
+//!
+//! A placement group gets all of its nodes or none, but `request_resources` is served in part if the limits allow no
+//! more. If the group cannot be placed, the nodes launched for its duplicate would only sit idle.
+
+use alloc::vec::Vec;
+use ostler_model::{Bundle, Floor};
+use ostler_scaling::decision::Unfit;
+use ostler_scaling::ray;
+use ostler_scaling::ray::problem::{Decision, Problem};
+
+/// Calls the scaling policy. If a duplicated placement group is blocked by a limit or by a provider, calls the policy
+/// again without the duplicate.
+pub(super) fn decide(input: &Problem) -> Decision {
+    let with_duplicates = ray::decide(input);
+    let floors = without_blocked_duplicates(input, &with_duplicates);
+    if floors == input.floors {
+        return with_duplicates;
+    }
+
+    // The original request is still unmet, and is reported as such.
+    let without_duplicates = ray::decide(&Problem { floors, ..input.clone() });
+    Decision { unmet_floors: with_duplicates.unmet_floors, ..without_duplicates }
+}
+
+/// The `request_resources` calls without the bundles of the placement groups that `decision` could not place.
+fn without_blocked_duplicates(input: &Problem, decision: &Decision) -> Vec<Floor> {
+    let mut floors = input.floors.clone();
+    for gang in &decision.unplaced_gangs {
+        // While a provider refuses launches, the group alone should determine how long its nodes are kept. So the
+        // duplicate is then dropped even from a request that is met.
+        let is_refused = gang.why.iter().any(|(_, unfit)| *unfit == Unfit::BackingOff);
+        for (index, floor) in floors.iter_mut().enumerate() {
+            if (is_refused || decision.unmet_floors.iter().any(|unmet| unmet.index == index))
+                && let Some(remainder) = subtract_bundles(floor, &input.gangs[gang.index].bundles)
+            {
+                *floor = remainder;
+            }
+        }
+    }
+    floors
+}
+
+/// The request without the bundles. `None` unless it contains all of them. It may contain more, since Ray's libraries
+/// share a single request.
+fn subtract_bundles(floor: &Floor, bundles: &[Bundle]) -> Option<Floor> {
+    let mut tasks = floor.tasks.clone();
+    for bundle in bundles {
+        let duplicate = tasks
+            .iter_mut()
+            .find(|task| task.shape.resources == bundle.shape.resources && task.count >= bundle.count)?;
+        duplicate.count -= bundle.count;
+    }
+
+    tasks.retain(|task| task.count > 0);
+    Some(Floor { tasks })
+}

@@ -1,0 +1,128 @@
+//! Writes a Ray scaling decision into the plan's report: why each node is kept, which instance records are
+//! inconsistent, and why demand gets no node.
+
+use super::feasibility::NodeShapes;
+use super::problem::{Question, kept_by_label};
+use crate::draft::{Draft, Serial};
+use crate::plan::{Severity, Subject};
+use crate::reason::{Reason, Vocabulary};
+use crate::report::DemandReport;
+use crate::report::demand_key::DemandKey;
+use crate::steps::scale::add_declared_amount;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use ostler_model::{LaunchCause, OfferingId, Want, WorkloadState};
+use ostler_scaling::decision::Unfit;
+use ostler_scaling::ray::problem::{Decision, Fault, FaultKind, Keep};
+
+pub(super) fn report_decision(
+    draft: &mut Draft<'_>,
+    state: &WorkloadState,
+    prepared: &Question,
+    decision: &Decision,
+) {
+    for &(machine, reason) in &decision.kept {
+        if let Some(serial) = prepared.serials[machine] {
+            draft.explain(serial, Some(reason), None);
+        }
+    }
+    // The policy knows only that these machines must stay, so overwrite its reason with the precise one.
+    for serial in kept_by_label(draft, state) {
+        draft.explain(serial, Some(Keep::Marked), None);
+    }
+    draft.report.faults = unexpected_faults(draft, prepared, decision);
+
+    let mut unplaced = describe_unplaced_demand(draft, state, prepared, decision);
+    for demand in &mut unplaced {
+        for offering_reason in &mut demand.why {
+            add_declared_amount(draft, offering_reason);
+        }
+        let reason = Reason::Infeasible { why: demand.why.clone() };
+        draft.note(Subject::Demand(demand.demand.clone()), Severity::Warning, reason);
+    }
+    draft.report.unplaced = unplaced;
+}
+
+/// Describes the tasks, placement groups and `request_resources` calls for which no node can be launched.
+fn describe_unplaced_demand(
+    draft: &Draft<'_>,
+    state: &WorkloadState,
+    prepared: &Question,
+    decision: &Decision,
+) -> Vec<DemandReport> {
+    let node_shapes = NodeShapes::from_cluster(draft.snapshot, state);
+    let unplaced_by_kind = [
+        (LaunchCause::Demand, &decision.unplaced_tasks),
+        (LaunchCause::Gang, &decision.unplaced_gangs),
+        (LaunchCause::Floor, &decision.unmet_floors),
+    ];
+
+    let mut reports = Vec::new();
+    for (kind, unplaced_entries) in unplaced_by_kind {
+        let requests: Vec<Want<'_>> = prepared.problem.wants().filter(|want| want.cause == kind).collect();
+        for unplaced in unplaced_entries {
+            let Some(&request) = requests.get(unplaced.index) else { continue };
+            reports.push(DemandReport {
+                kind,
+                key: DemandKey::of_want(request),
+                index: prepared.demand_order.original_index(kind, unplaced.index),
+                demand: Vocabulary::Ray.want(request),
+                count: unplaced.count,
+                impossible: !node_shapes.can_run(request),
+                why: unplaced.why.iter().map(|why| with_configured_max_workers(draft, why)).collect(),
+                remedy: None,
+            });
+        }
+    }
+
+    // Sort by description, so that the report does not depend on the order in which Ray lists its demand.
+    reports.sort_by(|a, b| (a.kind, &a.demand, a.count).cmp(&(b.kind, &b.demand, b.count)));
+    reports
+}
+
+/// The inconsistencies that the policy found in its input, without the expected ones, sorted by instance record.
+fn unexpected_faults(draft: &Draft<'_>, prepared: &Question, decision: &Decision) -> Vec<Fault> {
+    if decision.faults.is_empty() {
+        return Vec::new();
+    }
+
+    let mut expected: BTreeMap<&str, FaultKind> = BTreeMap::new();
+    for (machine, &serial) in prepared.problem.machines.iter().zip(&prepared.serials) {
+        if let Some(kind) = expected_fault(draft, serial) {
+            expected.insert(machine.instance.as_str(), kind);
+        }
+    }
+
+    let mut faults: Vec<Fault> = decision
+        .faults
+        .iter()
+        .filter(|fault| expected.get(fault.record.as_str()) != Some(&fault.kind))
+        .cloned()
+        .collect();
+    faults.sort_by(|a, b| (&a.record, a.kind).cmp(&(&b.record, b.kind)));
+    faults.dedup();
+    faults
+}
+
+/// The kind of fault that is normal for a machine, if any. `serial` is `None` for an unmanaged node.
+fn expected_fault(draft: &Draft<'_>, serial: Option<Serial>) -> Option<FaultKind> {
+    // An unmanaged node need not belong to a configured offering.
+    let Some(serial) = serial else { return Some(FaultKind::UnknownPool) };
+
+    // A node with an unknown status is missing from the policy's input, but does exist.
+    let node = draft.instances[&serial].state().node()?;
+    draft.is_odd(node).then_some(FaultKind::NoNode)
+}
+
+/// Shows the cluster's maximum as the user configured it. The policy counts the head node too, but `max_workers` does
+/// not.
+fn with_configured_max_workers(
+    draft: &Draft<'_>,
+    (offering, unfit): &(OfferingId, Unfit),
+) -> (OfferingId, Unfit) {
+    let unfit = match (unfit, draft.snapshot.policy.max_workers) {
+        (Unfit::TotalAtMax { .. }, Some(max)) => Unfit::TotalAtMax { max: max.into() },
+        _ => unfit.clone(),
+    };
+    (offering.clone(), unfit)
+}
