@@ -55,13 +55,13 @@ impl<'a> NodePredictor<'a> {
     pub(super) fn new<'d: 'a>(draft: &Draft<'d>, learned: &'a BTreeMap<OfferingId, Learned>) -> Self {
         let mut newest_first: Vec<(&Offering, &Learned)> =
             learned.iter().filter_map(|(id, learned)| Some((draft.offering(id)?, learned))).collect();
-        newest_first.sort_by_key(|(_, learned)| Reverse(learned.newest));
+        newest_first.sort_by_key(|(_, learned)| Reverse(learned.newest_serial));
         let all_samples = Samples::new(newest_first.iter().copied());
 
         let mut superseded = BTreeSet::new();
         let mut current = Vec::new();
         for (offering, learned) in newest_first {
-            if draft.memory.attempts.supersedes(offering, learned.newest) {
+            if draft.memory.attempts.supersedes(offering, learned.newest_serial) {
                 superseded.insert(&offering.id);
             } else {
                 current.push((offering, learned));

@@ -117,7 +117,7 @@ fn summarize_nodes(ready: &ReadyNodes<'_>, previous: Option<&Learned>, overhead:
         declared: offering.resources.clone(),
         attach_limits,
         features,
-        newest: *newest_serial,
+        newest_serial: *newest_serial,
         ..Learned::default()
     }
 }

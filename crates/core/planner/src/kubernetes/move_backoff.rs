@@ -254,7 +254,8 @@ impl LastMove {
             return false;
         }
 
-        // The whole controller has bounced, because a dependent pod needed room beside it. That holds at any load.
+        // The whole controller has bounced, for example because a pod with a required affinity needed room beside it.
+        // That room is needed at any load.
         if self.pods.is_empty() {
             return true;
         }

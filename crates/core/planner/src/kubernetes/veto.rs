@@ -1,5 +1,5 @@
-//! Decides whether a voluntary drain in progress must stop. Whatever would forbid starting the drain also stops it: a
-//! pause, a protected node, disabled scale-down, or a disruption budget of zero nodes.
+//! Decides whether a voluntary drain of a Kubernetes node must stop. Whatever would forbid starting the drain also
+//! stops it: a pause, a protected node, disabled scale-down, or a disruption budget of zero nodes.
 //!
 //! The engine checks for a veto after every input, so evictions stop at once. The next plan then puts the node back
 //! into service.

@@ -132,7 +132,7 @@ pub struct Learned {
     /// The features that the nodes' kubelets declare.
     pub features: BTreeSet<Arc<str>>,
     /// The serial number of the newest instance that was observed.
-    pub newest: u64,
+    pub newest_serial: u64,
     /// Whether the taints and the missing labels are unknown, because no node has settled yet or they are out of date.
     pub is_unsettled: bool,
 }

@@ -32,8 +32,8 @@ pub(super) fn decide(draft: &Draft<'_>, input: &Problem, decide: impl Fn(&Proble
         |machine: &Machine| machine.stage <= Stage::Requested && refused.contains(&machine.offering);
     let is_refused = |offering: OfferingIx| refused.contains(&input.offerings[offering].offering.id);
 
-    let is_probe_in_flight = input.machines.iter().any(is_pending_probe);
-    if !is_probe_in_flight && !if_probes_succeed.launches.iter().any(|launch| is_refused(launch.offering)) {
+    let has_pending_probe = input.machines.iter().any(is_pending_probe);
+    if !has_pending_probe && !if_probes_succeed.launches.iter().any(|launch| is_refused(launch.offering)) {
         return if_probes_succeed;
     }
 
@@ -52,7 +52,7 @@ pub(super) fn decide(draft: &Draft<'_>, input: &Problem, decide: impl Fn(&Proble
         return if_probes_succeed;
     }
 
-    // The probes were only disguised as terminating, so report them as starting.
+    // The second decision saw the probes as terminating, but they must be reported as starting.
     for (machine, reason) in &mut decision.kept {
         if is_pending_probe(&input.machines[*machine]) {
             *reason = Keep::Coming;
@@ -63,7 +63,7 @@ pub(super) fn decide(draft: &Draft<'_>, input: &Problem, decide: impl Fn(&Proble
     // launches or forced removals. It cannot also wait for idle removals: an idle node that a pool's minimum keeps is
     // proposed for removal in every plan.
     let removes_only_idle_nodes = decision.removals.iter().all(is_idle_removal);
-    if !is_probe_in_flight && decision.launches.is_empty() && removes_only_idle_nodes {
+    if !has_pending_probe && decision.launches.is_empty() && removes_only_idle_nodes {
         decision.launches = if_probes_succeed.launches;
         decision.launches.retain(|launch| is_refused(launch.offering));
 

@@ -18,7 +18,7 @@ use ostler_scaling::kubernetes::overspend::Overspend;
 use ostler_scaling::kubernetes::problem::Seats;
 use serde::{Deserialize, Serialize};
 
-/// Most fields are documented at their counterparts in [`KubeMemory`] and [`NodeMemory`].
+/// A [`KubeMemory`] in the store. Most fields are documented at their counterparts in that type and in [`NodeMemory`].
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 pub(in crate::memory) struct StoredKube {
     /// The unneeded timers that are counting up.

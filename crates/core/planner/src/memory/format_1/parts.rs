@@ -116,7 +116,7 @@ stored_as! {
         #[serde(default, skip_serializing_if = "is_default")]
         features: BTreeSet<Arc<str>> = features,
         #[serde(default, skip_serializing_if = "is_default")]
-        newest: u64 = newest,
+        newest: u64 = newest_serial,
         #[serde(default, skip_serializing_if = "is_default")]
         unsettled: bool = is_unsettled,
     }
