@@ -1,4 +1,4 @@
-//! Carries out a decision of `scaling` at once, without a scheduler. That shows what the decision itself is worth.
+//! Carries out a scaling decision at once and without a scheduler, so that tests can judge the decision by itself.
 
 use crate::nodes;
 use ostler_model::kube::Cluster;
@@ -8,114 +8,137 @@ use ostler_scaling::kubernetes::problem::{Decision, Machine, Place, Problem};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The cluster and its machines once all that was coming is up, all that was leaving is gone, and each pod is where the
-/// decision expects it. `name` names the next new machine, given its offering.
+/// Returns the cluster and its machines after the decision: starting machines are running, draining ones are gone, and
+/// each pod is where the decision expects it. `next_name` names a new machine of the given offering.
 pub fn apply(
-    problem: &Problem<'_>,
+    input: &Problem<'_>,
     decision: &Decision,
-    mut name: impl FnMut(OfferingIx) -> Arc<str>,
+    mut next_name: impl FnMut(OfferingIx) -> Arc<str>,
 ) -> (Cluster, Vec<Machine>) {
-    let mut next = Next { problem, cluster: problem.cluster.clone(), machines: problem.machines.clone() };
-    next.remember(decision);
+    let mut next = NextState { input, cluster: input.cluster.clone(), machines: input.machines.clone() };
+    next.update_existing_machines(decision);
+
     let mut launched: BTreeMap<OfferingIx, Vec<MachineIx>> = BTreeMap::new();
     for launch in &decision.launches {
-        let new = (0..launch.count).map(|_| next.launch(launch.offering, name(launch.offering)));
-        launched.entry(launch.offering).or_default().extend(new);
-    }
-    for (index, change) in ChangeIx::enumerate(&decision.replacements) {
-        change.remove.iter().for_each(|&old| next.machines[old].old_in = Some(index));
-        for offering in change.add.iter().flat_map(|&(offering, count)| (0..count).map(move |_| offering)) {
-            let new = next.launch(offering, name(offering));
-            next.machines[new].new_in = Some(index);
+        for _ in 0..launch.count {
+            let machine = next.launch(launch.offering, next_name(launch.offering));
+            launched.entry(launch.offering).or_default().push(machine);
         }
     }
-    next.boot();
-    let machine = |place: Place| match place {
+
+    // Link the old and the new machines of each replacement, so that the next decision continues it.
+    for (index, change) in ChangeIx::enumerate(&decision.replacements) {
+        for &old in &change.remove {
+            next.machines[old].old_in = Some(index);
+        }
+        for &(offering, count) in &change.add {
+            for _ in 0..count {
+                let new = next.launch(offering, next_name(offering));
+                next.machines[new].new_in = Some(index);
+            }
+        }
+    }
+    next.boot_starting_machines();
+
+    // Bind the pending pods and the evicted ones.
+    let machine_at = |place: Place| match place {
         Place::Machine(machine) => machine,
         Place::New(offering, nth) => launched[&offering][nth],
     };
-    for (place, seats) in &decision.seats {
-        next.machines[machine(*place)].seats.clone_from(seats);
+    for (place, placements) in &decision.seats {
+        next.machines[machine_at(*place)].seats.clone_from(placements);
     }
-    let placed = decision.placed.iter().map(|&(pod, place)| (pod, machine(place)));
+    let placed = decision.placed.iter().map(|&(pod, place)| (pod, machine_at(place)));
     for (pod, machine) in placed.chain(decision.moved.iter().copied()) {
-        next.cluster.pods[pod].node = next.node(&next.machines[machine]);
+        next.cluster.pods[pod].node = next.node_id(&next.machines[machine]);
     }
-    next.remove_leaving();
+
+    next.remove_draining_machines();
     (next.cluster, next.machines)
 }
 
-struct Next<'p> {
-    problem: &'p Problem<'p>,
+/// The cluster and its machines while a decision is being applied.
+struct NextState<'p> {
+    input: &'p Problem<'p>,
     cluster: Cluster,
     machines: Vec<Machine>,
 }
 
-impl Next<'_> {
-    /// Notes what the decision says of the machines that exist.
-    fn remember(&mut self, decision: &Decision) {
+impl NextState<'_> {
+    /// Cancels and begins drains, and updates the timers and replacements that the planner would remember.
+    fn update_existing_machines(&mut self, decision: &Decision) {
         for &machine in &decision.stays {
-            (self.machines[machine].stage, self.machines[machine].leaving_for) = (Stage::Up, None);
+            self.machines[machine].stage = Stage::Up;
+            self.machines[machine].leaving_for = None;
         }
-        decision.removals.iter().for_each(|removal| self.machines[removal.machine].stage = Stage::Ending);
+        for removal in &decision.removals {
+            self.machines[removal.machine].stage = Stage::Ending;
+        }
+
         let unneeded: BTreeSet<&MachineIx> = decision.unneeded.iter().collect();
-        for (n, machine) in self.machines.iter_mut().enumerate() {
-            let since = machine.unneeded_since.unwrap_or(self.problem.now);
-            machine.unneeded_since = unneeded.contains(&MachineIx(n)).then_some(since);
+        for (index, machine) in self.machines.iter_mut().enumerate() {
+            if unneeded.contains(&MachineIx(index)) {
+                machine.unneeded_since.get_or_insert(self.input.now);
+            } else {
+                machine.unneeded_since = None;
+            }
         }
-        // As in the planner, a replacement is over when its new machines are up and no old one is still waiting to go.
-        let goes_on = |one: &Machine| {
-            one.replaces_others() && one.stage.is_coming()
-                || one.is_being_replaced() && one.stage == Stage::Up && one.unneeded_since.is_some()
+
+        // As in the planner, a replacement is over when its new machines run and no old one waits for its drain.
+        let continues_replacement = |machine: &Machine| {
+            (machine.replaces_others() && machine.stage.is_coming())
+                || (machine.is_being_replaced()
+                    && machine.stage == Stage::Up
+                    && machine.unneeded_since.is_some())
         };
-        if !self.machines.iter().any(goes_on) {
-            self.machines.iter_mut().for_each(|one| (one.new_in, one.old_in) = (None, None));
+        if !self.machines.iter().any(continues_replacement) {
+            for machine in &mut self.machines {
+                machine.new_in = None;
+                machine.old_in = None;
+            }
         }
     }
 
+    /// Adds a machine that has no node yet.
     fn launch(&mut self, offering: OfferingIx, name: Arc<str>) -> MachineIx {
-        self.machines.push(Machine::new(
-            name,
-            Some(offering),
-            Stage::Allocated,
-            None,
-            self.problem.offerings[offering].price,
-        ));
+        let price = self.input.offerings[offering].price;
+        self.machines.push(Machine::new(name, Some(offering), Stage::Allocated, None, price));
         MachineIx(self.machines.len() - 1)
     }
 
-    /// Every machine that is coming gets a node like its offering's template, unless it has one.
-    fn boot(&mut self) {
+    /// Makes every starting machine run. One that has no node yet gets a copy of its offering's template node.
+    fn boot_starting_machines(&mut self) {
         let mut started = Vec::new();
         for machine in self.machines.iter_mut().filter(|machine| machine.stage.is_coming()) {
             machine.stage = Stage::Up;
             if let (None, Some(offering)) = (machine.node, machine.offering) {
                 machine.node = Some(self.cluster.nodes.len());
-                self.cluster
-                    .nodes
-                    .push(nodes::named(self.problem.offerings[offering].template.clone(), &machine.name));
+                let template = self.input.offerings[offering].template.clone();
+                self.cluster.nodes.push(nodes::named(template, &machine.name));
             }
             started.extend(machine.node);
         }
-        nodes::start(&mut self.cluster, self.problem.policy, &started, self.problem.now);
+        nodes::start(&mut self.cluster, self.input.policy, &started, self.input.now);
     }
 
-    fn remove_leaving(&mut self) {
-        let (staying, leaving): (Vec<_>, Vec<_>) =
+    /// Removes the machines that are not running, and their nodes.
+    fn remove_draining_machines(&mut self) {
+        let (mut running, draining): (Vec<_>, Vec<_>) =
             std::mem::take(&mut self.machines).into_iter().partition(|machine| machine.stage == Stage::Up);
-        let ids: Vec<Option<NodeId>> = staying.iter().map(|machine| self.node(machine)).collect();
-        let gone = leaving.iter().filter_map(|machine| self.node(machine)).collect();
-        nodes::remove(&mut self.cluster, &gone, self.problem.now);
-        let places: BTreeMap<&NodeId, usize> =
+        let running_ids: Vec<Option<NodeId>> = running.iter().map(|machine| self.node_id(machine)).collect();
+        let removed = draining.iter().filter_map(|machine| self.node_id(machine)).collect();
+        nodes::remove(&mut self.cluster, &removed, self.input.now);
+
+        // Machines refer to their nodes by index, and the removal has shifted the indices.
+        let indices: BTreeMap<&NodeId, usize> =
             self.cluster.nodes.iter().map(|node| &node.id).zip(0..).collect();
-        let renumber = |(machine, id): (Machine, Option<NodeId>)| Machine {
-            node: id.and_then(|id| places.get(&id).copied()),
-            ..machine
-        };
-        self.machines = staying.into_iter().zip(ids).map(renumber).collect();
+        for (machine, id) in running.iter_mut().zip(running_ids) {
+            machine.node = id.and_then(|id| indices.get(&id).copied());
+        }
+        self.machines = running;
     }
 
-    fn node(&self, machine: &Machine) -> Option<NodeId> {
+    fn node_id(&self, machine: &Machine) -> Option<NodeId> {
         machine.node.map(|node| self.cluster.nodes[node].id.clone())
     }
 }

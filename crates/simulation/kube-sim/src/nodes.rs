@@ -1,4 +1,4 @@
-//! Nodes that join a cluster, and nodes that leave it.
+//! Adds nodes to a simulated cluster, with their DaemonSet pods, and removes nodes from it.
 
 use crate::scheduler::{ClosedNodes, Profile, Scheduler};
 use ostler_model::kube::{
@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// A ready node as its pool declares it, with the pool's name.
+/// A ready node as its offering declares it. It is named after the offering until [`with_name`] gives it a name.
 pub fn template(offering: &Offering) -> KubeNode {
     let template = offering.node.as_deref().cloned().unwrap_or_default();
     KubeNode {
@@ -29,24 +29,30 @@ pub fn template(offering: &Offering) -> KubeNode {
     }
 }
 
-/// A node like the template, with a name of its own.
+/// Gives a template node its name and hostname label.
 pub fn named(mut template: KubeNode, name: &str) -> KubeNode {
     template.id = NodeId::new(name);
     template.labels.insert(HOSTNAME.into(), name.into());
     template
 }
 
-/// Makes these nodes ready, and gives them the pods of the DaemonSets that they lack. They are places in [`Cluster::nodes`].
+/// Makes the nodes at these indices of [`Cluster::nodes`] ready, and adds the DaemonSet pods that they do not have yet.
 pub fn start(cluster: &mut Cluster, policy: &KubePolicy, nodes: &[usize], now: Timestamp) {
-    nodes.iter().for_each(|&node| cluster.nodes[node].ready = true);
+    for &node in nodes {
+        cluster.nodes[node].ready = true;
+    }
     if nodes.is_empty() || cluster.daemons.is_empty() {
         return;
     }
+
+    // If a node is too small for all DaemonSets, those of the highest priority get its room.
     let mut daemons: Vec<&Daemon> = cluster.daemons.iter().collect();
     daemons.sort_by_key(|daemon| (Reverse(cluster.specs[daemon.spec].priority), &daemon.name));
+
     let ids: BTreeSet<&NodeId> = nodes.iter().map(|&node| &cluster.nodes[node].id).collect();
     let bound = cluster.pods.iter().filter_map(|pod| Some((pod.node.as_ref()?, pod.spec)));
     let running: BTreeSet<(&NodeId, SpecIx)> = bound.filter(|(node, _)| ids.contains(node)).collect();
+
     let mut scheduler = Scheduler::new(cluster, policy, Profile::default(), &ClosedNodes::new());
     let mut pods = Vec::new();
     for &node in nodes {
@@ -78,18 +84,20 @@ pub fn daemon_pod(daemon: &Daemon, node: &NodeId, created_at: Timestamp) -> Pod 
     }
 }
 
-/// Drains the nodes and deletes them. The pods that belong to them go too, and the others are pending again. Returns the ids of
-/// those.
+/// Deletes the nodes with their DaemonSet and mirror pods. Their other pods become pending, as if a controller had
+/// created them again. Returns the UIDs of those pods.
 pub fn remove(cluster: &mut Cluster, nodes: &BTreeSet<NodeId>, now: Timestamp) -> Vec<Arc<str>> {
-    let mut evicted = Vec::new();
+    let is_on_removed_node = |pod: &Pod| pod.node.as_ref().is_some_and(|node| nodes.contains(node));
     cluster.nodes.retain(|node| !nodes.contains(&node.id));
-    cluster.pods.retain_mut(|pod| {
-        let was_there = pod.node.take_if(|node| nodes.contains(node)).is_some();
-        if was_there && pod.is_movable() {
+
+    let mut evicted = Vec::new();
+    for pod in &mut cluster.pods {
+        if is_on_removed_node(pod) && pod.is_movable() {
+            pod.node = None;
             pod.created_at = now;
             evicted.push(pod.uid.clone());
         }
-        !was_there || pod.is_movable()
-    });
+    }
+    cluster.pods.retain(|pod| !is_on_removed_node(pod));
     evicted
 }

@@ -1,4 +1,4 @@
-//! The scheduler as a function on a cluster whose pending pods were evicted.
+//! kube-scheduler's queue: runs the [`Scheduler`] on all pending pods of a cluster, and binds them.
 
 use crate::scheduler::{ClosedNodes, Profile, Scheduler};
 use ostler_model::kube::{Cluster, KubePolicy};
@@ -6,52 +6,70 @@ use ostler_scaling::kubernetes::scheduler::ledger::NodeIx;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-/// Binds every pending pod that fits somewhere, with the default profile. Returns the pods that were preempted, by place in
-/// [`Cluster::pods`]; they are pending again or have another node.
+/// A pod that gets a node, or loses its node to a preemption.
+struct Assignment {
+    /// The index of the pod in [`Cluster::pods`].
+    pod: usize,
+    /// `None` if the pod is preempted.
+    node: Option<NodeIx>,
+}
+
+/// Binds every pending pod that fits somewhere, with the default profile. Returns the indices in [`Cluster::pods`] of the
+/// pods that were preempted; they are pending again or have another node.
 pub fn schedule(cluster: &mut Cluster, policy: &KubePolicy, closed: &ClosedNodes) -> Vec<usize> {
     let mut preempted = Vec::new();
-    // A pod with an affinity or a spread may fit once others have been placed. This ends, because a pod loses its node only
-    // to one of a higher priority.
+    // A pod with an affinity or a topology spread constraint may fit once others have been placed, so repeat. The loop
+    // ends, because a pod loses its node only to one of a higher priority.
     loop {
-        let moves = round(cluster, policy, closed);
-        if moves.is_empty() {
+        let assignments = try_pending_pods(cluster, policy, closed);
+        if assignments.is_empty() {
             return preempted;
         }
-        for (pod, node) in moves {
+        for Assignment { pod, node } in assignments {
             cluster.pods[pod].node = node.map(|node| cluster.nodes[node.0 as usize].id.clone());
-            preempted.extend(node.is_none().then_some(pod));
+            if node.is_none() {
+                preempted.push(pod);
+            }
         }
     }
 }
 
-/// Tries each pending pod once. Returns the pods that get a node or lose theirs.
-fn round(cluster: &Cluster, policy: &KubePolicy, closed: &ClosedNodes) -> Vec<(usize, Option<NodeIx>)> {
+/// Tries to schedule each pending pod once.
+fn try_pending_pods(cluster: &Cluster, policy: &KubePolicy, closed: &ClosedNodes) -> Vec<Assignment> {
     let mut queue: Vec<usize> = (0..cluster.pods.len()).filter(|&pod| cluster.pods[pod].waits()).collect();
     if queue.is_empty() {
         return Vec::new();
     }
-    // Pods of one priority are served by age, and these were created in the order in which Ostler evicts.
+    // Pods of one priority are served by age, and evicted pods were recreated in the order in which Ostler evicts.
     queue.sort_by_cached_key(|&pod| {
         let spec = &cluster.specs[cluster.pods[pod].spec.index()];
         (Reverse(spec.priority), spec.eviction_order())
     });
+
     let mut scheduler = Scheduler::new(cluster, policy, Profile::default(), closed);
-    let (mut moves, mut unschedulable) = (Vec::new(), BTreeSet::new());
-    for n in queue {
-        let pod = &cluster.pods[n];
-        if unschedulable.contains(&pod.spec) {
+    let mut assignments = Vec::new();
+    let mut unschedulable_specs = BTreeSet::new();
+    'pods: for index in queue {
+        let pod = &cluster.pods[index];
+        if unschedulable_specs.contains(&pod.spec) {
             continue;
         }
+
         if let Some(node) = scheduler.place(pod, |_| true) {
-            moves.push((n, Some(node)));
-        } else if let Some(way) =
-            scheduler.preemptions(pod).into_iter().find(|way| scheduler.preempt(pod, way))
-        {
-            moves.extend(way.victims.into_iter().map(|victim| (victim, None)));
-            moves.push((n, Some(way.node)));
-        } else {
-            unschedulable.insert(pod.spec);
+            assignments.push(Assignment { pod: index, node: Some(node) });
+            continue;
         }
+
+        for preemption in scheduler.preemptions(pod) {
+            if scheduler.preempt(pod, &preemption) {
+                assignments.extend(preemption.victims.into_iter().map(|pod| Assignment { pod, node: None }));
+                assignments.push(Assignment { pod: index, node: Some(preemption.node) });
+                continue 'pods;
+            }
+        }
+
+        // The other replicas would fail in the same way, so skip them in this round.
+        unschedulable_specs.insert(pod.spec);
     }
-    moves
+    assignments
 }

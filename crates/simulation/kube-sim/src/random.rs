@@ -1,7 +1,7 @@
-//! Numbers that look random and are the same for the same seed, on every machine.
+//! A pseudorandom number generator that gives the same numbers for the same seed, on every machine.
 
-/// One stream of numbers (SplitMix64). Each purpose has a stream of its own, so that one more draw here does not
-/// shift what is drawn there.
+/// A stream of pseudorandom numbers (SplitMix64). Each purpose should have a stream of its own, so that an additional
+/// draw for one purpose does not change the numbers of another.
 #[derive(Debug, Clone)]
 pub struct Random(u64);
 
@@ -10,18 +10,17 @@ impl Random {
         Self(seed)
     }
 
-    /// The stream of a purpose under a seed.
+    /// An independent stream for each combination of a seed and a purpose.
     pub fn stream(seed: u64, purpose: &str) -> Self {
-        // FNV-1a: spreads the names well enough to start the streams apart.
-        let hash = purpose
-            .bytes()
-            .fold(0xcbf2_9ce4_8422_2325_u64, |h, b| (h ^ u64::from(b)).wrapping_mul(0x0100_0000_01b3));
+        // FNV-1a spreads the names well enough to start the streams far apart.
+        let hash = purpose.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
+            (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
+        });
         let mut stream = Self(seed ^ hash);
         stream.next();
         stream
     }
 
-    /// The next number.
     #[allow(clippy::should_implement_trait, reason = "an endless stream is no iterator to loop over")]
     pub fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -36,6 +35,7 @@ impl Random {
         low + self.next() % (high.saturating_sub(low) + 1)
     }
 
+    /// A number from 0 to `bound - 1`.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.next() % bound
     }
@@ -45,7 +45,7 @@ impl Random {
         self.between(1, 100) <= percent
     }
 
-    /// One of several; the slice must not be empty.
+    /// A random element of the slice, which must not be empty.
     pub fn pick<'a, T>(&mut self, from: &'a [T]) -> &'a T {
         &from[self.between(0, from.len() as u64 - 1) as usize]
     }

@@ -1,193 +1,256 @@
-//! One round of kube-scheduler: it finds the nodes that pass the filters, and takes the one with the best score.
+//! A model of kube-scheduler's cycle for one pod: find the nodes that pass the filters, and take the one with the best
+//! score. If there is none, look for pods to preempt.
 
 use crate::random::Random;
 use crate::scoring;
-use crate::spreading::Spreading;
+use crate::topology_spread::SpreadScorer;
 use ostler_model::kube::{Cluster, KubeNode, KubePolicy, Pod, TaintEffect};
 use ostler_model::{NodeId, SpecIx};
 use ostler_scaling::kubernetes::scheduler::ledger::{Ledger, NodeIx};
 use std::collections::BTreeMap;
 
-/// The keys of the taints of the nodes that Ostler has closed. A [`Cluster`] does not show them.
+/// For each node that Ostler has closed, the keys of its `PreferNoSchedule` taints. A [`Cluster`] does not show them.
 pub type ClosedNodes = BTreeMap<NodeId, &'static [&'static str]>;
 
 /// How the scheduler differs from its default configuration.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Profile {
-    /// It prefers the fullest node (`MostAllocated`), not the emptiest.
+    /// Prefer the fullest node (`MostAllocated`), not the emptiest.
     pub most_allocated: bool,
-    /// It does not stop early in a large cluster (`percentageOfNodesToScore: 100`).
+    /// Do not stop the search early in a large cluster (`percentageOfNodesToScore: 100`).
     pub scores_all_nodes: bool,
 }
 
-/// Pods of a lower priority whose eviction would free the resources for another.
+/// The pods of a lower priority whose eviction from one node would free the resources for a pending pod.
 #[derive(Debug)]
 pub struct Preemption {
     pub node: NodeIx,
-    /// By place in [`Cluster::pods`].
+    /// Indices in [`Cluster::pods`].
     pub victims: Vec<usize>,
 }
 
-/// Remembers what it has placed. The cluster stays as it is, so the caller binds the pods.
+/// Chooses nodes for pods, and keeps track of the room that they take. It does not change the cluster, so the caller
+/// must bind the pods.
 #[derive(Debug)]
 pub struct Scheduler<'c> {
     cluster: &'c Cluster,
-    ledger: Ledger<'c>,
+    /// The cluster with the placements that this scheduler has made.
+    simulated: Ledger<'c>,
     profile: Profile,
     /// The nodes that are ready and not being drained.
-    open: Vec<NodeIx>,
-    /// The place in `open` at which the search for the next pod begins.
-    next: usize,
-    /// The keys of each node's taints with `PreferNoSchedule`.
+    schedulable: Vec<NodeIx>,
+    /// The index in `schedulable` at which the search for the next pod begins.
+    next_start: usize,
+    /// For each node, the keys of its `PreferNoSchedule` taints.
     soft_taints: Vec<Vec<&'c str>>,
-    // Most rounds need neither of these two, so they are made on first use.
-    spreading: Option<Spreading<'c>>,
-    /// The pods that each node had when the round began, and that can be evicted.
-    residents: Option<Vec<Vec<usize>>>,
+    /// Built on first use, since most rounds do not need it.
+    spread_scorer: Option<SpreadScorer<'c>>,
+    /// For each node, the evictable pods that it had when this scheduler was created. Built on first use.
+    evictable_pods: Option<Vec<Vec<usize>>>,
 }
 
 impl<'c> Scheduler<'c> {
     pub fn new(cluster: &'c Cluster, policy: &KubePolicy, profile: Profile, closed: &ClosedNodes) -> Self {
-        let open = (0..).map(NodeIx).zip(&cluster.nodes).filter(|(_, node)| node.ready && !node.draining);
+        let schedulable =
+            (0..).map(NodeIx).zip(&cluster.nodes).filter(|(_, node)| node.ready && !node.draining);
         let soft_taints = |node: &'c KubeNode| {
-            let own = node.taints.iter().filter(|taint| taint.effect == TaintEffect::PreferNoSchedule);
-            let ours = closed.get(&node.id).copied().unwrap_or_default();
-            own.map(|taint| &*taint.key).chain(ours.iter().copied()).collect()
+            let on_node = node.taints.iter().filter(|taint| taint.effect == TaintEffect::PreferNoSchedule);
+            let from_ostler = closed.get(&node.id).copied().unwrap_or_default();
+            on_node.map(|taint| &*taint.key).chain(from_ostler.iter().copied()).collect()
         };
         Self {
             cluster,
-            ledger: Ledger::new(cluster, policy),
+            simulated: Ledger::new(cluster, policy),
             profile,
-            open: open.map(|(at, _)| at).collect(),
-            next: 0,
+            schedulable: schedulable.map(|(index, _)| index).collect(),
+            next_start: 0,
             soft_taints: cluster.nodes.iter().map(soft_taints).collect(),
-            spreading: None,
-            residents: None,
+            spread_scorer: None,
+            evictable_pods: None,
         }
     }
 
-    /// Places the pod on the best of the nodes that `may_use` allows, if it fits on any.
+    /// Places the pod on the best of the nodes that `may_use` allows. `None` if it fits on none of them.
     pub fn place(&mut self, pod: &Pod, may_use: impl Fn(&KubeNode) -> bool) -> Option<NodeIx> {
-        let feasible = self.feasible(pod.spec, may_use);
-        let node = if feasible.len() < 2 { feasible.first().copied() } else { self.best(pod, &feasible) }?;
-        self.put(pod.spec, node);
+        let node = match &self.find_feasible_nodes(pod.spec, may_use)[..] {
+            [] => return None,
+            [only] => *only,
+            several => self.best_scoring_node(pod, several)?,
+        };
+        self.assume(pod.spec, node);
         Some(node)
     }
 
-    /// Places the pod of a DaemonSet, if it belongs on the node and fits there.
+    /// Places the pod of a DaemonSet, if it belongs on the node and fits there. Returns whether it was placed.
     pub fn place_daemon(&mut self, spec: SpecIx, node: NodeIx) -> bool {
-        let fits = self.ledger.wants_daemon(spec, node) && self.ledger.fits(spec, node);
+        let fits = self.simulated.wants_daemon(spec, node) && self.simulated.fits(spec, node);
         if fits {
-            self.put(spec, node);
+            self.assume(spec, node);
         }
         fits
     }
 
-    /// Would so many equal pods all find a place?
+    /// Whether `count` pods with this spec would all find a node. Nothing stays placed.
     pub fn has_room_for_gang(&mut self, spec: SpecIx, count: usize) -> bool {
-        let (ledger, open) = (&mut self.ledger, &self.open);
-        let mark = ledger.mark();
-        let fits =
-            (0..count).all(|_| open.iter().any(|&node| ledger.fits(spec, node) && ledger.place(spec, node)));
-        ledger.back_to(mark);
-        fits
+        let checkpoint = self.simulated.mark();
+        let mut placed = 0;
+        while placed < count && self.place_on_first_fit(spec) {
+            placed += 1;
+        }
+        self.simulated.back_to(checkpoint);
+        placed == count
+    }
+
+    /// Places a pod on the first node on which it fits, without scoring. Returns whether there was one.
+    fn place_on_first_fit(&mut self, spec: SpecIx) -> bool {
+        for &node in &self.schedulable {
+            if self.simulated.fits(spec, node) && self.simulated.place(spec, node) {
+                return true;
+            }
+        }
+        false
     }
 
     /// The ways to free the resources for a pod that fits nowhere, those with the fewest victims first.
     pub fn preemptions(&mut self, pod: &Pod) -> Vec<Preemption> {
-        let (cluster, ledger) = (self.cluster, &self.ledger);
-        let (spec, asked) = (&cluster.specs[pod.spec], ledger.request(pod.spec));
+        let cluster = self.cluster;
+        let spec = &cluster.specs[pod.spec];
         if spec.never_preempts || cluster.specs.iter().all(|other| other.priority >= spec.priority) {
             return Vec::new();
         }
-        let residents = self.residents.get_or_insert_with(|| residents(cluster, ledger));
-        let is_lower =
-            |&&other: &&usize| cluster.specs[cluster.pods[other].spec.index()].priority < spec.priority;
-        let on_node = |&node: &NodeIx| {
-            let (mut free, mut victims) = (ledger.free(node).to_vec(), Vec::new());
-            let mut lower = residents[node.0 as usize].iter().filter(is_lower);
-            while asked.iter().zip(&free).any(|(asked, free)| *asked > 0 && asked > free) {
-                let victim = *lower.next()?;
-                let freed = ledger.request(cluster.pods[victim].spec);
-                free.iter_mut().zip(freed).for_each(|(free, more)| *free += more);
-                victims.push(victim);
+
+        let simulated = &self.simulated;
+        let evictable = self.evictable_pods.get_or_insert_with(|| evictable_pods_by_node(cluster, simulated));
+        let mut preemptions = Vec::new();
+        for &node in &self.schedulable {
+            if simulated.static_fit(pod.spec, node)
+                && let Some(victims) =
+                    select_victims(cluster, simulated, pod, node, &evictable[node.0 as usize])
+                && !victims.is_empty()
+            {
+                preemptions.push(Preemption { node, victims });
             }
-            (!victims.is_empty()).then_some(Preemption { node, victims })
-        };
-        let suitable = self.open.iter().filter(|&&node| ledger.static_fit(pod.spec, node));
-        let mut found: Vec<Preemption> = suitable.filter_map(on_node).collect();
-        found.sort_by_key(|one| one.victims.len());
-        found
+        }
+        preemptions.sort_by_key(|preemption| preemption.victims.len());
+        preemptions
     }
 
-    /// Puts the pod in the place of the victims, unless another filter would still keep it out.
+    /// Replaces the victims with the pod, unless another filter would still reject it. Returns whether it was placed.
     pub(crate) fn preempt(&mut self, pod: &Pod, Preemption { node, victims }: &Preemption) -> bool {
-        let (cluster, mark) = (self.cluster, self.ledger.mark());
+        let cluster = self.cluster;
+        let checkpoint = self.simulated.mark();
         for &victim in victims {
-            self.ledger.unplace(cluster.pods[victim].spec, *node);
+            self.simulated.unplace(cluster.pods[victim].spec, *node);
         }
-        if !self.ledger.fits(pod.spec, *node) {
-            self.ledger.back_to(mark);
+        if !self.simulated.fits(pod.spec, *node) {
+            self.simulated.back_to(checkpoint);
             return false;
         }
-        if let Some(residents) = &mut self.residents {
-            residents[node.0 as usize].retain(|pod| !victims.contains(pod));
+
+        if let Some(evictable) = &mut self.evictable_pods {
+            evictable[node.0 as usize].retain(|pod| !victims.contains(pod));
         }
-        if let Some(spreading) = &mut self.spreading {
-            victims.iter().for_each(|&victim| spreading.remove(cluster.pods[victim].spec, *node));
+        if let Some(scorer) = &mut self.spread_scorer {
+            for &victim in victims {
+                scorer.remove(cluster.pods[victim].spec, *node);
+            }
         }
-        self.put(pod.spec, *node);
+        self.assume(pod.spec, *node);
         true
     }
 
-    /// In a large cluster the search stops when it has found enough nodes, and continues there for the next pod.
-    fn feasible(&mut self, spec: SpecIx, may_use: impl Fn(&KubeNode) -> bool) -> Vec<NodeIx> {
-        let count = self.open.len();
+    /// The nodes that pass the filters. In a large cluster the search stops when it has found enough, and continues
+    /// there for the next pod.
+    fn find_feasible_nodes(&mut self, spec: SpecIx, may_use: impl Fn(&KubeNode) -> bool) -> Vec<NodeIx> {
+        // kube-scheduler's adaptive `percentageOfNodesToScore`: 42 % of 1,000 nodes, 10 % of 5,000, and at least 100 nodes.
+        let count = self.schedulable.len();
         let percent =
             if self.profile.scores_all_nodes { 100 } else { 50_usize.saturating_sub(count / 125).max(5) };
-        let (enough, mut found) = ((count * percent / 100).max(100), Vec::new());
+        let enough = (count * percent / 100).max(100);
+
+        let mut feasible = Vec::new();
         for _ in 0..count {
-            let node = self.open[self.next];
-            self.next = (self.next + 1) % count;
-            if may_use(&self.cluster.nodes[node.0 as usize]) && self.ledger.fits(spec, node) {
-                found.push(node);
+            let node = self.schedulable[self.next_start];
+            self.next_start = (self.next_start + 1) % count;
+            if may_use(&self.cluster.nodes[node.0 as usize]) && self.simulated.fits(spec, node) {
+                feasible.push(node);
             }
-            if found.len() == enough {
+            if feasible.len() == enough {
                 break;
             }
         }
-        found
+        feasible
     }
 
-    /// Adds up the score plug-ins with their default weights. The pod's name decides between equal nodes.
-    fn best(&mut self, pod: &Pod, nodes: &[NodeIx]) -> Option<NodeIx> {
-        let (cluster, ledger) = (self.cluster, &self.ledger);
+    /// Adds up the score plug-ins with their default weights, and returns the node with the highest sum.
+    fn best_scoring_node(&mut self, pod: &Pod, nodes: &[NodeIx]) -> Option<NodeIx> {
+        let cluster = self.cluster;
+        let simulated = &self.simulated;
         let spec = &cluster.specs[pod.spec];
-        let taints = scoring::taints(spec, nodes.iter().map(|node| &self.soft_taints[node.0 as usize][..]));
+        let soft_taints = nodes.iter().map(|node| &self.soft_taints[node.0 as usize][..]);
+        let taints = scoring::taint_toleration(spec, soft_taints);
         let affinity = scoring::node_affinity(spec, nodes.iter().map(|node| &cluster.nodes[node.0 as usize]));
-        let spread = self.spreading.get_or_insert_with(|| Spreading::of(cluster, ledger)).scores(pod, nodes);
+        let spread = self
+            .spread_scorer
+            .get_or_insert_with(|| SpreadScorer::new(cluster, simulated))
+            .scores(pod, nodes);
+
+        // kube-scheduler breaks ties at random. Seeding with the pod's name keeps the simulation repeatable.
         let mut random = Random::stream(0, &pod.name);
-        let score = |&n: &usize| {
-            let resources = scoring::resources(ledger, pod.spec, nodes[n], self.profile.most_allocated);
-            (3 * taints[n] + 2 * affinity[n] + 2 * spread[n] + resources, random.next())
-        };
-        (0..nodes.len()).max_by_key(score).map(|n| nodes[n])
+        let mut best = None;
+        for (index, &node) in nodes.iter().enumerate() {
+            let resources = scoring::node_resources(simulated, pod.spec, node, self.profile.most_allocated);
+            let score = 3 * taints[index] + 2 * affinity[index] + 2 * spread[index] + resources;
+            let rank = (score, random.next());
+            if best.is_none_or(|(best_rank, _)| rank >= best_rank) {
+                best = Some((rank, node));
+            }
+        }
+        best.map(|(_, node)| node)
     }
 
-    fn put(&mut self, spec: SpecIx, node: NodeIx) {
-        self.ledger.place(spec, node);
-        if let Some(spreading) = &mut self.spreading {
-            spreading.add(spec, node);
+    /// Counts a pod as running on the node, as kube-scheduler's cache does before the pod is bound.
+    fn assume(&mut self, spec: SpecIx, node: NodeIx) {
+        self.simulated.place(spec, node);
+        if let Some(scorer) = &mut self.spread_scorer {
+            scorer.add(spec, node);
         }
     }
 }
 
-fn residents(cluster: &Cluster, ledger: &Ledger<'_>) -> Vec<Vec<usize>> {
-    let mut residents = vec![Vec::new(); cluster.nodes.len()];
-    for (n, pod) in cluster.pods.iter().enumerate().filter(|(_, pod)| pod.is_movable()) {
-        if let Some(node) = pod.node.as_ref().and_then(|node| ledger.node(node.as_str())) {
-            residents[node.0 as usize].push(n);
+/// Takes pods of a lower priority from `evictable`, in order, until the node has the resources for `pod`. `None` if
+/// evicting all of them would not be enough.
+fn select_victims(
+    cluster: &Cluster,
+    simulated: &Ledger<'_>,
+    pod: &Pod,
+    node: NodeIx,
+    evictable: &[usize],
+) -> Option<Vec<usize>> {
+    let priority = cluster.specs[pod.spec].priority;
+    let mut candidates =
+        evictable.iter().filter(|&&other| cluster.specs[cluster.pods[other].spec].priority < priority);
+    let requests = simulated.request(pod.spec);
+    let mut free = simulated.free(node).to_vec();
+
+    let mut victims = Vec::new();
+    while requests.iter().zip(&free).any(|(request, free)| *request > 0 && request > free) {
+        let victim = *candidates.next()?;
+        for (free, freed) in free.iter_mut().zip(simulated.request(cluster.pods[victim].spec)) {
+            *free += freed;
+        }
+        victims.push(victim);
+    }
+    Some(victims)
+}
+
+/// For each node, the indices of its pods that can be evicted.
+fn evictable_pods_by_node(cluster: &Cluster, simulated: &Ledger<'_>) -> Vec<Vec<usize>> {
+    let mut pods_by_node = vec![Vec::new(); cluster.nodes.len()];
+    for (index, pod) in cluster.pods.iter().enumerate().filter(|(_, pod)| pod.is_movable()) {
+        if let Some(node) = pod.node.as_ref().and_then(|node| simulated.node(node.as_str())) {
+            pods_by_node[node.0 as usize].push(index);
         }
     }
-    residents
+    pods_by_node
 }

@@ -1,19 +1,19 @@
-//! The result, as `ostler savings --format json` writes it.
+//! The result of a savings estimate, as `ostler savings --format json` writes it, and its sentences for the terminal.
 
 use crate::fleet::Fleet;
 use crate::prepaid::prepaid_note;
 use crate::restrictions::Restriction;
 use crate::usage::Usage;
-use crate::world::{Member, World};
+use crate::what_if::{Member, WhatIfCluster, pod_requests};
 use ostler_model::kube::ZONE;
 use ostler_model::{NodeId, Offering, Price};
-use ostler_planner::{Reason, Vocabulary};
+use ostler_planner::{NodeStays, Reason, Vocabulary};
 use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::mem::discriminant;
+use std::mem::{Discriminant, discriminant};
 
-/// Spot nodes weigh too much in such a bill, which distorts the percentage.
+/// The warning for an estimate without spot prices. Spot nodes then weigh too much, which distorts the percentage.
 pub const GUESSED_SPOT_PRICES: &str = "spot nodes at on-demand prices";
 
 /// The nodes of a cluster now, and under Ostler.
@@ -23,17 +23,17 @@ pub struct Savings {
     pub now: Size,
     /// What Ostler would run in their place.
     pub ostler: Size,
-    /// The same within all [`Restriction`]s, which is the headline; `None` if they make no difference.
+    /// What Ostler would run within all [`Restriction`]s, which is the headline. `None` if they make no difference.
     pub like_machines: Option<Size>,
-    /// Why the headline cannot be compared with `now`.
+    /// Why the headline cannot be compared with `now`, if it cannot.
     pub caveat: Option<String>,
-    /// The steps from the headline to `ostler`.
+    /// The steps from the headline to `ostler`, one for each restriction whose lifting makes a difference.
     pub additions: Vec<Addition>,
-    /// Both sides for each pool that has nodes.
+    /// The comparison for each pool that has nodes on either side.
     pub pools: Vec<PoolSavings>,
-    /// The nodes that would go.
+    /// The nodes that Ostler would remove.
     pub removed: Vec<NodeId>,
-    /// The number of new nodes, by kind.
+    /// The number of nodes that Ostler would launch, by a description of their offering.
     pub launched: BTreeMap<String, usize>,
     /// Pods that would move, once or more often.
     pub moved_pods: usize,
@@ -41,7 +41,7 @@ pub struct Savings {
     pub pending_pods: usize,
     /// The number of nodes that neither side counts, by reason.
     pub left_out: BTreeMap<&'static str, usize>,
-    /// Pods that would move onto such nodes.
+    /// Pods that would move onto nodes that are left out.
     pub pods_on_left_out_nodes: usize,
     /// Expendable pods that would have no node.
     pub pods_without_a_node: usize,
@@ -49,109 +49,131 @@ pub struct Savings {
     pub pools_without_a_price: BTreeSet<String>,
     /// Pods that request no CPU, memory or accelerator.
     pub pods_without_requests: usize,
-    /// Why Ostler's nodes would not be fewer, the most common reason first.
+    /// Why Ostler would keep its remaining nodes, the most common reason first.
     pub staying: Vec<Staying>,
-    /// Where the prices are from. The caller knows that.
+    /// Where the prices are from. The caller of `estimate` fills this in.
     pub prices: Vec<String>,
-    /// Some spot nodes have no price of their own. The caller knows that too.
+    /// Whether some spot nodes are priced as on-demand nodes. The caller of `estimate` fills this in.
     pub guesses_spot_prices: bool,
     /// The hourly price of the reserved and prepaid nodes, which both sides pay.
     pub prepaid: f64,
-    /// If not, Ostler was still changing the cluster when the estimate ended.
+    /// False if Ostler was still changing the cluster when the estimate ended.
     pub settled: bool,
 }
 
 /// Ostler's nodes once one more restriction is lifted.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Addition {
+    /// The restriction that is lifted.
     pub machines: Restriction,
-    /// The nodes without it and without those before it.
+    /// Ostler's nodes without this restriction and all earlier ones.
     pub ostler: Size,
 }
 
-/// Some nodes together.
+/// The totals of a set of nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Default, Serialize)]
 pub struct Size {
-    /// Their number.
+    /// The number of nodes.
     pub nodes: usize,
-    /// Their allocatable cores.
+    /// Allocatable cores.
     pub cpu: f64,
-    /// Their allocatable memory, in bytes.
+    /// Allocatable memory, in bytes.
     pub memory: u64,
-    /// Their price for an hour; `None` without prices.
+    /// The hourly price. `None` if no prices are known.
     pub price: Option<f64>,
 }
 
-/// One pool now, and under Ostler.
+/// The nodes of one pool now, and under Ostler.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct PoolSavings {
-    /// Its name.
     pub pool: String,
-    /// Its nodes now.
     pub now: Size,
-    /// Its nodes under Ostler.
     pub ostler: Size,
 }
 
-/// Nodes that stay for the same kind of reason.
+/// Nodes that Ostler would keep for the same kind of reason.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Staying {
     /// The number of nodes.
     pub nodes: usize,
-    /// The reason of one of them.
+    /// The full reason for one of the nodes.
     pub example: String,
 }
 
-type Members = BTreeMap<NodeId, Member>;
+/// The nodes of one pool on both sides of the comparison.
+#[derive(Default)]
+struct PoolMembers<'a> {
+    now: Vec<&'a Member>,
+    ostler: Vec<&'a Member>,
+}
+
+impl PoolMembers<'_> {
+    /// The price of the pool's prepaid machines that Ostler would no longer use, but that are still billed.
+    fn unused_prepaid_price(&self, fleet: &Fleet) -> Price {
+        let prepaid = |members: &[&Member]| fleet.prepaid_price(members.iter().map(|member| member.offering));
+        Price(prepaid(&self.now).0.saturating_sub(prepaid(&self.ostler).0))
+    }
+}
 
 impl Savings {
-    pub(crate) fn of(fleet: &Fleet, before: &Members, world: &World) -> Self {
-        let after = &world.members;
-        let mut groups: BTreeMap<&str, [Vec<&Member>; 2]> = BTreeMap::new();
-        for (side, members) in [before, after].into_iter().enumerate() {
-            members.values().for_each(|member| {
-                groups.entry(fleet.offerings[member.pool].pool.name.as_str()).or_default()[side].push(member)
-            });
+    /// Compares the nodes `before` the first plan with those that `what_if` has now.
+    pub(crate) fn compare(fleet: &Fleet, before: &BTreeMap<NodeId, Member>, what_if: &WhatIfCluster) -> Self {
+        let after = &what_if.members;
+
+        let pool_name = |member: &Member| fleet.offerings[member.offering].pool.name.as_str();
+        let mut members_by_pool: BTreeMap<&str, PoolMembers<'_>> = BTreeMap::new();
+        for member in before.values() {
+            members_by_pool.entry(pool_name(member)).or_default().now.push(member);
         }
-        let unused: Price = groups.values().map(|sides| unused_prepaid(fleet, sides)).sum();
-        let offering = |(offering, sides): (&str, [Vec<&Member>; 2])| PoolSavings {
-            pool: offering.to_owned(),
-            now: Size::of(fleet, &sides[0], Price::ZERO),
-            ostler: Size::of(fleet, &sides[1], unused_prepaid(fleet, &sides)),
-        };
+        for member in after.values() {
+            members_by_pool.entry(pool_name(member)).or_default().ostler.push(member);
+        }
+        let unused_prepaid: Price =
+            members_by_pool.values().map(|members| members.unused_prepaid_price(fleet)).sum();
+        let pools = members_by_pool.iter().map(|(&pool, members)| PoolSavings {
+            pool: pool.to_owned(),
+            now: Size::from_members(fleet, &members.now, Price::ZERO),
+            ostler: Size::from_members(fleet, &members.ostler, members.unused_prepaid_price(fleet)),
+        });
+
         let mut launched = BTreeMap::new();
         for (_, member) in after.iter().filter(|(node, _)| !before.contains_key(*node)) {
-            *launched.entry(kind(&fleet.offerings[member.pool])).or_default() += 1;
+            *launched.entry(describe_offering(&fleet.offerings[member.offering])).or_default() += 1;
         }
-        let requests = || crate::world::requests(&world.cluster, after);
-        let moved_to =
-            || world.cluster.pods.iter().filter(|pod| world.moved.contains(&pod.uid)).map(|pod| &pod.node);
+
+        let requests: Vec<Usage> = pod_requests(&what_if.cluster, after).collect();
+        let moved_pods = what_if.cluster.pods.iter().filter(|pod| what_if.moved.contains(&pod.uid));
+        let destinations = moved_pods.map(|pod| &pod.node);
 
         Self {
             like_machines: None,
             additions: Vec::new(),
-            pods_on_left_out_nodes: moved_to().flatten().filter(|node| !after.contains_key(*node)).count(),
-            pods_without_a_node: moved_to().filter(|node| node.is_none()).count(),
+            pods_on_left_out_nodes: destinations
+                .clone()
+                .flatten()
+                .filter(|node| !after.contains_key(*node))
+                .count(),
+            pods_without_a_node: destinations.filter(|node| node.is_none()).count(),
             pools_without_a_price: fleet.unpriced.clone(),
-            caveat: requests().sum::<Usage>().difference_from(world.initial_usage),
-            pods_without_requests: requests().filter(|usage| *usage == Usage::default()).count(),
-            now: Size::of(fleet, &Vec::from_iter(before.values()), Price::ZERO),
-            ostler: Size::of(fleet, &Vec::from_iter(after.values()), unused),
-            pools: groups.into_iter().map(offering).collect(),
+            caveat: requests.iter().copied().sum::<Usage>().difference_from(what_if.initial_usage),
+            pods_without_requests: requests.iter().filter(|usage| **usage == Usage::default()).count(),
+            now: Size::from_members(fleet, &Vec::from_iter(before.values()), Price::ZERO),
+            ostler: Size::from_members(fleet, &Vec::from_iter(after.values()), unused_prepaid),
+            pools: pools.collect(),
             removed: before.keys().filter(|node| !after.contains_key(*node)).cloned().collect(),
             launched,
-            moved_pods: world.moved.len(),
-            pending_pods: world.ignored,
+            moved_pods: what_if.moved.len(),
+            pending_pods: what_if.initially_pending,
             left_out: fleet.left_out.clone(),
-            staying: staying(world),
+            staying: count_keep_reasons(what_if),
             prices: Vec::new(),
             guesses_spot_prices: false,
-            prepaid: fleet.prepaid_price(before.values().map(|member| member.pool)).0 as f64 / 1e6,
+            prepaid: fleet.prepaid_price(before.values().map(|member| member.offering)).0 as f64 / 1e6,
             settled: false,
         }
     }
 
-    /// What lifting each restriction adds to the summary, a line each.
+    /// A line for each restriction, with the result of lifting it.
     pub fn additions(&self) -> Vec<String> {
         let line = |Addition { machines, ostler }: &Addition| {
             let (amount, change) = match self.now.price.zip(ostler.price) {
@@ -169,7 +191,7 @@ impl Savings {
         self.like_machines.unwrap_or(self.ostler)
     }
 
-    /// What the figures leave out, a line each.
+    /// A line for each kind of node or pod that the figures leave out.
     pub fn omissions(&self) -> Vec<String> {
         let nodes = self
             .left_out
@@ -190,10 +212,12 @@ impl Savings {
         nodes.chain(pods).chain(pools).chain(prepaid_note(self.prepaid)).collect()
     }
 
-    /// One sentence with both sides of the headline.
+    /// One sentence that compares the current nodes with the headline.
     pub fn summary(&self) -> String {
-        let (now, ostler, words) = (self.now, self.headline(), Vocabulary::Kubernetes);
-        let (before, after) = (words.nodes(now.nodes as u64), words.nodes(ostler.nodes as u64));
+        let now = self.now;
+        let ostler = self.headline();
+        let before = Vocabulary::Kubernetes.nodes(now.nodes as u64);
+        let after = Vocabulary::Kubernetes.nodes(ostler.nodes as u64);
         if let Some(caveat) = &self.caveat {
             return format!("Now {before}; with Ostler {after}, but on those {caveat}");
         }
@@ -223,14 +247,7 @@ impl Savings {
     }
 }
 
-/// The price of the prepaid machines of a pool that Ostler would no longer use.
-fn unused_prepaid(fleet: &Fleet, sides: &[Vec<&Member>; 2]) -> Price {
-    let [now, ostler] =
-        sides.each_ref().map(|side| fleet.prepaid_price(side.iter().map(|member| member.pool)));
-    Price(now.0.saturating_sub(ostler.0))
-}
-
-/// `35% less`
+/// Describes a change as a percentage, such as `35% less`.
 pub fn difference(before: f64, after: f64) -> String {
     let percent = if before > 0.0 { ((before - after) / before * 100.0).round() } else { 0.0 };
     match percent {
@@ -240,8 +257,9 @@ pub fn difference(before: f64, after: f64) -> String {
     }
 }
 
-/// `general: m7i.large in us-east-1a`
-fn kind(offering: &Offering) -> String {
+/// Names an offering for the report, such as `general: m7i.large in us-east-1a`.
+fn describe_offering(offering: &Offering) -> String {
+    // A configured offering has an id that the user knows. Only inferred ones have a `~` in theirs.
     if !offering.id.as_str().contains('~') {
         return offering.id.to_string();
     }
@@ -255,40 +273,47 @@ fn kind(offering: &Offering) -> String {
     }
 }
 
-fn staying(world: &World) -> Vec<Staying> {
-    let records = world.report.iter().flat_map(|report| &report.instances);
-    let kept =
-        records.filter(|record| record.node.as_ref().is_some_and(|node| world.members.contains_key(node)));
-    let mut kinds: Vec<(_, Staying)> = Vec::new();
-    for reason in kept.filter_map(|record| record.reason.as_ref()) {
-        let kind = (
-            reason.code(),
-            if let Reason::NodeKept { why } = reason { Some(discriminant(why)) } else { None },
-        );
-        match kinds.iter_mut().find(|(known, _)| *known == kind) {
-            Some((_, staying)) => staying.nodes += 1,
-            None => kinds.push((
-                kind,
-                Staying { nodes: 1, example: reason.text(Vocabulary::Kubernetes, world.snapshot.now) },
-            )),
+/// Groups the remaining nodes by the kind of reason for which the last plan kept them, the largest group first.
+fn count_keep_reasons(what_if: &WhatIfCluster) -> Vec<Staying> {
+    let mut groups: Vec<(_, Staying)> = Vec::new();
+    for record in what_if.report.iter().flat_map(|report| &report.instances) {
+        let is_member = record.node.as_ref().is_some_and(|node| what_if.members.contains_key(node));
+        if !is_member {
+            continue;
+        }
+        let Some(reason) = &record.reason else { continue };
+
+        let kind = (reason.code(), keep_reason_kind(reason));
+        if let Some((_, group)) = groups.iter_mut().find(|(known, _)| *known == kind) {
+            group.nodes += 1;
+        } else {
+            let example = reason.text(Vocabulary::Kubernetes, what_if.snapshot.now);
+            groups.push((kind, Staying { nodes: 1, example }));
         }
     }
-    let mut all: Vec<Staying> = kinds.into_iter().map(|(_, staying)| staying).collect();
-    all.sort_by_key(|one| Reverse(one.nodes));
-    all
+
+    let mut groups: Vec<Staying> = groups.into_iter().map(|(_, group)| group).collect();
+    groups.sort_by_key(|group| Reverse(group.nodes));
+    groups
+}
+
+/// Tells apart the reasons for keeping a node, which all have the same reason code.
+fn keep_reason_kind(reason: &Reason) -> Option<Discriminant<NodeStays>> {
+    if let Reason::NodeKept { why } = reason { Some(discriminant(why)) } else { None }
 }
 
 impl Size {
-    fn of(fleet: &Fleet, members: &[&Member], unused_prepaid: Price) -> Self {
+    /// Adds up the members. `unused_prepaid` is billed on top of their price.
+    fn from_members(fleet: &Fleet, members: &[&Member], unused_prepaid: Price) -> Self {
         let total = |name: &str| {
             members.iter().map(|member| member.allocatable.get(name).as_ten_thousandths()).sum::<i128>()
         };
-        let price: Price = members.iter().map(|member| fleet.offerings[member.pool].price).sum();
+        let price: Price = members.iter().map(|member| fleet.offerings[member.offering].price).sum();
         Self {
             nodes: members.len(),
             cpu: total("cpu") as f64 / 1e4,
             memory: (total("memory") / 10_000) as u64,
-            price: fleet.has_prices.then_some((price + unused_prepaid).0 as f64 / 1e6),
+            price: if fleet.has_prices { Some((price + unused_prepaid).0 as f64 / 1e6) } else { None },
         }
     }
 

@@ -1,8 +1,9 @@
-//! What the headline keeps as it was, so that only the autoscaler differs. Any autoscaler would save by lifting these.
+//! The restrictions under which the headline of a savings estimate is computed, so that only the autoscaler differs
+//! between the two sides. Any autoscaler would save money by lifting them, for example by using more spot machines.
 
 use crate::fleet::Fleet;
-use crate::other_types::capacity_of;
-use crate::pools::NODES_MAX;
+use crate::instance_types::capacity_of;
+use crate::node_offerings::NODES_MAX;
 use crate::prepaid::is_reserved;
 use ostler_catalogue::Capacity;
 use ostler_model::kube::{ARCH, KubePolicy, PodSpec, architecture};
@@ -10,12 +11,14 @@ use ostler_model::{Offering, Policy, PoolKind, WorkloadPolicy};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
-/// Only simulated nodes have this label. A pod selects the class of the machine on which it really ran.
+/// The label with a node's machine class, such as `spot.arm64`. Only simulated nodes have it, and a simulated pod
+/// selects the class of the machine on which it really ran.
 pub(crate) const CLASS: &str = "machine-class";
+/// Prefixes of the burstable instance types of AWS, Azure and Google Cloud.
 const BURSTABLE: [&str; 9] =
     ["t1.", "t2.", "t3.", "t3a.", "t4g.", "Standard_B", "e2-micro", "e2-small", "e2-medium"];
 
-/// The JSON names each by the machines that Ostler may have once it is lifted.
+/// Something that the headline keeps as it was. In JSON, each is named after what Ostler may do once it is lifted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Restriction {
@@ -40,9 +43,10 @@ pub enum Restriction {
 }
 
 impl Restriction {
+    /// The restrictions that keep a pod on its class of machine.
     pub const OF_CLASS: [Self; 3] = [Self::Spot, Self::Arm, Self::Burstable];
 
-    /// Begins the line that shows the result without it.
+    /// The beginning of the line that shows the result without this restriction.
     pub const fn when_lifted(self) -> &'static str {
         match self {
             Self::ScaleDown => "Also with Ostler's default scale-down",
@@ -55,6 +59,7 @@ impl Restriction {
         }
     }
 
+    /// This restriction's part of the offering's machine class, such as `spot`. `None` if it adds no part.
     fn class_of(self, offering: &Offering) -> Option<&str> {
         let name = &offering.instance_type;
         match self {
@@ -70,19 +75,20 @@ impl Restriction {
     }
 }
 
-/// Names all that the restrictions tell apart, such as `spot.arm64`.
+/// The offering's machine class, such as `spot.arm64`. It has a part for each property that `kept` holds fixed.
 pub fn class_of(offering: &Offering, kept: &[Restriction]) -> String {
-    Vec::from_iter(kept.iter().filter_map(|one| one.class_of(offering))).join(".")
+    Vec::from_iter(kept.iter().filter_map(|restriction| restriction.class_of(offering))).join(".")
 }
 
-/// Keeps the pod on machines of the offering's class, if the fleet has several classes.
+/// Adds a node selector for the offering's machine class, if the fleet has several classes.
 pub fn keep_class(spec: &mut PodSpec, offering: &Offering) {
     if let Some(class) = offering.labels.get(CLASS) {
         spec.node_selector.insert(CLASS.into(), class.clone());
     }
 }
 
-/// The rules for evictions stay, because they say what the pods can bear.
+/// Resets the scale-down settings to Ostler's defaults. The rules for evictions are kept, because they say what the
+/// pods can tolerate.
 fn reset_scale_down(policy: &mut KubePolicy) {
     let default = KubePolicy::default();
     policy.scale_down = default.scale_down;
@@ -105,18 +111,25 @@ fn reset_scale_down(policy: &mut KubePolicy) {
 impl Fleet {
     /// The restrictions that can make a difference here, in the order in which they are lifted.
     pub fn restrictions(&self) -> Vec<Restriction> {
-        let has_minimums = self.minimums.values().any(|&nodes| nodes > 0);
-        let mut all = Vec::from_iter(self.is_converted.then_some(Restriction::ScaleDown));
-
-        all.extend(has_minimums.then_some(Restriction::Minimums));
-        all.extend((!self.similar.is_empty()).then_some(Restriction::Types));
-        all.extend(
-            Restriction::OF_CLASS.into_iter().filter(|&one| self.has_prices && self.has_several_classes(one)),
-        );
-        all
+        let mut restrictions = Vec::new();
+        if self.is_converted {
+            restrictions.push(Restriction::ScaleDown);
+        }
+        if self.minimums.values().any(|&nodes| nodes > 0) {
+            restrictions.push(Restriction::Minimums);
+        }
+        if !self.similar.is_empty() {
+            restrictions.push(Restriction::Types);
+        }
+        for restriction in Restriction::OF_CLASS {
+            if self.has_prices && self.has_several_classes(restriction) {
+                restrictions.push(restriction);
+            }
+        }
+        restrictions
     }
 
-    /// The fleet from which Ostler may choose. Its offerings keep their places.
+    /// The fleet from which Ostler may choose under the restrictions `kept`. Offerings keep their indices.
     #[must_use]
     pub fn keeping(&self, kept: &[Restriction]) -> Self {
         let mut fleet = self.clone();
@@ -126,12 +139,12 @@ impl Fleet {
         }
 
         if !self.is_configured {
-            fleet.share_bounds();
+            fleet.share_bounds_within_pools();
         }
         if kept.contains(&Restriction::Minimums) {
-            fleet.keep_sizes();
+            fleet.apply_minimums();
         }
-        if kept.iter().any(|&one| fleet.has_several_classes(one)) {
+        if kept.iter().any(|&restriction| fleet.has_several_classes(restriction)) {
             fleet.label_classes(kept);
             fleet.offer_missing_classes();
             fleet.leave_room_for_overflow();
@@ -139,7 +152,7 @@ impl Fleet {
         fleet
     }
 
-    /// The settings that go with [`keeping`](Self::keeping).
+    /// The policy with which Ostler plans under the restrictions `kept`.
     pub fn policy_keeping(&self, policy: &Policy, kept: &[Restriction]) -> Policy {
         let mut policy = policy.clone();
         let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload else { return policy };
@@ -151,16 +164,18 @@ impl Fleet {
         policy
     }
 
+    /// Whether the restriction tells apart any two Kubernetes offerings that have nodes or may get some.
     fn has_several_classes(&self, restriction: Restriction) -> bool {
-        let in_use = self.members.values().map(|&place| &self.offerings[place]);
-        let open = self.offerings.iter().chain(&self.similar).filter(|offering| offering.max > 0);
-        let for_pods = in_use.chain(open).filter(|offering| offering.node.is_some());
+        let in_use = self.members.values().map(|&index| &self.offerings[index]);
+        let launchable = self.offerings.iter().chain(&self.similar).filter(|offering| offering.max > 0);
+        let for_pods = in_use.chain(launchable).filter(|offering| offering.node.is_some());
 
         BTreeSet::from_iter(for_pods.map(|offering| restriction.class_of(offering))).len() > 1
     }
 
-    /// Only such pools can have one minimum for all offerings. The engine also skips their needless offerings.
-    fn share_bounds(&mut self) {
+    /// Turns the inferred pools into catalogue pools. Only those can have one minimum for all their offerings, and the
+    /// planner skips their offerings that it does not need.
+    fn share_bounds_within_pools(&mut self) {
         for offering in self.offerings.iter_mut().filter(|offering| !offering.pool.is_plain()) {
             let pool = offering.pool_mut();
             pool.kind = PoolKind::Catalogue;
@@ -168,7 +183,8 @@ impl Fleet {
         }
     }
 
-    fn keep_sizes(&mut self) {
+    /// Gives the offerings and pools their observed minimums, and pins the size of unmanaged node groups.
+    fn apply_minimums(&mut self) {
         let minimum = |name: &str| self.minimums.get(name).copied().unwrap_or(0);
         for offering in &mut self.offerings {
             offering.min = minimum(offering.id.as_str());
@@ -185,6 +201,7 @@ impl Fleet {
         }
     }
 
+    /// Labels each offering with its machine class.
     fn label_classes(&mut self, kept: &[Restriction]) {
         for offering in &mut self.offerings {
             let class = class_of(offering, kept);
@@ -192,39 +209,45 @@ impl Fleet {
         }
     }
 
-    /// Cheap pools are often at their maximum. A pod that does not fit there would really take a dearer node, but here it
-    /// must keep its class.
+    /// Raises the maximums of cheap pools by one node. Such pools are often at their maximum. A pod that does not fit
+    /// there would really get a more expensive node, but in the estimate it must keep its class.
     fn leave_room_for_overflow(&mut self) {
-        let is_cheap = |offering: &Offering| {
+        let is_cheap = |offering: &&Offering| {
             ["spot", "arm64", "burstable"].iter().any(|name| offering.labels[CLASS].contains(name))
         };
-        let used = self.members.values().map(|&place| &self.offerings[place]).filter(|one| is_cheap(one));
-        let mut pools = BTreeSet::from_iter(used.map(|offering| offering.pool.name.clone()));
-        pools.retain(|name| !self.unmanaged.contains(name.as_str()));
+        let cheap_in_use = self.members.values().map(|&index| &self.offerings[index]).filter(is_cheap);
+        let mut cheap_pools = BTreeSet::from_iter(cheap_in_use.map(|offering| offering.pool.name.clone()));
+        cheap_pools.retain(|name| !self.unmanaged.contains(name.as_str()));
 
-        for offering in self.offerings.iter_mut().filter(|one| one.max > 0 && pools.contains(&one.pool.name))
-        {
-            offering.max = offering.max.saturating_add(1);
-            offering.pool_mut().max = offering.pool.max.map(|max| max.saturating_add(1));
+        for offering in &mut self.offerings {
+            if offering.max > 0 && cheap_pools.contains(&offering.pool.name) {
+                offering.max = offering.max.saturating_add(1);
+                offering.pool_mut().max = offering.pool.max.map(|max| max.saturating_add(1));
+            }
         }
     }
 
-    /// If a file allows only spot machines, say, the on-demand types that ran must stay available to their pods.
+    /// Lets Ostler launch a former offering if the configuration has no other of its class. If a file allows only spot
+    /// machines, for example, the on-demand types that ran must stay available to their pods.
     fn offer_missing_classes(&mut self) {
-        let configured = self.offerings.iter().enumerate().filter(|(place, _)| !self.former.contains(place));
-        let open =
+        let configured = self.offerings.iter().enumerate().filter(|(index, _)| !self.former.contains(index));
+        let launchable =
             Vec::from_iter(configured.map(|(_, offering)| offering).filter(|offering| offering.max > 0));
-        let has_successor = |old: &Offering| {
-            let is_pool_gone = open.iter().all(|new| new.pool.name != old.pool.name);
-            let mut successors = open.iter().filter(|new| is_pool_gone || new.pool.name == old.pool.name);
-            successors.any(|new| new.labels.get(CLASS) == old.labels.get(CLASS))
+
+        // A substitute must be in the same pool, unless that pool can launch nothing any more.
+        let has_substitute = |old: &Offering| {
+            let is_pool_gone = launchable.iter().all(|new| new.pool.name != old.pool.name);
+            let mut candidates =
+                launchable.iter().filter(|new| is_pool_gone || new.pool.name == old.pool.name);
+            candidates.any(|new| new.labels.get(CLASS) == old.labels.get(CLASS))
         };
 
-        let missing =
-            Vec::from_iter(self.former.iter().copied().filter(|&old| !has_successor(&self.offerings[old])));
-        for place in missing {
-            self.former.remove(&place);
-            self.offerings[place].max = NODES_MAX;
+        let missing = Vec::from_iter(
+            self.former.iter().copied().filter(|&index| !has_substitute(&self.offerings[index])),
+        );
+        for index in missing {
+            self.former.remove(&index);
+            self.offerings[index].max = NODES_MAX;
         }
     }
 }

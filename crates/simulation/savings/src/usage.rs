@@ -1,4 +1,4 @@
-//! How much work ran. Two bills can be compared only if they paid for the same work.
+//! Measures how much work ran, because two bills can be compared only if they paid for the same work.
 
 use ostler_model::Resources;
 use serde::Serialize;
@@ -6,7 +6,7 @@ use std::iter::Sum;
 use std::ops::{Add, AddAssign};
 
 pub(crate) const GIB: f64 = (1 << 30) as f64;
-/// Amounts that differ by at most this share are the same work.
+/// Amounts that differ by at most this share count as the same work.
 const TOLERANCE: f64 = 0.02;
 
 /// Amounts of the resources that cost money, at one moment or multiplied by hours.
@@ -19,6 +19,7 @@ pub struct Usage {
 }
 
 impl Usage {
+    /// Reads the CPUs, memory and accelerators from resources with the names of Kubernetes or of Ray.
     pub fn of(resources: &Resources) -> Self {
         let mut usage = Self::default();
         for (name, amount) in resources.iter() {
@@ -43,17 +44,18 @@ impl Usage {
         }
     }
 
-    /// Stands for a price in millionths, in the proportions of the large clouds.
+    /// An approximate hourly price in millionths, in the proportions of the large clouds. It makes sizes comparable
+    /// where real prices are not known.
     pub fn weight(self) -> f64 {
         32_000.0 * self.cpu + 4_000.0 * self.memory + 1e6 * self.accelerators
     }
 
-    /// The largest share that it takes of any resource of `whole`.
+    /// The largest share of `whole` that this usage takes of any resource.
     pub fn share_of(self, whole: Self) -> f64 {
         self.ratios(whole).map(|(_, ratio)| ratio).fold(0.0, f64::max)
     }
 
-    /// Says how this work differs from the `actual` one, unless they are the same.
+    /// A message on how this usage differs from the `actual` one. `None` if they count as the same work.
     pub fn difference_from(self, actual: Self) -> Option<String> {
         let differences = self.ratios(actual).filter(|(_, ratio)| (ratio - 1.0).abs() > TOLERANCE);
         let (resource, ratio) = differences.min_by(|a, b| a.1.total_cmp(&b.1))?;
@@ -62,6 +64,7 @@ impl Usage {
         Some(format!("{how_much} work would have run ({:.0}% of the requested {resource})", 100.0 * ratio))
     }
 
+    /// The ratio of this usage to `whole`, for each resource that `whole` has.
     fn ratios(self, whole: Self) -> impl Iterator<Item = (&'static str, f64)> {
         let all = [
             ("CPU", self.cpu, whole.cpu),
