@@ -1,32 +1,34 @@
-//! When a Ray node was busy. No autoscaler may remove it then, or move its work.
+//! Tracks when a recorded Ray node was busy. No autoscaler could have removed it then, or moved its work.
 
 use super::boots::between;
 use ostler_model::Millis;
 use std::ops::Range;
 
-/// Ray may call a node busy for a moment after its last task.
-const LAG: Millis = Millis::secs(10);
+/// Ray may report a node as busy for this long after its last task has ended.
+const BUSY_LAG: Millis = Millis::secs(10);
 
-/// The states of one node, in order of time.
+/// The states of one Ray node, each with the time at which it began.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Activity(Vec<(Millis, State)>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct State {
+    /// Whether any of the node's resources are in use.
     pub(super) uses_resources: bool,
-    pub(super) is_called_busy: bool,
+    /// Whether Ray reports the node as not idle, which it also does for objects and for actors without resources.
+    pub(super) is_reported_busy: bool,
 }
 
 impl State {
     const fn is_busy(self) -> bool {
-        self.uses_resources || self.is_called_busy
+        self.uses_resources || self.is_reported_busy
     }
 }
 
 impl Activity {
-    /// The state from this time on, which the caller changes.
-    pub(super) fn at(&mut self, at: Millis) -> &mut State {
-        // The amounts in use change far more often than the state.
+    /// The state from `at` on, for the caller to change. It begins as a copy of the previous state.
+    pub(super) fn state_from(&mut self, at: Millis) -> &mut State {
+        // The amounts in use change far more often than the state, so drop an entry that has changed nothing.
         if let [.., (_, before), (_, last)] = self.0[..]
             && before == last
         {
@@ -40,26 +42,34 @@ impl Activity {
         &mut self.0.last_mut().expect("it has a state").1
     }
 
-    pub(super) fn busy(&self, end: Millis) -> impl Iterator<Item = Range<Millis>> {
+    /// The periods in which the node was busy, up to `end`.
+    pub(super) fn busy_spans(&self, end: Millis) -> impl Iterator<Item = Range<Millis>> {
         self.spans(end).filter(|(_, state)| state.is_busy()).map(|(span, _)| span)
     }
 
-    /// When the node had work that the simulated scheduler would not put there: whatever it had at the start, and actors
-    /// or objects without resources. Those cannot be seen while tasks run beside them.
-    pub(super) fn pinned(&self, end: Millis) -> Vec<Range<Millis>> {
+    /// The periods in which the node had work that the simulated scheduler would not put there: whatever it had when
+    /// the recording began, and actors or objects without resources.
+    pub(super) fn pinned_spans(&self, end: Millis) -> Vec<Range<Millis>> {
         let spans = Vec::from_iter(self.spans(end));
-        let busy_periods = spans.split(|(_, state)| !state.is_busy());
-        let pinned_part = |period: &[(Range<Millis>, State)]| {
-            let is_initial = period.first()?.0.start == Millis(0);
-            let pins = |(span, state): &&(Range<Millis>, State)| {
-                is_initial || !state.uses_resources && between(span.start, span.end) >= LAG
+        let mut pinned = Vec::new();
+        for busy_period in spans.split(|(_, state)| !state.is_busy()) {
+            let is_initial = busy_period.first().is_some_and(|(span, _)| span.start == Millis(0));
+            let shows_pin = |(span, state): &&(Range<Millis>, State)| {
+                is_initial || (!state.uses_resources && between(span.start, span.end) >= BUSY_LAG)
             };
-            Some(period.iter().find(pins)?.0.start..period.iter().rfind(pins)?.0.end)
-        };
 
-        busy_periods.filter_map(pinned_part).collect()
+            // Work without resources is invisible while tasks run beside it, so assume that it lasted from the first
+            // sign of it to the last.
+            if let Some((first, _)) = busy_period.iter().find(shows_pin)
+                && let Some((last, _)) = busy_period.iter().rfind(shows_pin)
+            {
+                pinned.push(first.start..last.end);
+            }
+        }
+        pinned
     }
 
+    /// Each state with the period for which it lasted. The last one lasts until `end`.
     fn spans(&self, end: Millis) -> impl Iterator<Item = (Range<Millis>, State)> {
         let ends = self.0.iter().skip(1).map(|&(at, _)| at).chain([end]);
         self.0.iter().zip(ends).map(|(&(from, state), to)| (from..to, state))

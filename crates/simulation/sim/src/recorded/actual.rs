@@ -1,56 +1,67 @@
-//! The recorded side of a comparison: what its nodes cost, and how pods or tasks fared on them.
+//! The recorded side of a comparison: what its nodes cost, how much work ran on them, and how long that work waited.
 
 use super::boots::{between, hours};
-use super::nodes::NodeLife;
+use super::case::{ComparedNode, Trial};
 use super::outcome::{Lease, Outcome, Service};
 use super::pods::{PodLife, Remover};
 use super::tasks::Request;
-use super::trial::Trial;
 use crate::ray;
 use ostler_model::Millis;
 use ostler_savings::Usage;
 use std::ops::Range;
 
+/// A period in which a pod ran on a node that takes part in the comparison.
+pub(super) struct PodRun {
+    pub(super) span: Range<Millis>,
+    /// The index of the node in the history.
+    node: usize,
+    pub(super) requests: Usage,
+}
+
 impl<'h> Trial<'h> {
-    /// The recorded time at the prices of this trial.
+    /// Bills what really happened, at the prices of this case.
     pub fn actual(&self) -> Outcome {
-        let mut service = Service { usage: self.usage(), ..Service::default() };
+        let mut stats = Service { usage: self.usage(), ..Service::default() };
         for pod in self.pods() {
-            service.evictions += usize::from(pod.evicted_by() == Some(Remover::Autoscaler));
+            if pod.evicted_by() == Some(Remover::Autoscaler) {
+                stats.evictions += 1;
+            }
             if !pod.was_running {
-                service.add_wait(pod.wait(self.history.length), pod.placed_at.is_some());
+                stats.add_wait(pod.wait(self.history.length), pod.placed_at.is_some());
             }
         }
         for request in self.tasks() {
-            (0..request.count)
-                .for_each(|_| service.add_wait(self.wait_of(request), request.started_at.is_some()));
+            for _ in 0..request.count {
+                stats.add_wait(self.wait_of(request), request.started_at.is_some());
+            }
         }
 
-        Outcome::new(self, &self.leases(), service)
+        Outcome::new(self, &self.billed_spans(), stats)
     }
 
-    /// Pods that ran only on nodes that do not count are left out with them.
+    /// Whether the pod takes part in the comparison. It does not if it ran only on nodes that are left out.
     pub(super) fn counts(&self, pod: &PodLife) -> bool {
-        pod.placed_at.is_none() || self.counted_stays(pod).next().is_some()
+        pod.placed_at.is_none() || self.compared_runs(pod).next().is_some()
     }
 
+    /// The pods that take part in the comparison.
     pub(super) fn pods(&self) -> impl Iterator<Item = &'h PodLife> {
         self.history.pods.lives.iter().filter(|pod| self.counts(pod))
     }
 
-    /// The times for which the pod ran on a node that counts, each with that node and the pod's requests.
-    pub(super) fn counted_stays(&self, pod: &PodLife) -> impl Iterator<Item = (Range<Millis>, usize, Usage)> {
-        pod.stays(self.history.length).filter_map(|(span, stay)| {
-            let node = stay.node.filter(|&node| self.offering_of(node).is_some())?;
-            Some((span, node, Usage::of(&stay.spec.requests)))
+    /// The periods in which the pod ran on nodes that take part in the comparison.
+    pub(super) fn compared_runs(&self, pod: &PodLife) -> impl Iterator<Item = PodRun> {
+        pod.stays(self.history.length).filter_map(|(span, interval)| {
+            let node = interval.node.filter(|&node| self.offering_of(node).is_some())?;
+            Some(PodRun { span, node, requests: Usage::of(&interval.spec.requests) })
         })
     }
 
-    /// The requested resource-hours that ran on the nodes that count.
+    /// The requested resource-hours that ran on the compared nodes.
     pub(super) fn usage(&self) -> Usage {
-        let stays = self.history.pods.lives.iter().flat_map(|pod| self.counted_stays(pod));
-        let of_pods = stays.map(|(span, _, requests)| requests.times(hours(between(span.start, span.end))));
-        let of_tasks = self.tasks().map(|request| usage_of(request, request.ran.unwrap_or_default()));
+        let runs = self.history.pods.lives.iter().flat_map(|pod| self.compared_runs(pod));
+        let of_pods = runs.map(|run| run.requests.times(hours(between(run.span.start, run.span.end))));
+        let of_tasks = self.tasks().map(|request| resource_hours(request, request.ran.unwrap_or_default()));
 
         of_pods.chain(of_tasks).sum()
     }
@@ -62,72 +73,79 @@ impl<'h> Trial<'h> {
             pods.map(|pod| Usage::of(&pod.spec.requests).times(hours(pod.wait(self.history.length))));
         let tasks = self.tasks().filter(|request| self.is_unserved(request));
 
-        of_pods.chain(tasks.map(|request| usage_of(request, self.wait_of(request)))).sum()
+        of_pods.chain(tasks.map(|request| resource_hours(request, self.wait_of(request)))).sum()
     }
 
-    /// A Job that completed has made up for its wait.
+    /// Whether the pod lost run time by waiting for longer than a launch takes. A Job that completed has lost none.
     pub(super) fn has_waited_in_vain(&self, pod: &PodLife) -> bool {
         let has_completed = pod.runs_to_completion && pod.placed_at.is_some() && pod.ended_at.is_some();
         !has_completed && pod.wait(self.history.length) > self.history.timing.patience() && self.counts(pod)
     }
 
+    /// Whether Ray work never started, although it waited for longer than a launch takes.
     pub(super) fn is_unserved(&self, request: &Request) -> bool {
         request.started_at.is_none() && self.wait_of(request) > self.history.timing.patience()
     }
 
+    /// How long Ray work waited, at most until the end of the recording.
     pub(super) fn wait_of(&self, request: &Request) -> Millis {
         between(request.arrived_at, request.started_at.unwrap_or(self.history.length))
     }
 
-    /// The times of nodes for which both sides pay.
-    pub(super) fn held_leases(&self) -> Vec<Lease> {
-        let held = self.members().filter(|(_, node, _)| node.hold.is_some());
-        held.map(|(_, node, offering)| self.lease(node, offering)).collect()
+    /// The spans of the nodes that no autoscaler could have removed. Both sides pay for them.
+    pub(super) fn held_spans(&self) -> Vec<Lease> {
+        let held = self.members().filter(|member| member.node.hold.is_some());
+        held.map(|member| self.billed_span(member)).collect()
     }
 
-    /// A machine is billed from its launch, which is before its node appears.
-    pub(super) fn lease(&self, node: &NodeLife, offering: usize) -> Lease {
+    /// The time for which a recorded node is billed. That begins with its launch, which is before the node appears.
+    pub(super) fn billed_span(&self, ComparedNode { node, offering, .. }: ComparedNode<'_>) -> Lease {
         let history = self.history;
-        let unseen = if node.is_launched { history.timing.launch() } else { Millis(0) };
-        let span = between(unseen, node.from)..node.to.unwrap_or(history.length);
+        let before_node = if node.is_launched { history.timing.launch() } else { Millis(0) };
+        let span = between(before_node, node.from)..node.to.unwrap_or(history.length);
 
         Lease { is_launched: node.is_launched, ..Lease::new(offering, span) }
     }
 
-    fn leases(&self) -> Vec<Lease> {
-        let mut busy = vec![Vec::new(); self.history.nodes.len()];
-        for (span, node, _) in self.history.pods.lives.iter().flat_map(|pod| self.counted_stays(pod)) {
-            busy[node].push(span);
+    /// The billed span of each compared node, with the time for which it was idle.
+    fn billed_spans(&self) -> Vec<Lease> {
+        let mut busy_by_node = vec![Vec::new(); self.history.nodes.len()];
+        for run in self.history.pods.lives.iter().flat_map(|pod| self.compared_runs(pod)) {
+            busy_by_node[run.node].push(run.span);
         }
 
-        let with_idle_time = |(place, node, offering): (usize, &NodeLife, usize)| {
-            let mut lease = self.lease(node, offering);
-            if node.hold.is_none() {
-                busy[place].extend(node.activity.busy(lease.to));
-                lease.idle = between(covered(&mut busy[place]), lease.length());
+        let mut spans = Vec::new();
+        for member in self.members() {
+            let mut billed = self.billed_span(member);
+            if member.node.hold.is_none() {
+                let busy = &mut busy_by_node[member.index];
+                busy.extend(member.node.activity.busy_spans(billed.to));
+                billed.idle = between(union_length(busy), billed.length());
             }
-            lease
-        };
-        self.members().map(with_idle_time).collect()
+            spans.push(billed);
+        }
+        spans
     }
 
+    /// Ray's tasks and placement groups. `request_resources` is no work, and is left out.
     fn tasks(&self) -> impl Iterator<Item = &'h Request> {
-        self.history.tasks.requests.iter().filter(|one| !matches!(one.kind, ray::Kind::Floor { .. }))
+        self.history.tasks.requests.iter().filter(|request| !matches!(request.kind, ray::Kind::Floor { .. }))
     }
 }
 
-fn usage_of(request: &Request, time: Millis) -> Usage {
+fn resource_hours(request: &Request, time: Millis) -> Usage {
     request.kind.requests().times(request.count as f64 * hours(time))
 }
 
-/// The time that lies in at least one of the spans.
-fn covered(spans: &mut [Range<Millis>]) -> Millis {
+/// The total time that lies in at least one of the spans.
+fn union_length(spans: &mut [Range<Millis>]) -> Millis {
     spans.sort_by_key(|span| span.start);
 
-    let (mut total, mut reached) = (0, Millis(0));
+    let mut total = 0;
+    let mut covered_until = Millis(0);
     for span in spans {
-        total += between(span.start.max(reached), span.end).0;
-        reached = reached.max(span.end);
+        total += between(span.start.max(covered_until), span.end).0;
+        covered_until = covered_until.max(span.end);
     }
     Millis(total)
 }

@@ -1,4 +1,4 @@
-//! How long machines took to come and to go. Ostler's are given the same times.
+//! Measures how long the recorded machines took to start and to stop. The simulated machines get the same times.
 
 use super::nodes::NodeLife;
 use ostler_lifecycle::{Instance, StateName};
@@ -7,77 +7,84 @@ use ostler_planner::Snapshot;
 use ostler_wire::changes::Kind;
 use std::collections::BTreeMap;
 
-/// A recording in which no node came for waiting work does not show how long that takes.
-const ASSUMED_START: Millis = Millis::secs(60);
-
-/// Work that has waited for longer than this when its node appears was kept waiting by a maximum or a quota.
-const LAUNCH_MAX: Millis = Millis::secs(900);
-/// The time from a change to Ostler's look at it.
+/// The time from pending work to a ready node, if the recording has no launch that shows it.
+const ASSUMED_STARTUP: Millis = Millis::secs(60);
+/// If work has waited for longer than this when its node appears, a maximum or a quota held it up, not the launch.
+const LEAD_TIME_MAX: Millis = Millis::secs(900);
+/// The time from a change in the simulated cluster until Ostler observes it.
 pub(super) const NOTICE: Millis = Millis(500);
 
-/// Medians over all nodes.
+/// How long a node takes to start and to stop. Each time is the median over the recorded nodes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Timing {
-    /// From work that waits to a node that exists. It includes the time that the autoscaler took to notice.
+    /// From pending work to a registered node. It includes the time that the autoscaler took to react.
     pub(super) appears: Millis,
-    /// From then until the node is ready.
+    /// From the node's registration until it is ready.
     pub(super) boots: Millis,
-    /// From the last pod's end on a node that is being removed, until the node is gone.
+    /// From the end of the last pod on a node that is being removed, until the node is gone.
     pub(super) stops: Millis,
+    /// Whether `appears` is an assumption, because no node was launched for pending work.
     pub(super) is_assumed: bool,
 }
 
 impl Timing {
-    /// `leads` are the times for which work had waited when a node appeared for it.
-    pub(super) fn observed(kind: Kind, nodes: &[NodeLife], leads: Vec<Millis>) -> Self {
-        let new = nodes.iter().filter(|node| node.is_launched);
-        let boots = median(new.filter_map(|node| Some(between(node.from, node.ready_at?))).collect());
-        let stops =
-            nodes.iter().filter_map(|node| Some(between(node.leaving_since?.max(node.emptied_at), node.to?)));
-        let appears = median(leads.into_iter().filter(|&lead| lead <= LAUNCH_MAX).collect());
+    /// Computes the medians. `lead_times` says how long work had been pending when a node appeared for it.
+    pub(super) fn observed(kind: Kind, nodes: &[NodeLife], lead_times: Vec<Millis>) -> Self {
+        // Only a Kubernetes node registers before it is ready.
+        let launched = nodes.iter().filter(|node| node.is_launched);
+        let boot_times = launched.filter_map(|node| Some(between(node.from, node.ready_at?)));
+        let boots = if kind == Kind::Kubernetes {
+            median(boot_times.collect()).unwrap_or_default()
+        } else {
+            Millis(0)
+        };
 
-        let boots = boots.filter(|_| kind == Kind::Kubernetes).unwrap_or_default();
+        let stop_times =
+            nodes.iter().filter_map(|node| Some(between(node.leaving_since?.max(node.emptied_at), node.to?)));
+        let appears = median(lead_times.into_iter().filter(|&time| time <= LEAD_TIME_MAX).collect());
+
         Self {
-            appears: appears.unwrap_or(between(boots, ASSUMED_START)),
+            appears: appears.unwrap_or(between(boots, ASSUMED_STARTUP)),
             boots,
-            stops: median(stops.collect()).unwrap_or_default(),
+            stops: median(stop_times.collect()).unwrap_or_default(),
             is_assumed: appears.is_none(),
         }
     }
 
-    /// Ostler's records have the time of each launch, so nothing needs to be inferred from waiting work.
+    /// Takes the startup time from Ostler's instance records, which is more exact than inferring it from pending work.
     pub(super) fn learn_from(&mut self, passes: &[&Snapshot]) {
         let records = passes.iter().flat_map(|pass| &pass.instances);
         let newest: BTreeMap<&InstanceId, &Instance> = records.map(|record| (record.id(), record)).collect();
-        let took = |record: &Instance| {
+        let startup_time = |record: &Instance| {
             let entered =
                 |state| record.history().iter().find(|entry| entry.state == state).map(|entry| entry.at);
             Some(entered(StateName::Running)?.since(entered(StateName::Requested)?))
         };
-        let Some(whole) = median(newest.into_values().filter_map(took).collect()) else { return };
+        let Some(startup) = median(newest.into_values().filter_map(startup_time).collect()) else { return };
 
-        self.boots = self.boots.min(whole);
-        self.appears = between(self.boots, whole);
+        self.boots = self.boots.min(startup);
+        self.appears = between(self.boots, startup);
         self.is_assumed = false;
     }
 
-    /// From a launch to a node that exists.
+    /// The time from a launch to a registered node.
     pub(super) const fn launch(self) -> Millis {
         between(NOTICE, self.appears)
     }
 
-    /// Work that waits for longer than this does not wait for a launch.
+    /// The longest wait that a launch explains: twice the startup time, plus ten seconds. Work that waits for longer is
+    /// held up by something else, such as a maximum.
     pub(super) const fn patience(self) -> Millis {
         Millis(Millis::secs(10).0 + 2 * self.start().0)
     }
 
-    /// From work that waits to a node that is ready.
+    /// The time from pending work to a ready node.
     pub(super) const fn start(self) -> Millis {
         Millis(self.appears.0 + self.boots.0)
     }
 }
 
-/// Zero if `later` is not.
+/// `later - earlier`, or zero if that would be negative.
 pub(super) const fn between(earlier: Millis, later: Millis) -> Millis {
     Millis(later.0.saturating_sub(earlier.0))
 }
@@ -86,6 +93,7 @@ pub(crate) fn hours(span: Millis) -> f64 {
     span.0 as f64 / 3_600_000.0
 }
 
+/// The middle value, or the higher of the two middle ones. `None` for an empty list.
 pub(super) fn median(mut spans: Vec<Millis>) -> Option<Millis> {
     spans.sort_unstable();
     spans.get(spans.len() / 2).copied()

@@ -1,147 +1,174 @@
-//! The minimums and maximums of a trial over time. Without a configuration, the recorded nodes are all that shows them.
+//! The minimums and maximums of the offerings over the time of a replay. Without a configuration, they are inferred from
+//! the recorded nodes.
 
 use super::boots::between;
+use super::case::Trial;
 use super::history::History;
 use super::nodes::{Hold, NodeLife};
 use super::outcome::Lease;
-use super::trial::Trial;
 use ostler_model::{Millis, Offering, PoolRef};
-use ostler_savings::Fleet;
+use ostler_savings::{Fleet, SizeRange};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// While a node is replaced, its group has one more or one fewer for at most this long.
-const REPLACEMENT: Millis = Millis::secs(900);
+const REPLACEMENT_TIME: Millis = Millis::secs(900);
+
+/// A period in which a node group kept its size.
+struct SizePeriod {
+    span: Range<Millis>,
+    size: u32,
+}
 
 /// The smallest and the largest size that a node group or an offering had while it existed.
-pub(super) fn sizes(history: &History, fleet: &Fleet, name: &PoolRef) -> [u32; 2] {
-    let Range { start, end } = existence(history, fleet, name);
+pub(super) fn size_range(history: &History, fleet: &Fleet, name: &PoolRef) -> SizeRange {
+    let Range { start, end } = lifetime(history, fleet, name);
     let end = end.min(history.length);
     let mut changes = BTreeMap::from([(start, 0), (end, 0)]);
-    for node in nodes_of(history, fleet, name) {
+    for node in selected_nodes(history, fleet, name) {
         *changes.entry(node.from).or_default() += 1;
         *changes.entry(node.to.unwrap_or(end)).or_default() -= 1;
     }
 
     let mut size: i32 = 0;
-    let mut spans = Vec::new();
+    let mut periods = Vec::new();
     for ((&from, change), &to) in changes.iter().zip(changes.keys().skip(1)) {
         size += change;
-        spans.push((from..to, size.max(0) as u32));
+        periods.push(SizePeriod { span: from..to, size: size.max(0) as u32 });
     }
 
-    // A size counts if the group stayed at it or beyond it for longer than a replacement takes.
-    let brief = REPLACEMENT.min(Millis(history.length.0 / 10));
-    let lasts = |is_beyond: &dyn Fn(u32) -> bool| {
-        let periods = spans.split(|&(_, size)| !is_beyond(size));
-        let mut periods = periods.filter_map(|period| Some((period.first()?.0.start, period.last()?.0.end)));
-        periods.any(|(from, to)| between(from, to) > brief)
-    };
-    let seen = BTreeSet::from_iter(spans.iter().map(|&(_, size)| size));
-    let smallest = seen.iter().find(|&&bound| lasts(&|size| size <= bound));
-    let largest = seen.iter().rfind(|&&bound| lasts(&|size| size >= bound));
+    // A size counts only if the group stayed at or beyond it for longer than a replacement takes.
+    let brief = REPLACEMENT_TIME.min(Millis(history.length.0 / 10));
+    let sizes = BTreeSet::from_iter(periods.iter().map(|period| period.size));
+    let smallest = sizes.iter().find(|&&bound| longest_run(&periods, |size| size <= bound) > brief);
+    let largest = sizes.iter().rfind(|&&bound| longest_run(&periods, |size| size >= bound) > brief);
 
-    [smallest, largest].map(|size| size.copied().unwrap_or(0))
+    SizeRange { smallest: smallest.copied().unwrap_or(0), largest: largest.copied().unwrap_or(0) }
 }
 
-fn nodes_of<'h>(history: &'h History, fleet: &Fleet, name: &PoolRef) -> impl Iterator<Item = &'h NodeLife> {
-    let is_its = |&offering: &usize| name.selects(&fleet.offerings[offering]);
-    history.nodes.iter().filter(move |node| fleet.members.get(&node.id).is_some_and(is_its))
+/// The longest uninterrupted time for which the size met the condition.
+fn longest_run(periods: &[SizePeriod], condition: impl Fn(u32) -> bool) -> Millis {
+    let runs = periods.split(|period| !condition(period.size));
+    runs.filter_map(|run| Some(between(run.first()?.span.start, run.last()?.span.end)))
+        .max()
+        .unwrap_or_default()
 }
 
-/// A node group is taken to be deleted when its last node is removed after a cordon, and to be new if its first node
-/// comes around the time of a cordon. Otherwise it was only scaled to zero.
-fn existence(history: &History, fleet: &Fleet, name: &PoolRef) -> Range<Millis> {
+/// The recorded nodes of the named pool or offering.
+fn selected_nodes<'h>(
+    history: &'h History,
+    fleet: &Fleet,
+    name: &PoolRef,
+) -> impl Iterator<Item = &'h NodeLife> {
+    let is_selected = |&offering: &usize| name.selects(&fleet.offerings[offering]);
+    history.nodes.iter().filter(move |node| fleet.members.get(&node.id).is_some_and(is_selected))
+}
+
+/// The period in which a node group or an offering existed.
+///
+/// A group is taken to be deleted when its last node is removed after a cordon, and to be new if its first node appears
+/// around the time of a cordon. Both happen in an upgrade. Otherwise a group without nodes was only scaled to zero.
+fn lifetime(history: &History, fleet: &Fleet, name: &PoolRef) -> Range<Millis> {
     let is_cordoned = |node: &&NodeLife| node.hold == Some(Hold::Cordoned);
     let end_of = |node: &NodeLife| node.to.unwrap_or(Millis::NEVER);
-    let is_in_upgrade = |at: &Millis| {
+    let is_near_a_cordon = |at: &Millis| {
         let mut cordoned = history.nodes.iter().filter(is_cordoned);
-        cordoned.any(|node| between(*at, node.from).max(between(end_of(node), *at)) <= REPLACEMENT)
+        cordoned.any(|node| between(*at, node.from).max(between(end_of(node), *at)) <= REPLACEMENT_TIME)
     };
 
-    let first = nodes_of(history, fleet, name).map(|node| node.from).min();
-    let last = nodes_of(history, fleet, name).max_by_key(|node| end_of(node));
-    first.filter(is_in_upgrade).unwrap_or_default()..last.filter(is_cordoned).map_or(Millis::NEVER, end_of)
+    let first_appearance = selected_nodes(history, fleet, name).map(|node| node.from).min();
+    let created_at = first_appearance.filter(is_near_a_cordon).unwrap_or_default();
+    let last_node = selected_nodes(history, fleet, name).max_by_key(|node| end_of(node));
+    let deleted_at = last_node.filter(is_cordoned).map_or(Millis::NEVER, end_of);
+    created_at..deleted_at
 }
 
+/// Changes the minimums and maximums of the simulated offerings as the replay proceeds.
 #[derive(Debug)]
 pub(super) struct Bounds<'t> {
+    /// The offerings with their original bounds.
     offerings: &'t [Offering],
-    /// These nodes count toward the minimums, but are not in the simulation.
+    /// The nodes that no autoscaler could remove. They count toward the minimums, but are not in the simulation.
     held: Vec<Lease>,
-    /// When each pool and each offering existed, if they were found from the nodes.
-    existence: BTreeMap<PoolRef, Range<Millis>>,
-    /// When the first node of each such offering was asked for. Its type may not have been allowed before.
+    /// When each inferred pool and offering existed. Empty if there is a configuration.
+    lifetimes: BTreeMap<PoolRef, Range<Millis>>,
+    /// When the first node of each inferred offering was needed. Its instance type may not have been allowed before.
     first_needed: BTreeMap<usize, Millis>,
-    /// The times at which bounds will change.
+    /// The future times at which bounds will change.
     changes: BTreeSet<Millis>,
 }
 
 impl<'t> Bounds<'t> {
-    pub(super) fn of(trial: &'t Trial<'t>) -> Self {
-        let (history, fleet) = (trial.history, &trial.fleet);
-        let held = trial.held_leases();
-        let first_needed = if fleet.is_configured { BTreeMap::new() } else { first_needed(trial) };
+    pub(super) fn new(case: &'t Trial<'t>) -> Self {
+        let history = case.history;
+        let fleet = &case.fleet;
+        let held = case.held_spans();
+        let first_needed = if fleet.is_configured { BTreeMap::new() } else { first_needed_by_offering(case) };
 
-        let found = first_needed.keys().map(|&place| &fleet.offerings[place]);
-        let names = BTreeSet::from_iter(found.flat_map(|one| [one.id.as_str(), one.pool.name.as_str()]));
-        let existence = BTreeMap::from_iter(
-            names.into_iter().map(|name| (name.into(), existence(history, fleet, &name.into()))),
+        let inferred = first_needed.keys().map(|&index| &fleet.offerings[index]);
+        let names = BTreeSet::from_iter(
+            inferred.flat_map(|offering| [offering.id.as_str(), offering.pool.name.as_str()]),
+        );
+        let lifetimes = BTreeMap::from_iter(
+            names.into_iter().map(|name| (name.into(), lifetime(history, fleet, &name.into()))),
         );
 
-        let spans = held.iter().map(|lease| lease.from..lease.to).chain(existence.values().cloned());
+        let spans = held.iter().map(|billed| billed.from..billed.to).chain(lifetimes.values().cloned());
         let times = spans.flat_map(|span| [span.start, span.end]).chain(first_needed.values().copied());
         let changes = times.chain([Millis(0)]).filter(|&at| at < history.length).collect();
-        Self { offerings: &fleet.offerings, held, existence, first_needed, changes }
+        Self { offerings: &fleet.offerings, held, lifetimes, first_needed, changes }
     }
 
-    /// Sets the bounds of this time. Returns whether they may have changed.
+    /// Gives `offerings` the bounds that apply at this time. Returns whether they may have changed.
     pub(super) fn apply(&mut self, at: Millis, offerings: &mut [Offering]) -> bool {
-        if self.changes.extract_if(..=at, |_| true).count() == 0 {
+        let due_changes = self.changes.extract_if(..=at, |_| true).count();
+        if due_changes == 0 {
             return false;
         }
 
-        for (place, (offering, original)) in offerings.iter_mut().zip(self.offerings).enumerate() {
-            if let Some(&first_needed) = self.first_needed.get(&place) {
-                offering.max = if at < first_needed || self.is_deleted(place, at) { 0 } else { original.max };
+        for (index, (offering, original)) in offerings.iter_mut().zip(self.offerings).enumerate() {
+            if let Some(&first_needed) = self.first_needed.get(&index) {
+                offering.max = if at < first_needed || self.is_deleted(index, at) { 0 } else { original.max };
             }
 
-            offering.min = self.minimum(original.id.as_str(), original.min, at).min(offering.max);
+            offering.min = self.remaining_minimum(original.id.as_str(), original.min, at).min(offering.max);
             if original.pool.min > 0 {
-                let shared = self.minimum(original.pool.name.as_str(), original.pool.min, at);
-                offering.pool_mut().min = shared;
-                offering.min = offering.min.min(shared);
+                let pool_min = self.remaining_minimum(original.pool.name.as_str(), original.pool.min, at);
+                offering.pool_mut().min = pool_min;
+                offering.min = offering.min.min(pool_min);
             }
         }
         true
     }
 
-    /// Whether somebody has deleted the offering, as in a move to another instance type.
+    /// Whether somebody had deleted the offering by this time, as in a move to another instance type.
     pub(super) fn is_deleted(&self, offering: usize, at: Millis) -> bool {
-        self.existence.get(self.offerings[offering].id.as_str()).is_some_and(|span| span.end <= at)
+        self.lifetimes.get(self.offerings[offering].id.as_str()).is_some_and(|span| span.end <= at)
     }
 
-    fn minimum(&self, name: &str, usual: u32, at: Millis) -> u32 {
-        if usual == 0 || self.existence.get(name).is_some_and(|span| !span.contains(&at)) {
+    /// The part of a pool's or an offering's minimum that the held nodes do not cover. Zero while it does not exist.
+    fn remaining_minimum(&self, name: &str, minimum: u32, at: Millis) -> u32 {
+        if minimum == 0 || self.lifetimes.get(name).is_some_and(|span| !span.contains(&at)) {
             return 0;
         }
 
         let name = PoolRef::from(name);
-        let held = self.held.iter().filter(|lease| (lease.from..lease.to).contains(&at));
-        usual
-            .saturating_sub(held.filter(|lease| name.selects(&self.offerings[lease.offering])).count() as u32)
+        let held_now = self.held.iter().filter(|billed| (billed.from..billed.to).contains(&at));
+        let held = held_now.filter(|billed| name.selects(&self.offerings[billed.offering])).count();
+        minimum.saturating_sub(held as u32)
     }
 }
 
-fn first_needed(trial: &Trial<'_>) -> BTreeMap<usize, Millis> {
-    let history = trial.history;
-    let nodes = trial.members().filter(|(_, node, _)| node.kube().is_some());
-    let launches = nodes.map(|(_, node, offering)| (offering, between(history.timing.start(), node.from)));
+/// For each offering, the earliest time at which one of its nodes was launched, or a pod was created that ran on one.
+fn first_needed_by_offering(case: &Trial<'_>) -> BTreeMap<usize, Millis> {
+    let history = case.history;
+    let nodes = case.members().filter(|member| member.node.kube().is_some());
+    let launches = nodes.map(|member| (member.offering, between(history.timing.start(), member.node.from)));
     let pods = history
         .pods
         .lives
         .iter()
-        .filter_map(|pod| Some((trial.offering_of(pod.first_node()?)?, pod.created_at)));
+        .filter_map(|pod| Some((case.offering_of(pod.first_node()?)?, pod.created_at)));
 
     let mut first = BTreeMap::new();
     for (offering, at) in launches.chain(pods) {

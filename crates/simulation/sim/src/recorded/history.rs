@@ -1,6 +1,6 @@
-//! What a recording shows, from its first frame to its last.
+//! The [`History`] of a workload: everything that a recording shows of it, from the first frame to the last.
 //!
-//! Gaps are cut out. Every time in a history is a length of recorded time since the first frame.
+//! Gaps in the recording are cut out. Every `Millis` in a history is the recorded time since the first frame.
 
 use super::boots::Timing;
 use super::events::{self, Queries};
@@ -16,14 +16,14 @@ use ostler_wire::changes::{Conversion, Differ, Frame, Kind};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A recording is played for at most this long.
+/// Frames beyond this much recorded time are ignored.
 const LENGTH_MAX: Millis = Millis::secs(366 * 24 * 3600);
-/// One pass has no length, so its state is held for this long.
-const LONE_PASS_LASTS: Millis = Millis::secs(600);
-/// Nodes, pods and batches of tasks that are followed. Each takes a few hundred bytes.
-const FOLLOWED_MAX: usize = 5_000_000;
+/// A recording of a single planning pass has no length, so its state is assumed to last this long.
+const SINGLE_PASS_LENGTH: Millis = Millis::secs(600);
+/// The most nodes, pods and batches of tasks that a history holds. Each takes a few hundred bytes.
+const ENTRIES_MAX: usize = 5_000_000;
 
-/// One workload over time.
+/// The nodes and the demand of one workload over time.
 #[derive(Debug)]
 pub struct History {
     pub workload: WorkloadId,
@@ -32,16 +32,16 @@ pub struct History {
     pub start: Timestamp,
     /// The time of the last frame that is used.
     pub end: Timestamp,
-    /// The time between them, without the gaps.
+    /// The time from `start` to `end`, without the gaps.
     pub length: Millis,
     pub gaps: Vec<Gap>,
-    /// Later frames are not used, because there were too many.
+    /// Whether later frames were ignored, because the recording is too long or too large.
     pub is_shortened: bool,
-    /// It was read from recorded passes, so it lacks whatever changed no plan.
+    /// Whether the history was built from recorded planning passes, and so lacks whatever changed no plan.
     pub(super) is_sparse: bool,
-    /// The last settings of the Ostler that recorded it, if one did.
+    /// The last configuration of the Ostler that made the recording. `None` if `ostler record` made it.
     pub setup: Option<Setup>,
-    /// The last settings of the autoscaler that ran, if they were recorded.
+    /// The last converted configuration of the autoscaler that ran, if it was recorded.
     pub conversion: Option<Conversion>,
     pub(super) nodes: Vec<NodeLife>,
     /// The number of nodes whose machine was ever stopped.
@@ -49,38 +49,39 @@ pub struct History {
     pub(super) timing: Timing,
     pub(super) pods: PodHistory,
     pub(super) tasks: TaskHistory,
-    /// The queries of a Polars cluster, and what went wrong.
+    /// The queries of a Polars cluster and the recorded faults, as scenario events in order of time.
     pub(super) events: Vec<(Millis, Event)>,
 }
 
-/// A time of which nothing is known.
+/// A period in which nothing was recorded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Gap {
     pub from: Timestamp,
     pub to: Timestamp,
-    /// How much had been recorded before it.
+    /// The recorded time before the gap.
     pub after: Millis,
 }
 
 impl History {
-    /// Reads recorded passes of one workload, which must be in order of time. `None` if none of them saw the workload.
+    /// Builds a history from the recorded planning passes of one workload, which must be in order of time. `None` if
+    /// none of them observed the workload.
     pub fn of_passes(passes: &[&Snapshot]) -> Option<Self> {
         let first = passes.first()?;
-        let mut reading = Reading::new(first.workload.clone(), Kind::of(&first.policy));
+        let mut builder = Reading::new(first.workload.clone(), Kind::of(&first.policy));
         let mut differ = Differ::default();
         for frame in passes.iter().filter_map(|pass| differ.planned(pass)) {
-            reading.add(frame);
+            builder.add(frame);
         }
-        if reading.length == Millis(0) {
-            reading.add(Frame::at(reading.last_at()? + LONE_PASS_LASTS));
+        if builder.length == Millis(0) {
+            builder.add(Frame::at(builder.last_at()? + SINGLE_PASS_LENGTH));
         }
 
-        let mut history = Self { is_sparse: true, ..reading.finish()? };
+        let mut history = Self { is_sparse: true, ..builder.finish()? };
         history.learn_from(passes);
         Some(history)
     }
 
-    /// Adds what only Ostler's own passes show: how long its launches took, and what went wrong.
+    /// Adds what only Ostler's own planning passes show: how long its launches took, and which faults occurred.
     pub fn learn_from(&mut self, passes: &[&Snapshot]) {
         self.timing.learn_from(passes);
         let passes: Vec<&Snapshot> =
@@ -101,6 +102,7 @@ impl History {
         self.pods.lives.iter().map(|pod| &*pod.spec)
     }
 
+    /// Converts a wall-clock time to recorded time. The inverse of [`wall_clock_time`].
     fn recorded_before(&self, at: Timestamp) -> Millis {
         match self.gaps.iter().rfind(|gap| gap.from <= at) {
             Some(gap) => Millis(gap.after.0 + at.since(gap.to).0),
@@ -109,7 +111,7 @@ impl History {
     }
 }
 
-/// The time at which so much had been recorded since `start`.
+/// The wall-clock time at which `recorded` time had been recorded since `start`.
 pub fn time_after(start: Timestamp, gaps: &[Gap], recorded: Millis) -> Timestamp {
     match gaps.iter().rfind(|gap| gap.after < recorded) {
         Some(gap) => gap.to + Millis(recorded.0 - gap.after.0),
@@ -117,17 +119,17 @@ pub fn time_after(start: Timestamp, gaps: &[Gap], recorded: Millis) -> Timestamp
     }
 }
 
-/// A history in the making. It keeps no frames, so a long recording needs little memory.
+/// Builds a [`History`] frame by frame. It keeps no frames, so a long recording needs little memory.
 #[derive(Debug)]
 pub struct Reading {
     workload: WorkloadId,
     kind: Kind,
-    /// The times of the first frame and of the last.
+    /// The times of the first frame and of the latest. `None` before the first.
     span: Option<(Timestamp, Timestamp)>,
     length: Millis,
     gaps: Vec<Gap>,
     is_shortened: bool,
-    settings: Settings,
+    settings: RecordedSettings,
     conversion: Option<Conversion>,
     nodes: Nodes,
     pods: PodReading,
@@ -139,7 +141,7 @@ pub struct Reading {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Moment {
     pub(super) at: Millis,
-    /// What the first frame shows was there already.
+    /// Whether this is the first frame. Whatever that shows existed before the recording began.
     pub(super) is_first: bool,
 }
 
@@ -152,7 +154,7 @@ impl Reading {
             length: Millis(0),
             gaps: Vec::new(),
             is_shortened: false,
-            settings: Settings::default(),
+            settings: RecordedSettings::default(),
             conversion: None,
             nodes: Nodes::default(),
             pods: PodReading::default(),
@@ -161,7 +163,7 @@ impl Reading {
         }
     }
 
-    /// The time of the last frame.
+    /// The time of the latest frame. `None` before the first.
     pub fn last_at(&self) -> Option<Timestamp> {
         self.span.map(|(_, last)| last)
     }
@@ -170,11 +172,13 @@ impl Reading {
         self.kind
     }
 
-    /// Takes the next frame.
+    /// Adds the next frame. Frames must come in order of time.
     pub fn add(&mut self, mut frame: Frame) {
         let Some(now) = self.advance(&frame) else { return };
         self.settings.read(&frame);
-        self.conversion = frame.conversion.take().or(self.conversion.take());
+        if let Some(conversion) = frame.conversion.take() {
+            self.conversion = Some(conversion);
+        }
         self.nodes.read(now, &frame);
         match self.kind {
             Kind::Kubernetes => self.pods.read(now, frame, &mut self.nodes),
@@ -183,6 +187,7 @@ impl Reading {
         }
     }
 
+    /// Moves the recorded time on to the frame. `None` if the history is full, and the frame must be ignored.
     fn advance(&mut self, frame: &Frame) -> Option<Moment> {
         let Some((first, last)) = self.span else {
             self.span = Some((frame.at, frame.at));
@@ -190,8 +195,8 @@ impl Reading {
         };
 
         let passed = if frame.after_gap { Millis(0) } else { frame.at.since(last) };
-        let followed = self.nodes.lives.len() + self.pods.len() + self.tasks.len() + self.gaps.len();
-        self.is_shortened |= self.length.0.saturating_add(passed.0) > LENGTH_MAX.0 || followed > FOLLOWED_MAX;
+        let entries = self.nodes.lives.len() + self.pods.len() + self.tasks.len() + self.gaps.len();
+        self.is_shortened |= self.length.0.saturating_add(passed.0) > LENGTH_MAX.0 || entries > ENTRIES_MAX;
         if self.is_shortened {
             return None;
         }
@@ -204,7 +209,7 @@ impl Reading {
         Some(Moment { at: self.length, is_first: false })
     }
 
-    /// `None` if there was no frame.
+    /// The finished history. `None` if there was no frame.
     pub fn finish(self) -> Option<History> {
         let (start, end) = self.span?;
         let pods = self.pods.finish();
@@ -231,22 +236,23 @@ impl Reading {
     }
 }
 
-/// The settings of the Ostler that recorded.
+/// Collects the configuration of the Ostler that made the recording.
 #[derive(Debug, Default)]
-struct Settings {
+struct RecordedSettings {
     policy: Option<Policy>,
-    /// Every pool that a frame has named, in the order in which they first were. That order decides ties.
-    pools: Vec<Offering>,
-    places: BTreeMap<OfferingId, usize>,
-    /// The pools of the last frame.
+    /// Every offering that a frame has named, in the order of first appearance. The planner breaks ties by that order.
+    offerings: Vec<Offering>,
+    /// The index of each offering in `offerings`.
+    indices: BTreeMap<OfferingId, usize>,
+    /// The offerings of the latest frame.
     current: BTreeMap<OfferingId, ()>,
-    /// The pools that a schedule has applied to in every frame so far. Their own minimum is not known.
+    /// The offerings to which a schedule has applied in every frame so far. Their configured minimum is not known.
     always_scheduled: BTreeSet<OfferingId>,
 }
 
-impl Settings {
+impl RecordedSettings {
     fn read(&mut self, frame: &Frame) {
-        // A recorder without settings may continue the files of an Ostler.
+        // `ostler record`, which has no configuration, may continue the files of a running Ostler.
         if frame.is_whole && frame.policy.is_none() {
             return;
         }
@@ -257,52 +263,55 @@ impl Settings {
         for id in frame.pools.gone_from(&self.current, frame.is_whole) {
             self.current.remove(&id);
         }
-        for (id, pool) in &frame.pools.set {
+        for (id, offering) in &frame.pools.set {
             self.current.insert(id.clone(), ());
-            let place = *self.places.entry(id.clone()).or_insert(self.pools.len());
-            let mut pool = pool.clone();
+            let index = *self.indices.entry(id.clone()).or_insert(self.offerings.len());
+            let mut offering = offering.clone();
 
-            // A recorder that starts during a schedule sees only the raised minimum.
+            // During a schedule, a frame shows only the raised minimum. Keep the configured one if it is known.
             let is_raised =
-                self.policy.as_ref().is_some_and(|policy| has_scheduled_min(policy, &pool, frame.at));
-            match self.pools.get_mut(place) {
+                self.policy.as_ref().is_some_and(|policy| has_scheduled_min(policy, &offering, frame.at));
+            match self.offerings.get_mut(index) {
                 Some(known) => {
                     if is_raised {
-                        pool.min = known.min;
-                        pool.pool_mut().min = known.pool.min;
+                        offering.min = known.min;
+                        offering.pool_mut().min = known.pool.min;
                     }
-                    *known = pool;
+                    *known = offering;
                 }
                 None => {
                     if is_raised {
                         self.always_scheduled.insert(id.clone());
                     }
-                    self.pools.push(pool);
+                    self.offerings.push(offering);
                 }
             }
         }
 
         if let Some(policy) = &self.policy {
             self.always_scheduled
-                .retain(|id| policy.scheduled(&self.pools[self.places[id]], frame.at).is_some());
+                .retain(|id| policy.scheduled(&self.offerings[self.indices[id]], frame.at).is_some());
         }
     }
 
-    /// A pass has only the offerings that are of use to it, so those of earlier passes still belong to their pool.
+    /// The last configuration. `None` if no frame had one.
     fn finish(mut self, workload: &WorkloadId) -> Option<Setup> {
+        // Where the configured minimum was never visible, assume the default.
         for id in &self.always_scheduled {
-            let offering = &mut self.pools[self.places[id]];
+            let offering = &mut self.offerings[self.indices[id]];
             offering.min = 0;
             offering.pool_mut().min = 0;
         }
 
-        let current = self.pools.iter().filter(|offering| self.current.contains_key(&offering.id));
-        let groups: BTreeSet<&str> = current.map(|offering| offering.pool.name.as_str()).collect();
+        // A planning pass has only the catalogue offerings that it needs, so those of earlier passes still belong to
+        // their pool, unless the whole pool is gone.
+        let current = self.offerings.iter().filter(|offering| self.current.contains_key(&offering.id));
+        let current_pools: BTreeSet<&str> = current.map(|offering| offering.pool.name.as_str()).collect();
         let is_configured = |offering: &&Offering| {
             self.current.contains_key(&offering.id)
-                || offering.is_from_catalogue() && groups.contains(offering.pool.name.as_str())
+                || (offering.is_from_catalogue() && current_pools.contains(offering.pool.name.as_str()))
         };
-        let offerings = self.pools.iter().filter(is_configured).cloned().collect();
+        let offerings = self.offerings.iter().filter(is_configured).cloned().collect();
         Some(Setup { workload: workload.clone(), policy: self.policy?, offerings })
     }
 }

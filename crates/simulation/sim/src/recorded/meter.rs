@@ -1,8 +1,9 @@
-//! The simulated side of a comparison: counts its nodes, its work, and what kept Ostler from doing better.
+//! The simulated side of a comparison: measures its nodes and its work at each step of a replay, and finds what kept
+//! Ostler from removing unused capacity.
 
 use super::boots::{between, hours};
+use super::case::Trial;
 use super::outcome::{Lease, Outcome, Service, rate};
-use super::trial::Trial;
 use crate::cluster::{AnyCluster, Progress};
 use crate::kube::VirtualKube;
 use crate::world::Site;
@@ -15,69 +16,92 @@ use ostler_scaling::ray::problem::Keep as RayKeep;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// So many controllers with waiting pods are named.
-const NAMED_MAX: usize = 3;
+/// The most controllers with waiting pods that the report names.
+const WAITING_CONTROLLERS_MAX: usize = 3;
+/// The cause that is reported for nodes that a pool's minimum keeps.
 pub(super) const MINIMUMS: &str = "minimum sizes";
 
-/// The cost of the unused part of the nodes that stay for one reason.
+/// The cost of the unused part of the nodes that were kept for one reason.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct TiedUp {
+    /// What kept the nodes.
     pub by: &'static str,
-    /// What would free it.
+    /// What the user could change to let Ostler remove them.
     pub remedy: &'static str,
-    /// A cost, or without prices core-hours.
+    /// A cost, or core-hours if no prices are known.
     pub amount: f64,
 }
 
+/// What keeps a node, and what a user can do about it, in the words of the report.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Obstacle {
+    cause: &'static str,
+    remedy: &'static str,
+}
+
+impl Obstacle {
+    const fn new(cause: &'static str, remedy: &'static str) -> Self {
+        Self { cause, remedy }
+    }
+}
+
+/// Accumulates the measurements of one replayed workload.
 #[derive(Debug)]
 pub(super) struct Meter<'t> {
-    trial: &'t Trial<'t>,
+    case: &'t Trial<'t>,
+    /// The simulated time at which the replay began.
     origin: Timestamp,
+    /// The index of each offering in the fleet.
     offerings: BTreeMap<&'t OfferingId, usize>,
-    /// The nodes that exist. Their ends are not known yet.
+    /// The spans of the machines that exist. Their ends are not known yet.
     pub(super) open: BTreeMap<CloudId, Lease>,
+    /// The spans that have ended, and those that are copied from the recording.
     pub(super) closed: Vec<Lease>,
     pub(super) service: Service,
-    tied_up: BTreeMap<[&'static str; 2], f64>,
-    /// Why the pods of each controller waited.
+    /// The cost of the unused capacity that each obstacle has kept.
+    tied_up: BTreeMap<Obstacle, f64>,
+    /// Why the pods of each controller waited for long.
     waiting: BTreeMap<String, String>,
 }
 
 impl<'t> Meter<'t> {
-    pub(super) fn new(trial: &'t Trial<'t>, origin: Timestamp, copied: Service) -> Self {
-        let offerings = trial.fleet.offerings.iter().enumerate();
+    /// `copied` has the work and the waits that are taken from the recording as they were.
+    pub(super) fn new(case: &'t Trial<'t>, origin: Timestamp, copied: Service) -> Self {
+        let offerings = case.fleet.offerings.iter().enumerate();
         Self {
-            trial,
+            case,
             origin,
-            offerings: offerings.map(|(place, offering)| (&offering.id, place)).collect(),
+            offerings: offerings.map(|(index, offering)| (&offering.id, index)).collect(),
             open: BTreeMap::new(),
-            closed: trial.held_leases(),
+            closed: case.held_spans(),
             service: copied,
             tied_up: BTreeMap::new(),
             waiting: BTreeMap::new(),
         }
     }
 
-    /// Counts the step that has just ended.
+    /// Measures the step from `since` to `now`. `report` is that of Ostler's latest plan.
     pub(super) fn measure(&mut self, site: &Site, report: Option<&Report>, since: Timestamp, now: Timestamp) {
+        // A machine that has disappeared is assumed to have ended in the middle of the step.
         let step = now.since(since);
-        self.follow_machines(site, between(Millis(step.0 / 2), now.since(self.origin)));
+        self.track_machines(site, between(Millis(step.0 / 2), now.since(self.origin)));
 
         let loads = self.measure_work(site, since, now);
-        for (_, lease) in self.open.iter_mut().filter(|(machine, _)| !loads.contains_key(machine)) {
-            lease.idle.0 += step.0;
+        for (_, billed) in self.open.iter_mut().filter(|(machine, _)| !loads.contains_key(machine)) {
+            billed.idle.0 += step.0;
         }
 
         let Some(report) = report else { return };
-        self.measure_ties(report, &loads, step);
+        self.measure_unused_capacity(report, &loads, step);
         if let Some(cluster) = site.cluster.kube() {
             self.explain_waits(cluster, report, now);
         }
     }
 
+    /// Ends the measurement at `now`, and bills the simulated side.
     pub(super) fn finish(mut self, site: &Site, now: Timestamp) -> Outcome {
         let end = now.since(self.origin);
-        self.closed.extend(self.open.into_values().map(|lease| Lease { to: end, ..lease }));
+        self.closed.extend(self.open.into_values().map(|billed| Lease { to: end, ..billed }));
 
         let mut service = self.service;
         for request in site.cluster.served(now) {
@@ -92,23 +116,22 @@ impl<'t> Meter<'t> {
             AnyCluster::Polars(_) => {}
         }
 
-        let mut outcome = Outcome::new(self.trial, &self.closed, service);
+        let mut outcome = Outcome::new(self.case, &self.closed, service);
         outcome
             .waiting
             .extend(self.waiting.iter().map(|(owner, why)| format!("{owner} would have waited: {why}")));
-        outcome.tied_up.extend(self.tied_up.into_iter().map(|([by, remedy], amount)| TiedUp {
-            by,
-            remedy,
-            amount,
-        }));
+        for (Obstacle { cause, remedy }, amount) in self.tied_up {
+            outcome.tied_up.push(TiedUp { by: cause, remedy, amount });
+        }
         outcome.tied_up.sort_by(|a, b| b.amount.total_cmp(&a.amount));
         outcome
     }
 
-    fn follow_machines(&mut self, site: &Site, ended_at: Millis) {
+    /// Opens a span for each new machine, and closes those of the machines that are gone at `ended_at`.
+    fn track_machines(&mut self, site: &Site, ended_at: Millis) {
         let existing: BTreeSet<&CloudId> = site.machines.iter().map(|machine| &machine.id).collect();
-        for (_, lease) in self.open.extract_if(.., |id, _| !existing.contains(id)) {
-            self.closed.push(Lease { to: ended_at, ..lease });
+        for (_, billed) in self.open.extract_if(.., |id, _| !existing.contains(id)) {
+            self.closed.push(Lease { to: ended_at, ..billed });
         }
 
         for machine in site.machines.iter() {
@@ -120,7 +143,8 @@ impl<'t> Meter<'t> {
         }
     }
 
-    /// Returns the machines that have work, each with the requests of its pods.
+    /// Adds the resource-hours of the pods that ran in the step. Returns the machines that have work, each with the
+    /// requests of its pods.
     fn measure_work<'s>(
         &mut self,
         site: &'s Site,
@@ -144,84 +168,96 @@ impl<'t> Meter<'t> {
         loads
     }
 
-    fn measure_ties(&mut self, report: &Report, loads: &BTreeMap<&CloudId, Usage>, step: Millis) {
-        let fleet = &self.trial.fleet;
+    /// Attributes the cost of each kept node's unused part to the obstacle that keeps the node.
+    fn measure_unused_capacity(&mut self, report: &Report, loads: &BTreeMap<&CloudId, Usage>, step: Millis) {
+        let fleet = &self.case.fleet;
         for record in &report.instances {
-            let Some((tie, machine)) = tie(record).zip(record.cloud.as_ref()) else { continue };
-            let Some(lease) = self.open.get(machine) else { continue };
+            let Some(obstacle) = find_obstacle(record) else { continue };
+            let Some(machine) = &record.cloud else { continue };
+            let Some(billed) = self.open.get(machine) else { continue };
 
-            let size = Usage::of(&fleet.offerings[lease.offering].resources);
+            let size = Usage::of(&fleet.offerings[billed.offering].resources);
             let used = loads.get(machine).map_or(0.0, |load| load.share_of(size));
-            // A node that is mostly in use would stay anyway.
+            // A node that is mostly in use would be kept anyway.
             if used < 0.5 {
-                *self.tied_up.entry(tie).or_default() +=
-                    (1.0 - used) * rate(fleet, lease.offering) * hours(step);
+                *self.tied_up.entry(obstacle).or_default() +=
+                    (1.0 - used) * rate(fleet, billed.offering) * hours(step);
             }
         }
     }
 
+    /// Notes the planner's reason for pods that have waited for longer than a launch takes, once for each controller.
     fn explain_waits(&mut self, cluster: &VirtualKube, report: &Report, now: Timestamp) {
         let ignored = report.pods.as_ref().map_or(&[][..], |pods| &pods.ignored);
         if report.unplaced.is_empty() && ignored.is_empty() {
             return;
         }
 
-        for (pod, owner, spec) in cluster.waiting_since(now - self.trial.history.timing.patience()) {
-            if self.waiting.len() >= NAMED_MAX {
+        for (pod, owner, spec) in cluster.waiting_since(now - self.case.history.timing.patience()) {
+            if self.waiting.len() >= WAITING_CONTROLLERS_MAX {
                 return;
             }
             if self.waiting.contains_key(&owner) {
                 continue;
             }
 
-            let unplaced = report.unplaced.iter().find(|one| one.key == DemandKey::of_pods(spec));
-            let unfit = unplaced.map(|one| Vocabulary::Kubernetes.unfits(&one.why).join("; "));
-            let why = unfit.or_else(|| Some(ignored.iter().find(|(name, _)| name.ends_with(pod))?.1.clone()));
-            self.waiting.extend(why.map(|why| (owner, why)));
+            if let Some(unplaced) =
+                report.unplaced.iter().find(|demand| demand.key == DemandKey::of_pods(spec))
+            {
+                self.waiting.insert(owner, Vocabulary::Kubernetes.unfits(&unplaced.why).join("; "));
+            } else if let Some((_, reason)) = ignored.iter().find(|(name, _)| name.ends_with(pod)) {
+                self.waiting.insert(owner, reason.clone());
+            }
         }
     }
 }
 
-/// What keeps the node, and what a user can do about it.
-fn tie(record: &InstanceReport) -> Option<[&'static str; 2]> {
-    let keep = match (record.kept, &record.reason) {
+/// The setting or pod that keeps a node. `None` if the node is not kept, or if no user could change the reason.
+fn find_obstacle(record: &InstanceReport) -> Option<Obstacle> {
+    let reason = match (record.kept, &record.reason) {
         (_, Some(Reason::NodeKept { why })) => why,
         (Some(RayKeep::Min), _) => &Keep::Min,
         (Some(RayKeep::Headroom), _) => &Keep::Headroom,
-        (Some(RayKeep::NotIdleLongEnough), _) => return Some(["the idle timeout", "lower `idle_timeout`"]),
+        (Some(RayKeep::NotIdleLongEnough), _) => {
+            return Some(Obstacle::new("the idle timeout", "lower `idle_timeout`"));
+        }
         (Some(RayKeep::NeededByFloor), _) => {
-            return Some(["`request_resources`", "withdraw the request sooner"]);
+            return Some(Obstacle::new("`request_resources`", "withdraw the request sooner"));
         }
         _ => return None,
     };
 
-    Some(match keep {
-        Keep::Min => [MINIMUMS, "lower the pool's `min`"],
-        Keep::Headroom => ["headroom", "lower `headroom`"],
-        Keep::Off => ["disabled scale-down", "set `scale_down.enabled`"],
+    Some(match reason {
+        Keep::Min => Obstacle::new(MINIMUMS, "lower the pool's `min`"),
+        Keep::Headroom => Obstacle::new("headroom", "lower `headroom`"),
+        Keep::Off => Obstacle::new("disabled scale-down", "set `scale_down.enabled`"),
         Keep::NotLongEnough => {
-            ["the wait before a removal", "lower `scale_down.unneeded` or `scale_down.empty`"]
+            Obstacle::new("the wait before a removal", "lower `scale_down.unneeded` or `scale_down.empty`")
         }
-        Keep::DrainBudget => ["drain budgets", "raise `scale_down.budgets`"],
-        Keep::Spread { .. } => ["topology spread constraints", "raise their `maxSkew`"],
-        Keep::Blocked { by, .. } => blocked_by(*by),
+        Keep::DrainBudget => Obstacle::new("drain budgets", "raise `scale_down.budgets`"),
+        Keep::Spread { .. } => Obstacle::new("topology spread constraints", "raise their `maxSkew`"),
+        Keep::Blocked { by, .. } => eviction_obstacle(*by),
         _ => return None,
     })
 }
 
-const fn blocked_by(blocker: EvictionBlocker) -> [&'static str; 2] {
+/// The obstacle for a node with a pod that may not be evicted.
+const fn eviction_obstacle(blocker: EvictionBlocker) -> Obstacle {
     match blocker {
-        EvictionBlocker::LocalStorage => [
+        EvictionBlocker::LocalStorage => Obstacle::new(
             "pods with local storage",
             "allow their eviction with `scale_down.empty_dir` or `scale_down.local_storage`",
-        ],
-        EvictionBlocker::Uncontrolled => ["pods without a controller", "annotate them as `safe-to-evict`"],
+        ),
+        EvictionBlocker::Uncontrolled => {
+            Obstacle::new("pods without a controller", "annotate them as `safe-to-evict`")
+        }
         EvictionBlocker::MustComplete => {
-            ["running Jobs", "annotate those that may restart as `safe-to-evict`"]
+            Obstacle::new("running Jobs", "annotate those that may restart as `safe-to-evict`")
         }
-        EvictionBlocker::Budget | EvictionBlocker::Budgets => {
-            ["PodDisruptionBudgets", "give each pod one budget, with a `maxUnavailable` of at least 1"]
-        }
-        _ => ["pods that must not be evicted", "review annotations such as `do-not-disrupt`"],
+        EvictionBlocker::Budget | EvictionBlocker::Budgets => Obstacle::new(
+            "PodDisruptionBudgets",
+            "give each pod one budget, with a `maxUnavailable` of at least 1",
+        ),
+        _ => Obstacle::new("pods that must not be evicted", "review annotations such as `do-not-disrupt`"),
     }
 }

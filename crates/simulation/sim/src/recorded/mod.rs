@@ -1,13 +1,18 @@
-//! Recordings, played again around the real engine.
+//! Replays recordings around the real engine, for `ostler savings --from`, `ostler replay --with` and `ostler sim --from`.
 //!
-//! A [`Reading`] turns the frames of a recording into a [`History`]: which nodes existed, and what was asked for, without
-//! the marks that the autoscaler of the time left on that. A [`Trial`] adds the settings to try, and [`play`] plays it.
-//! [`scenario`] writes the same demand as a scenario file.
+//! 1. A [`HistoryBuilder`] turns the frames of a recording into a [`History`]: which nodes existed, and what the workload
+//!    needed, without the effects of the autoscaler that ran at the time.
+//! 2. A [`ReplayCase`] adds the configuration to try, and an offering for each recorded node.
+//! 3. [`replay`] gives the recorded demand to a simulated cluster that Ostler scales. The recorded and the simulated
+//!    side are both billed as an [`Outcome`], so that they can be compared.
+//!
+//! [`export_scenario`] writes the same demand as a scenario file. `docs/internals/savings.md` lists the assumptions.
 
 mod activity;
 mod actual;
 mod boots;
 mod bounds;
+mod case;
 mod controllers;
 mod daemons;
 mod events;
@@ -25,13 +30,12 @@ mod script;
 mod sources;
 mod tasks;
 mod text;
-mod trial;
 
 pub(crate) use boots::hours;
+pub use case::{PriceList, Trial, default_policy};
 pub use history::{Gap, History, Reading, time_after};
 pub use meter::TiedUp;
 pub use outcome::{Outcome, PoolOutcome};
 pub use player::{Detail, Played, play};
 pub use sources::Sources;
 pub use text::scenario;
-pub use trial::{PriceList, Trial, default_policy};

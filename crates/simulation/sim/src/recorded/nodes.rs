@@ -1,4 +1,4 @@
-//! The nodes of a recording, each from the first frame that shows it to the first that does not.
+//! Tracks the nodes of a recording, each from the first frame that shows it to the first that does not.
 
 use super::activity::Activity;
 use super::boots::between;
@@ -13,48 +13,53 @@ use std::sync::Arc;
 const REMOVAL_TAINTS: [&str; 3] =
     ["karpenter.sh/disrupted", "karpenter.sh/disruption", "ToBeDeletedByClusterAutoscaler"];
 
-/// The cloud controller sets this while a machine is stopped, and so costs nothing.
+/// The cloud controller manager sets this taint while a machine is stopped. A stopped machine costs nothing.
 const SHUTDOWN_TAINT: &str = "node.cloudprovider.kubernetes.io/shutdown";
-/// A node that is not ready after this long has failed.
+/// A node that is not ready after this long has failed to boot.
 const BOOT_MAX: Millis = Millis::secs(900);
 
-/// Why a node is out of the hands of any autoscaler. Both sides pay for it during that time.
+/// Why no autoscaler could remove a node. Both sides of the comparison pay for the node while it is held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Hold {
     Cordoned,
     NotReady,
+    /// An annotation forbids the node's removal.
     Protected,
 }
 
-/// A node, for as long as its [`Hold`] stays the same.
+/// A recorded node, for as long as its [`Hold`] stays the same. A change of the hold begins a new entry.
 #[derive(Debug, Clone)]
 pub(super) struct NodeLife {
-    /// Its name, with a number if an earlier node had the same.
+    /// The node's name, with a suffix if an earlier entry had the same.
     pub(super) id: NodeId,
     pub(super) body: Body,
-    /// The pool in which Ostler had it on record.
+    /// The offering of the node's instance record, if Ostler made the recording.
     pub(super) pool: Option<OfferingId>,
-    /// It existed when the recording began.
+    /// Whether the node existed when the recording began.
     pub(super) is_initial: bool,
-    /// It is neither initial, nor the continuation of an earlier life.
+    /// Whether the node appeared during the recording. False for an entry that continues an earlier one.
     pub(super) is_launched: bool,
     pub(super) hold: Option<Hold>,
-    /// The requests of its static pods, by their names.
+    /// The requests of the node's static pods, by their names.
     pub(super) static_pods: BTreeMap<Arc<str>, Resources>,
     pub(super) activity: Activity,
     pub(super) from: Millis,
+    /// `None` if the node never became ready.
     pub(super) ready_at: Option<Millis>,
-    /// Since when an autoscaler has marked it for removal.
+    /// Since when an autoscaler has marked the node for removal.
     pub(super) leaving_since: Option<Millis>,
-    /// When a pod last left it.
+    /// When a pod last left the node.
     pub(super) emptied_at: Millis,
+    /// `None` if the node outlives the recording.
     pub(super) to: Option<Millis>,
 }
 
+/// What the workload reported about a node.
 #[derive(Debug, Clone)]
 pub(super) enum Body {
-    /// As it last was while it took pods.
+    /// A Kubernetes node, as it last was while it accepted pods.
     Kube(KubeNode),
+    /// A node of Ray or Polars.
     Worker(Worker),
 }
 
@@ -67,13 +72,13 @@ impl NodeLife {
         if let Body::Worker(worker) = &self.body { Some(worker) } else { None }
     }
 
-    /// What its static pods leave for others.
+    /// The allocatable resources of a Kubernetes node, less the requests of its static pods.
     pub(super) fn allocatable(&self) -> Resources {
-        let left = |(name, amount): (&Arc<str>, Quantity)| {
+        let remaining = |(name, amount): (&Arc<str>, Quantity)| {
             let taken = self.static_pods.values().map(|requests| requests.get(name)).sum();
             (name.clone(), amount.saturating_sub(taken))
         };
-        self.kube().into_iter().flat_map(|node| node.allocatable.iter()).map(left).collect()
+        self.kube().into_iter().flat_map(|node| node.allocatable.iter()).map(remaining).collect()
     }
 
     pub(super) fn is_head(&self) -> bool {
@@ -81,127 +86,144 @@ impl NodeLife {
     }
 }
 
+/// Follows the nodes from frame to frame.
 #[derive(Debug, Default)]
 pub(super) struct Nodes {
+    /// Every node that has existed so far.
     pub(super) lives: Vec<NodeLife>,
-    /// The nodes that exist, by place in `lives`.
+    /// The nodes that exist now, each with its index among all entries.
     pub(super) present: BTreeMap<NodeId, usize>,
-    /// The nodes that the last frame has added, stopped, or given another hold.
+    /// The nodes that the latest frame has added, stopped, or given another hold.
     pub(super) changed: BTreeSet<NodeId>,
     /// The nodes that were ever stopped.
     pub(super) stopped: BTreeSet<NodeId>,
+    /// Every name that a node has had, to notice when one is reused.
     names: BTreeSet<NodeId>,
 }
 
 impl Nodes {
+    /// Applies the changes of a frame.
     pub(super) fn read(&mut self, now: Moment, frame: &Frame) {
         self.changed.clear();
-        let gone = if frame.nodes.is_empty() {
+        let removed = if frame.nodes.is_empty() {
             frame.workers.gone_from(&self.present, frame.is_whole)
         } else {
             frame.nodes.gone_from(&self.present, frame.is_whole)
         };
-        for place in gone.iter().filter_map(|id| self.present.remove(id)) {
-            self.lives[place].to = Some(now.at);
+        for id in &removed {
+            if let Some(index) = self.present.remove(id) {
+                self.lives[index].to = Some(now.at);
+            }
         }
 
         for (id, node) in &frame.nodes.set {
-            self.see_kube_node(now, id, node);
+            self.update_kube_node(now, id, node);
         }
         for (id, worker) in &frame.workers.set {
-            let life = self.life(now, id, || Body::Worker(worker.clone()));
-            life.body = Body::Worker(worker.clone());
-            life.ready_at.get_or_insert(now.at);
+            let entry = self.get_or_insert(now, id, || Body::Worker(worker.clone()));
+            entry.body = Body::Worker(worker.clone());
+            entry.ready_at.get_or_insert(now.at);
         }
-        for (id, pool) in &frame.members.set {
-            if let Some(&place) = self.present.get(id) {
-                self.lives[place].pool = Some(pool.clone());
+        for (id, offering) in &frame.members.set {
+            if let Some(&index) = self.present.get(id) {
+                self.lives[index].pool = Some(offering.clone());
             }
         }
         self.read_activity(now.at, frame);
     }
 
+    /// Returns all entries. A node that failed to boot counts as held for its whole life.
     pub(super) fn finish(mut self, end: Millis) -> Vec<NodeLife> {
-        for life in self.lives.iter_mut().filter(|life| life.ready_at.is_none()) {
-            if between(life.from, life.to.unwrap_or(end)) >= BOOT_MAX {
-                life.hold = Some(Hold::NotReady);
+        for entry in self.lives.iter_mut().filter(|entry| entry.ready_at.is_none()) {
+            if between(entry.from, entry.to.unwrap_or(end)) >= BOOT_MAX {
+                entry.hold = Some(Hold::NotReady);
             }
         }
         self.lives
     }
 
+    /// Notes which Ray nodes have become busy or idle.
     fn read_activity(&mut self, at: Millis, frame: &Frame) {
         for (id, used) in &frame.used.set {
-            if let Some(&place) = self.present.get(id) {
-                self.lives[place].activity.at(at).uses_resources = !used.0.is_empty();
+            if let Some(&index) = self.present.get(id) {
+                self.lives[index].activity.state_from(at).uses_resources = !used.0.is_empty();
             }
         }
         for (id, is_busy) in &frame.busy.set {
-            if let Some(&place) = self.present.get(id) {
-                self.lives[place].activity.at(at).is_called_busy = *is_busy;
+            if let Some(&index) = self.present.get(id) {
+                self.lives[index].activity.state_from(at).is_reported_busy = *is_busy;
             }
         }
     }
 
-    fn see_kube_node(&mut self, now: Moment, id: &NodeId, node: &KubeNode) {
+    fn update_kube_node(&mut self, now: Moment, id: &NodeId, node: &KubeNode) {
+        // A stopped machine is on neither bill, so it counts as removed until it runs again.
         let has_taint = |key: &str| node.taints.iter().any(|taint| *taint.key == *key);
         if !node.ready && has_taint(SHUTDOWN_TAINT) {
             self.stopped.insert(id.clone());
-            self.end(now.at, id);
+            self.end_entry(now.at, id);
             return;
         }
 
-        let is_leaving = node.draining || REMOVAL_TAINTS.into_iter().any(has_taint);
-        let life = self.life(now, id, || Body::Kube(node.clone()));
-        let has_booted = node.ready || node.is_lost() || life.ready_at.is_some();
-        if has_booted && !is_leaving {
-            self.set_hold(now.at, id, hold_of(node));
+        // A node is not ready while it boots, and may be cordoned while an autoscaler drains it. Neither is a hold.
+        let is_draining = node.draining || REMOVAL_TAINTS.into_iter().any(has_taint);
+        let entry = self.get_or_insert(now, id, || Body::Kube(node.clone()));
+        let has_booted = node.ready || node.is_lost() || entry.ready_at.is_some();
+        if has_booted && !is_draining {
+            self.set_hold(now.at, id, current_hold(node));
         }
 
-        let life = &mut self.lives[self.present[id]];
-
-        if life.ready_at.is_none() || node.ready && !is_leaving {
-            life.body = Body::Kube(node.clone());
+        // `set_hold` may have begun a new entry.
+        let entry = &mut self.lives[self.present[id]];
+        if entry.ready_at.is_none() || (node.ready && !is_draining) {
+            entry.body = Body::Kube(node.clone());
         }
         if node.ready {
-            life.ready_at.get_or_insert(now.at);
+            entry.ready_at.get_or_insert(now.at);
         }
-        life.leaving_since = is_leaving.then(|| life.leaving_since.unwrap_or(now.at));
+        if is_draining {
+            entry.leaving_since.get_or_insert(now.at);
+        } else {
+            entry.leaving_since = None;
+        }
     }
 
-    fn end(&mut self, at: Millis, name: &NodeId) {
-        if let Some(place) = self.present.remove(name) {
-            self.lives[place].to = Some(at);
+    fn end_entry(&mut self, at: Millis, name: &NodeId) {
+        if let Some(index) = self.present.remove(name) {
+            self.lives[index].to = Some(at);
             self.changed.insert(name.clone());
         }
     }
 
+    /// If the hold differs, ends the node's entry and continues with a new one. An entry that has only just begun is
+    /// changed in place.
     fn set_hold(&mut self, at: Millis, name: &NodeId, hold: Option<Hold>) {
-        let place = self.lives.len();
-        let life = &mut self.lives[self.present[name]];
-        if life.hold == hold || life.from == at {
-            life.hold = hold;
+        let next_index = self.lives.len();
+        let entry = &mut self.lives[self.present[name]];
+        if entry.hold == hold || entry.from == at {
+            entry.hold = hold;
             return;
         }
 
-        let id = NodeId::new(format!("{name}~{place}"));
-        let next = NodeLife { id, is_initial: false, is_launched: false, hold, from: at, ..life.clone() };
-        self.end(at, name);
-        self.present.insert(name.clone(), place);
+        let id = NodeId::new(format!("{name}~{next_index}"));
+        let next = NodeLife { id, is_initial: false, is_launched: false, hold, from: at, ..entry.clone() };
+        self.end_entry(at, name);
+        self.present.insert(name.clone(), next_index);
         self.lives.push(next);
     }
 
-    fn life(&mut self, now: Moment, name: &NodeId, body: impl FnOnce() -> Body) -> &mut NodeLife {
-        if let Some(&place) = self.present.get(name) {
-            return &mut self.lives[place];
+    /// The current entry of the named node, which is created if the node is new.
+    fn get_or_insert(&mut self, now: Moment, name: &NodeId, body: impl FnOnce() -> Body) -> &mut NodeLife {
+        if let Some(&index) = self.present.get(name) {
+            return &mut self.lives[index];
         }
 
-        let place = self.lives.len();
+        let index = self.lives.len();
         let is_new_name = self.names.insert(name.clone());
         self.changed.insert(name.clone());
-        self.present.insert(name.clone(), place);
+        self.present.insert(name.clone(), index);
         self.lives.push(NodeLife {
-            id: if is_new_name { name.clone() } else { NodeId::new(format!("{name}~{place}")) },
+            id: if is_new_name { name.clone() } else { NodeId::new(format!("{name}~{index}")) },
             body: body(),
             pool: None,
             is_initial: now.is_first,
@@ -215,14 +237,18 @@ impl Nodes {
             emptied_at: now.at,
             to: None,
         });
-        &mut self.lives[place]
+        &mut self.lives[index]
     }
 }
 
-fn hold_of(node: &KubeNode) -> Option<Hold> {
-    match () {
-        () if node.unschedulable => Some(Hold::Cordoned),
-        () if !node.ready => Some(Hold::NotReady),
-        () => node.held.is_some().then_some(Hold::Protected),
+fn current_hold(node: &KubeNode) -> Option<Hold> {
+    if node.unschedulable {
+        Some(Hold::Cordoned)
+    } else if !node.ready {
+        Some(Hold::NotReady)
+    } else if node.held.is_some() {
+        Some(Hold::Protected)
+    } else {
+        None
     }
 }

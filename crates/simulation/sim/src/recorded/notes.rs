@@ -1,13 +1,14 @@
-//! What the figures of a trial leave out or assume, a sentence each.
+//! The notes under a savings report: what the figures of a replay leave out or assume.
 
 use super::boots::{between, hours};
+use super::case::Trial;
 use super::nodes::Hold;
 use super::pods::Remover;
-use super::trial::Trial;
 use ostler_savings::{Usage, prepaid_note};
 use std::collections::BTreeMap;
 
 impl Trial<'_> {
+    /// A sentence for each omission or assumption that applies to this case.
     pub fn omissions(&self) -> Vec<String> {
         let mut lines = Vec::new();
         if self.history.is_sparse {
@@ -17,9 +18,9 @@ impl Trial<'_> {
             );
         }
 
-        self.about_nodes(&mut lines);
-        self.about_pods(&mut lines);
-        self.about_tasks(&mut lines);
+        self.add_node_notes(&mut lines);
+        self.add_pod_notes(&mut lines);
+        self.add_task_notes(&mut lines);
 
         let timing = self.history.timing;
         if timing.is_assumed {
@@ -31,14 +32,14 @@ impl Trial<'_> {
         lines
     }
 
-    fn about_nodes(&self, lines: &mut Vec<String>) {
+    fn add_node_notes(&self, lines: &mut Vec<String>) {
         for (why, count) in &self.fleet.left_out {
             lines.push(format!("Nodes {why}, left out of the comparison: {count}"));
         }
         for pool in &self.fleet.unpriced {
             lines.push(format!("Machines of pool {pool} without a price are left out"));
         }
-        lines.extend(counted(
+        lines.extend(count_note(
             "Nodes that are on neither bill while they are stopped",
             self.history.stopped_nodes,
         ));
@@ -46,9 +47,9 @@ impl Trial<'_> {
         lines.extend(prepaid_note(self.commitments().values().sum()));
 
         let mut held: BTreeMap<Hold, f64> = BTreeMap::new();
-        for (_, node, offering) in self.members() {
-            if let Some(hold) = node.hold {
-                *held.entry(hold).or_default() += hours(self.lease(node, offering).length());
+        for member in self.members() {
+            if let Some(hold) = member.node.hold {
+                *held.entry(hold).or_default() += hours(self.billed_span(member).length());
             }
         }
         for (hold, hours) in held {
@@ -61,15 +62,17 @@ impl Trial<'_> {
         }
     }
 
-    fn about_pods(&self, lines: &mut Vec<String>) {
+    fn add_pod_notes(&self, lines: &mut Vec<String>) {
         let left_out = self.history.pods.lives.len() - self.pods().count();
         let displaced = self.pods().filter(|pod| pod.evicted_by() == Some(Remover::Other)).count();
         let waiting = self.pods().filter(|pod| self.keeps_waits() && self.has_waited_in_vain(pod)).count();
 
-        lines.extend(counted("Pods that ran on nodes that are left out, left out with them", left_out));
-        lines
-            .extend(counted("Evictions from cordoned or lost nodes, which count on neither side", displaced));
-        lines.extend(counted(
+        lines.extend(count_note("Pods that ran on nodes that are left out, left out with them", left_out));
+        lines.extend(count_note(
+            "Evictions from cordoned or lost nodes, which count on neither side",
+            displaced,
+        ));
+        lines.extend(count_note(
             "Pods that waited for longer than a launch takes, and wait on both sides",
             waiting,
         ));
@@ -83,7 +86,7 @@ impl Trial<'_> {
         }
     }
 
-    fn about_tasks(&self, lines: &mut Vec<String>) {
+    fn add_task_notes(&self, lines: &mut Vec<String>) {
         let tasks = &self.history.tasks;
         let guessed = tasks.guessed_percent();
         if guessed > 0 {
@@ -94,17 +97,22 @@ impl Trial<'_> {
         }
     }
 
+    /// The share of all pods' run time that belongs to pods without requests, in percent.
     fn percent_without_requests(&self) -> f64 {
-        let (mut all, mut without) = (0, 0);
-        for (span, _, requests) in self.pods().flat_map(|pod| self.counted_stays(pod)) {
-            let time = between(span.start, span.end).0;
-            all += time;
-            without += if requests == Usage::default() { time } else { 0 };
+        let mut total = 0;
+        let mut without_requests = 0;
+        for run in self.pods().flat_map(|pod| self.compared_runs(pod)) {
+            let time = between(run.span.start, run.span.end).0;
+            total += time;
+            if run.requests == Usage::default() {
+                without_requests += time;
+            }
         }
-        100.0 * without as f64 / all.max(1) as f64
+        100.0 * without_requests as f64 / total.max(1) as f64
     }
 }
 
-fn counted(what: &str, count: usize) -> Option<String> {
+/// A note with a count. `None` if the count is zero.
+fn count_note(what: &str, count: usize) -> Option<String> {
     (count > 0).then(|| format!("{what}: {count}"))
 }

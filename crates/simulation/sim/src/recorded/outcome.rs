@@ -1,11 +1,12 @@
-//! What a recorded time came to, as it was or as it would have been. Both are counted in the same way.
+//! The [`Outcome`] of a recorded period: its bill, its work and its waits. The recorded and the simulated side are both
+//! billed here, so that they can be compared.
 
 use super::boots::{between, hours};
+use super::case::Trial;
 use super::history::History;
 use super::meter::{MINIMUMS, TiedUp};
 use super::prepaid::Charge;
 use super::sources::Spending;
-use super::trial::Trial;
 use crate::score::percentile;
 use ostler_model::Millis;
 use ostler_savings::{Fleet, Usage};
@@ -13,33 +14,34 @@ use ostler_wire::changes::Kind;
 use serde::Serialize;
 use std::ops::Range;
 
-/// A week has one point for each hour.
+/// The number of points in [`Outcome::over_time`]. A week has one for each hour.
 const POINTS: u64 = 168;
-/// The longest wait has grown much if it is over twice as long, and this much more.
+/// The longest wait counts as much longer if it exceeds twice the recorded one by this much.
 const LONG_WAIT: Millis = Millis::secs(600);
 
+/// One side of a comparison, as `ostler savings --from --format json` writes it.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Outcome {
-    /// `None` without prices.
+    /// `None` if no prices are known.
     pub cost: Option<f64>,
     pub node_hours: f64,
     pub core_hours: f64,
     /// The requested resource-hours that ran.
     pub work: Usage,
-    /// Nodes that came after the start.
+    /// The number of nodes that were launched after the start.
     pub launches: usize,
-    /// `None` unless the workload has pods.
+    /// `None` unless the workload is Kubernetes.
     pub evictions: Option<usize>,
     /// How long pods or tasks waited for a node.
     pub wait_mean: Millis,
     pub wait_p50: Millis,
     pub wait_p95: Millis,
     pub wait_max: Millis,
-    /// Pods or tasks that never got a node, although there was time for one to come.
+    /// The number of pods or tasks that never got a node, although there was time to launch one.
     pub unserved: u64,
-    /// Those that had nodes, by name.
+    /// The pools that had nodes, sorted by name.
     pub pools: Vec<PoolOutcome>,
-    /// The mean price per hour in equal parts of the recorded time, or without prices the cores.
+    /// The mean hourly price in equal parts of the recorded time, or the mean number of cores if no prices are known.
     pub over_time: Vec<f64>,
     /// Why some of the work waited for long in the simulation.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -51,6 +53,7 @@ pub struct Outcome {
     pub(super) spending: Spending,
 }
 
+/// One pool's part of an [`Outcome`].
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct PoolOutcome {
     pub pool: String,
@@ -58,15 +61,16 @@ pub struct PoolOutcome {
     pub node_hours: f64,
 }
 
-/// The time for which one node existed.
+/// The period for which one node is billed.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Lease {
-    /// By place in the fleet.
+    /// The index of the node's offering in the fleet.
     pub(super) offering: usize,
+    /// Whether the node was launched after the start.
     pub(super) is_launched: bool,
     pub(super) from: Millis,
     pub(super) to: Millis,
-    /// For how much of that time it had no work.
+    /// For how much of the period the node had no work.
     pub(super) idle: Millis,
 }
 
@@ -80,13 +84,15 @@ impl Lease {
     }
 }
 
-/// How pods or tasks fared.
+/// How much work ran, how long it waited, and how often it was evicted.
 #[derive(Debug, Default)]
 pub(super) struct Service {
+    /// The waits of the pods or tasks that got a node.
     pub(super) waits: Vec<Millis>,
-    /// The waits of those that never got a node.
+    /// The waits of the pods or tasks that never got a node.
     pub(super) in_vain: Vec<Millis>,
     pub(super) evictions: usize,
+    /// The requested resource-hours that ran.
     pub(super) usage: Usage,
 }
 
@@ -96,28 +102,29 @@ impl Service {
     }
 }
 
-/// What an hour of the offering adds to [`Outcome::amount`].
+/// What an hour of the offering adds to [`Outcome::amount`]: its price, or its cores if no prices are known.
 pub(super) fn rate(fleet: &Fleet, offering: usize) -> f64 {
     let offering = &fleet.offerings[offering];
     if fleet.has_prices { offering.price.0 as f64 / 1e6 } else { offering.resources.cpus().to_f64() }
 }
 
 impl Outcome {
-    pub(super) fn new(trial: &Trial<'_>, leases: &[Lease], service: Service) -> Self {
-        let Trial { history, fleet, .. } = trial;
-        let Service { mut waits, in_vain, evictions, usage } = service;
+    /// Bills the spans and the unused prepaid machines, and summarizes the waits.
+    pub(super) fn new(case: &Trial<'_>, spans: &[Lease], stats: Service) -> Self {
+        let Trial { history, fleet, .. } = case;
+        let Service { mut waits, in_vain, evictions, usage } = stats;
         let unserved = in_vain.iter().filter(|&&wait| wait > history.timing.patience()).count() as u64;
         waits.extend(in_vain);
         waits.sort_unstable();
 
         let length = history.length;
         let mut outcome = Self {
-            cost: fleet.has_prices.then_some(0.0),
+            cost: if fleet.has_prices { Some(0.0) } else { None },
             node_hours: 0.0,
             core_hours: 0.0,
             work: usage,
-            launches: leases.iter().filter(|lease| lease.is_launched).count(),
-            evictions: (history.kind == Kind::Kubernetes).then_some(evictions),
+            launches: spans.iter().filter(|billed| billed.is_launched).count(),
+            evictions: if history.kind == Kind::Kubernetes { Some(evictions) } else { None },
             wait_mean: Millis(waits.iter().map(|wait| wait.0).sum::<u64>() / waits.len().max(1) as u64),
             wait_p50: percentile(&waits, 50),
             wait_p95: percentile(&waits, 95),
@@ -127,24 +134,24 @@ impl Outcome {
             over_time: vec![0.0; POINTS.min(length.0) as usize],
             waiting: Vec::new(),
             tied_up: Vec::new(),
-            spending: Spending::of(fleet, leases),
+            spending: Spending::new(fleet, spans),
         };
-        for lease in leases {
-            outcome.bill(fleet, lease, length);
+        for billed in spans {
+            outcome.bill(fleet, billed, length);
         }
-        for charge in trial.unused_commitments(leases) {
+        for charge in case.unused_commitments(spans) {
             outcome.spending.idle += charge.rate * hours(between(charge.span.start, charge.span.end));
             outcome.charge(&charge, length);
         }
         outcome
     }
 
-    /// What is compared: the cost, or without prices the core-hours.
+    /// The figure by which outcomes are compared: the cost, or the core-hours if no prices are known.
     pub fn amount(&self) -> f64 {
         self.cost.unwrap_or(self.core_hours)
     }
 
-    /// Why its bill cannot be compared with the `actual` one, if it cannot.
+    /// Why this simulated bill cannot be compared with the `actual` one. `None` if it can.
     pub fn caveat(&self, actual: &Self, history: &History) -> Option<String> {
         // A recording of Polars shows neither the resources nor the waits of queries.
         let shows_waits = history.kind != Kind::Polars;
@@ -164,33 +171,40 @@ impl Outcome {
         waits_longer.then(|| "work would have waited much longer".to_owned())
     }
 
-    /// Minimums tie up no more than is saved without them, since other things may keep the same nodes.
+    /// Limits the amount that is attributed to minimums to what a replay without them has `saved`. Other obstacles may
+    /// keep the same nodes.
     pub fn limit_tie_of_minimums(&mut self, saved: f64) {
-        for tie in self.tied_up.iter_mut().filter(|tie| tie.by == MINIMUMS) {
-            tie.amount = tie.amount.min(saved.max(0.0));
+        for entry in self.tied_up.iter_mut().filter(|entry| entry.by == MINIMUMS) {
+            entry.amount = entry.amount.min(saved.max(0.0));
         }
         self.tied_up.sort_by(|a, b| b.amount.total_cmp(&a.amount));
     }
 
+    /// The entry of the named pool, which is inserted in order if it is new.
     fn pool(&mut self, name: &str) -> &mut PoolOutcome {
-        let place = self.pools.partition_point(|known| known.pool.as_str() < name);
-        if self.pools.get(place).is_none_or(|known| known.pool != name) {
-            self.pools.insert(place, PoolOutcome { pool: name.to_owned(), cost: None, node_hours: 0.0 });
+        let index = self.pools.partition_point(|known| known.pool.as_str() < name);
+        if self.pools.get(index).is_none_or(|known| known.pool != name) {
+            self.pools.insert(index, PoolOutcome { pool: name.to_owned(), cost: None, node_hours: 0.0 });
         }
-        &mut self.pools[place]
+        &mut self.pools[index]
     }
 
-    fn bill(&mut self, fleet: &Fleet, lease: &Lease, length: Millis) {
-        let offering = &fleet.offerings[lease.offering];
+    /// Adds the hours and the cost of one node. `length` is that of the whole recording.
+    fn bill(&mut self, fleet: &Fleet, billed: &Lease, length: Millis) {
+        let offering = &fleet.offerings[billed.offering];
         let pool = offering.pool.name.as_str();
-        let hours = hours(lease.length());
+        let hours = hours(billed.length());
 
         self.node_hours += hours;
         self.core_hours += offering.resources.cpus().to_f64() * hours;
         self.pool(pool).node_hours += hours;
-        self.charge(&Charge { pool, span: lease.from..lease.to, rate: rate(fleet, lease.offering) }, length);
+        self.charge(
+            &Charge { pool, span: billed.from..billed.to, rate: rate(fleet, billed.offering) },
+            length,
+        );
     }
 
+    /// Adds a charge to the total, to its pool, and to the points of `over_time` that it overlaps.
     fn charge(&mut self, Charge { pool, span, rate }: &Charge<'_>, length: Millis) {
         if let Some(cost) = &mut self.cost {
             let amount = rate * hours(between(span.start, span.end));
@@ -199,9 +213,9 @@ impl Outcome {
         }
 
         let width = length.0 as f64 / self.over_time.len() as f64;
-        for (n, point) in self.over_time.iter_mut().enumerate() {
-            let from = (n as f64 * width).max(span.start.0 as f64);
-            let to = ((n + 1) as f64 * width).min(span.end.0 as f64);
+        for (part, point) in self.over_time.iter_mut().enumerate() {
+            let from = (part as f64 * width).max(span.start.0 as f64);
+            let to = ((part + 1) as f64 * width).min(span.end.0 as f64);
             *point += rate * (to - from).max(0.0) / width;
         }
     }

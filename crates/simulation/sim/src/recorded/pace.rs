@@ -1,51 +1,57 @@
-//! How finely a recording is played. Plans take most of the time, so their number must not follow that of the changes.
+//! Chooses the time step of a replay. Planning takes most of a replay's time, so the number of plans must depend on the
+//! length of the recording, and not on how many changes it has.
 
-use super::trial::Trial;
+use super::case::Trial;
 use ostler_model::Millis;
 use ostler_wire::changes::Kind;
 
-/// A recording of up to an hour is played in steps of a second. A longer one has this many steps, up to their limit.
+/// The number of steps to aim for. A recording of up to an hour is replayed in steps of a second.
 const STEPS: u64 = 3600;
 const STEP_MIN: Millis = Millis::secs(1);
-/// Pods last for minutes, and Ray's tasks often for seconds.
+/// The longest step for Kubernetes, whose pods last for minutes.
 const POD_STEP_MAX: Millis = Millis::secs(30);
+/// The longest step for other workloads. Ray's tasks often last only for seconds.
 const TASK_STEP_MAX: Millis = Millis::secs(5);
-/// A plan takes longer the more pods there are, so a step grows by its own length with each so many.
-const PODS_FOR_A_STEP: usize = 600;
-/// Ostler still looks this often while a node is unneeded.
-const LOOKS_WHILE_UNNEEDED: u64 = 6;
+/// A plan takes longer the more pods there are, so the step doubles at this many pods, triples at twice as many, and
+/// so on.
+const PODS_PER_STRETCH: usize = 600;
+/// However large the cluster, Ostler gets this many observations within `scale_down.unneeded`.
+const OBSERVATIONS_WHILE_UNNEEDED: u64 = 6;
 
-/// Ostler looks at least this often in a recording of pods, however little happens.
-const QUIET_LOOKS: u64 = 360;
-const QUIET_REST_MAX: Millis = Millis::secs(240);
+/// However little happens in a Kubernetes cluster, Ostler observes it this many times in a replay.
+const QUIET_OBSERVATIONS: u64 = 360;
+const QUIET_INTERVAL_MAX: Millis = Millis::secs(240);
 
+/// The intervals at which a replay changes the demand and lets Ostler plan.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Pace {
-    /// Demand changes at this interval.
+    /// The interval at which the demand changes.
     pub(super) step: Millis,
-    /// Ostler looks at this one while nothing changes and no node waits for its removal. It is a number of steps.
-    pub(super) rest: Millis,
+    /// The interval of observations while nothing changes and no node waits for its removal. A multiple of `step`.
+    pub(super) quiet_interval: Millis,
 }
 
 impl Pace {
-    pub(super) fn of(trials: &[Trial<'_>], length: Millis) -> Self {
-        let has_only_pods = trials.iter().all(|trial| trial.history.kind == Kind::Kubernetes);
+    /// The pace for cases that are replayed side by side, the longest of which has this `length`.
+    pub(super) fn new(cases: &[Trial<'_>], length: Millis) -> Self {
+        let has_only_pods = cases.iter().all(|case| case.history.kind == Kind::Kubernetes);
         let step_max = if has_only_pods { POD_STEP_MAX } else { TASK_STEP_MAX };
         let step = Millis::secs(length.0 / STEPS / 1000).clamp(STEP_MIN, step_max);
 
-        let stretch = trials.iter().map(|trial| stretch(trial, step)).min().unwrap_or(1);
+        let stretch = cases.iter().map(|case| stretch_factor(case, step)).min().unwrap_or(1);
         let step = Millis(stretch * step.0);
 
-        let rest = if has_only_pods { (length.0 / QUIET_LOOKS).min(QUIET_REST_MAX.0) } else { 0 };
-        Self { step, rest: Millis((rest / step.0).max(1) * step.0) }
+        let quiet = if has_only_pods { (length.0 / QUIET_OBSERVATIONS).min(QUIET_INTERVAL_MAX.0) } else { 0 };
+        Self { step, quiet_interval: Millis((quiet / step.0).max(1) * step.0) }
     }
 }
 
-fn stretch(trial: &Trial<'_>, step: Millis) -> u64 {
-    let Some(policy) = trial.policy.kubernetes() else { return 1 };
-    let pods = trial.history.pods.lives.iter().filter(|pod| pod.was_running).count();
+/// By which factor the step may be lengthened because the cluster has many pods.
+fn stretch_factor(case: &Trial<'_>, step: Millis) -> u64 {
+    let Some(policy) = case.policy.kubernetes() else { return 1 };
+    let pods = case.history.pods.lives.iter().filter(|pod| pod.was_running).count();
     let unneeded = policy.pools.values().filter_map(|rules| rules.unneeded).fold(policy.unneeded, Ord::min);
 
-    let wanted = 1 + (pods / PODS_FOR_A_STEP) as u64;
-    wanted.min(unneeded.0 / LOOKS_WHILE_UNNEEDED / step.0).max(1)
+    let wanted = 1 + (pods / PODS_PER_STRETCH) as u64;
+    wanted.min(unneeded.0 / OBSERVATIONS_WHILE_UNNEEDED / step.0).max(1)
 }

@@ -1,34 +1,37 @@
-//! Keeps a simulated Ray node busy while a recorded one was [pinned](super::activity::Activity::pinned).
+//! Keeps a simulated Ray node busy for as long as a recorded one had work that the simulator cannot place by itself, such
+//! as an actor without resources. See [`Activity::pinned_spans`](super::activity::Activity::pinned_spans).
 
+use super::case::Trial;
 use super::outcome::Lease;
-use super::trial::Trial;
 use crate::ray::{VirtualNode, VirtualRay};
 use ostler_model::{Millis, NodeId, Offering, Timestamp};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+/// The pins of one replay. A pin is a period in which one node of an offering must stay busy.
 #[derive(Debug)]
 pub(super) struct Pins {
-    /// The next one is the last.
-    coming: Vec<Lease>,
+    /// The pins that have not begun yet, the earliest last.
+    upcoming: Vec<Lease>,
     /// Until when each simulated node is pinned.
     current: BTreeMap<NodeId, Millis>,
 }
 
 impl Pins {
-    pub(super) fn of(trial: &Trial<'_>) -> Self {
-        let mut coming = Vec::new();
-        for (_, node, offering) in trial.members() {
-            let spans = node.activity.pinned(node.to.unwrap_or(trial.history.length));
-            coming.extend(spans.into_iter().map(|span| Lease::new(offering, span)));
+    pub(super) fn new(case: &Trial<'_>) -> Self {
+        let mut upcoming = Vec::new();
+        for member in case.members() {
+            let spans = member.node.activity.pinned_spans(member.node.to.unwrap_or(case.history.length));
+            upcoming.extend(spans.into_iter().map(|span| Lease::new(member.offering, span)));
         }
 
-        coming.sort_by_key(|pin| Reverse(pin.from));
-        Self { coming, current: BTreeMap::new() }
+        upcoming.sort_by_key(|pin| Reverse(pin.from));
+        Self { upcoming, current: BTreeMap::new() }
     }
 
-    /// Returns the pins for which Ostler has no node of the same type. Its side pays for those as they were.
-    pub(super) fn act(
+    /// Ends and begins the pins up to the recorded time `due`. Returns those for which the simulated cluster has no
+    /// node of the same offering; Ostler's side is billed for them as they were recorded.
+    pub(super) fn advance(
         &mut self,
         cluster: &mut VirtualRay,
         offerings: &[Offering],
@@ -40,13 +43,15 @@ impl Pins {
         }
 
         let mut unplaced = Vec::new();
-        while let Some(pin) = self.coming.pop_if(|pin| pin.from <= due) {
-            let is_free = |node: &&VirtualNode| node.is_up(now) && !self.current.contains_key(&node.id);
-            let alike =
-                cluster.nodes().filter(|node| node.pool.as_ref() == Some(&offerings[pin.offering].id));
-            let Some(node) =
-                alike.filter(is_free).min_by_key(|node| node.running).map(|node| node.id.clone())
-            else {
+        while let Some(pin) = self.upcoming.pop_if(|pin| pin.from <= due) {
+            // Pin the least busy node of the offering that has no pin yet.
+            let is_candidate = |node: &&VirtualNode| {
+                node.pool.as_ref() == Some(&offerings[pin.offering].id)
+                    && node.is_up(now)
+                    && !self.current.contains_key(&node.id)
+            };
+            let least_busy = cluster.nodes().filter(is_candidate).min_by_key(|node| node.running);
+            let Some(node) = least_busy.map(|node| node.id.clone()) else {
                 unplaced.push(pin);
                 continue;
             };

@@ -1,10 +1,11 @@
-//! Plays trials in the simulator. Ostler takes over the nodes of the first frame, with their pods where they were.
+//! Runs a replay in the simulator. Ostler takes over the nodes of the first frame, with their pods where they were.
 //!
-//! Each step of the [`Pace`] brings the demand that is nearest to it, and then Ostler looks. So no wait grows by the length
-//! of a step.
+//! Time advances in the steps of a [`Pace`]. Each step applies the recorded demand that is nearest to it in time, lets
+//! Ostler observe and plan right afterwards, and measures the result. So no wait grows by the length of a step.
 
 use super::boots::NOTICE;
 use super::bounds::Bounds;
+use super::case::{Trial, empty_scenario};
 use super::controllers::Controllers;
 use super::meter::Meter;
 use super::outcome::{Lease, Outcome};
@@ -12,7 +13,6 @@ use super::pace::Pace;
 use super::pins::Pins;
 use super::script::{RecordedApp, Script};
 use super::tasks::Request;
-use super::trial::{Trial, empty_scenario};
 use crate::cluster::AnyCluster;
 use crate::kube::VirtualKube;
 use crate::ray::{VirtualRay, Work};
@@ -28,105 +28,122 @@ use ostler_model::{CloudId, Labels, Millis, Offering, Pool, ProviderId, Timestam
 use ostler_wire::changes::Kind;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// After a minute without any input, the engine would believe that its host had slept. So it gets a listing this often.
-const TICK: Millis = Millis::secs(30);
+/// After a minute without any input, the engine assumes that its host was suspended. So it gets a listing this often.
+const LISTING_INTERVAL: Millis = Millis::secs(30);
 
-/// How much is counted.
+/// How much a replay measures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Detail {
-    /// What an [`Outcome`] has.
+    /// Only what an [`Outcome`] needs.
     Bill,
-    /// Also the use of the machines, the floor and where the money went. That takes longer.
+    /// Also the [`Score`]'s utilization, lower bound and breakdown of the cost. That takes longer.
     Score,
 }
 
+/// The simulated side of a comparison.
 #[derive(Debug)]
 pub struct Played {
-    /// One for each trial.
+    /// The outcome of each case.
     pub outcomes: Vec<Outcome>,
-    /// Of all trials together. It counts each machine from its launch.
+    /// The score of all cases together. It counts each machine from its launch.
     pub score: Score,
-    /// Machines that were removed.
+    /// The number of machines that were removed.
     pub removed: u64,
     /// The length of a step.
     pub step: Millis,
-    /// What went wrong in Ostler, such as a plan that its audit dropped.
+    /// The first fault of Ostler itself, such as a plan that its audit dropped.
     pub fault: Option<String>,
 }
 
-/// Plays trials of different workloads side by side. `progress` hears each further percent.
-pub fn play(trials: &[Trial<'_>], detail: Detail, progress: &dyn Fn(u64)) -> Played {
-    let length = trials.iter().map(|trial| trial.history.length).max().unwrap_or_default();
-    let pace = Pace::of(trials, length);
+/// Replays the cases of different workloads side by side. `progress` is called with each further percent.
+pub fn play(cases: &[Trial<'_>], detail: Detail, progress: &dyn Fn(u64)) -> Played {
+    let length = cases.iter().map(|case| case.history.length).max().unwrap_or_default();
+    let pace = Pace::new(cases, length);
     let step = pace.step;
-    // Schedules and budgets go by the calendar.
-    let origin = trials.iter().map(|trial| trial.history.start).min().unwrap_or(START).max(START);
+    // Schedules and budgets follow the calendar, so the simulation begins at the recorded time.
+    let origin = cases.iter().map(|case| case.history.start).min().unwrap_or(START).max(START);
+    let time_at = |elapsed_ms: u64| origin + Millis(elapsed_ms.min(length.0));
 
-    let mut simulation = Simulation::unchecked(scenario(trials, length, pace)).beginning_at(origin);
+    let mut simulation = Simulation::unchecked(base_scenario(cases, length, pace)).beginning_at(origin);
     simulation.world.measure_use = detail == Detail::Score;
-    let mut parts: Vec<Part<'_>> = trials
-        .iter()
-        .zip(providers())
-        .map(|(trial, provider)| Part::begin(trial, provider, &mut simulation.world, detail))
-        .collect();
+    let mut workloads = Vec::new();
+    for (case, provider) in cases.iter().zip(provider_ids()) {
+        workloads.push(WorkloadReplay::begin(case, provider, &mut simulation.world, detail));
+    }
     let initial_machines = simulation.world.machines().count() as u64;
 
     let mut fault = None;
-    let mut run_until = |simulation: &mut Simulation, at: u64| {
-        while simulation.run_until(origin + Millis(at.min(length.0))).is_err() {
-            let broken = simulation.forgive().map(|broken| broken.what);
-            fault = fault.take().or(broken);
-        }
-    };
-    for at in (0..=length.0).step_by(step.0 as usize) {
+    for at in (0_u64..=length.0).step_by(step.0 as usize) {
         if (at * 100).checked_div(length.0) != (at.saturating_sub(step.0) * 100).checked_div(length.0) {
             progress(at * 100 / length.0);
         }
-        for part in &mut parts {
-            part.step(&mut simulation, Millis(at), step);
+
+        // Change the demand, and give the simulated schedulers time to place what fits.
+        for workload in &mut workloads {
+            workload.apply_demand(&mut simulation, Millis(at), step);
         }
         simulation.world.turn();
+        run_until(&mut simulation, time_at(at + NOTICE.0 - 1), &mut fault);
 
-        run_until(&mut simulation, at + NOTICE.0 - 1);
+        // Let Ostler plan once, after it has both the listing and the observation.
         if let Some(shell) = &mut simulation.shell {
             shell.plans_after_listings = false;
         }
-        for part in &mut parts {
-            part.prompt_ostler(&mut simulation, pace.rest);
+        for workload in &mut workloads {
+            workload.trigger_polls(&mut simulation, pace.quiet_interval);
         }
-        for tick in (at..at + step.0).step_by(TICK.0 as usize).skip(1) {
-            run_until(&mut simulation, tick);
-            parts.iter().for_each(|part| simulation.look_at(Source::Provider(part.provider.clone())));
+
+        // Simulate the rest of the step, and measure it.
+        for tick in (at..at + step.0).step_by(LISTING_INTERVAL.0 as usize).skip(1) {
+            run_until(&mut simulation, time_at(tick), &mut fault);
+            for workload in &workloads {
+                simulation.look_at(Source::Provider(workload.provider.clone()));
+            }
         }
-        run_until(&mut simulation, at + step.0);
-        for part in &mut parts {
-            part.measure(&simulation, origin + Millis(at));
+        run_until(&mut simulation, time_at(at + step.0), &mut fault);
+        for workload in &mut workloads {
+            workload.measure(&simulation, origin + Millis(at));
         }
     }
 
     let mut score = Score { simulated: length, ..Score::of(&simulation.world) };
-    score.served += parts.iter().map(|part| part.controllers.initial_pods).sum::<u64>();
+    score.served += workloads.iter().map(|workload| workload.controllers.initial_pods).sum::<u64>();
     let removed =
         (score.machines + initial_machines).saturating_sub(simulation.world.machines().count() as u64);
-    let outcomes = parts.into_iter().map(|part| part.finish(&simulation.world)).collect();
+    let outcomes = workloads.into_iter().map(|workload| workload.finish(&simulation.world)).collect();
     Played { outcomes, score, removed, step, fault }
 }
 
-fn scenario(trials: &[Trial<'_>], length: Millis, pace: Pace) -> Scenario {
-    let mut scenario = Scenario { end: length, workloads: Vec::new(), ..empty_scenario(Kind::Kubernetes) };
-    // The player has Ostler look before a poll is due.
-    scenario.speed.poll = Millis(pace.rest.0 + NOTICE.0 / 2);
-    let usual = scenario.providers.pop_first().expect("the empty scenario has a provider").1;
+/// Simulates up to `until`, and continues after any fault of Ostler. The first fault of the replay is kept.
+fn run_until(simulation: &mut Simulation, until: Timestamp, first_fault: &mut Option<String>) {
+    while simulation.run_until(until).is_err() {
+        let fault = simulation.forgive().map(|violation| violation.what);
+        if first_fault.is_none() {
+            *first_fault = fault;
+        }
+    }
+}
 
-    for (trial, provider) in trials.iter().zip(providers()) {
-        let history = trial.history;
+/// A scenario with the workloads, providers and recorded faults of the cases. Pods and tasks are added step by step.
+fn base_scenario(cases: &[Trial<'_>], length: Millis, pace: Pace) -> Scenario {
+    let mut scenario = Scenario { end: length, workloads: Vec::new(), ..empty_scenario(Kind::Kubernetes) };
+    // The replay triggers each poll itself, just before a regular one would be due.
+    scenario.speed.poll = Millis(pace.quiet_interval.0 + NOTICE.0 / 2);
+    let default_cloud = scenario.providers.pop_first().expect("the empty scenario has a provider").1;
+
+    for (case, provider) in cases.iter().zip(provider_ids()) {
+        let history = case.history;
         let timing = history.timing;
-        let cloud =
-            Cloud { appears: Millis(0), boots: timing.launch(), stops: timing.stops, ..usual.clone() };
-        scenario.workloads.push(workload(trial, &provider));
+        let cloud = Cloud {
+            appears: Millis(0),
+            boots: timing.launch(),
+            stops: timing.stops,
+            ..default_cloud.clone()
+        };
+        scenario.workloads.push(workload_config(case, &provider));
         scenario.providers.insert(provider, cloud);
 
-        for offering in &trial.fleet.offerings {
+        for offering in &case.fleet.offerings {
             let habits = Habits { boot: timing.boots, ..Habits::default() };
             scenario.habits.insert((history.workload.clone(), offering.id.clone()), habits);
         }
@@ -138,14 +155,15 @@ fn scenario(trials: &[Trial<'_>], length: Millis, pace: Pace) -> Scenario {
     scenario
 }
 
-/// Each workload has a cloud of its own, which takes as long as its recorded one did.
-/// Its name becomes part of every node's, and short names are faster to compare.
-fn providers() -> impl Iterator<Item = ProviderId> {
+/// The ids `0`, `1` and so on. Each workload has a provider of its own, which is as slow as its recorded one. The id
+/// becomes part of every node's name, and short names are faster to compare.
+fn provider_ids() -> impl Iterator<Item = ProviderId> {
     (0..).map(|number: u32| ProviderId::new(number.to_string()))
 }
 
-fn workload(trial: &Trial<'_>, provider: &ProviderId) -> WorkloadConfig {
-    let id = &trial.history.workload;
+/// The configuration of a case's workload, with all its offerings on the simulated `provider`.
+fn workload_config(case: &Trial<'_>, provider: &ProviderId) -> WorkloadConfig {
+    let id = &case.history.workload;
     let config = |offering: &Offering| OfferingConfig {
         offering: Offering {
             pool: Pool { workload: id.clone(), provider: provider.clone(), ..Pool::clone(&offering.pool) }
@@ -157,210 +175,230 @@ fn workload(trial: &Trial<'_>, provider: &ProviderId) -> WorkloadConfig {
     };
     WorkloadConfig {
         id: id.clone(),
-        policy: trial.policy.clone(),
-        offerings: trial.fleet.offerings.iter().map(config).collect(),
-        ..empty_scenario(trial.history.kind).workloads.remove(0)
+        policy: case.policy.clone(),
+        offerings: case.fleet.offerings.iter().map(config).collect(),
+        ..empty_scenario(case.history.kind).workloads.remove(0)
     }
 }
 
-/// One trial while it is played.
+/// The state of one case while it is replayed.
 #[derive(Debug)]
-struct Part<'t> {
-    trial: &'t Trial<'t>,
+struct WorkloadReplay<'t> {
+    case: &'t Trial<'t>,
     provider: ProviderId,
     meter: Meter<'t>,
     bounds: Bounds<'t>,
     pins: Pins,
     controllers: Controllers,
-    /// Those that have yet to come.
+    /// The Ray work that has not arrived yet.
     requests: &'t [Request],
-    /// When Ostler last looked at the workload with the present bounds.
-    last_look: Option<Timestamp>,
+    /// When Ostler last observed the workload. `None` if it has not since the bounds last changed.
+    last_observed_at: Option<Timestamp>,
 }
 
-impl<'t> Part<'t> {
-    fn begin(trial: &'t Trial<'t>, provider: ProviderId, world: &mut World, detail: Detail) -> Self {
-        let history = trial.history;
-        let Script { apps, changes, copied } = Script::of(trial);
-        let mut part = Self {
-            trial,
+impl<'t> WorkloadReplay<'t> {
+    /// Creates the machines and nodes of the first frame in the simulation.
+    fn begin(case: &'t Trial<'t>, provider: ProviderId, world: &mut World, detail: Detail) -> Self {
+        let history = case.history;
+        let Script { apps, changes, copied } = Script::new(case);
+        let mut replay = Self {
+            case,
             provider,
-            meter: Meter::new(trial, world.now, copied),
-            bounds: Bounds::of(trial),
-            pins: Pins::of(trial),
+            meter: Meter::new(case, world.now, copied),
+            bounds: Bounds::new(case),
+            pins: Pins::new(case),
             controllers: Controllers::new(apps, changes),
             requests: &history.tasks.requests,
-            last_look: None,
+            last_observed_at: None,
         };
 
-        let initial = trial.members().filter(|(_, node, _)| node.is_initial && node.hold.is_none());
-        let machines: Vec<_> = initial
-            .map(|(place, node, offering)| (place, node, part.add_machine(world, place, offering)))
-            .collect();
+        let mut initial_machines = Vec::new();
+        for member in case.members().filter(|member| member.node.is_initial && member.node.hold.is_none()) {
+            initial_machines.push((member, replay.add_machine(world, member.index, member.offering)));
+        }
         world.turn();
 
         // Held nodes are not simulated, but the score must have their cost.
-        for lease in &part.meter.closed {
-            let price = trial.fleet.offerings[lease.offering].price;
-            world.tally.cost_ms += u128::from(price.0) * u128::from(lease.length().0);
+        for billed in &replay.meter.closed {
+            let price = case.fleet.offerings[billed.offering].price;
+            world.tally.cost_ms += u128::from(price.0) * u128::from(billed.length().0);
         }
 
+        // The Kubernetes nodes get their recorded labels, size and age.
         let now = world.now;
-        let site = part.site(world);
+        let site = replay.site(world);
         if history.kind == Kind::Kubernetes {
-            describe_nodes(trial, &part.controllers.apps, site);
+            describe_new_nodes(case, &replay.controllers.apps, site);
         }
         if let AnyCluster::Kube(cluster) = &mut site.cluster {
             cluster.skips_books = detail == Detail::Bill;
             cluster.namespaces = history.pods.namespaces.clone();
-            for (place, node, machine) in machines {
-                let Some(recorded) = node.kube() else { continue };
+            for (member, machine) in initial_machines {
+                let Some(recorded) = member.node.kube() else { continue };
                 let created_at = now - history.start.since(recorded.created_at);
-                let name = cluster.restore_node(&machine, &recorded.labels, &node.allocatable(), created_at);
-                part.controllers.initial_nodes.extend(name.map(|name| (place, name)));
+                let allocatable = member.node.allocatable();
+                if let Some(name) = cluster.restore_node(&machine, &recorded.labels, &allocatable, created_at)
+                {
+                    replay.controllers.initial_nodes.insert(member.index, name);
+                }
             }
         }
-        part
+        replay
     }
 
     fn site<'w>(&self, world: &'w mut World) -> &'w mut Site {
-        world.sites.get_mut(&self.trial.history.workload).expect("each trial has a workload in the scenario")
+        world.sites.get_mut(&self.case.history.workload).expect("each trial has a workload in the scenario")
     }
 
+    /// Creates a machine that runs from the start, and begins to bill it.
     fn add_machine(&mut self, world: &mut World, number: usize, offering: usize) -> CloudId {
-        let pool = &self.trial.fleet.offerings[offering];
-        let id = world.inherit(&self.trial.history.workload, &self.provider, pool, number);
+        let offerings = &self.case.fleet.offerings;
+        let id = world.inherit(&self.case.history.workload, &self.provider, &offerings[offering], number);
         self.meter.open.insert(id.clone(), Lease::new(offering, Millis(0)..Millis(0)));
         id
     }
 
-    fn step(&mut self, simulation: &mut Simulation, at: Millis, step: Millis) {
+    /// Applies the recorded demand and bounds up to half a step after `at`, which rounds each change to its nearest step.
+    fn apply_demand(&mut self, simulation: &mut Simulation, at: Millis, step: Millis) {
         let half = Millis(step.0 / 2);
         let due = Millis(at.0 + half.0);
         let now = simulation.world.now;
         let site = self.site(&mut simulation.world);
 
         match &mut site.cluster {
-            AnyCluster::Kube(cluster) => self.controllers.act(cluster, now, due, half),
+            AnyCluster::Kube(cluster) => self.controllers.advance(cluster, now, due, half),
             AnyCluster::Ray(cluster) => self.submit_tasks(cluster, now, due),
             AnyCluster::Polars(_) => {}
         }
 
         let has_new_bounds = self.bounds.apply(due, &mut site.setup.offerings);
         if self.shrink_former_offerings(site) || has_new_bounds {
-            self.end_deleted_offerings(&mut simulation.world, due);
-            self.last_look = None;
+            self.terminate_deleted_offerings(&mut simulation.world, due);
+            self.last_observed_at = None;
             simulation.reconfigured();
         }
     }
 
+    /// Submits the Ray work that has arrived by the recorded time `due`.
     fn submit_tasks(&mut self, cluster: &mut VirtualRay, now: Timestamp, due: Millis) {
-        let trial = self.trial;
+        let case = self.case;
         cluster.put_away_finished_work(now);
-        self.meter.closed.extend(self.pins.act(cluster, &trial.fleet.offerings, now, due));
+        self.meter.closed.extend(self.pins.advance(cluster, &case.fleet.offerings, now, due));
 
         let (arrived, later) =
-            self.requests.split_at(self.requests.partition_point(|one| one.arrived_at <= due));
+            self.requests.split_at(self.requests.partition_point(|request| request.arrived_at <= due));
         self.requests = later;
         for request in arrived {
-            if trial.keeps_waits() && trial.is_unserved(request) {
-                (0..request.count).for_each(|_| self.meter.service.add_wait(trial.wait_of(request), false));
+            if case.keeps_waits() && case.is_unserved(request) {
+                // The work never ran in the recording, so it only waits on this side too.
+                for _ in 0..request.count {
+                    self.meter.service.add_wait(case.wait_of(request), false);
+                }
             } else {
-                cluster.work.extend(work(request, now));
+                cluster.work.extend(simulated_work(request, now));
             }
         }
     }
 
-    /// Deleting a node group is the user's decision, so it also happens in the simulation.
-    fn end_deleted_offerings(&self, world: &mut World, at: Millis) {
-        let deleted = self.meter.open.iter().filter(|(_, lease)| self.bounds.is_deleted(lease.offering, at));
+    /// Terminates the machines of deleted node groups. That was the user's decision, so it also happens in the replay.
+    fn terminate_deleted_offerings(&self, world: &mut World, at: Millis) {
+        let deleted =
+            self.meter.open.iter().filter(|(_, billed)| self.bounds.is_deleted(billed.offering, at));
         for (provider, machine) in deleted.filter_map(|(machine, _)| split(machine)) {
-            world.clouds.entry(provider).and_modify(|cloud| cloud.kill(&machine));
+            if let Some(cloud) = world.clouds.get_mut(&provider) {
+                cloud.kill(&machine);
+            }
         }
     }
 
-    /// Each look at the workload causes a plan, so a quiet cluster is looked at less often.
-    fn prompt_ostler(&mut self, simulation: &mut Simulation, rest: Millis) {
+    /// Makes Ostler poll the provider and the workload. Each observation of the workload causes a plan, so a quiet
+    /// cluster is observed only once in `quiet_interval`.
+    fn trigger_polls(&mut self, simulation: &mut Simulation, quiet_interval: Millis) {
         simulation.look_at(Source::Provider(self.provider.clone()));
 
         let now = simulation.world.now;
-        if self.last_look.is_some_and(|at| now.since(at) < rest) && self.is_quiet(simulation) {
+        if self.last_observed_at.is_some_and(|at| now.since(at) < quiet_interval) && self.is_quiet(simulation)
+        {
             return;
         }
 
-        self.last_look = Some(now);
-        simulation.look_at(Source::Workload(self.trial.history.workload.clone()));
+        self.last_observed_at = Some(now);
+        simulation.look_at(Source::Workload(self.case.history.workload.clone()));
     }
 
+    /// Whether a Kubernetes cluster is unchanged since its last observation, and no node is starting, draining or
+    /// waiting for its removal.
     fn is_quiet(&self, simulation: &Simulation) -> bool {
-        let workload = &self.trial.history.workload;
+        let workload = &self.case.history.workload;
         let site = &simulation.world.sites[workload];
         let Some(plan) = simulation.plans.get(workload) else { return false };
         let mut states = site.records.values().map(|record| record.state().name());
 
         site.cluster.kube().is_some_and(VirtualKube::is_as_last_seen)
             && plan.report.hold.is_none()
-            && plan.report.instances.iter().all(|one| one.goes_at.is_none())
+            && plan.report.instances.iter().all(|instance| instance.goes_at.is_none())
             && states.all(|state| state == StateName::Running || state.is_final())
     }
 
+    /// Measures the step that began at `since`.
     fn measure(&mut self, simulation: &Simulation, since: Timestamp) {
-        let workload = &self.trial.history.workload;
+        let workload = &self.case.history.workload;
         let report = simulation.plans.get(workload).map(|plan| &plan.report);
         self.meter.measure(&simulation.world.sites[workload], report, since, simulation.world.now);
     }
 
-    /// Ostler must not replace a node of an offering that its settings do not have. Returns whether a maximum has changed.
+    /// Lowers the maximum of each offering that the configuration does not have to its remaining nodes, so that Ostler
+    /// launches no new one. Returns whether a maximum has changed.
     fn shrink_former_offerings(&self, site: &mut Site) -> bool {
         let mut has_changed = false;
-        for &offering in &self.trial.fleet.former {
-            let pool = &mut site.setup.offerings[offering];
-            let nodes = self
-                .meter
-                .open
-                .values()
-                .filter(|lease| lease.offering == offering && !lease.is_launched)
-                .count() as u32;
-            has_changed |= nodes < pool.max;
-            pool.max = pool.max.min(nodes);
+        for &index in &self.case.fleet.former {
+            let offering = &mut site.setup.offerings[index];
+            let remaining =
+                self.meter.open.values().filter(|billed| billed.offering == index && !billed.is_launched);
+            let nodes = remaining.count() as u32;
+            has_changed |= nodes < offering.max;
+            offering.max = offering.max.min(nodes);
         }
         has_changed
     }
 
     fn finish(mut self, world: &World) -> Outcome {
         self.meter.service.usage += self.controllers.rounding;
-        self.meter.finish(&world.sites[&self.trial.history.workload], world.now)
+        self.meter.finish(&world.sites[&self.case.history.workload], world.now)
     }
 }
 
-/// Work that had not ended when the recording did must not end sooner for Ostler.
-fn work(request: &Request, now: Timestamp) -> impl Iterator<Item = Work> {
-    let lasts = request.ran.filter(|_| !request.is_open).unwrap_or(Millis::NEVER);
-    std::iter::repeat_n(Work::new(now, lasts, request.kind.clone()), request.count as usize)
+/// The simulator's work for a recorded request. Work that outlived the recording never ends, so that it does not end
+/// sooner under Ostler.
+fn simulated_work(request: &Request, now: Timestamp) -> impl Iterator<Item = Work> {
+    let run_time = if request.is_open { Millis::NEVER } else { request.ran.unwrap_or(Millis::NEVER) };
+    std::iter::repeat_n(Work::new(now, run_time, request.kind.clone()), request.count as usize)
 }
 
-/// New nodes get what the recorded nodes of their offering had beyond its settings, and the labels that follow from their zone.
-fn describe_nodes(trial: &Trial<'_>, apps: &[RecordedApp], site: &mut Site) {
-    let mut shared: BTreeMap<usize, Labels> = BTreeMap::new();
-    for (_, life, offering) in trial.members().filter(|(_, life, _)| life.ready_at.is_some()) {
-        let Some(node) = life.kube() else { continue };
-        let labels = shared.entry(offering).or_insert_with(|| node.labels.clone());
+/// Gives the nodes that Ostler will launch the size and the further labels that the recorded nodes of their offering
+/// had, and the labels that follow from their zone.
+fn describe_new_nodes(case: &Trial<'_>, apps: &[RecordedApp], site: &mut Site) {
+    // Find the labels that all ready nodes of an offering share, apart from those that name a node.
+    let mut shared_labels: BTreeMap<usize, Labels> = BTreeMap::new();
+    for member in case.members().filter(|member| member.node.ready_at.is_some()) {
+        let Some(node) = member.node.kube() else { continue };
+        let labels = shared_labels.entry(member.offering).or_insert_with(|| node.labels.clone());
         labels.retain(|key, value| {
             node.labels.get(key) == Some(&*value) && &**key != HOSTNAME && **value != *node.id.as_str()
         });
-        site.habits.entry(trial.fleet.offerings[offering].id.clone()).or_default().allocatable =
-            life.allocatable();
+        site.habits.entry(case.fleet.offerings[member.offering].id.clone()).or_default().allocatable =
+            member.node.allocatable();
     }
     site.configured();
 
     let specs = apps.iter().map(|app| &*app.spec).collect::<BTreeSet<_>>().into_iter().cloned();
     let zone_labels = ZoneLabels::of(&kube::Cluster { specs: specs.collect(), ..kube::Cluster::default() });
     let AnyCluster::Kube(cluster) = &mut site.cluster else { return };
-    for (offering, pool) in trial.fleet.offerings.iter().enumerate() {
-        let mut labels = shared.remove(&offering).unwrap_or_default();
-        labels.extend(node_labels(pool).iter().map(|(key, value)| (key.clone(), value.clone())));
+    for (index, offering) in case.fleet.offerings.iter().enumerate() {
+        let mut labels = shared_labels.remove(&index).unwrap_or_default();
+        labels.extend(node_labels(offering).iter().map(|(key, value)| (key.clone(), value.clone())));
         let missing = zone_labels.missing(&labels);
         labels.extend(missing);
-        cluster.known_labels.insert(pool.id.clone(), labels);
+        cluster.known_labels.insert(offering.id.clone(), labels);
     }
 }

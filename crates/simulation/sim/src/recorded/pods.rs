@@ -1,4 +1,5 @@
-//! The pods of a recording: where each ran, what it asked for at each time, and which pod took its place.
+//! Tracks the pods of a recording: where each ran, what it requested at each time, and which pod replaced it after an
+//! eviction.
 
 use super::boots::between;
 use super::daemons::DaemonReading;
@@ -13,48 +14,55 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// A ReplicaSet replaces a pod at once, so the two watches may show the successor first.
+/// A ReplicaSet replaces a pod at once, so the watch may show the replacement this long before the eviction.
 const SUCCESSOR_EARLY: Millis = Millis::secs(2);
-/// A StatefulSet replaces a pod when it is gone.
+/// A StatefulSet replaces a pod only when it is gone, and at most this long afterwards.
 const SUCCESSOR_LATE: Millis = Millis::secs(10);
-/// A budget allows less while pods are being moved. A lower value that lasts this long is taken for its own.
-const BUDGET_SETTLES: Millis = Millis::secs(300);
+/// A PodDisruptionBudget allows fewer disruptions while pods are moving. A lower value counts as a change of the budget
+/// itself only if it lasts this long.
+const BUDGET_DIP_MAX: Millis = Millis::secs(300);
 
-/// One pod.
+/// A recorded pod, from its creation to its deletion. DaemonSet pods and static pods are tracked elsewhere.
 #[derive(Debug)]
 pub(super) struct PodLife {
-    /// Its last one, which knows where its volumes are. The requests are those of `stays`.
+    /// The pod's latest spec, which knows where its volumes are. Its requests over time are in the intervals.
     pub(super) spec: Arc<PodSpec>,
     pub(super) owner: Option<Arc<Owner>>,
     pub(super) runs_to_completion: bool,
-    /// There is at least one. The first begins when the pod gets its node, if it does.
+    /// Never empty. The first interval begins when the pod gets its node, if it does.
     stays: Vec<Stay>,
-    /// It had a node when the recording began.
+    /// Whether the pod had a node when the recording began.
     pub(super) was_running: bool,
+    /// Whether the pod existed when the recording began.
     is_initial: bool,
     pub(super) created_at: Millis,
+    /// When the pod was bound. `None` if it never was.
     pub(super) placed_at: Option<Millis>,
+    /// The name of the pod's node.
     pub(super) host: Option<NodeId>,
-    /// When it was deleted, or completed.
+    /// When the pod began to terminate, or completed.
     pub(super) ended_at: Option<Millis>,
+    /// When the pod disappeared from the recording.
     pub(super) gone_at: Option<Millis>,
-    /// Who was removing its node when it ended.
+    /// Who was removing the pod's node when the pod ended.
     displaced_by: Option<Remover>,
-    /// The pod that took its place after an eviction.
+    /// The index of the pod that replaced this one after an eviction.
     pub(super) successor: Option<usize>,
+    /// Whether this pod replaced an evicted one.
     pub(super) is_successor: bool,
 }
 
-/// A time in which neither a pod nor the hold of its node changes.
+/// A period in which neither a pod's requests and eviction rules change, nor the hold of its node.
 #[derive(Debug)]
 pub(super) struct Stay {
     from: Millis,
-    /// By place among the nodes. A pod that waits or whose node is stopped has none.
+    /// The index of the pod's node in the history. `None` while the pod is pending, or its node is stopped.
     pub(super) node: Option<usize>,
     pub(super) spec: Arc<PodSpec>,
     pub(super) eviction: Eviction,
 }
 
+/// Who removed a pod's node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Remover {
     Autoscaler,
@@ -62,21 +70,26 @@ pub(super) enum Remover {
     Other,
 }
 
+/// The demand of a recorded Kubernetes cluster.
 #[derive(Debug)]
 pub(super) struct PodHistory {
+    /// The pods, in the order of their creation.
     pub(super) lives: Vec<PodLife>,
+    /// The labels of each namespace.
     pub(super) namespaces: BTreeMap<Arc<str>, Labels>,
-    /// The changes of DaemonSets, buffers and budgets.
+    /// The changes of DaemonSets, CapacityBuffers and PodDisruptionBudgets.
     pub(super) others: Vec<(Millis, Change)>,
 }
 
 impl PodLife {
-    /// Each stay with its time. `end` is that of a pod which outlives the recording.
+    /// Each interval with its period. If the pod outlives the recording, the last period lasts until `end`.
     pub(super) fn stays(&self, end: Millis) -> impl Iterator<Item = (Range<Millis>, &Stay)> {
-        let ends = self.stays.iter().skip(1).map(|stay| stay.from).chain([self.ended_at.unwrap_or(end)]);
-        self.stays.iter().zip(ends).map(|(stay, to)| (stay.from..to, stay))
+        let ends =
+            self.stays.iter().skip(1).map(|interval| interval.from).chain([self.ended_at.unwrap_or(end)]);
+        self.stays.iter().zip(ends).map(|(interval, to)| (interval.from..to, interval))
     }
 
+    /// The index of the node entry on which the pod started.
     pub(super) fn first_node(&self) -> Option<usize> {
         self.stays.first()?.node
     }
@@ -85,126 +98,145 @@ impl PodLife {
         self.stays.last()?.node
     }
 
+    /// How long the pod was pending, at most until `end`.
     pub(super) fn wait(&self, end: Millis) -> Millis {
         between(self.created_at, self.placed_at.or(self.ended_at).unwrap_or(end))
     }
 
+    /// Who evicted the pod. A pod counts as evicted if it left a node that was being removed, and was replaced.
     pub(super) fn evicted_by(&self) -> Option<Remover> {
         self.successor.and(self.displaced_by)
     }
 }
 
 impl PodHistory {
-    /// For each new node that pods were waiting for, how long the first of them had waited when it appeared.
+    /// For each launched node that pods were waiting for, how long the first of them had waited when the node appeared.
     pub(super) fn leads(&self, nodes: &[NodeLife]) -> Vec<Millis> {
-        let mut leads: BTreeMap<usize, Millis> = BTreeMap::new();
+        let mut lead_times: BTreeMap<usize, Millis> = BTreeMap::new();
         for pod in self.lives.iter().filter(|pod| !pod.is_initial) {
             let Some(node) = pod.first_node().filter(|&node| nodes[node].is_launched) else { continue };
             if pod.created_at <= nodes[node].from {
-                leads.entry(node).or_insert(between(pod.created_at, nodes[node].from));
+                lead_times.entry(node).or_insert(between(pod.created_at, nodes[node].from));
             }
         }
-        leads.into_values().collect()
+        lead_times.into_values().collect()
     }
 }
 
+/// Builds a [`PodHistory`] frame by frame.
 #[derive(Debug, Default)]
 pub(super) struct PodReading {
-    /// Those since the last whole frame.
+    /// The specs that the frames since the last full frame have defined. Pods refer to them by index.
     specs: Vec<Arc<PodSpec>>,
-    /// In the order of their creation.
+    /// The pods, in the order of their creation.
     lives: Vec<PodLife>,
-    /// The pods that exist, by their unique id.
+    /// The index of each pod that exists now, by its UID.
     present: BTreeMap<Arc<str>, usize>,
     namespaces: BTreeMap<Arc<str>, Labels>,
-    /// The number of stays beyond the first of each pod.
-    changes: usize,
+    /// The number of intervals beyond the first of each pod.
+    extra_intervals: usize,
     daemons: DaemonReading,
+    /// The latest CapacityBuffers: a spec and a number of pods for each.
     headroom: Vec<(PodSpec, u32)>,
-    /// Every version of each budget.
+    /// Every version of each PodDisruptionBudget. `None` stands for its deletion.
     budgets: BTreeMap<String, Vec<(Millis, Option<Budget>)>>,
     others: Vec<(Millis, Change)>,
 }
 
 impl PodReading {
+    /// The number of entries so far, which measures the memory in use.
     pub(super) const fn len(&self) -> usize {
-        self.lives.len() + self.changes
+        self.lives.len() + self.extra_intervals
     }
 
+    /// Applies the changes of a frame. `nodes` must have read the same frame before.
     pub(super) fn read(&mut self, now: Moment, mut frame: Frame, nodes: &mut Nodes) {
         if frame.is_whole {
             self.specs.clear();
         }
         self.specs.extend(std::mem::take(&mut frame.specs).into_iter().map(Arc::new));
 
-        self.others.extend(self.daemons.read(&frame, &self.specs).map(|all| (now.at, Change::Daemons(all))));
+        if let Some(daemon_sets) = self.daemons.read(&frame, &self.specs) {
+            self.others.push((now.at, Change::Daemons(daemon_sets)));
+        }
         if !nodes.changed.is_empty() {
-            self.present.values().for_each(|&place| self.lives[place].follow_node(now.at, nodes));
+            for &index in self.present.values() {
+                self.lives[index].follow_node(now.at, nodes);
+            }
         }
 
         for uid in frame.pods.gone_from(&self.present, frame.is_whole) {
-            let Some(place) = self.present.remove(&uid) else { continue };
-            self.lives[place].leave(now.at, nodes);
+            let Some(index) = self.present.remove(&uid) else { continue };
+            self.lives[index].mark_gone(now.at, nodes);
         }
         for (uid, pod) in std::mem::take(&mut frame.pods.set) {
-            self.see(now, uid, pod, nodes);
+            self.read_pod(now, uid, pod, nodes);
         }
-        self.read_others(now.at, frame);
+        self.read_other_objects(now.at, frame);
     }
 
-    fn see(&mut self, now: Moment, uid: Arc<str>, pod: Pod, nodes: &mut Nodes) {
+    /// Adds or updates a pod that the frame shows.
+    fn read_pod(&mut self, now: Moment, uid: Arc<str>, pod: Pod, nodes: &mut Nodes) {
         let Some(spec) = self.specs.get(pod.spec.index()) else { return };
+
+        // A pod that belongs to its node is no demand. A static pod only makes its node smaller.
         if pod.is_of_node() {
             let is_static = pod.owner.is_some_and(|owner| &*owner.kind == "Node");
-            if let Some(&node) = pod.node.and_then(|node| nodes.present.get(&node)).filter(|_| is_static) {
+            if is_static && let Some(&node) = pod.node.and_then(|node| nodes.present.get(&node)) {
                 nodes.lives[node].static_pods.insert(pod.name, spec.requests.clone());
             }
             return;
         }
-        if let Some(&place) = self.present.get(&uid) {
-            let life = &mut self.lives[place];
-            let stays = life.stays.len();
-            life.update(now.at, pod, spec, nodes);
-            self.changes += life.stays.len() - stays;
+
+        if let Some(&index) = self.present.get(&uid) {
+            let recorded = &mut self.lives[index];
+            let intervals_before = recorded.stays.len();
+            recorded.update(now.at, pod, spec, nodes);
+            self.extra_intervals += recorded.stays.len() - intervals_before;
             return;
         }
-        // A pod that is held back asks for nothing until it is let go.
+
+        // A pod that is held back, for example by a scheduling gate, becomes demand only when it is released.
         if pod.terminating || pod.ignored.is_some() {
             return;
         }
-        let mut life = PodLife::new(now, &pod, spec);
-        life.update(now.at, pod, spec, nodes);
+        let mut recorded = PodLife::new(now, &pod, spec);
+        recorded.update(now.at, pod, spec, nodes);
         self.present.insert(uid, self.lives.len());
-        self.lives.push(life);
+        self.lives.push(recorded);
     }
 
-    fn read_others(&mut self, at: Millis, frame: Frame) {
-        let spec = |number: SpecIx| self.specs.get(number.index()).map(|spec| PodSpec::clone(spec));
+    /// Reads the frame's CapacityBuffers, PodDisruptionBudgets and namespaces.
+    fn read_other_objects(&mut self, at: Millis, frame: Frame) {
+        let spec = |index: SpecIx| self.specs.get(index.index()).map(|spec| PodSpec::clone(spec));
         if let Some(headroom) = frame.headroom {
             let headroom: Vec<_> =
-                headroom.iter().filter_map(|one| Some((spec(one.spec)?, one.count))).collect();
+                headroom.iter().filter_map(|buffer| Some((spec(buffer.spec)?, buffer.count))).collect();
             if headroom != self.headroom {
                 self.headroom.clone_from(&headroom);
                 self.others.push((at, Change::Headroom(headroom)));
             }
         }
 
-        let gone =
+        let deleted =
             frame.budgets.gone_from(&self.budgets, frame.is_whole).into_iter().map(|name| (name, None));
-        for (name, budget) in gone.chain(frame.budgets.set.into_iter().map(|(name, one)| (name, Some(one)))) {
+        let updated = frame.budgets.set.into_iter().map(|(name, budget)| (name, Some(budget)));
+        for (name, budget) in deleted.chain(updated) {
             let versions = self.budgets.entry(name).or_default();
             if versions.last().is_none_or(|(_, last)| *last != budget) {
                 versions.push((at, budget));
             }
         }
+
         self.namespaces.extend(frame.namespaces.set);
     }
 
     pub(super) fn finish(mut self) -> PodHistory {
         link_successors(&mut self.lives);
         for (name, versions) in &self.budgets {
-            self.others
-                .extend(settled(versions).map(|(at, one)| (*at, Change::Budget(name.clone(), one.clone()))));
+            for (at, budget) in without_dips(versions) {
+                self.others.push((*at, Change::Budget(name.clone(), budget.clone())));
+            }
         }
         PodHistory { lives: self.lives, namespaces: self.namespaces, others: self.others }
     }
@@ -230,29 +262,38 @@ impl PodLife {
         }
     }
 
+    /// Applies a new version of the pod.
     fn update(&mut self, at: Millis, pod: Pod, spec: &Arc<PodSpec>, nodes: &Nodes) {
         if self.ended_at.is_some() {
             return;
         }
+
+        // Until the pod is bound, only its latest version matters.
         if self.placed_at.is_none() {
-            self.placed_at = pod.node.is_some().then_some(at);
+            if pod.node.is_some() {
+                self.placed_at = Some(at);
+            }
             self.host = pod.node;
             self.stays.clear();
         }
 
-        let eviction = as_simulated(pod.eviction);
-        let is_as_before = |last: &Stay| last.spec.requests == spec.requests && last.eviction == eviction;
-        if !self.stays.last().is_some_and(|last| pod.terminating || is_as_before(last)) {
+        // Begin a new interval if the requests or the eviction rules have changed, unless the pod is terminating.
+        let eviction = simulated_eviction(pod.eviction);
+        let is_unchanged = |last: &Stay| last.spec.requests == spec.requests && last.eviction == eviction;
+        if !self.stays.last().is_some_and(|last| pod.terminating || is_unchanged(last)) {
             let node = self.host.as_ref().and_then(|host| nodes.present.get(host)).copied();
             self.stays.push(Stay { from: at, node, spec: spec.clone(), eviction });
         }
 
-        if pod.terminating { self.end(at, nodes) } else { self.merge(spec) }
+        if pod.terminating { self.mark_ended(at, nodes) } else { self.merge_spec(spec) }
     }
 
+    /// Begins a new interval if the latest frame has given the pod's node a new entry, or has stopped it.
     fn follow_node(&mut self, at: Millis, nodes: &Nodes) {
-        if let Some(host) = self.host.as_ref().filter(|host| nodes.changed.contains(*host))
-            && let Some(last) = self.stays.last().filter(|_| self.ended_at.is_none())
+        if self.ended_at.is_none()
+            && let Some(host) = &self.host
+            && nodes.changed.contains(host)
+            && let Some(last) = self.stays.last()
         {
             let node = nodes.present.get(host).copied();
             self.stays.push(Stay {
@@ -264,11 +305,12 @@ impl PodLife {
         }
     }
 
-    fn merge(&mut self, spec: &Arc<PodSpec>) {
+    /// Takes the new spec, but keeps earlier labels. A recorded spec has only the labels that some selector used at the
+    /// time.
+    fn merge_spec(&mut self, spec: &Arc<PodSpec>) {
         if self.spec == *spec {
             return;
         }
-        // A spec has only the labels that selectors ask for at the moment.
         let mut merged = PodSpec::clone(spec);
         for (key, value) in self.spec.labels.iter().filter(|(key, _)| !spec.labels.contains_key(*key)) {
             merged.labels.insert(key.clone(), value.clone());
@@ -276,27 +318,32 @@ impl PodLife {
         self.spec = if merged == **spec { spec.clone() } else { Arc::new(merged) };
     }
 
-    fn end(&mut self, at: Millis, nodes: &Nodes) {
+    /// Notes the end of the pod's work, and whether its node was being removed at that time.
+    fn mark_ended(&mut self, at: Millis, nodes: &Nodes) {
         if self.ended_at.is_some() {
             return;
         }
         self.ended_at = Some(at);
+
         let Some(node) = self.last_node().map(|node| &nodes.lives[node]) else { return };
         self.displaced_by = match node.hold {
             Some(Hold::Cordoned | Hold::NotReady) => Some(Remover::Other),
             _ if node.leaving_since.is_some() => Some(Remover::Autoscaler),
-            _ => node.to.map(|_| Remover::Other),
+            _ if node.to.is_some() => Some(Remover::Other),
+            _ => None,
         };
     }
 
-    fn leave(&mut self, at: Millis, nodes: &mut Nodes) {
-        self.end(at, nodes);
+    /// Notes that the pod has disappeared from the recording.
+    fn mark_gone(&mut self, at: Millis, nodes: &mut Nodes) {
+        self.mark_ended(at, nodes);
         self.gone_at = Some(at);
         if let Some(node) = self.last_node() {
             nodes.lives[node].emptied_at = at;
         }
     }
 
+    /// Whether this pod resembles `other`, and replaces no pod yet.
     fn could_replace(&self, other: &Self) -> bool {
         !self.is_successor
             && self.spec.requests == other.spec.requests
@@ -304,62 +351,65 @@ impl PodLife {
     }
 }
 
-/// Finds the pod that its controller made in place of each one that left a node which was being removed.
-fn link_successors(lives: &mut [PodLife]) {
+/// Links each pod that left a node during its removal to the pod that its controller created in its place.
+fn link_successors(pods: &mut [PodLife]) {
     let mut by_owner: BTreeMap<Arc<str>, Vec<usize>> = BTreeMap::new();
-    for (place, pod) in lives.iter().enumerate() {
+    for (index, pod) in pods.iter().enumerate() {
         if let Some(owner) = &pod.owner {
-            by_owner.entry(owner.uid.clone()).or_default().push(place);
+            by_owner.entry(owner.uid.clone()).or_default().push(index);
         }
     }
 
     for siblings in by_owner.values() {
         let mut displaced: Vec<usize> =
-            siblings.iter().copied().filter(|&pod| lives[pod].displaced_by.is_some()).collect();
-        displaced.sort_by_key(|&pod| lives[pod].ended_at);
+            siblings.iter().copied().filter(|&pod| pods[pod].displaced_by.is_some()).collect();
+        displaced.sort_by_key(|&pod| pods[pod].ended_at);
         for pod in displaced {
-            let Some(successor) = find_successor(lives, siblings, pod) else { continue };
-            lives[pod].successor = Some(successor);
-            lives[successor].is_successor = true;
+            let Some(successor) = find_successor(pods, siblings, pod) else { continue };
+            pods[pod].successor = Some(successor);
+            pods[successor].is_successor = true;
         }
     }
 }
 
-fn find_successor(lives: &[PodLife], siblings: &[usize], place: usize) -> Option<usize> {
-    let pod = &lives[place];
+/// The first of `siblings` that was created around the end of the pod at `index`, and could replace it.
+fn find_successor(pods: &[PodLife], siblings: &[usize], index: usize) -> Option<usize> {
+    let pod = &pods[index];
     let earliest = between(SUCCESSOR_EARLY, pod.ended_at?);
     let latest = Millis(pod.gone_at.unwrap_or(Millis::NEVER).0 + SUCCESSOR_LATE.0);
 
-    let first = siblings.partition_point(|&other| other <= place || lives[other].created_at < earliest);
-    let mut in_time =
-        siblings[first..].iter().copied().take_while(|&other| lives[other].created_at <= latest);
-    in_time.find(|&other| !lives[other].is_initial && lives[other].could_replace(pod))
+    let first = siblings.partition_point(|&other| other <= index || pods[other].created_at < earliest);
+    let mut in_time = siblings[first..].iter().copied().take_while(|&other| pods[other].created_at <= latest);
+    in_time.find(|&other| !pods[other].is_initial && pods[other].could_replace(pod))
 }
 
-/// Drops the marks of drains in progress. Simulated Ray workers cannot be asked to leave, so busy ones are protected.
-fn as_simulated(eviction: Eviction) -> Eviction {
-    let is_busy = eviction.worker.is_some_and(|worker| worker.is_busy);
+/// A pod's eviction rules without the state of the drains that were in progress. Simulated Ray workers cannot be asked
+/// to move their work, so a busy one is protected instead.
+fn simulated_eviction(eviction: Eviction) -> Eviction {
+    let is_busy_worker = eviction.worker.is_some_and(|worker| worker.is_busy);
     Eviction {
         worker: None,
-        safe: eviction.safe.or(is_busy.then_some(false)),
+        safe: if is_busy_worker { eviction.safe.or(Some(false)) } else { eviction.safe },
         is_exempt_from_budget: false,
         surge: eviction.surge.map(|_| Surge::Possible),
         ..eviction
     }
 }
 
-/// The versions of a budget, without the dips that evictions and rollouts of the time caused.
-fn settled(versions: &[(Millis, Option<Budget>)]) -> impl Iterator<Item = &(Millis, Option<Budget>)> {
+/// The versions of a PodDisruptionBudget, without the brief dips that the recorded evictions and rollouts caused.
+fn without_dips(versions: &[(Millis, Option<Budget>)]) -> Vec<&(Millis, Option<Budget>)> {
     let ends = versions.iter().skip(1).map(|(at, _)| *at).chain([Millis::NEVER]);
-    let mut kept: Option<&Budget> = None;
-    versions.iter().zip(ends).filter_map(move |(version, until)| {
-        let (at, budget) = version;
-        let is_brief = between(*at, until) < BUDGET_SETTLES;
-        let is_dip = |(new, old): (&Budget, &Budget)| new == old || is_brief && new.allowed < old.allowed;
-        if budget.as_ref().zip(kept).is_some_and(is_dip) {
-            return None;
+    let mut kept: Vec<&(Millis, Option<Budget>)> = Vec::new();
+    for (version, until) in versions.iter().zip(ends) {
+        if let (at, Some(new)) = version
+            && let Some((_, Some(old))) = kept.last()
+        {
+            let is_dip = between(*at, until) < BUDGET_DIP_MAX && new.allowed < old.allowed;
+            if is_dip || new == old {
+                continue;
+            }
         }
-        kept = budget.as_ref();
-        Some(version)
-    })
+        kept.push(version);
+    }
+    kept
 }

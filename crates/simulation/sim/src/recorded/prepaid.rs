@@ -1,12 +1,13 @@
-//! Prepaid machines cost the same whether or not they run. A pool is taken to have paid for the most that it ever had.
+//! Bills the prepaid machines of a replay, which cost the same whether or not they run. A pool is assumed to have paid for
+//! the most prepaid machines that it had at once.
 
+use super::case::Trial;
 use super::outcome::{Lease, rate};
-use super::trial::Trial;
 use ostler_model::Millis;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// A time during which a pool paid this much per hour.
+/// A period during which a pool paid `rate` per hour.
 #[derive(Debug, Clone)]
 pub(super) struct Charge<'t> {
     pub(super) pool: &'t str,
@@ -17,39 +18,40 @@ pub(super) struct Charge<'t> {
 impl Trial<'_> {
     /// The hourly price that each pool with prepaid machines pays at least.
     pub(super) fn commitments(&self) -> BTreeMap<&str, f64> {
-        let lives = self.members().map(|(_, node, offering)| {
-            Lease::new(offering, node.from..node.to.unwrap_or(self.history.length))
+        let spans = self.members().map(|member| {
+            Lease::new(member.offering, member.node.from..member.node.to.unwrap_or(self.history.length))
         });
-        let lives = Vec::from_iter(lives.filter(|lease| self.fleet.is_prepaid(lease.offering)));
+        let prepaid = Vec::from_iter(spans.filter(|billed| self.fleet.is_prepaid(billed.offering)));
 
         let mut commitments = BTreeMap::new();
-        for lease in &lives {
-            let pool = self.pool_of(lease);
+        for billed in &prepaid {
+            let pool = self.pool_name(billed);
             commitments.entry(pool).or_insert_with(|| {
-                self.in_use(pool, &lives).iter().map(|charge| charge.rate).fold(0.0, f64::max)
+                self.prepaid_in_use(pool, &prepaid).iter().map(|charge| charge.rate).fold(0.0, f64::max)
             });
         }
         commitments
     }
 
-    /// What is paid beyond these leases.
-    pub(super) fn unused_commitments(&self, leases: &[Lease]) -> Vec<Charge<'_>> {
+    /// The charges for the prepaid capacity that the nodes with these spans leave unused.
+    pub(super) fn unused_commitments(&self, spans: &[Lease]) -> Vec<Charge<'_>> {
         let mut unused = Vec::new();
         for (pool, committed) in self.commitments() {
-            let below = self.in_use(pool, leases).into_iter().filter(|charge| charge.rate < committed);
+            let below = self.prepaid_in_use(pool, spans).into_iter().filter(|charge| charge.rate < committed);
             unused.extend(below.map(|charge| Charge { rate: committed - charge.rate, ..charge }));
         }
         unused
     }
 
-    /// The price of the pool's prepaid machines, from the start of the recording to its end.
-    fn in_use<'t>(&self, pool: &'t str, leases: &[Lease]) -> Vec<Charge<'t>> {
+    /// The hourly price of the pool's prepaid machines among these spans, for each period of the recording.
+    fn prepaid_in_use<'t>(&self, pool: &'t str, spans: &[Lease]) -> Vec<Charge<'t>> {
         let mut changes = BTreeMap::from([(Millis(0), 0.0), (self.history.length, 0.0)]);
-        for lease in
-            leases.iter().filter(|lease| self.fleet.is_prepaid(lease.offering) && self.pool_of(lease) == pool)
+        for billed in spans
+            .iter()
+            .filter(|billed| self.fleet.is_prepaid(billed.offering) && self.pool_name(billed) == pool)
         {
-            *changes.entry(lease.from).or_default() += rate(&self.fleet, lease.offering);
-            *changes.entry(lease.to).or_default() -= rate(&self.fleet, lease.offering);
+            *changes.entry(billed.from).or_default() += rate(&self.fleet, billed.offering);
+            *changes.entry(billed.to).or_default() -= rate(&self.fleet, billed.offering);
         }
 
         let mut rate = 0.0;
@@ -61,7 +63,7 @@ impl Trial<'_> {
         charges
     }
 
-    fn pool_of(&self, lease: &Lease) -> &str {
-        self.fleet.offerings[lease.offering].pool.name.as_str()
+    fn pool_name(&self, billed: &Lease) -> &str {
+        self.fleet.offerings[billed.offering].pool.name.as_str()
     }
 }

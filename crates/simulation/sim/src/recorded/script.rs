@@ -1,13 +1,14 @@
-//! What was asked of a Kubernetes cluster, apart from what its autoscaler did.
+//! Turns the recorded pods into a [`DemandScript`]: what the controllers of a Kubernetes cluster asked for, apart from
+//! what its autoscaler did.
 //!
-//! A replica that was evicted and the one that took its place are one, so evictions add no demand. A pod that runs to
+//! A replica that was evicted and the pod that replaced it count as one, so evictions add no demand. A pod that runs to
 //! completion keeps its run time, but not its wait.
 
 use super::boots::{between, hours, median};
+use super::case::Trial;
 use super::daemons::Daemons;
 use super::outcome::Service;
 use super::pods::{PodLife, Remover, Stay};
-use super::trial::Trial;
 use ostler_model::Millis;
 use ostler_model::kube::{
     Budget, Eviction, Field, HOSTNAME, KubeNode, NodeOperator, NodeRequirement, Owner, PodSpec, VolumeNeed,
@@ -21,6 +22,7 @@ use std::sync::Arc;
 /// and the held one, as it would during an upgrade.
 const BRIEF_HOLD: Millis = Millis::secs(3600);
 
+/// The demand of a Kubernetes cluster over time, as changes to the replicas of apps.
 #[derive(Debug, Default)]
 pub(super) struct Script {
     pub(super) apps: Vec<RecordedApp>,
@@ -30,92 +32,100 @@ pub(super) struct Script {
     pub(super) copied: Service,
 }
 
-/// Equal pods of one controller.
+/// A set of equal pods of one controller.
 #[derive(Debug)]
 pub(super) struct RecordedApp {
     pub(super) spec: Arc<PodSpec>,
     pub(super) owner: Option<Arc<Owner>>,
     pub(super) eviction: Eviction,
-    /// Its pods end when they have run for their time, and not at a certain moment.
+    /// Whether the pods end when they have run for their time, and not at a recorded moment.
     pub(super) completes: bool,
-    /// How long its pods took to stop.
+    /// The median time that the pods took to terminate.
     pub(super) grace_period: Millis,
 }
 
-/// A change of what is asked for. Apps are known by their place in [`Script::apps`], and nodes by theirs in the history.
+/// A change of the demand. An app is an index in the script's `apps`, and a node is an index in the history.
 #[derive(Debug, Clone)]
 pub(super) enum Change {
-    /// One more pod. `node` is where it was when the recording began.
-    Arrive {
-        app: usize,
-        runs: Millis,
-        node: Option<usize>,
-    },
-    /// One fewer. Its controller chooses which, unless the app still has a pod on `node`.
-    Leave {
-        app: usize,
-        node: Option<usize>,
-    },
-    /// A pod gets other requests or annotations in place.
-    Update {
-        from: usize,
-        to: usize,
-        node: Option<usize>,
-    },
+    /// The app gets one more replica, which ran for `run_time`. `node` is where it ran when the recording began.
+    Arrive { app: usize, run_time: Millis, node: Option<usize> },
+    /// The app loses one replica: one on `node` if it still has one there, or else the one that its controller chooses.
+    Leave { app: usize, node: Option<usize> },
+    /// A pod gets other requests or annotations in place, and so moves from one app to another.
+    Update { from: usize, to: usize, node: Option<usize> },
+    /// Replaces all DaemonSets.
     Daemons(Daemons),
+    /// Replaces all CapacityBuffers, each given by a spec and a number of pods.
     Headroom(Vec<(PodSpec, u32)>),
-    /// `allowed` is how many of its pods may be unavailable. `None`: it was deleted.
+    /// Sets the named PodDisruptionBudget, or deletes it if `None`. Its `allowed` is how many of its pods may be
+    /// unavailable.
     Budget(String, Option<Budget>),
 }
 
-/// A time for which a pod is simulated as one of an app.
+/// A period for which a recorded pod is simulated as a replica of one app.
 #[derive(Debug)]
 struct Phase<'h> {
     pod: &'h PodLife,
     app: usize,
     node: Option<usize>,
-    asked_at: Millis,
-    runs: Range<Millis>,
-    /// The phase before it ended as this one began, or by an eviction.
-    follows: bool,
+    /// When the simulated pod is created or changed.
+    requested_at: Millis,
+    /// When the recorded pod ran.
+    span: Range<Millis>,
+    /// Whether the previous phase ended as this one began, or by an eviction.
+    continues_previous: bool,
 }
 
-/// The controller or else the place of a pod, whether it runs to completion, and its spec.
-type AppKey<'h> = (Result<&'h str, usize>, bool, Arc<PodSpec>);
+/// What the pods of one app have in common, apart from their eviction rules.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct AppKey<'h> {
+    owner: AppOwner<'h>,
+    completes: bool,
+    spec: Arc<PodSpec>,
+}
 
-struct Writer<'t, 'h> {
-    trial: &'t Trial<'h>,
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum AppOwner<'h> {
+    /// The UID of the pods' controller.
+    Controller(&'h str),
+    /// The index of a pod without a controller, which is an app by itself.
+    BarePod(usize),
+}
+
+/// Builds a script from one chain of pods at a time. A chain is a pod and the pods that replaced it after evictions.
+struct ScriptBuilder<'t, 'h> {
+    case: &'t Trial<'h>,
     script: Script,
-    /// Evictions have no order, so the apps of one key are searched for theirs.
-    known: BTreeMap<AppKey<'h>, Vec<usize>>,
-    stop_times: BTreeMap<usize, Vec<Millis>>,
+    /// The apps with each key. Eviction rules have no order, so they cannot be part of the key.
+    apps_by_key: BTreeMap<AppKey<'h>, Vec<usize>>,
+    /// For each app, how long each of its pods took to terminate.
+    termination_times: BTreeMap<usize, Vec<Millis>>,
     /// The nodes that have had a pod from the start which can run nowhere else.
-    anchors: BTreeSet<usize>,
+    nodes_with_bound_pods: BTreeSet<usize>,
 }
 
 impl Script {
-    pub(super) fn of(trial: &Trial<'_>) -> Self {
-        let pods = &trial.history.pods;
-        let script = Self { changes: pods.others.clone(), ..Self::default() };
-        let mut writer = Writer {
-            trial,
-            script,
-            known: BTreeMap::new(),
-            stop_times: BTreeMap::new(),
-            anchors: BTreeSet::new(),
+    pub(super) fn new(case: &Trial<'_>) -> Self {
+        let history = &case.history.pods;
+        let mut builder = ScriptBuilder {
+            case,
+            script: Self { changes: history.others.clone(), ..Self::default() },
+            apps_by_key: BTreeMap::new(),
+            termination_times: BTreeMap::new(),
+            nodes_with_bound_pods: BTreeSet::new(),
         };
 
-        for first in (0..pods.lives.len()).filter(|&pod| !pods.lives[pod].is_successor) {
+        for first in (0..history.lives.len()).filter(|&pod| !history.lives[pod].is_successor) {
             let mut phases = Vec::new();
-            let mut follows = false;
-            for pod in std::iter::successors(Some(first), |&pod| pods.lives[pod].successor) {
-                follows = writer.add_phases(pod, follows, &mut phases);
+            let mut continues = false;
+            for pod in std::iter::successors(Some(first), |&pod| history.lives[pod].successor) {
+                continues = builder.add_phases(pod, continues, &mut phases);
             }
-            writer.write(&phases);
+            builder.add_changes(&phases);
         }
 
-        let mut script = writer.script;
-        for (app, times) in writer.stop_times {
+        let mut script = builder.script;
+        for (app, times) in builder.termination_times {
             script.apps[app].grace_period = median(times).unwrap_or_default();
         }
         script.changes.sort_by_key(|(at, _)| *at);
@@ -123,47 +133,54 @@ impl Script {
     }
 }
 
-impl<'h> Writer<'_, 'h> {
-    /// `follows`: the pod replaces one that was simulated to its end. Returns the same for its own successor.
-    fn add_phases(&mut self, place: usize, follows: bool, phases: &mut Vec<Phase<'h>>) -> bool {
-        let history = self.trial.history;
-        let pod = &history.pods.lives[place];
-        let Some(arrival) = self.arrival(pod) else { return false };
-        let mut follows = follows && arrival == pod.created_at && !pod.runs_to_completion;
+impl<'h> ScriptBuilder<'_, 'h> {
+    /// Appends the phases of the pod at `index`. `continues` says that it replaces a pod which was simulated to its end.
+    /// Returns the same for the pod's own successor.
+    fn add_phases(&mut self, index: usize, continues: bool, phases: &mut Vec<Phase<'h>>) -> bool {
+        let history = self.case.history;
+        let pod = &history.pods.lives[index];
+        let Some(arrival) = self.arrival_time(pod) else { return false };
+        let mut continues = continues && arrival == pod.created_at && !pod.runs_to_completion;
 
-        for (n, (runs, stay)) in pod.stays(Millis::NEVER).enumerate() {
-            let counted = stay.node.filter(|&node| self.trial.offering_of(node).is_some());
-            let is_held = counted.is_some_and(|node| history.nodes[node].hold.is_some());
-            let length = between(runs.start, runs.end.min(history.length));
+        for (position, (span, interval)) in pod.stays(Millis::NEVER).enumerate() {
+            let compared_node = interval.node.filter(|&node| self.case.offering_of(node).is_some());
+            let is_held = compared_node.is_some_and(|node| history.nodes[node].hold.is_some());
+            let length = between(span.start, span.end.min(history.length));
 
-            if pod.placed_at.is_none() || counted.is_some() && !is_held {
-                let asked_at = if n == 0 { arrival } else { runs.start };
+            if pod.placed_at.is_none() || (compared_node.is_some() && !is_held) {
+                // The pod was pending, or on a node that an autoscaler controls. Ostler must find room for it.
                 phases.push(Phase {
                     pod,
-                    app: self.app(place, stay),
-                    node: stay.node,
-                    asked_at,
-                    runs,
-                    follows,
+                    app: self.find_or_add_app(index, interval),
+                    node: interval.node,
+                    requested_at: if position == 0 { arrival } else { span.start },
+                    span,
+                    continues_previous: continues,
                 });
-                follows = true;
-            } else if let Some(last) = phases.last_mut().filter(|_| follows && is_held && length < BRIEF_HOLD)
+                continues = true;
+            } else if continues
+                && is_held
+                && length < BRIEF_HOLD
+                && let Some(last) = phases.last_mut()
             {
-                last.runs.end = runs.end;
+                last.span.end = span.end;
             } else {
+                // The pod leaves the simulation. Both sides pay for a held node, so both get its work.
                 if is_held {
-                    self.script.copied.usage += Usage::of(&stay.spec.requests).times(hours(length));
+                    self.script.copied.usage += Usage::of(&interval.spec.requests).times(hours(length));
                 }
-                follows = false;
+                continues = false;
             }
         }
-        follows
+        continues
     }
 
-    /// When Ostler is asked for room for the pod, if ever.
-    fn arrival(&mut self, pod: &PodLife) -> Option<Millis> {
-        let history = self.trial.history;
-        if !self.trial.keeps_waits() || !self.trial.has_waited_in_vain(pod) {
+    /// When the simulated pod is created. `None` if it never is.
+    ///
+    /// If long waits are kept, a pod that had one is created just in time for a launch, and its wait is copied.
+    fn arrival_time(&mut self, pod: &PodLife) -> Option<Millis> {
+        let history = self.case.history;
+        if !self.case.keeps_waits() || !self.case.has_waited_in_vain(pod) {
             return Some(pod.created_at);
         }
 
@@ -171,17 +188,20 @@ impl<'h> Writer<'_, 'h> {
         Some(between(history.timing.start(), pod.placed_at?))
     }
 
-    fn app(&mut self, place: usize, stay: &Stay) -> usize {
-        let pod = &self.trial.history.pods.lives[place];
-        let (spec, eviction) = self.as_simulated(pod, stay);
+    /// The app to which the pod at `index` belongs during the interval.
+    fn find_or_add_app(&mut self, index: usize, interval: &Stay) -> usize {
+        let pod = &self.case.history.pods.lives[index];
+        let (spec, eviction) = self.simulated_constraints(pod, interval);
         let completes = pod.runs_to_completion && pod.placed_at.is_some();
-        let owner = pod.owner.as_ref().map(|owner| &*owner.uid).ok_or(place);
+        let owner =
+            pod.owner.as_ref().map_or(AppOwner::BarePod(index), |owner| AppOwner::Controller(&owner.uid));
 
         let apps = &mut self.script.apps;
-        let alike = self.known.entry((owner, completes, spec.clone())).or_default();
-        let app = alike.iter().copied().find(|&app| apps[app].eviction == eviction).unwrap_or(apps.len());
+        let candidates = self.apps_by_key.entry(AppKey { owner, completes, spec: spec.clone() }).or_default();
+        let app =
+            candidates.iter().copied().find(|&app| apps[app].eviction == eviction).unwrap_or(apps.len());
         if app == apps.len() {
-            alike.push(app);
+            candidates.push(app);
             apps.push(RecordedApp {
                 spec,
                 owner: pod.owner.clone(),
@@ -192,84 +212,101 @@ impl<'h> Writer<'_, 'h> {
         }
 
         if let Some((ended_at, gone_at)) = pod.ended_at.zip(pod.gone_at) {
-            self.stop_times.entry(app).or_default().push(between(ended_at, gone_at));
+            self.termination_times.entry(app).or_default().push(between(ended_at, gone_at));
         }
         app
     }
 
-    fn as_simulated(&mut self, pod: &PodLife, stay: &Stay) -> (Arc<PodSpec>, Eviction) {
-        let mut eviction = stay.eviction.clone();
-        let Some(node) = stay.node else { return (pod.spec.clone(), eviction) };
-        let life = &self.trial.history.nodes[node];
-        let mut spec = PodSpec { requests: stay.spec.requests.clone(), ..PodSpec::clone(&pod.spec) };
+    /// The spec and the eviction rules that the simulated pod has during the interval.
+    fn simulated_constraints(&mut self, pod: &PodLife, interval: &Stay) -> (Arc<PodSpec>, Eviction) {
+        let mut eviction = interval.eviction.clone();
+        let Some(node) = interval.node else { return (pod.spec.clone(), eviction) };
+        let recorded_node = &self.case.history.nodes[node];
+        let mut spec = PodSpec { requests: interval.spec.requests.clone(), ..PodSpec::clone(&pod.spec) };
 
-        // Under Ostler, a local volume would have been made on another node, and would have kept its pod there.
-        if let Some(unbound) = life.kube().and_then(|host| without_host(&spec, host)) {
-            self.anchors.extend((pod.was_running && life.is_initial).then_some(node));
-            if !self.anchors.contains(&node) {
+        // Under Ostler, a local volume would have been made on another node, and would have kept its pod there. Only a
+        // node that had such a pod from the start is sure to exist in the simulation too.
+        if let Some(unbound) = recorded_node.kube().and_then(|host| without_binding_to(&spec, host)) {
+            if pod.was_running && recorded_node.is_initial {
+                self.nodes_with_bound_pods.insert(node);
+            }
+            if !self.nodes_with_bound_pods.contains(&node) {
                 spec = unbound;
                 eviction.safe = Some(false);
             }
         }
-        if let Some(offering) = self.trial.offering_of(node) {
-            keep_class(&mut spec, &self.trial.fleet.offerings[offering]);
+        if let Some(offering) = self.case.offering_of(node) {
+            keep_class(&mut spec, &self.case.fleet.offerings[offering]);
         }
 
-        (if spec == *pod.spec { pod.spec.clone() } else { Arc::new(spec) }, eviction)
+        let spec = if spec == *pod.spec { pod.spec.clone() } else { Arc::new(spec) };
+        (spec, eviction)
     }
 
-    fn write(&mut self, phases: &[Phase<'_>]) {
+    /// Writes the changes for the phases of one chain of pods.
+    fn add_changes(&mut self, phases: &[Phase<'_>]) {
         let Script { apps, changes, copied } = &mut self.script;
-        let place = |phase: &Phase<'_>| (&apps[phase.app].spec.node_selector, &apps[phase.app].spec.volumes);
 
-        for seat in phases.chunk_by(|before, next| next.follows && place(before) == place(next)) {
-            let (first, last) = (&seat[0], &seat[seat.len() - 1]);
-            let node = first.node.filter(|_| first.pod.was_running);
-            let runs = between(first.runs.start, last.runs.end);
-            changes.push((first.asked_at, Change::Arrive { app: first.app, runs, node }));
+        // Consecutive phases are one simulated replica, unless the pod had to move to another class or volume.
+        let placement =
+            |phase: &Phase<'_>| (&apps[phase.app].spec.node_selector, &apps[phase.app].spec.volumes);
+        for replica in phases
+            .chunk_by(|previous, next| next.continues_previous && placement(previous) == placement(next))
+        {
+            let first = &replica[0];
+            let last = &replica[replica.len() - 1];
 
-            for pair in seat.windows(2).filter(|pair| pair[0].app != pair[1].app) {
-                changes.push((
-                    pair[1].asked_at,
-                    Change::Update { from: pair[0].app, to: pair[1].app, node: pair[0].node },
-                ));
+            let node = if first.pod.was_running { first.node } else { None };
+            let run_time = between(first.span.start, last.span.end);
+            changes.push((first.requested_at, Change::Arrive { app: first.app, run_time, node }));
+
+            for (previous, next) in replica.iter().zip(&replica[1..]) {
+                if previous.app != next.app {
+                    changes.push((
+                        next.requested_at,
+                        Change::Update { from: previous.app, to: next.app, node: previous.node },
+                    ));
+                }
             }
 
-            if last.runs.end < Millis::NEVER {
-                let goes_on = last.pod.successor.is_some() || last.pod.ended_at != Some(last.runs.end);
-                changes.push((
-                    last.runs.end,
-                    Change::Leave { app: last.app, node: last.node.filter(|_| goes_on) },
-                ));
+            // If the recorded pod lives on or is replaced, that very pod must go. Otherwise its controller chooses.
+            if last.span.end < Millis::NEVER {
+                let lives_on = last.pod.successor.is_some() || last.pod.ended_at != Some(last.span.end);
+                let node = if lives_on { last.node } else { None };
+                changes.push((last.span.end, Change::Leave { app: last.app, node }));
             }
+
             // The simulation repeats this move, so the eviction counts against Ostler too.
-            copied.evictions += usize::from(last.pod.evicted_by() == Some(Remover::Autoscaler));
+            if last.pod.evicted_by() == Some(Remover::Autoscaler) {
+                copied.evictions += 1;
+            }
         }
     }
 }
 
-/// The spec without what binds it to this very node. `None` if nothing does.
-fn without_host(spec: &PodSpec, host: &KubeNode) -> Option<PodSpec> {
-    let is_name = |value: &Arc<str>| **value == *host.id.as_str() || host.labels.get(HOSTNAME) == Some(value);
-    let any_node = || NodeRequirement {
-        field: Field::Label(HOSTNAME.into()),
-        operator: NodeOperator::Exists,
-        values: Vec::new(),
-    };
+/// The spec without the selectors and volume affinities that bind it to this very node. `None` if it has none.
+fn without_binding_to(spec: &PodSpec, host: &KubeNode) -> Option<PodSpec> {
+    let names_host =
+        |value: &Arc<str>| **value == *host.id.as_str() || host.labels.get(HOSTNAME) == Some(value);
 
     let mut unbound = spec.clone();
     if unbound.node_selector.contains_key(HOSTNAME) {
         unbound.node_selector.retain(|key, _| &**key != HOSTNAME);
     }
 
-    let of_volumes = unbound.volumes.iter_mut().filter_map(|volume| match volume {
+    // Replace each requirement that names the node with one that every node meets.
+    let volume_selectors = unbound.volumes.iter_mut().filter_map(|volume| match volume {
         VolumeNeed::Bound { nodes, .. } | VolumeNeed::Unbound { nodes, .. } => nodes.as_mut(),
         VolumeNeed::Zone { .. } | VolumeNeed::Missing { .. } => None,
     });
-    let terms = of_volumes.chain(&mut unbound.node_affinity).flat_map(|selector| &mut selector.0);
+    let terms = volume_selectors.chain(&mut unbound.node_affinity).flat_map(|selector| &mut selector.0);
     for requirement in terms.flat_map(|term| &mut term.requirements) {
-        if requirement.operator == NodeOperator::In && requirement.values.iter().any(is_name) {
-            *requirement = any_node();
+        if requirement.operator == NodeOperator::In && requirement.values.iter().any(names_host) {
+            *requirement = NodeRequirement {
+                field: Field::Label(HOSTNAME.into()),
+                operator: NodeOperator::Exists,
+                values: Vec::new(),
+            };
         }
     }
 

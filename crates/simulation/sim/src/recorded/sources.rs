@@ -1,4 +1,4 @@
-//! Where a saving comes from.
+//! Splits the difference between the recorded and the simulated bill into its sources.
 
 use super::boots::{between, hours};
 use super::outcome::{Lease, Outcome, rate};
@@ -7,39 +7,41 @@ use ostler_savings::{Fleet, Restriction, Usage, class_of};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// The parts add up to the difference of the bills. A part is negative where Ostler costs more.
+/// The sources of a saving. They add up to the difference of the bills, and one is negative where Ostler costs more.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Sources {
-    /// Less time of nodes without work.
+    /// Saved because nodes spend less time without work.
     pub idle_nodes: f64,
-    /// Less capacity for the same work, at the price that its pool paid for capacity.
+    /// Saved because the same work gets less capacity, at the price that its pool paid for capacity.
     pub tighter_packing: f64,
-    /// A lower price for capacity.
+    /// Saved because capacity has a lower price.
     pub other_types: f64,
 }
 
-/// One bill in parts.
+/// One bill, split into the cost of idle and of busy nodes.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Spending {
     pub(super) idle: f64,
-    /// By pool and class of machine.
-    busy: BTreeMap<(PoolName, String), Busy>,
+    /// The cost of busy nodes, by pool and machine class.
+    busy: BTreeMap<(PoolName, String), BusyCost>,
 }
 
+/// What some nodes cost while they had work, and how much capacity they provided in that time.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
-struct Busy {
+struct BusyCost {
     amount: f64,
+    /// In hours, multiplied by [`Usage::weight`].
     capacity: f64,
 }
 
 impl Spending {
-    pub(super) fn of(fleet: &Fleet, leases: &[Lease]) -> Self {
+    pub(super) fn new(fleet: &Fleet, spans: &[Lease]) -> Self {
         let mut spending = Self::default();
-        for lease in leases {
-            let offering = &fleet.offerings[lease.offering];
-            let rate = rate(fleet, lease.offering);
-            let busy_hours = hours(between(lease.idle, lease.length()));
-            spending.idle += rate * (hours(lease.length()) - busy_hours);
+        for billed in spans {
+            let offering = &fleet.offerings[billed.offering];
+            let rate = rate(fleet, billed.offering);
+            let busy_hours = hours(between(billed.idle, billed.length()));
+            spending.idle += rate * (hours(billed.length()) - busy_hours);
 
             let class = class_of(offering, &Restriction::OF_CLASS);
             let busy = spending.busy.entry((offering.pool.name.clone(), class)).or_default();
@@ -49,36 +51,42 @@ impl Spending {
         spending
     }
 
-    fn all_busy(&self) -> Busy {
-        let parts = || self.busy.values();
-        Busy { amount: parts().map(|one| one.amount).sum(), capacity: parts().map(|one| one.capacity).sum() }
+    fn total_busy(&self) -> BusyCost {
+        BusyCost {
+            amount: self.busy.values().map(|cost| cost.amount).sum(),
+            capacity: self.busy.values().map(|cost| cost.capacity).sum(),
+        }
     }
 }
 
-impl Busy {
+impl BusyCost {
+    /// The price of a unit of capacity. `None` if there was no capacity.
     fn unit_price(&self) -> Option<f64> {
         (self.capacity > 0.0).then(|| self.amount / self.capacity)
     }
 }
 
 impl Sources {
+    /// Splits the difference between the `actual` bill and that of `ostler`.
     pub fn of(actual: &Outcome, ostler: &Outcome) -> Self {
-        let (before, after) = (&actual.spending, &ostler.spending);
-        let usual_price = before.all_busy().unit_price();
+        let before = &actual.spending;
+        let after = &ostler.spending;
+        let mean_price = before.total_busy().unit_price();
 
-        // Capacity that moves to another pool keeps the usual price, so what it saves there is due to the type.
+        // Price Ostler's capacity as it was priced before. What a pool has gained gets the old mean price, so that a
+        // move to a cheaper pool counts as a saving by other types.
         let mut at_old_prices = 0.0;
         for (pool, new) in &after.busy {
             let old = before.busy.get(pool).copied().unwrap_or_default();
             let kept = new.capacity.min(old.capacity);
             at_old_prices += kept * old.unit_price().unwrap_or_default();
-            at_old_prices += (new.capacity - kept) * usual_price.unwrap_or_default();
+            at_old_prices += (new.capacity - kept) * mean_price.unwrap_or_default();
         }
 
         Self {
             idle_nodes: before.idle - after.idle,
-            tighter_packing: before.all_busy().amount - at_old_prices,
-            other_types: at_old_prices - after.all_busy().amount,
+            tighter_packing: before.total_busy().amount - at_old_prices,
+            other_types: at_old_prices - after.total_busy().amount,
         }
     }
 }

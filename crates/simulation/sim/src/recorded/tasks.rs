@@ -1,7 +1,9 @@
-//! What was asked of a Ray cluster. A recording shows what waits, and how much of each node is in use.
+//! Infers the tasks of a Ray cluster from a recording, which shows only what is pending and how much of each node is in
+//! use.
 //!
-//! What no longer waits has started. Where the use does not grow to match, the oldest tasks of that shape have ended. Use
-//! that was never seen to wait is split into tasks of known shapes, or else of one GPU or CPU each.
+//! Work that is no longer pending has started. If the resources in use do not cover all running tasks of a shape, the
+//! oldest of them have ended. Resources that no such task explains are split into tasks of known shapes, or else into
+//! tasks of one GPU or one CPU each.
 
 use super::boots::between;
 use super::history::Moment;
@@ -12,37 +14,39 @@ use ostler_wire::changes::Frame;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Tasks of one shape that are followed at a time.
+/// The most pending tasks of one shape that are tracked.
 const TASKS_MAX: u64 = 100_000;
-/// Beyond this many, shapes without tasks are forgotten.
+/// Beyond this many shapes, those without tasks are forgotten.
 const SHAPES_MAX: usize = 100;
-/// The run time of work that started and ended between two observations.
-const UNSEEN: Millis = Millis::secs(1);
-/// Less of a resource than this is left over from rounding.
-const DUST: Quantity = Quantity::ten_thousandths(50);
+/// The assumed run time of work that started and ended between two observations.
+const UNOBSERVED_RUN_TIME: Millis = Millis::secs(1);
+/// An amount of a resource up to this is a rounding error.
+const ROUNDING_ERROR: Quantity = Quantity::ten_thousandths(50);
 
-/// Equal pieces of work that came together.
+/// Equal pieces of Ray work that arrived together: tasks, a placement group, or a call of `request_resources`.
 #[derive(Debug, Clone)]
 pub(super) struct Request {
     pub(super) kind: Kind,
     pub(super) count: u64,
     pub(super) arrived_at: Millis,
-    /// `None` if it still waited at the end.
+    /// `None` if the work was still pending at the end.
     pub(super) started_at: Option<Millis>,
-    /// How long it ran within the recording. `None` if it never started.
+    /// How long the work ran within the recording. `None` if it never started.
     pub(super) ran: Option<Millis>,
-    /// It had not ended when the recording did.
+    /// Whether the work outlived the recording.
     pub(super) is_open: bool,
-    /// It was never seen to wait, so its shape is a guess.
+    /// Whether the shape is a guess, because the work was never observed as pending.
     pub(super) is_guessed: bool,
 }
 
+/// The demand of a recorded Ray cluster.
 #[derive(Debug, Default)]
 pub(super) struct TaskHistory {
     /// In order of arrival.
     pub(super) requests: Vec<Request>,
-    /// For each time that work waited, how long it had when the first new node came.
+    /// For each time that work became pending, how long it took until the first new node appeared.
     pub(super) leads: Vec<Millis>,
+    /// Whether a placement group had bundles of different shapes, and so had to be split.
     pub(super) has_mixed_gangs: bool,
 }
 
@@ -58,6 +62,7 @@ impl TaskHistory {
     }
 }
 
+/// Tasks of one shape that have arrived together, and have not ended yet.
 #[derive(Debug, Clone, Copy)]
 struct Batch {
     count: u64,
@@ -68,9 +73,10 @@ struct Batch {
 
 /// Batches of one shape, the oldest first.
 #[derive(Debug, Default)]
-struct Line(VecDeque<Batch>);
+struct BatchQueue(VecDeque<Batch>);
 
-impl Line {
+impl BatchQueue {
+    /// The number of tasks in all batches.
     fn count(&self) -> u64 {
         self.0.iter().map(|batch| batch.count).sum()
     }
@@ -81,6 +87,7 @@ impl Line {
         }
     }
 
+    /// Removes the `count` oldest tasks, and splits a batch if need be.
     fn take_oldest(&mut self, mut count: u64) -> Vec<Batch> {
         let mut taken = Vec::new();
         while count > 0
@@ -98,34 +105,45 @@ impl Line {
     }
 }
 
+/// The pending and the running tasks of one shape.
 #[derive(Debug, Default)]
-struct Tasks {
-    waiting: Line,
-    running: Line,
+struct ShapeTasks {
+    waiting: BatchQueue,
+    running: BatchQueue,
+    /// Whether Ray has ever reported this shape as pending. If not, the shape is a guess.
     has_waited: bool,
 }
 
+/// Builds a [`TaskHistory`] frame by frame.
 #[derive(Debug, Default)]
 pub(super) struct TaskReading {
+    /// The resources in use on each node.
     used: BTreeMap<NodeId, Resources>,
+    /// What Ray last reported as pending.
     demand: Demand,
-    tasks: BTreeMap<Shape, Tasks>,
+    tasks: BTreeMap<Shape, ShapeTasks>,
+    /// The pending and the running placement groups.
     gangs: BTreeMap<GangId, (Gang, Batch)>,
+    /// The calls of `request_resources` that are in force, each with the time at which it was made.
     floors: Vec<(Floor, Millis)>,
-    /// Since when work has waited without a new node.
-    wanting_since: Option<Millis>,
+    /// Since when work has been pending without a new node appearing.
+    pending_since: Option<Millis>,
+    /// The number of nodes that had ever existed at the previous frame.
     known_nodes: usize,
     history: TaskHistory,
 }
 
 impl TaskReading {
+    /// The number of entries so far, which measures the memory in use.
     pub(super) const fn len(&self) -> usize {
         self.history.requests.len()
     }
 
+    /// Applies the changes of a frame. `nodes` must have read the same frame before.
     pub(super) fn read(&mut self, now: Moment, frame: Frame, nodes: &Nodes) {
-        let has_new_node = std::mem::replace(&mut self.known_nodes, nodes.lives.len()) < nodes.lives.len();
-        if let Some(since) = self.wanting_since.take_if(|_| has_new_node) {
+        let has_new_node = self.known_nodes < nodes.lives.len();
+        self.known_nodes = nodes.lives.len();
+        if has_new_node && let Some(since) = self.pending_since.take() {
             self.history.leads.push(between(since, now.at));
         }
         if frame.used.is_empty() && frame.demand.is_none() {
@@ -137,22 +155,25 @@ impl TaskReading {
         }
         self.used.extend(frame.used.set);
         if let Some(demand) = frame.demand {
-            self.note_demand(now, demand);
+            self.set_demand(now, demand);
         }
 
-        let mut unexplained = Use(self.used.values().filter(|used| !used.0.is_empty()).cloned().collect());
-        self.follow_gangs(now.at, &mut unexplained);
-        self.follow_tasks(now.at, &mut unexplained);
+        // Each step takes the resources that it can explain, and leaves the rest to the next.
+        let mut unexplained =
+            UsedResources(self.used.values().filter(|used| !used.0.is_empty()).cloned().collect());
+        self.update_gangs(now.at, &mut unexplained);
+        self.update_tasks(now.at, &mut unexplained);
         self.guess_tasks(now.at, unexplained);
-        self.follow_floors(now.at);
+        self.update_floors(now.at);
     }
 
-    fn note_demand(&mut self, now: Moment, demand: Demand) {
-        let waits = |demand: &Demand| !demand.tasks.is_empty() || !demand.gangs.is_empty();
-        if !waits(&demand) {
-            self.wanting_since = None;
-        } else if !waits(&self.demand) && !now.is_first {
-            self.wanting_since = Some(now.at);
+    /// Stores what is pending, and begins to track its shapes and placement groups.
+    fn set_demand(&mut self, now: Moment, demand: Demand) {
+        let has_pending_work = |demand: &Demand| !demand.tasks.is_empty() || !demand.gangs.is_empty();
+        if !has_pending_work(&demand) {
+            self.pending_since = None;
+        } else if !has_pending_work(&self.demand) && !now.is_first {
+            self.pending_since = Some(now.at);
         }
 
         for task in &demand.tasks {
@@ -165,7 +186,8 @@ impl TaskReading {
         self.demand = demand;
     }
 
-    fn follow_gangs(&mut self, at: Millis, unexplained: &mut Use) {
+    /// Starts the placement groups that are no longer pending, and ends those whose bundles are no longer in use.
+    fn update_gangs(&mut self, at: Millis, unexplained: &mut UsedResources) {
         for (id, (gang, mut batch)) in std::mem::take(&mut self.gangs) {
             if self.demand.gangs.iter().any(|waiting| waiting.id == id) {
                 self.gangs.insert(id, (gang, batch));
@@ -181,23 +203,26 @@ impl TaskReading {
         }
     }
 
-    fn follow_tasks(&mut self, at: Millis, unexplained: &mut Use) {
+    /// Adds, starts and ends the tasks of the known shapes.
+    fn update_tasks(&mut self, at: Millis, unexplained: &mut UsedResources) {
         for (shape, tasks) in largest_first(&mut self.tasks) {
-            let reported = self.demand.tasks.iter().filter(|task| task.shape == *shape);
-            let reported = reported.fold(0_u64, |sum, task| sum.saturating_add(task.count)).min(TASKS_MAX);
-            let waited = tasks.waiting.count();
-            let count = reported.saturating_sub(waited);
+            // If more tasks are pending than before, the difference has arrived. If fewer are, the oldest have started.
+            let reports = self.demand.tasks.iter().filter(|task| task.shape == *shape);
+            let pending = reports.fold(0_u64, |sum, task| sum.saturating_add(task.count)).min(TASKS_MAX);
+            let pending_before = tasks.waiting.count();
+            let count = pending.saturating_sub(pending_before);
             tasks.waiting.push(Batch { count, arrived_at: at, started_at: None, is_guessed: false });
 
             let was_running = !tasks.running.0.is_empty();
-            for batch in tasks.waiting.take_oldest(waited.saturating_sub(reported)) {
+            for batch in tasks.waiting.take_oldest(pending_before.saturating_sub(pending)) {
                 tasks.running.push(Batch { started_at: Some(at), ..batch });
             }
 
+            // The running tasks that the resources in use do not cover have ended.
             let expected = tasks.running.count();
             let found = unexplained.take(&shape.resources, expected);
             for batch in tasks.running.take_oldest(expected - found) {
-                // The time of tasks that came and went between two observations is in that of the tasks that were seen.
+                // If tasks started and ended between two observations, the observed tasks already account for their time.
                 let is_covered = batch.started_at == Some(at) && (was_running || found > 0);
                 if !is_covered {
                     self.history.add(Kind::Task(shape.clone()), batch, at, false);
@@ -205,32 +230,38 @@ impl TaskReading {
             }
         }
 
+        // Shapes that were once pending are kept for later guesses, unless there are too many.
         let keeps_shapes = self.tasks.len() <= SHAPES_MAX;
         self.tasks.retain(|_, tasks| {
-            tasks.has_waited && keeps_shapes || !tasks.waiting.0.is_empty() || !tasks.running.0.is_empty()
+            (tasks.has_waited && keeps_shapes) || !tasks.waiting.0.is_empty() || !tasks.running.0.is_empty()
         });
     }
 
-    fn guess_tasks(&mut self, at: Millis, mut unexplained: Use) {
+    /// Invents running tasks for the resources that nothing else explains. They started without ever being pending.
+    fn guess_tasks(&mut self, at: Millis, mut unexplained: UsedResources) {
         let guess = |count| Batch { count, arrived_at: at, started_at: Some(at), is_guessed: true };
-        let mut beside_gpus = Vec::new();
+        let mut with_unexplained_gpus = Vec::new();
         for (shape, tasks) in largest_first(&mut self.tasks) {
             // The CPUs beside a GPU that no known shape explains are likely to belong to its task.
             if shape.resources.get("GPU").is_zero() {
-                beside_gpus.extend(unexplained.0.extract_if(.., |node| node.get("GPU") > DUST));
+                with_unexplained_gpus
+                    .extend(unexplained.0.extract_if(.., |node| node.get("GPU") > ROUNDING_ERROR));
             }
-            if tasks.has_waited && !is_free(&shape.resources) {
+            if tasks.has_waited && !requests_nothing(&shape.resources) {
                 tasks.running.push(guess(unexplained.take(&shape.resources, TASKS_MAX)));
             }
         }
 
-        for (resources, count) in unexplained.0.iter().chain(&beside_gpus).filter_map(split) {
+        for (resources, count) in
+            unexplained.0.iter().chain(&with_unexplained_gpus).filter_map(split_into_tasks)
+        {
             let shape = Shape { resources, selectors: Vec::new() };
             self.tasks.entry(shape).or_default().running.push(guess(count));
         }
     }
 
-    fn follow_floors(&mut self, at: Millis) {
+    /// Ends the calls of `request_resources` that Ray no longer reports, and notes new ones.
+    fn update_floors(&mut self, at: Millis) {
         for (floor, since) in self.floors.extract_if(.., |(floor, _)| !self.demand.floors.contains(floor)) {
             self.history.add_floor(&floor, since, at, false);
         }
@@ -241,6 +272,7 @@ impl TaskReading {
         }
     }
 
+    /// Returns the history, with the work that is still pending or running at `end`.
     pub(super) fn finish(self, end: Millis) -> TaskHistory {
         let mut history = self.history;
         for (shape, tasks) in self.tasks {
@@ -262,13 +294,14 @@ impl TaskReading {
 }
 
 impl TaskHistory {
+    /// Adds work that ended at `end`, or that was still there at the end of the recording if `is_open`.
     fn add(&mut self, kind: Kind, batch: Batch, end: Millis, is_open: bool) {
         let Batch { count, arrived_at, started_at, is_guessed } = batch;
-        let ran = started_at.map(|at| if at < end { between(at, end) } else { UNSEEN });
+        let ran = started_at.map(|at| if at < end { between(at, end) } else { UNOBSERVED_RUN_TIME });
         self.requests.push(Request { kind, count, arrived_at, started_at, ran, is_open, is_guessed });
     }
 
-    /// A simulated placement group has equal bundles.
+    /// Adds a placement group. A simulated group has equal bundles, so this adds one group for each shape.
     fn add_gang(&mut self, gang: &Gang, batch: Batch, end: Millis, is_open: bool) {
         let mut parts: BTreeMap<&Shape, u64> = BTreeMap::new();
         for bundle in &gang.bundles {
@@ -287,6 +320,7 @@ impl TaskHistory {
         }
     }
 
+    /// Adds a call of `request_resources` that was in force from `since` to `end`.
     fn add_floor(&mut self, floor: &Floor, since: Millis, end: Millis, is_open: bool) {
         let batch = Batch { count: 1, arrived_at: since, started_at: Some(since), is_guessed: false };
         for task in &floor.tasks {
@@ -295,27 +329,28 @@ impl TaskHistory {
     }
 }
 
-/// What is in use on each node.
+/// The resources that are in use on each node.
 #[derive(Debug, Clone)]
-struct Use(Vec<Resources>);
+struct UsedResources(Vec<Resources>);
 
-impl Use {
-    /// Takes away up to `most` of this shape, and returns how many there were. A shape without resources is never seen.
-    fn take(&mut self, shape: &Resources, most: u64) -> u64 {
-        let asked = || shape.iter().filter(|(_, amount)| *amount > Quantity::ZERO);
+impl UsedResources {
+    /// Subtracts up to `max` tasks of this shape, and returns how many there were. Tasks without resources are never
+    /// found.
+    fn take(&mut self, shape: &Resources, max: u64) -> u64 {
+        let requested = || shape.iter().filter(|(_, amount)| *amount > Quantity::ZERO);
         let mut taken = 0;
         for node in &mut self.0 {
-            if taken == most {
+            if taken == max {
                 break;
             }
-            let fits = asked()
+            let fits = requested()
                 .map(|(name, amount)| node.get(name).as_ten_thousandths() / amount.as_ten_thousandths());
-            let count = u64::try_from(fits.min().unwrap_or(0)).unwrap_or(0).min(most - taken);
+            let count = u64::try_from(fits.min().unwrap_or(0)).unwrap_or(0).min(max - taken);
             if count == 0 {
                 continue;
             }
 
-            for (name, amount) in asked() {
+            for (name, amount) in requested() {
                 let left = node.get(name).saturating_sub(amount.times(count));
                 node.0.insert(name.clone(), left);
             }
@@ -324,26 +359,25 @@ impl Use {
         taken
     }
 
-    /// Takes away all bundles, or nothing.
+    /// Subtracts all bundles of a placement group, or nothing. Returns whether they were all there.
     fn take_gang(&mut self, gang: &Gang) -> bool {
         let mut rest = self.clone();
-        let is_whole = gang
-            .bundles
-            .iter()
-            .all(|bundle| rest.take(&bundle.shape.resources, bundle.count) == bundle.count);
-        if is_whole {
-            *self = rest;
+        for bundle in &gang.bundles {
+            if rest.take(&bundle.shape.resources, bundle.count) != bundle.count {
+                return false;
+            }
         }
-        is_whole
+        *self = rest;
+        true
     }
 }
 
-fn is_free(shape: &Resources) -> bool {
+fn requests_nothing(shape: &Resources) -> bool {
     shape.iter().all(|(_, amount)| amount <= Quantity::ZERO)
 }
 
-/// Small shapes would otherwise explain the use of large ones.
-fn largest_first(tasks: &mut BTreeMap<Shape, Tasks>) -> Vec<(&Shape, &mut Tasks)> {
+/// Sorts the shapes from large to small. Small shapes would otherwise explain the resources that large ones use.
+fn largest_first(tasks: &mut BTreeMap<Shape, ShapeTasks>) -> Vec<(&Shape, &mut ShapeTasks)> {
     let mut all: Vec<_> = tasks.iter_mut().collect();
     all.sort_by_key(|(shape, _)| {
         let resources = &shape.resources;
@@ -352,14 +386,15 @@ fn largest_first(tasks: &mut BTreeMap<Shape, Tasks>) -> Vec<(&Shape, &mut Tasks)
     all
 }
 
-/// Divides the use of a node evenly: one task for each GPU, or else for each CPU.
-fn split(used: &Resources) -> Option<(Resources, u64)> {
+/// Divides the resources in use on a node evenly: one task for each GPU, or else for each CPU. Returns their shape and
+/// their number, or `None` if only rounding errors are left.
+fn split_into_tasks(used: &Resources) -> Option<(Resources, u64)> {
     let whole = |name: &str| used.get(name).as_ten_thousandths() / Quantity::ONE.as_ten_thousandths();
     let count =
         [whole("GPU"), whole("CPU")].into_iter().find(|&count| count > 0).unwrap_or(1).min(TASKS_MAX.into());
 
-    let part = |amount: Quantity| Quantity::ten_thousandths(amount.as_ten_thousandths() / count);
-    let parts = used.iter().map(|(name, amount)| (name.clone(), part(amount)));
-    let shape: Resources = parts.filter(|(_, amount)| *amount > DUST).collect();
+    let share = |amount: Quantity| Quantity::ten_thousandths(amount.as_ten_thousandths() / count);
+    let shares = used.iter().map(|(name, amount)| (name.clone(), share(amount)));
+    let shape: Resources = shares.filter(|(_, amount)| *amount > ROUNDING_ERROR).collect();
     (!shape.0.is_empty()).then_some((shape, count as u64))
 }

@@ -1,4 +1,4 @@
-//! Where recorded pods may run, as Kubernetes objects under other names.
+//! Writes the scheduling constraints of recorded pods as Kubernetes manifests for a scenario, with all names replaced.
 
 use super::Draft;
 use super::names::Names;
@@ -13,9 +13,10 @@ use std::sync::Arc;
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 
-/// A Deployment without replicas and requests. `None` if it would say nothing else either.
-pub(super) fn deployment(name: &str, app: &RecordedApp, draft: &mut Draft) -> Option<Json> {
-    let mut template = template(&app.spec, draft);
+/// A Deployment with the app's constraints, but without replicas and requests, which events set. `None` if the app has no
+/// constraints.
+pub(super) fn deployment(name: &str, app: &RecordedApp, writer: &mut Draft) -> Option<Json> {
+    let mut template = template(&app.spec, writer);
     if let Some(safe) = app.eviction.safe {
         template["metadata"]["annotations"] = json!({ "ostler.dev/safe-to-evict": safe.to_string() });
     }
@@ -25,33 +26,35 @@ pub(super) fn deployment(name: &str, app: &RecordedApp, draft: &mut Draft) -> Op
         template["spec"]["volumes"] = json!([{ "name": "local", "hostPath": { "path": "/local" } }]);
     }
     if app.eviction.window.is_some() || app.eviction.not_before.is_some() || app.eviction.on_completion {
-        draft.left_out.insert("the times at which pods may be evicted");
+        writer.left_out.insert("the times at which pods may be evicted");
     }
 
     let template = without_empty(template)?;
-    let metadata = json!({ "name": name, "namespace": draft.names.namespace(&app.spec.namespace) });
+    let metadata = json!({ "name": name, "namespace": writer.names.namespace(&app.spec.namespace) });
     Some(
-        json!({ "kind": "Deployment", "metadata": metadata, "spec": { "replicas": 0, "template": with_spec(template) } }),
+        json!({ "kind": "Deployment", "metadata": metadata, "spec": { "replicas": 0, "template": with_container(template) } }),
     )
 }
 
-pub(super) fn daemon_set(name: &str, spec: &PodSpec, draft: &mut Draft) -> Json {
-    let mut template = template(spec, draft);
-    template["spec"]["containers"][0]["resources"] = json!({ "requests": requests(spec, &mut draft.names) });
+/// A DaemonSet with the constraints, requests and priority of `spec`.
+pub(super) fn daemon_set(name: &str, spec: &PodSpec, writer: &mut Draft) -> Json {
+    let mut template = template(spec, writer);
+    template["spec"]["containers"][0]["resources"] = json!({ "requests": requests(spec, &mut writer.names) });
     template["spec"]["priority"] = json!(spec.priority);
 
-    let metadata = json!({ "name": name, "namespace": draft.names.namespace(&spec.namespace) });
-    let template = with_spec(without_empty(template).unwrap_or_default());
+    let metadata = json!({ "name": name, "namespace": writer.names.namespace(&spec.namespace) });
+    let template = with_container(without_empty(template).unwrap_or_default());
     json!({ "kind": "DaemonSet", "metadata": metadata, "spec": { "template": template } })
 }
 
+/// The resource requests of a pod, without the one pod slot that every pod takes.
 pub(super) fn requests(spec: &PodSpec, names: &mut Names) -> Json {
-    let asked = spec.requests.iter().filter(|(name, amount)| ***name != *PODS && !amount.is_zero());
-    write_resources(&names.resources(&asked.map(|(name, amount)| (name.clone(), amount)).collect()))
+    let requested = spec.requests.iter().filter(|(name, amount)| ***name != *PODS && !amount.is_zero());
+    write_resources(&names.resources(&requested.map(|(name, amount)| (name.clone(), amount)).collect()))
 }
 
-/// A pod must have a container.
-fn with_spec(mut template: Json) -> Json {
+/// Makes sure that a pod template has a named container, without which it would be invalid.
+fn with_container(mut template: Json) -> Json {
     if template["spec"]["containers"].is_null() {
         template["spec"]["containers"] = json!([{}]);
     }
@@ -59,29 +62,34 @@ fn with_spec(mut template: Json) -> Json {
     template
 }
 
-fn template(spec: &PodSpec, draft: &mut Draft) -> Json {
+/// A pod template with the labels, host ports and scheduling constraints of `spec`. Unset fields are null or empty.
+fn template(spec: &PodSpec, writer: &mut Draft) -> Json {
     if !spec.volumes.is_empty() {
-        draft.left_out.insert("persistent volumes");
+        writer.left_out.insert("persistent volumes");
     }
     if !spec.preferences.is_empty() || spec.soft_affinity.is_some() || !spec.soft_anti_affinity.is_empty() {
-        draft.left_out.insert("preferred affinities");
+        writer.left_out.insert("preferred affinities");
     }
 
-    let names = &mut draft.names;
+    let names = &mut writer.names;
     let nodes: Vec<Json> = spec
         .node_affinity
         .iter()
         .flat_map(|selector| &selector.0)
         .map(|term| node_term(term, names))
         .collect();
-    let near: Vec<Json> = spec.affinity.iter().map(|term| pod_term(term, names)).collect();
-    let apart: Vec<Json> =
+    let affinity: Vec<Json> = spec.affinity.iter().map(|term| pod_term(term, names)).collect();
+    let anti_affinity: Vec<Json> =
         spec.anti_affinity.iter().chain(&spec.avoids).map(|term| pod_term(term, names)).collect();
-    let strict = spec.spread.iter().map(|one| (one, "DoNotSchedule"));
-    let soft = spec.soft_spread.iter().map(|one| (one, "ScheduleAnyway"));
-    let spreads: Vec<Json> =
-        strict.chain(soft).map(|(one, otherwise)| spread(one, otherwise, names)).collect();
-    let tolerations: Vec<Json> = spec.tolerations.iter().map(|one| toleration(one, names)).collect();
+    let mut spreads = Vec::new();
+    for constraint in &spec.spread {
+        spreads.push(topology_spread(constraint, "DoNotSchedule", names));
+    }
+    for constraint in &spec.soft_spread {
+        spreads.push(topology_spread(constraint, "ScheduleAnyway", names));
+    }
+    let tolerations: Vec<Json> =
+        spec.tolerations.iter().map(|toleration| write_toleration(toleration, names)).collect();
 
     json!({
         "metadata": { "labels": names.labels(&spec.labels) },
@@ -92,13 +100,14 @@ fn template(spec: &PodSpec, draft: &mut Draft) -> Json {
             "topologySpreadConstraints": spreads,
             "affinity": {
                 "nodeAffinity": { REQUIRED: { "nodeSelectorTerms": nodes } },
-                "podAffinity": { REQUIRED: near },
-                "podAntiAffinity": { REQUIRED: apart },
+                "podAffinity": { REQUIRED: affinity },
+                "podAntiAffinity": { REQUIRED: anti_affinity },
             },
         },
     })
 }
 
+/// A term of a node affinity. Requirements on the node's name are left out, and numbers are not replaced.
 fn node_term(term: &NodeSelectorTerm, names: &mut Names) -> Json {
     let mut expressions = Vec::new();
     for requirement in &term.requirements {
@@ -110,6 +119,7 @@ fn node_term(term: &NodeSelectorTerm, names: &mut Names) -> Json {
     json!({ "matchExpressions": expressions })
 }
 
+/// A term of a pod affinity or anti-affinity.
 fn pod_term(term: &AffinityTerm, names: &mut Names) -> Json {
     let namespaces: Vec<String> = term.namespaces.iter().map(|name| names.namespace(name)).collect();
     json!({
@@ -120,32 +130,33 @@ fn pod_term(term: &AffinityTerm, names: &mut Names) -> Json {
     })
 }
 
-fn spread(spread: &Spread, otherwise: &str, names: &mut Names) -> Json {
+fn topology_spread(spread: &Spread, when_unsatisfiable: &str, names: &mut Names) -> Json {
     json!({
         "topologyKey": names.key(&spread.topology),
         "maxSkew": spread.max_skew,
-        "minDomains": (spread.min_domains > 1).then_some(spread.min_domains),
-        "whenUnsatisfiable": otherwise,
+        "minDomains": if spread.min_domains > 1 { Some(spread.min_domains) } else { None },
+        "whenUnsatisfiable": when_unsatisfiable,
         "labelSelector": selector(spread.selector.as_ref(), names),
-        "nodeAffinityPolicy": (!spread.honor_affinity).then_some("Ignore"),
-        "nodeTaintsPolicy": spread.honor_taints.then_some("Honor"),
+        "nodeAffinityPolicy": if spread.honor_affinity { None } else { Some("Ignore") },
+        "nodeTaintsPolicy": if spread.honor_taints { Some("Honor") } else { None },
     })
 }
 
 fn selector(selector: Option<&LabelSelector>, names: &mut Names) -> Json {
     let Some(selector) = selector else { return Json::Null };
     let mut expressions = Vec::new();
-    for one in &selector.requirements {
-        let operator = format!("{:?}", one.operator);
+    for requirement in &selector.requirements {
+        let operator = format!("{:?}", requirement.operator);
         expressions.push(
-            json!({ "key": names.key(&one.key), "operator": operator, "values": values(&one.values, names) }),
+            json!({ "key": names.key(&requirement.key), "operator": operator, "values": values(&requirement.values, names) }),
         );
     }
     json!({ "matchLabels": names.labels(&selector.labels), "matchExpressions": expressions })
 }
 
-fn toleration(toleration: &Toleration, names: &mut Names) -> Json {
-    let value = toleration.value.as_ref().filter(|_| toleration.compare.is_none());
+/// A toleration. One that compares numbers becomes one that tolerates any value.
+fn write_toleration(toleration: &Toleration, names: &mut Names) -> Json {
+    let value = if toleration.compare.is_none() { toleration.value.as_ref() } else { None };
     json!({
         "key": toleration.key.as_ref().map(|key| names.key(key)),
         "operator": if value.is_some() { "Equal" } else { "Exists" },
@@ -159,11 +170,12 @@ fn port(port: &HostPort) -> Json {
     json!({ "containerPort": port.port, "hostPort": port.port, "protocol": protocol })
 }
 
+/// A list of label values, each replaced by its alias.
 fn values(values: &[Arc<str>], names: &mut Names) -> Json {
     values.iter().map(|value| names.value(value)).collect()
 }
 
-/// Leaves out nulls, and lists and objects that have nothing in them. An empty selector selects everything, so it stays.
+/// Removes nulls, and empty lists and objects. An empty selector is kept, because it selects everything.
 fn without_empty(value: Json) -> Option<Json> {
     match value {
         Json::Null => None,
@@ -176,8 +188,10 @@ fn without_empty(value: Json) -> Option<Json> {
             for (name, field) in fields {
                 let is_selector =
                     ["labelSelector", "namespaceSelector"].contains(&name.as_str()) && field.is_object();
-                if let Some(field) = without_empty(field).or_else(|| is_selector.then(|| json!({}))) {
+                if let Some(field) = without_empty(field) {
                     kept.insert(name, field);
+                } else if is_selector {
+                    kept.insert(name, json!({}));
                 }
             }
             (!kept.is_empty()).then_some(Json::Object(kept))

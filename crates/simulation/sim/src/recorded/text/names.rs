@@ -1,19 +1,20 @@
-//! Other names in place of those that somebody has chosen: `pool-1`, `app-2`.
+//! Replaces the names that users have chosen with neutral aliases such as `pool-1` and `app-2`, so that an exported
+//! scenario reveals none of them.
 
 use ostler_model::kube::{KubePolicy, Taint};
 use ostler_model::{Labels, Policy, PoolRef, Resources, WorkloadPolicy};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// What names become.
+/// The aliases that were given so far. The same name always gets the same alias.
 #[derive(Debug, Default)]
 pub(super) struct Names {
-    /// The number of each name, by what it names.
+    /// For each kind of name, such as `pool`, the number in the alias of each name.
     given: BTreeMap<&'static str, BTreeMap<String, usize>>,
 }
 
-/// Resources that everybody has.
-const USUAL: [&str; 10] = [
+/// Standard resources, whose names are kept.
+const STANDARD_RESOURCES: [&str; 10] = [
     "CPU",
     "GPU",
     "TPU",
@@ -25,18 +26,19 @@ const USUAL: [&str; 10] = [
     "ephemeral-storage",
     "nvidia.com/gpu",
 ];
-/// Domains of labels that everybody has.
-const WELL_KNOWN: [&str; 2] = ["kubernetes.io/", "ray.io/"];
-/// Domains of Kubernetes under which users choose the names.
-const FOR_USERS: [&str; 2] = ["node-restriction.kubernetes.io/", "node-role.kubernetes.io/"];
-/// Values that nodes have without their pool saying so.
-const IMPLIED: [&str; 5] = ["", "linux", "windows", "amd64", "arm64"];
+/// Domains of standard labels, whose keys are kept.
+const WELL_KNOWN_DOMAINS: [&str; 2] = ["kubernetes.io/", "ray.io/"];
+/// Domains of Kubernetes under which users choose the keys.
+const USER_DOMAINS: [&str; 2] = ["node-restriction.kubernetes.io/", "node-role.kubernetes.io/"];
+/// Label values that are kept, because simulated nodes have them without their pool declaring them.
+const IMPLIED_VALUES: [&str; 5] = ["", "linux", "windows", "amd64", "arm64"];
 
 impl Names {
-    pub(super) fn of(&mut self, what: &'static str, name: &str) -> String {
-        let numbers = self.given.entry(what).or_default();
+    /// The alias of a name: its kind and a number, such as `app-2`.
+    pub(super) fn of(&mut self, kind: &'static str, name: &str) -> String {
+        let numbers = self.given.entry(kind).or_default();
         let next = numbers.len() + 1;
-        format!("{what}-{}", numbers.entry(name.to_owned()).or_insert(next))
+        format!("{kind}-{}", numbers.entry(name.to_owned()).or_insert(next))
     }
 
     pub(super) fn pool(&mut self, id: &PoolRef) -> String {
@@ -47,27 +49,33 @@ impl Names {
         if ["default", "kube-system"].contains(&name) { name.to_owned() } else { self.of("namespace", name) }
     }
 
+    /// The resources under their aliases, without Ray's `node:` resources, which hold addresses.
     pub(super) fn resources(&mut self, resources: &Resources) -> Resources {
         let shown = resources.iter().filter(|(name, _)| !name.starts_with("node:"));
         shown.map(|(name, amount)| (self.resource(name), amount)).collect()
     }
 
     fn resource(&mut self, name: &str) -> String {
-        match (!USUAL.contains(&name), name.contains('/')) {
-            (true, true) => format!("example.com/{}", self.of("resource", name)),
-            (true, false) => self.of("resource", name),
-            _ => name.to_owned(),
+        if STANDARD_RESOURCES.contains(&name) {
+            name.to_owned()
+        } else if name.contains('/') {
+            // An extended resource of Kubernetes must have a domain.
+            format!("example.com/{}", self.of("resource", name))
+        } else {
+            self.of("resource", name)
         }
     }
 
+    /// The alias of the key of a label or a taint.
     pub(super) fn key(&mut self, key: &str) -> String {
         let is_in = |domains: [&str; 2]| domains.iter().any(|domain| key.contains(domain));
-        let known = is_in(WELL_KNOWN) && !is_in(FOR_USERS);
-        if known { key.to_owned() } else { self.of("label", key) }
+        let is_standard = is_in(WELL_KNOWN_DOMAINS) && !is_in(USER_DOMAINS);
+        if is_standard { key.to_owned() } else { self.of("label", key) }
     }
 
+    /// The alias of the value of a label or a taint.
     pub(super) fn value(&mut self, value: &str) -> String {
-        if IMPLIED.contains(&value) { value.to_owned() } else { self.of("value", value) }
+        if IMPLIED_VALUES.contains(&value) { value.to_owned() } else { self.of("value", value) }
     }
 
     pub(super) fn labels(&mut self, labels: &Labels) -> Labels {
@@ -82,13 +90,13 @@ impl Names {
         }
     }
 
-    /// A node condition, written as `TYPE=STATUS`.
+    /// A node condition, written as `TYPE=STATUS`, with an alias for its type.
     fn condition(&mut self, text: &str) -> Arc<str> {
         let (kind, status) = text.split_once('=').unwrap_or((text, "True"));
         format!("{}={status}", self.of("condition", kind)).into()
     }
 
-    /// The names in a policy.
+    /// A copy of the policy in which every name of a pool, a resource, a label or a schedule is replaced.
     pub(super) fn policy(&mut self, policy: &Policy) -> Policy {
         let mut policy = policy.clone();
         if let Some(limits) = &mut policy.limits {
@@ -114,6 +122,7 @@ impl Names {
             headroom.pool = self.pool(&headroom.pool).into();
             headroom.shape = self.resources(&headroom.shape);
         }
+
         if let WorkloadPolicy::Kubernetes(kube) = &mut policy.workload {
             for (pool, mut rules) in std::mem::take(&mut kube.pools) {
                 rules.rollout_taints =
@@ -127,7 +136,7 @@ impl Names {
             let max_share = kube.cost.max_share.iter();
             kube.cost.max_share = max_share.map(|(label, &share)| (self.key(label).into(), share)).collect();
             kube.repair.conditions = kube.repair.conditions.iter().map(|text| self.condition(text)).collect();
-            // Pods of a scenario are of the usual scheduler.
+            // The pods of a scenario all have the default scheduler.
             kube.schedulers = KubePolicy::default().schedulers;
         }
         policy

@@ -1,9 +1,10 @@
-//! The pods of a history as events. A manifest says where the pods of an app may run, and `pods` how many there are.
+//! Writes the recorded pods as events of a scenario. An `apply` event has the constraints of an app, and `pods` events set
+//! its number of replicas.
 
 use super::{Draft, manifests};
+use crate::recorded::case::Trial;
 use crate::recorded::events::whole_seconds;
 use crate::recorded::script::{Change, RecordedApp, Script};
-use crate::recorded::trial::Trial;
 use ostler_config::scenario::{app_name, flow, write_span};
 use ostler_model::Millis;
 use ostler_model::kube::{Budget, PodSpec};
@@ -11,42 +12,44 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-/// What has been written so far. Apps are known by their place in the history.
+/// The state of the cluster after the events that were written so far. An app is an index in the demand script.
 #[derive(Debug, Default)]
-struct Written {
+struct WrittenState {
     replicas: BTreeMap<usize, u32>,
     budgets: BTreeMap<String, Budget>,
     daemons: BTreeMap<Arc<str>, PodSpec>,
-    /// The last event of each app, without what only its first one says.
-    last: BTreeMap<usize, String>,
+    /// The last `pods` event of each app, without the settings that only its first event has.
+    last_events: BTreeMap<usize, String>,
 }
 
-pub(super) fn write(trial: &Trial<'_>, draft: &mut Draft) {
-    let script = Script::of(trial);
-    if trial.history.pods.lives.iter().any(|pod| !trial.counts(pod)) {
-        draft.left_out.insert("the pods of nodes that are in no pool");
+/// Adds the events for the pods of the case's history.
+pub(super) fn write(case: &Trial<'_>, writer: &mut Draft) {
+    let script = Script::new(case);
+    if case.history.pods.lives.iter().any(|pod| !case.counts(pod)) {
+        writer.left_out.insert("the pods of nodes that are in no pool");
     }
 
     if script.copied.usage.weight() > 0.0 {
-        draft.left_out.insert("the pods of nodes that are cordoned, protected or not ready");
+        writer.left_out.insert("the pods of nodes that are cordoned, protected or not ready");
     }
 
-    let mut written = Written::default();
+    // Changes at the same time become one event for each app.
+    let mut written = WrittenState::default();
     for changes in script.changes.chunk_by(|(a, _), (b, _)| a == b) {
         let at = changes[0].0;
         let mut changed_apps = BTreeSet::new();
         for (_, change) in changes {
-            changed_apps.extend(written.apply(at, change, draft));
+            changed_apps.extend(written.apply(at, change, writer));
         }
         for app in changed_apps {
-            written.scale(at, app, &script.apps[app], trial, draft);
+            written.write_replicas(at, app, &script.apps[app], case, writer);
         }
     }
 }
 
-impl Written {
-    /// Returns the apps whose events may have changed.
-    fn apply(&mut self, at: Millis, change: &Change, draft: &mut Draft) -> Vec<usize> {
+impl WrittenState {
+    /// Applies a change. Returns the apps that may need a new `pods` event.
+    fn apply(&mut self, at: Millis, change: &Change, writer: &mut Draft) -> Vec<usize> {
         match change {
             Change::Arrive { app, .. } => {
                 *self.replicas.entry(*app).or_default() += 1;
@@ -66,27 +69,36 @@ impl Written {
                 return self.replicas.iter().filter(|(_, count)| **count > 0).map(|(app, _)| *app).collect();
             }
             Change::Budget(name, None) => _ = self.budgets.remove(name),
-            Change::Daemons(daemons) => self.write_daemons(at, daemons, draft),
-            Change::Headroom(_) => _ = draft.left_out.insert("CapacityBuffers"),
+            Change::Daemons(daemons) => self.write_daemons(at, daemons, writer),
+            Change::Headroom(_) => _ = writer.left_out.insert("CapacityBuffers"),
         }
         Vec::new()
     }
 
-    fn write_daemons(&mut self, at: Millis, daemons: &[(Arc<str>, PodSpec)], draft: &mut Draft) {
+    /// Adds an `apply` event for each DaemonSet that is new or has changed.
+    fn write_daemons(&mut self, at: Millis, daemons: &[(Arc<str>, PodSpec)], writer: &mut Draft) {
         if self.daemons.keys().any(|known| daemons.iter().all(|(name, _)| name != known)) {
-            draft.left_out.insert("the removal of DaemonSets");
+            writer.left_out.insert("the removal of DaemonSets");
         }
         for (name, spec) in daemons {
             if self.daemons.insert(name.clone(), spec.clone()).as_ref() != Some(spec) {
-                let manifest = manifests::daemon_set(&draft.names.of("daemon", name), spec, draft);
-                draft.events.push((at, format!("apply, manifests: [{}]", flow(&manifest))));
+                let manifest = manifests::daemon_set(&writer.names.of("daemon", name), spec, writer);
+                writer.events.push((at, format!("apply, manifests: [{}]", flow(&manifest))));
             }
         }
     }
 
-    fn scale(&mut self, at: Millis, number: usize, app: &RecordedApp, trial: &Trial<'_>, draft: &mut Draft) {
-        let name = draft.names.of("app", &format!("{} {number}", trial.history.workload));
-        let manifest = manifests::deployment(&name, app, draft);
+    /// Adds a `pods` event for the app, unless it equals the last one. The first comes after the app's manifest.
+    fn write_replicas(
+        &mut self,
+        at: Millis,
+        number: usize,
+        app: &RecordedApp,
+        case: &Trial<'_>,
+        writer: &mut Draft,
+    ) {
+        let name = writer.names.of("app", &format!("{} {number}", case.history.workload));
+        let manifest = manifests::deployment(&name, app, writer);
         let namespace = manifest.as_ref().and_then(|manifest| manifest["metadata"]["namespace"].as_str());
         let name = app_name(namespace.unwrap_or("default"), &name);
 
@@ -104,20 +116,23 @@ impl Written {
             let _ = write!(event, ", min_available: {}", replicas.saturating_sub(budget.allowed));
         }
 
-        match self.last.insert(number, event.clone()) {
+        match self.last_events.insert(number, event.clone()) {
             Some(last) if last == event => return,
             Some(_) => {}
             None => {
-                draft.events.extend(manifest.map(|one| (at, format!("apply, manifests: [{}]", flow(&one)))));
-                event += &lasting_settings(app, draft);
+                if let Some(manifest) = manifest {
+                    writer.events.push((at, format!("apply, manifests: [{}]", flow(&manifest))));
+                }
+                event += &initial_settings(app, writer);
             }
         }
-        draft.events.push((at, event));
+        writer.events.push((at, event));
     }
 }
 
-fn lasting_settings(app: &RecordedApp, draft: &mut Draft) -> String {
-    let mut text = format!(", requests: {}", flow(&manifests::requests(&app.spec, &mut draft.names)));
+/// The settings that only the first `pods` event of an app needs, since they last.
+fn initial_settings(app: &RecordedApp, writer: &mut Draft) -> String {
+    let mut text = format!(", requests: {}", flow(&manifests::requests(&app.spec, &mut writer.names)));
     if app.spec.priority != 0 {
         let _ = write!(text, ", priority: {}", app.spec.priority);
     }

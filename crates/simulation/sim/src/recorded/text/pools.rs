@@ -1,85 +1,90 @@
-//! The section of a workload. Each offering becomes a pool of its own.
+//! Writes the settings and pools of a workload for an exported scenario. Each offering becomes a pool of its own.
 
 use super::Draft;
 use super::names::Names;
 use crate::recorded::boots::between;
+use crate::recorded::case::Trial;
 use crate::recorded::events::whole_seconds;
-use crate::recorded::trial::Trial;
 use crate::world::START;
 use ostler_config::scenario::write_workload;
 use ostler_model::kube::{ARCH, KubePolicy, node_labels};
 use ostler_model::{Millis, Offering, OfferingId, Policy, Pool, Timestamp, WorkloadPolicy};
 use std::collections::BTreeMap;
 
-/// How long the simulated provider itself takes to start a machine.
-const PROVIDER_BOOTS: Millis = Millis::secs(2);
+/// How long a scenario's provider itself takes to start a machine.
+const PROVIDER_BOOT_TIME: Millis = Millis::secs(2);
 
-/// Returns the text, and the name that each offering has in it. The scenario begins at the recording's time `start`.
-pub(super) fn section(
+/// A workload's entry under `workloads:`.
+pub(super) struct WorkloadSection {
+    pub(super) text: String,
+    /// The name of the pool that stands for each offering.
+    pub(super) pool_names: BTreeMap<OfferingId, String>,
+}
+
+/// Writes the section of the workload `name`. The scenario begins at the recorded time `start`.
+pub(super) fn write_section(
     name: &str,
-    trial: &Trial<'_>,
+    case: &Trial<'_>,
     start: Timestamp,
-    draft: &mut Draft,
-) -> (String, BTreeMap<OfferingId, String>) {
-    let is_written = |(place, pool): &(usize, &Offering)| {
-        let is_only_for_the_head = pool.max == 0 && Some(&pool.id) == trial.policy.head_pool();
-        !is_only_for_the_head && !trial.fleet.former.contains(place)
-    };
-    let offerings: Vec<&Offering> =
-        trial.fleet.offerings.iter().enumerate().filter(is_written).map(|(_, pool)| pool).collect();
-    if trial.members().any(|(_, node, _)| node.is_initial) {
-        draft.left_out.insert("the nodes that existed at the start");
+    writer: &mut Draft,
+) -> WorkloadSection {
+    // Offerings that can launch nothing are left out.
+    let mut offerings = Vec::new();
+    for (index, offering) in case.fleet.offerings.iter().enumerate() {
+        let is_only_for_the_head = offering.max == 0 && Some(&offering.id) == case.policy.head_pool();
+        if !is_only_for_the_head && !case.fleet.former.contains(&index) {
+            offerings.push(offering);
+        }
     }
+    if case.members().any(|member| member.node.is_initial) {
+        writer.left_out.insert("the nodes that existed at the start");
+    }
+    note_unrecorded_settings(case, &offerings, writer);
 
-    name_unrecorded_settings(trial, &offerings, draft);
-
-    let boot = whole_seconds(between(PROVIDER_BOOTS, trial.history.timing.start()));
+    let boot = whole_seconds(between(PROVIDER_BOOT_TIME, case.history.timing.start()));
     let mut pools = Vec::new();
-    let mut names = BTreeMap::new();
+    let mut pool_names = BTreeMap::new();
     for &offering in &offerings {
-        let mut pool = renamed(offering, &mut draft.names);
-        // Only the first offering gets the minimum that they share.
-        if offerings
-            .iter()
-            .find(|one| one.pool.name == offering.pool.name)
-            .is_some_and(|one| one.id == offering.id)
-        {
+        let mut pool = with_aliases(offering, &mut writer.names);
+        // Only the first offering of a pool gets the minimum that they share.
+        let first_of_pool = offerings.iter().find(|other| other.pool.name == offering.pool.name);
+        if first_of_pool.is_some_and(|first| first.id == offering.id) {
             pool.min = pool.min.max(offering.pool.min);
         }
-        draft.providers.insert(pool.pool.provider.to_string());
-        names.insert(offering.id.clone(), pool.id.to_string());
+        writer.providers.insert(pool.pool.provider.to_string());
+        pool_names.insert(offering.id.clone(), pool.id.to_string());
         pools.push((pool, boot));
     }
 
-    let mut policy = for_single_offerings(&trial.policy, &offerings);
-    limit_the_sum(&mut policy, &offerings, draft);
+    let mut policy = per_offering_policy(&case.policy, &offerings);
+    limit_total_workers(&mut policy, &offerings, writer);
     shift_windows(&mut policy, start);
-    // A trial never stops its cluster, so the writer would not learn of this setting.
-    if let (WorkloadPolicy::Ray(ray), Some(setup)) = (&mut policy.workload, &trial.history.setup) {
+    // The policy of a replay has no `idle_stop`, so take that setting from the recording.
+    if let (WorkloadPolicy::Ray(ray), Some(setup)) = (&mut policy.workload, &case.history.setup) {
         ray.idle_stop = setup.policy.ray().and_then(|recorded| recorded.idle_stop);
     }
 
-    let written = write_workload(name, &draft.names.policy(&policy), &pools);
-    draft.left_out.extend(written.left_out);
-    (written.text, names)
+    let written = write_workload(name, &writer.names.policy(&policy), &pools);
+    writer.left_out.extend(written.left_out);
+    WorkloadSection { text: written.text, pool_names }
 }
 
-/// Names the settings that the policy of a trial does not carry into a scenario.
-fn name_unrecorded_settings(trial: &Trial<'_>, offerings: &[&Offering], draft: &mut Draft) {
-    let policy = &trial.policy;
-    let lacks_its_min = |offering: &&Offering| {
-        let times = [trial.history.start, trial.history.end];
+/// Notes the settings that a recording does not show, or that a scenario cannot use.
+fn note_unrecorded_settings(case: &Trial<'_>, offerings: &[&Offering], writer: &mut Draft) {
+    let policy = &case.policy;
+    let has_unknown_min = |offering: &&Offering| {
+        let times = [case.history.start, case.history.end];
         offering.min.max(offering.pool.min) == 0
             && times.iter().all(|&at| policy.scheduled(offering, at).is_some())
     };
-    if offerings.iter().any(lacks_its_min) {
-        draft.left_out.insert("the `min` of a pool, if its schedule applied during the whole recording");
+    if offerings.iter().any(has_unknown_min) {
+        writer.left_out.insert("the `min` of a pool, if its schedule applied during the whole recording");
     }
 
     let Some(kube) = policy.kubernetes() else { return };
-    draft.left_out.insert("`batch`, and of `drain` all but `timeout`, because recordings lack them");
+    writer.left_out.insert("`batch`, and of `drain` all but `timeout`, because recordings lack them");
     if kube.schedulers != KubePolicy::default().schedulers {
-        draft.left_out.insert("`schedulers`; all pods use the default scheduler here");
+        writer.left_out.insert("`schedulers`; all pods use the default scheduler here");
     }
 }
 
@@ -95,13 +100,15 @@ fn shift_windows(policy: &mut Policy, start: Timestamp) {
     }
 }
 
-/// Offerings get the settings of their pool. Only one of them gets its headroom and its schedule.
-fn for_single_offerings(policy: &Policy, pools: &[&Offering]) -> Policy {
-    let offerings = || pools.iter().filter(|pool| pool.is_from_catalogue());
+/// Rewrites the settings that name a pool with several offerings, since each offering becomes a pool. All of them get
+/// the pool's rules and timeout, but only one gets its headroom and its schedule.
+fn per_offering_policy(policy: &Policy, all_offerings: &[&Offering]) -> Policy {
+    let offerings = || all_offerings.iter().filter(|offering| offering.is_from_catalogue());
     let mut policy = policy.clone();
     for offering in offerings() {
-        let timeout = policy.start_timeouts.get(offering.pool.name.as_str()).copied();
-        policy.start_timeouts.extend(timeout.map(|timeout| ((&offering.id).into(), timeout)));
+        if let Some(&timeout) = policy.start_timeouts.get(offering.pool.name.as_str()) {
+            policy.start_timeouts.insert((&offering.id).into(), timeout);
+        }
     }
     for entry in &mut policy.schedule {
         if let Some(offering) = offerings().find(|offering| entry.pool.selects(offering)) {
@@ -121,44 +128,48 @@ fn for_single_offerings(policy: &Policy, pools: &[&Offering]) -> Policy {
         WorkloadPolicy::Polars(_) => &mut [],
         WorkloadPolicy::Kubernetes(kube) => {
             for offering in offerings() {
-                let rules = kube.rules(&offering.id).cloned();
-                kube.pools.extend(rules.map(|rules| ((&offering.id).into(), rules)));
+                if let Some(rules) = kube.rules(&offering.id).cloned() {
+                    kube.pools.insert((&offering.id).into(), rules);
+                }
             }
             &mut kube.headroom
         }
     };
 
     for headroom in headroom {
-        let holds =
-            |pool: &Offering| headroom.shape.iter().all(|(name, amount)| pool.resources.get(name) >= amount);
-        if let Some(offering) = offerings().find(|pool| headroom.pool.selects(pool) && holds(pool)) {
+        let fits = |offering: &Offering| {
+            headroom.shape.iter().all(|(name, amount)| offering.resources.get(name) >= amount)
+        };
+        if let Some(offering) = offerings().find(|offering| headroom.pool.selects(offering) && fits(offering))
+        {
             headroom.pool = offering.id.as_str().into();
         }
     }
     policy
 }
 
-/// A maximum that offerings share can only be written as that of the whole workload.
-fn limit_the_sum(policy: &mut Policy, offerings: &[&Offering], draft: &mut Draft) {
-    let mut groups: BTreeMap<&str, u32> = BTreeMap::new();
+/// Turns the maximums that offerings share into one maximum of the whole workload, which is all that the scenario can have.
+fn limit_total_workers(policy: &mut Policy, offerings: &[&Offering], writer: &mut Draft) {
+    let mut max_by_pool: BTreeMap<&str, u32> = BTreeMap::new();
     for offering in offerings {
-        let max = groups.entry(offering.pool.name.as_str()).or_default();
+        let max = max_by_pool.entry(offering.pool.name.as_str()).or_default();
         *max = max.saturating_add(offering.max).min(offering.pool.max.unwrap_or(u32::MAX));
     }
 
-    let together = groups.values().copied().fold(0, u32::saturating_add);
-    if together == offerings.iter().map(|offering| offering.max).fold(0, u32::saturating_add) {
+    let total = max_by_pool.values().copied().fold(0, u32::saturating_add);
+    if total == offerings.iter().map(|offering| offering.max).fold(0, u32::saturating_add) {
         return;
     }
-    policy.max_workers = Some(policy.max_workers.map_or(together, |max| max.min(together)));
-    if groups.len() > 1 {
-        draft.left_out.insert("the maximum of each pool with several offerings; only their sum is kept");
+    policy.max_workers = Some(policy.max_workers.map_or(total, |max| max.min(total)));
+    if max_by_pool.len() > 1 {
+        writer.left_out.insert("the maximum of each pool with several offerings; only their sum is kept");
     }
 }
 
-fn renamed(offering: &Offering, names: &mut Names) -> Offering {
+/// A copy of the offering in which all names are replaced, and whose pool has the same name as itself.
+fn with_aliases(offering: &Offering, names: &mut Names) -> Offering {
     let mut labels = offering.labels.clone();
-    // The new name of its type no longer tells the architecture.
+    // The alias of the instance type no longer implies the architecture.
     if let Some(arch) =
         node_labels(offering).get(ARCH).filter(|arch| offering.node.is_some() && &***arch != "amd64")
     {

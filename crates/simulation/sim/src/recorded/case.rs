@@ -1,4 +1,4 @@
-//! A history with the settings under which it is to be played, and an offering for each of its nodes.
+//! A [`ReplayCase`]: a history, the configuration under which it is to be replayed, and an offering for each of its nodes.
 
 use super::bounds;
 use super::history::History;
@@ -9,30 +9,31 @@ use ostler_model::kube::{Cluster, INSTANCE_TYPE, KubeNode};
 use ostler_model::{Labels, Offering, OfferingId, Policy, Pool, PoolKind, Price, WorkloadPolicy};
 use ostler_savings::{Fleet, Question, Restriction};
 use ostler_wire::changes::{Kind, Worker};
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
-/// A pool that was found from its nodes has no maximum of its own.
+/// The maximum of an inferred pool of Ray or Polars, whose real maximum is not known.
 const WORKERS_MAX: u32 = 10_000;
-/// The name of the pool of a Ray cluster's head, if the settings have none.
+/// The name of the offering of a Ray cluster's head, if the configuration has none.
 const HEAD: &str = "head~";
 
 /// If long waits have cost less than this share of the work, they are not worth a simulation of their own.
 const NEGLIGIBLE_WAITS: f64 = 0.005;
 
-/// The prices of nodes whose pool has none.
+/// The source of prices for the nodes whose offering has none.
 #[derive(Clone, Copy)]
 pub struct PriceList<'a> {
-    /// What a node with these labels costs.
+    /// Returns the price of a node with the given labels.
     pub price: &'a dyn Fn(&Labels) -> Option<Price>,
-    /// Without configured pools, its types are tried beside those that ran.
+    /// Without configured offerings, the instance types of this catalogue are tried beside those that ran.
     pub catalogue: Option<&'a Catalogue>,
 }
 
 impl PriceList<'static> {
-    /// Only the pools have prices.
+    /// No prices beyond those of the configured offerings.
     pub const NONE: Self = Self { price: &|_| None, catalogue: None };
 }
 
@@ -42,20 +43,32 @@ impl fmt::Debug for PriceList<'_> {
     }
 }
 
+/// The input of a replay for one workload.
 #[derive(Debug, Clone)]
 pub struct Trial<'h> {
     pub history: &'h History,
     pub fleet: Fleet,
     pub(super) policy: Policy,
-    /// The schedulers that placed recorded pods, and that the settings did not name.
+    /// The schedulers that placed recorded pods, and that the configuration did not name.
     pub(super) added_schedulers: BTreeSet<Arc<str>>,
+    /// The restrictions that hold in this case.
     kept: Vec<Restriction>,
 }
 
+/// A recorded node that takes part in the comparison.
+#[derive(Clone, Copy)]
+pub(super) struct ComparedNode<'h> {
+    /// The index of the node in the history.
+    pub(super) index: usize,
+    pub(super) node: &'h NodeLife,
+    /// The index of the node's offering in the fleet.
+    pub(super) offering: usize,
+}
+
 impl<'h> Trial<'h> {
-    /// Without pools, they are found from the nodes.
+    /// A case with this configuration. If `offerings` is empty, they are inferred from the recorded nodes.
     pub fn new(history: &'h History, policy: &Policy, offerings: &[Offering], prices: PriceList<'_>) -> Self {
-        let mut policy = live(policy);
+        let mut policy = replay_policy(policy);
         let mut fleet = match history.kind {
             Kind::Kubernetes => kube_fleet(history, &policy, offerings, prices),
             Kind::Ray | Kind::Polars => worker_fleet(history, offerings, prices),
@@ -68,15 +81,15 @@ impl<'h> Trial<'h> {
             WorkloadPolicy::Polars(_) => {}
         }
 
-        fleet.learn_sizes(|fleet, name| bounds::sizes(history, fleet, name));
+        fleet.learn_sizes(|fleet, name| bounds::size_range(history, fleet, name));
 
-        let mut trial = Self { history, fleet, policy, added_schedulers: BTreeSet::new(), kept: Vec::new() };
-        trial.close_former_offerings();
-        trial.follow_recorded_schedulers();
-        trial
+        let mut case = Self { history, fleet, policy, added_schedulers: BTreeSet::new(), kept: Vec::new() };
+        case.limit_former_offerings();
+        case.add_recorded_schedulers();
+        case
     }
 
-    /// With the settings of the Ostler that recorded, or else with the defaults.
+    /// A case with the configuration of the Ostler that made the recording, or else with the defaults.
     pub fn as_recorded(history: &'h History, prices: PriceList<'_>) -> Self {
         match &history.setup {
             Some(setup) => Self::new(history, &setup.policy, &setup.offerings, prices),
@@ -84,28 +97,35 @@ impl<'h> Trial<'h> {
         }
     }
 
-    /// Other settings for the same nodes and pods, so that the two can be compared.
+    /// A case with another configuration, but exactly the same nodes and pods, so that the two can be compared.
     pub fn with(&self, policy: &Policy, offerings: &[Offering], prices: PriceList<'_>) -> Self {
+        // An offering that declares no resources gets those that this case has learned for it.
         let mut offerings = offerings.to_vec();
-        for pool in offerings.iter_mut().filter(|pool| pool.resources.0.is_empty()) {
-            let learned = self.fleet.offerings.iter().find(|known| known.id == pool.id);
-            pool.resources = learned.map(|known| known.resources.clone()).unwrap_or_default();
+        for offering in offerings.iter_mut().filter(|offering| offering.resources.0.is_empty()) {
+            let learned = self.fleet.offerings.iter().find(|known| known.id == offering.id);
+            offering.resources = learned.map(|known| known.resources.clone()).unwrap_or_default();
         }
 
+        // Leave out the nodes that this case leaves out. A node that only the other configuration would leave out gets
+        // a copy of its offering here.
         let mut other = Self::new(self.history, policy, &offerings, prices);
         let fleet = &mut other.fleet;
         fleet.members.retain(|node, _| self.fleet.members.contains_key(node));
         let mut copies = BTreeMap::new();
         for (node, &offering) in &self.fleet.members {
-            if !fleet.members.contains_key(node) {
-                let copy = *copies
-                    .entry(offering)
-                    .or_insert_with(|| add_former(fleet, &self.fleet.offerings[offering]));
-                fleet.members.insert(node.clone(), copy);
+            if fleet.members.contains_key(node) {
+                continue;
             }
+            let copy = match copies.entry(offering) {
+                Entry::Occupied(entry) => *entry.get(),
+                Entry::Vacant(entry) => {
+                    *entry.insert(add_former_offering(fleet, &self.fleet.offerings[offering]))
+                }
+            };
+            fleet.members.insert(node.clone(), copy);
         }
         fleet.has_prices &= copies.is_empty() || self.fleet.has_prices;
-        other.close_former_offerings();
+        other.limit_former_offerings();
         other
     }
 
@@ -119,33 +139,38 @@ impl<'h> Trial<'h> {
         all
     }
 
+    /// This case under the restrictions `kept`.
     #[must_use]
     pub fn keeping(&self, kept: &[Restriction]) -> Self {
         let policy = self.fleet.policy_keeping(&self.policy, kept);
         Self { fleet: self.fleet.keeping(kept), policy, kept: kept.to_vec(), ..self.clone() }
     }
 
+    /// Whether work that waited for long in the recording waits in the replay too.
     pub(super) fn keeps_waits(&self) -> bool {
         self.kept.contains(&Restriction::Waits)
     }
 
-    /// The Kubernetes nodes that count.
+    /// The Kubernetes nodes that take part in the comparison.
     pub fn kube_nodes(&self) -> Vec<KubeNode> {
-        self.members().filter_map(|(_, node, _)| node.kube()).cloned().collect()
+        self.members().filter_map(|member| member.node.kube()).cloned().collect()
     }
 
-    /// The nodes that count: the place of each among all nodes, and its offering.
-    pub(super) fn members(&self) -> impl Iterator<Item = (usize, &'h NodeLife, usize)> {
+    /// The recorded nodes that take part in the comparison.
+    pub(super) fn members(&self) -> impl Iterator<Item = ComparedNode<'h>> {
         let nodes = self.history.nodes.iter().enumerate();
-        nodes.filter_map(|(place, node)| Some((place, node, *self.fleet.members.get(&node.id)?)))
+        nodes.filter_map(|(index, node)| {
+            Some(ComparedNode { index, node, offering: *self.fleet.members.get(&node.id)? })
+        })
     }
 
-    /// The offering of the node at this place in the history, if the node counts.
+    /// The offering of the node at this index of the history. `None` if the node is left out of the comparison.
     pub(super) fn offering_of(&self, node: usize) -> Option<usize> {
         self.fleet.members.get(&self.history.nodes[node].id).copied()
     }
 
-    fn follow_recorded_schedulers(&mut self) {
+    /// Makes Ostler launch nodes for the pods of every scheduler that placed a recorded pod.
+    fn add_recorded_schedulers(&mut self) {
         let placed = self.pods().filter(|pod| pod.placed_at.is_some());
         let mut schedulers = BTreeSet::from_iter(placed.map(|pod| pod.spec.scheduler.clone()));
         let WorkloadPolicy::Kubernetes(kube) = &mut self.policy.workload else { return };
@@ -155,14 +180,16 @@ impl<'h> Trial<'h> {
         self.added_schedulers = schedulers;
     }
 
-    /// An offering that the settings do not have keeps the nodes that it has at the start, and gets no more.
-    fn close_former_offerings(&mut self) {
-        let mut initial = vec![0; self.fleet.offerings.len()];
-        for (_, _, offering) in self.members().filter(|(_, node, _)| node.is_initial) {
-            initial[offering] += 1;
+    /// Limits each offering that the configuration does not have to the nodes that it has at the start.
+    fn limit_former_offerings(&mut self) {
+        let mut initial_nodes = vec![0; self.fleet.offerings.len()];
+        for member in self.members().filter(|member| member.node.is_initial) {
+            initial_nodes[member.offering] += 1;
         }
-        for &offering in &self.fleet.former {
-            stop_at(&mut self.fleet.offerings[offering], initial[offering]);
+        for &index in &self.fleet.former {
+            let offering = &mut self.fleet.offerings[index];
+            offering.max = offering.max.min(initial_nodes[index]);
+            offering.min = offering.min.min(initial_nodes[index]);
         }
     }
 }
@@ -174,13 +201,14 @@ pub(super) fn empty_scenario(kind: Kind) -> Scenario {
     load_scenario(&text, Path::new("defaults")).expect("a workload may be empty")
 }
 
-/// Every setting at its default.
+/// The policy of a workload of this kind, with every setting at its default.
 pub fn default_policy(kind: Kind) -> Policy {
     empty_scenario(kind).workloads.remove(0).policy
 }
 
-/// The policy of an Ostler that acts, and whose machines need neither a setup nor proof that they are its own.
-fn live(policy: &Policy) -> Policy {
+/// The policy without shadow mode, shutdown and `idle_stop`. Simulated machines also need no installation, and no proof
+/// of ownership.
+fn replay_policy(policy: &Policy) -> Policy {
     let mut policy =
         Policy { install: false, shutdown: None, ownership: Default::default(), ..policy.clone() };
     match &mut policy.workload {
@@ -194,51 +222,49 @@ fn live(policy: &Policy) -> Policy {
     policy
 }
 
-fn stop_at(offering: &mut Offering, nodes: u32) {
-    offering.max = offering.max.min(nodes);
-    offering.min = offering.min.min(nodes);
-}
-
-/// Returns the place of the copy.
-fn add_former(fleet: &mut Fleet, offering: &Offering) -> usize {
-    let place = fleet.offerings.len();
-    let id = OfferingId::new(format!("{}/former~{place}", offering.pool.name.as_str()));
+/// Adds a copy of `offering` to the fleet, as one that the configuration does not have. Returns the index of the copy.
+fn add_former_offering(fleet: &mut Fleet, offering: &Offering) -> usize {
+    let index = fleet.offerings.len();
+    let id = OfferingId::new(format!("{}/former~{index}", offering.pool.name.as_str()));
     let pool = Pool { kind: PoolKind::Listed, ..offering.pool.without_bounds() }.into();
     let copy = Offering { id, pool, min: 0, max: WORKERS_MAX, capacity_type: None, ..offering.clone() };
     fleet.offerings.push(copy);
-    fleet.former.insert(place);
-    place
+    fleet.former.insert(index);
+    index
 }
 
+/// Finds the offerings of all Kubernetes nodes that ever existed, as if they were one cluster.
 fn kube_fleet(history: &History, policy: &Policy, offerings: &[Offering], prices: PriceList<'_>) -> Fleet {
-    // A node that never became ready was paid for all the same.
-    let at_work = |life: &NodeLife| {
-        Some(KubeNode { id: life.id.clone(), ready: true, draining: false, ..life.kube()?.clone() })
+    // A node that never became ready was paid for all the same, so it must not be left out.
+    let as_ready_node = |node: &NodeLife| {
+        Some(KubeNode { id: node.id.clone(), ready: true, draining: false, ..node.kube()?.clone() })
     };
-    let is_recorded_offering = |id: &OfferingId| {
+
+    // The recorded offering of a node is certain only if `offerings` has it with the same size.
+    let is_unchanged = |id: &OfferingId| {
         let recorded =
             history.setup.iter().flat_map(|setup| &setup.offerings).find(|offering| offering.id == *id);
-        let same =
-            |old: &Offering| offerings.iter().any(|new| new.id == *id && new.resources == old.resources);
-        recorded.is_some_and(same)
+        recorded
+            .is_some_and(|old| offerings.iter().any(|new| new.id == *id && new.resources == old.resources))
     };
     let members = history.nodes.iter().filter_map(|node| Some((node.id.clone(), node.pool.clone()?)));
 
-    let question = Question {
+    let input = Question {
         now: history.start,
         cluster: Arc::new(Cluster {
-            nodes: history.nodes.iter().filter_map(at_work).collect(),
+            nodes: history.nodes.iter().filter_map(as_ready_node).collect(),
             ..Cluster::default()
         }),
         policy: policy.clone(),
         offerings: offerings.to_vec(),
-        members: members.filter(|(_, offering)| is_recorded_offering(offering)).collect(),
+        members: members.filter(|(_, offering)| is_unchanged(offering)).collect(),
         is_converted: false,
     };
-    Fleet::of(&question, prices.price, prices.catalogue)
+    Fleet::of(&input, prices.price, prices.catalogue)
 }
 
-/// Ray does not say which task ran on which node, so no worker can be left out. Unless all have a price, none is used.
+/// Finds or infers an offering for each worker of Ray or Polars. Ray does not say which task ran on which node, so no
+/// worker can be left out.
 fn worker_fleet(history: &History, offerings: &[Offering], prices: PriceList<'_>) -> Fleet {
     let mut fleet =
         Fleet { offerings: offerings.to_vec(), is_configured: !offerings.is_empty(), ..Fleet::default() };
@@ -248,7 +274,7 @@ fn worker_fleet(history: &History, offerings: &[Offering], prices: PriceList<'_>
         let offering = find_offering(&fleet.offerings, offerings.len(), claimed, worker)
             .unwrap_or(fleet.offerings.len());
         if offering == fleet.offerings.len() {
-            fleet.offerings.push(pool_like(history, claimed, worker, &fleet.offerings));
+            fleet.offerings.push(infer_offering(history, claimed, worker, &fleet.offerings));
         }
         if fleet.offerings[offering].resources.0.is_empty() {
             fleet.offerings[offering].resources = worker.total.clone();
@@ -259,43 +285,47 @@ fn worker_fleet(history: &History, offerings: &[Offering], prices: PriceList<'_>
         fleet.former.extend(offerings.len()..fleet.offerings.len());
     }
 
-    for pool in fleet.offerings.iter_mut().filter(|pool| pool.price.is_zero()) {
-        let mut labels = pool.labels.clone();
-        labels.insert(INSTANCE_TYPE.into(), pool.instance_type.as_str().into());
-        pool.price = (prices.price)(&labels).unwrap_or_default();
+    for offering in fleet.offerings.iter_mut().filter(|offering| offering.price.is_zero()) {
+        let mut labels = offering.labels.clone();
+        labels.insert(INSTANCE_TYPE.into(), offering.instance_type.as_str().into());
+        offering.price = (prices.price)(&labels).unwrap_or_default();
     }
-    let mut usable = fleet.offerings.iter().filter(|pool| pool.max > 0).peekable();
-    fleet.has_prices = usable.peek().is_some()
-        && usable
-            .chain(fleet.members.values().map(|&offering| &fleet.offerings[offering]))
-            .all(|pool| !pool.price.is_zero());
+
+    // Prices are used only if every offering that has or may get workers has one.
+    let launchable = fleet.offerings.iter().filter(|offering| offering.max > 0);
+    let in_use = fleet.members.values().map(|&offering| &fleet.offerings[offering]);
+    fleet.has_prices = launchable.clone().next().is_some()
+        && launchable.chain(in_use).all(|offering| !offering.price.is_zero());
     fleet
 }
 
-/// The pool that a worker claims to be of, or else the first of its size. Pools that were found from other workers come
-/// after the `configured` ones, and take none that claims another.
+/// The index of the offering that a worker claims to have, or else of the first one of its size.
+///
+/// The first `configured` offerings are from the configuration. The others were inferred from earlier workers, and take
+/// no worker that claims an offering of a new name.
 fn find_offering(
     offerings: &[Offering],
     configured: usize,
     claimed: Option<&OfferingId>,
     worker: &Worker,
 ) -> Option<usize> {
-    let is_of_size = |offering: &Offering| {
+    let has_same_size = |offering: &Offering| {
         let agrees = |name: &&str| offering.resources.get(name) == worker.total.get(name);
         offering.resources.0.is_empty() || worker.total.0.is_empty() || ["CPU", "GPU"].iter().all(agrees)
     };
     if let Some(named) =
-        offerings.iter().position(|offering| Some(&offering.id) == claimed && is_of_size(offering))
+        offerings.iter().position(|offering| Some(&offering.id) == claimed && has_same_size(offering))
     {
         return Some(named);
     }
 
-    let is_name_free = claimed.is_some_and(|name| offerings.iter().all(|offering| offering.id != *name));
-    let candidates = if is_name_free { &offerings[..configured] } else { offerings };
-    candidates.iter().position(|offering| offering.max > 0 && is_of_size(offering))
+    let claims_new_name = claimed.is_some_and(|name| offerings.iter().all(|offering| offering.id != *name));
+    let candidates = if claims_new_name { &offerings[..configured] } else { offerings };
+    candidates.iter().position(|offering| offering.max > 0 && has_same_size(offering))
 }
 
-fn pool_like(
+/// A new offering like the worker. It has the name that the worker claims, unless one of `others` has that name.
+fn infer_offering(
     history: &History,
     claimed: Option<&OfferingId>,
     worker: &Worker,
@@ -314,19 +344,21 @@ fn pool_like(
         max: WORKERS_MAX,
         price: recorded.map_or(Price::ZERO, |offering| offering.price),
         instance_type: worker.instance_type.clone(),
-        ..bare_pool(history, id)
+        ..empty_offering(history, id)
     }
 }
 
-/// The simulated head has the resources of the recorded one, because tasks ran there too. It is on neither bill.
+/// Gives the simulated Ray head the resources of the recorded one, because tasks ran there too. The head is on neither
+/// bill.
 fn add_head(history: &History, fleet: &mut Fleet, id: &OfferingId) {
-    let place =
+    let index =
         fleet.offerings.iter().position(|offering| offering.id == *id).unwrap_or(fleet.offerings.len());
-    if place == fleet.offerings.len() {
-        fleet.offerings.push(bare_pool(history, id.clone()));
+    if index == fleet.offerings.len() {
+        fleet.offerings.push(empty_offering(history, id.clone()));
     }
 
-    let offering = &mut fleet.offerings[place];
+    // An offering that also launches workers keeps its own size.
+    let offering = &mut fleet.offerings[index];
     if let Some(head) = history.nodes.iter().rfind(|node| node.is_head()).and_then(NodeLife::worker)
         && offering.max == 0
     {
@@ -335,6 +367,7 @@ fn add_head(history: &History, fleet: &mut Fleet, id: &OfferingId) {
     }
 }
 
-fn bare_pool(history: &History, id: OfferingId) -> Offering {
+/// An offering without resources or a price, which is the only one of its pool.
+fn empty_offering(history: &History, id: OfferingId) -> Offering {
     Offering::only_one_of(Pool::new(id.as_str().into(), history.workload.clone(), "".into()))
 }
