@@ -1,6 +1,6 @@
-//! Who may call.
+//! Access control for HTTP requests: by TLS level, client address, origin, host name and bearer token.
 
-use crate::follow::{FileError, Followed};
+use crate::reload::{FileError, Followed};
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, Request, header};
 use ipnet::IpNet;
@@ -10,56 +10,56 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use subtle::ConstantTimeEq;
 
-/// Carries the token in place of `Authorization`, which a Kubernetes API server keeps for itself when it is the proxy.
+/// An alternative to `Authorization` for sending the token. The Kubernetes API server's proxy does not forward that
+/// header.
 pub const TOKEN_HEADER: &str = "ostler-token";
 
-/// Who sent a request.
+/// The client of a request. [`serve`](crate::serve) adds this to each request as an extension.
 #[derive(Debug, Clone, Copy)]
 pub struct Caller {
-    /// The address that the connection comes from.
+    /// The IP address of the connection's peer.
     pub address: IpAddr,
-    /// How the connection is secured.
     pub secured: Secured,
 }
 
 /// How a connection is secured. Each level includes the ones before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Secured {
-    /// Not at all.
+    /// No TLS.
     Plain,
-    /// With TLS.
+    /// TLS without a client certificate.
     Encrypted,
-    /// With TLS, and the caller has shown a certificate.
+    /// Mutual TLS: the client has presented a valid certificate.
     Authenticated,
 }
 
-/// What callers need.
+/// The requirements that a request must meet.
 #[derive(Debug, Clone)]
 pub struct Access {
-    /// `Authorization: Bearer TOKEN`, or the token in [`TOKEN_HEADER`].
+    /// The token that must be sent as `Authorization: Bearer TOKEN` or in [`TOKEN_HEADER`]. `None` requires no token.
     pub token: Option<Arc<Followed<Token>>>,
-    /// An address in one of these networks. Empty means any address.
+    /// The networks from which clients may connect. Empty means any address.
     pub networks: Vec<IpNet>,
-    /// A connection that is at least as secure. One that is older than the configuration may not be.
+    /// The minimum security level. A connection that was opened under an earlier configuration may be below it.
     pub secured: Secured,
-    /// A request to one of these host names, to an IP address or to `localhost`. `None` means any name. Callers who need
-    /// a token or a certificate may use any name, too.
+    /// The host names that a request may be addressed to, besides IP addresses and `localhost`. `None` allows any name.
+    /// The name is not checked if a token or a client certificate is required.
     ///
-    /// This keeps out web pages. A page can point its own host name at our address (DNS rebinding) and call us from a
-    /// browser that reaches us. Its requests still carry that name.
+    /// This prevents DNS rebinding, in which a web page points its own host name at this server's address and calls it
+    /// from a browser that can reach it. Such requests still carry the page's host name.
     pub host_names: Option<Vec<String>>,
 }
 
-/// Why a caller is refused.
+/// Why a request is rejected.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Refusal {
     /// The connection is not secure enough.
     Insecure,
-    /// The address is in none of the networks.
+    /// The client's address is in none of the allowed networks.
     Network,
     /// The request comes from a web page of another site.
     CrossOrigin,
-    /// The request is for this host name, which may belong to anybody.
+    /// The request is addressed to this host name, which is not allowed.
     HostName(String),
     /// The token is missing or wrong.
     Token,
@@ -69,7 +69,7 @@ impl Access {
     /// Checks a request that came through [`serve`](crate::serve).
     ///
     /// # Errors
-    /// The first reason to refuse it.
+    /// The first requirement that the request does not meet.
     pub fn check<B>(&self, request: &Request<B>) -> Result<(), Refusal> {
         let Some(caller) = request.extensions().get::<Caller>() else { return Err(Refusal::Insecure) };
         if caller.secured < self.secured {
@@ -82,13 +82,20 @@ impl Access {
         if is_cross_origin(request.headers(), authority.as_ref()) {
             return Err(Refusal::CrossOrigin);
         }
-        match (&self.token, &self.host_names) {
-            (Some(token), _) if !sends(request.headers(), &token.get()) => Err(Refusal::Token),
-            (None, Some(names)) if self.secured < Secured::Authenticated && !is_known(&authority, names) => {
-                Err(Refusal::HostName(authority.map(|to| to.host().to_owned()).unwrap_or_default()))
-            }
-            _ => Ok(()),
+
+        if let Some(token) = &self.token {
+            return if has_token(request.headers(), &token.get()) { Ok(()) } else { Err(Refusal::Token) };
         }
+
+        // Without a token or a client certificate, only the host name protects against DNS rebinding.
+        if let Some(names) = &self.host_names
+            && self.secured < Secured::Authenticated
+            && !is_allowed_host(&authority, names)
+        {
+            let host = authority.map(|authority| authority.host().to_owned());
+            return Err(Refusal::HostName(host.unwrap_or_default()));
+        }
+        Ok(())
     }
 }
 
@@ -98,23 +105,28 @@ fn authority<B>(request: &Request<B>) -> Option<Authority> {
     request.uri().authority().cloned().or_else(host)
 }
 
-/// Only browsers send `Origin`.
+/// Whether a browser has sent the request from a page of another host or port. Other clients send no `Origin`.
 fn is_cross_origin(headers: &HeaderMap, authority: Option<&Authority>) -> bool {
     let Some(origin) = headers.get(header::ORIGIN) else { return false };
-    let from = origin.to_str().ok().and_then(|origin| origin.split_once("://")).map(|(_, from)| from);
-    !from.zip(authority).is_some_and(|(from, to)| from.eq_ignore_ascii_case(to.as_str()))
+    let Some((_scheme, origin_host)) = origin.to_str().ok().and_then(|origin| origin.split_once("://"))
+    else {
+        return true;
+    };
+    !authority.is_some_and(|authority| origin_host.eq_ignore_ascii_case(authority.as_str()))
 }
 
-fn is_known(authority: &Option<Authority>, names: &[String]) -> bool {
+/// Whether the request's host is an IP address, `localhost` or one of `names`.
+fn is_allowed_host(authority: &Option<Authority>, names: &[String]) -> bool {
     let Some(authority) = authority else { return false };
     let name = authority.host().trim_end_matches('.');
     let address = name.trim_start_matches('[').trim_end_matches(']');
     address.parse::<IpAddr>().is_ok()
         || name.eq_ignore_ascii_case("localhost")
-        || names.iter().any(|known| known.trim_end_matches('.').eq_ignore_ascii_case(name))
+        || names.iter().any(|allowed| allowed.trim_end_matches('.').eq_ignore_ascii_case(name))
 }
 
-fn sends(headers: &HeaderMap, token: &Token) -> bool {
+/// Whether the headers contain this token. The comparison takes constant time.
+fn has_token(headers: &HeaderMap, token: &Token) -> bool {
     let authorization = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
     let bearer = authorization
         .and_then(|value| value.split_once(' '))
@@ -130,17 +142,16 @@ fn sends(headers: &HeaderMap, token: &Token) -> bool {
 pub struct Token(String);
 
 impl Token {
-    /// A token without surrounding white space, such as the line break at the end of its file. `None` if nothing is
-    /// left.
+    /// Creates a token without surrounding whitespace, such as the newline at the end of a file. `None` if it is empty.
     pub fn new(text: &str) -> Option<Self> {
         let text = text.trim();
         (!text.is_empty()).then(|| Self(text.to_owned()))
     }
 
-    /// The token in this file, also after the file changes.
+    /// Reads a token from a file, and reloads it whenever the file changes.
     ///
     /// # Errors
-    /// If there is no token in the file now.
+    /// The file cannot be read or is empty.
     pub fn follow(file: PathBuf) -> Result<Arc<Followed<Self>>, FileError> {
         Followed::start(vec![file.clone()], move |contents| {
             let text = contents.first().map(|content| String::from_utf8_lossy(content)).unwrap_or_default();
@@ -148,7 +159,7 @@ impl Token {
         })
     }
 
-    /// The text to send.
+    /// The secret text, for sending it in a request.
     pub fn expose(&self) -> &str {
         &self.0
     }

@@ -1,6 +1,6 @@
-//! Calls to other services.
+//! An HTTP client for Ostler's calls to other services.
 
-use crate::follow::FileError;
+use crate::reload::FileError;
 use axum::http::{Request, Response};
 use std::path::Path;
 use std::sync::Arc;
@@ -8,18 +8,18 @@ use std::time::Duration;
 use ureq::Agent;
 use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
 
-/// Calls other services over HTTP or HTTPS, with a time limit. It never follows redirects: a token goes where it was meant to go.
+/// An HTTP and HTTPS client with a timeout. It never follows redirects, so a token cannot leak to another host.
 #[derive(Debug, Clone)]
 pub struct Client(Agent);
 
 impl Client {
-    /// A client that gives up after `timeout`. It trusts the system's certificate authorities, or only those in `ca_file` (PEM).
-    /// It uses the proxy of the environment (`$HTTPS_PROXY`, `$NO_PROXY`).
+    /// Creates a client that trusts the system's certificate authorities, or only those in `ca_file` (PEM). It uses the
+    /// proxy of the environment (`$HTTPS_PROXY`, `$NO_PROXY`). `timeout` limits each whole request.
     ///
     /// # Errors
     /// If `ca_file` cannot be read or holds no certificate.
     pub fn new(timeout: Duration, ca_file: Option<&Path>) -> Result<Self, FileError> {
-        let roots = ca_file.map_or(Ok(RootCerts::PlatformVerifier), authorities)?;
+        let roots = ca_file.map_or(Ok(RootCerts::PlatformVerifier), read_root_certificates)?;
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let tls = TlsConfig::builder().root_certs(roots).unversioned_rustls_crypto_provider(provider);
         let config = Agent::config_builder()
@@ -31,10 +31,10 @@ impl Client {
         Ok(Self(config.build().into()))
     }
 
-    /// Sends a request and reads the whole answer, whatever its status.
+    /// Sends a request and reads the whole response, whatever its status.
     ///
     /// # Errors
-    /// Why there is no answer, or that it has more than `bytes_max` bytes.
+    /// There is no response, or its body has more than `bytes_max` bytes.
     pub async fn send(&self, request: Request<Vec<u8>>, bytes_max: u64) -> Result<Response<Vec<u8>>, String> {
         let agent = self.0.clone();
         let call = move || {
@@ -42,18 +42,20 @@ impl Client {
             let body = body.with_config().limit(bytes_max).read_to_vec()?;
             Ok(Response::from_parts(head, body))
         };
-        let answer = tokio::task::spawn_blocking(call).await.map_err(|error| error.to_string())?;
-        answer.map_err(|error| match error {
+        let result = tokio::task::spawn_blocking(call).await.map_err(|error| error.to_string())?;
+        result.map_err(|error| match error {
             ureq::Error::Io(error) => error.to_string(),
             error => error.to_string(),
         })
     }
 }
 
-fn authorities(file: &Path) -> Result<RootCerts, FileError> {
+fn read_root_certificates(file: &Path) -> Result<RootCerts, FileError> {
     let pem = std::fs::read(file).map_err(|error| FileError::new(file, error))?;
     let certificates: Vec<_> = parse_pem(&pem)
-        .filter_map(|item| if let Ok(PemItem::Certificate(one)) = item { Some(one) } else { None })
+        .filter_map(
+            |item| if let Ok(PemItem::Certificate(certificate)) = item { Some(certificate) } else { None },
+        )
         .collect();
     if certificates.is_empty() {
         return Err(FileError::new(file, "it contains no PEM certificate"));

@@ -1,4 +1,4 @@
-//! Passes a request on to another server.
+//! A minimal reverse proxy, with which a standby replica forwards a request to the leader.
 
 use axum::body::Body;
 use axum::http::header::{CONNECTION, HOST, TRANSFER_ENCODING};
@@ -9,21 +9,21 @@ use hyper_util::rt::TokioExecutor;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-const CONNECT_WITHIN: Duration = Duration::from_secs(2);
-/// A stream from a host that has disappeared ends after a few unanswered probes.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The interval of TCP keep-alive probes, which end a stream from a host that has disappeared.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
 const UNANSWERED_PROBES_MAX: u32 = 2;
 
-/// Sends a request to `server` with its own headers, and adds no credentials. The body of the answer is streamed.
+/// Sends a request to `server` with its original headers, and adds no credentials. The response body is streamed.
 ///
 /// # Errors
-/// Why the answer has not begun within `patience`.
+/// The connection fails, or the response does not begin within `timeout`.
 pub async fn forward(
     mut request: Request<Body>,
     server: SocketAddr,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Response<Body>, String> {
-    // HTTP/2 has the host in the URL, which is replaced here. The server compares it with the `Origin`.
+    // In HTTP/2, the original host is only in the URL, which is replaced below. The server needs it to check `Origin`.
     if let Some(host) = request.uri().authority().and_then(|host| host.as_str().parse().ok()) {
         request.headers_mut().insert(HOST, host);
     }
@@ -33,18 +33,20 @@ pub async fn forward(
     *request.version_mut() = Version::HTTP_11;
 
     let mut connector = HttpConnector::new();
-    connector.set_connect_timeout(Some(CONNECT_WITHIN));
+    connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
     connector.set_keepalive(Some(KEEP_ALIVE));
     connector.set_keepalive_interval(Some(KEEP_ALIVE));
     connector.set_keepalive_retries(Some(UNANSWERED_PROBES_MAX));
     let client = Client::builder(TokioExecutor::new()).build(connector);
 
-    let mut response = match tokio::time::timeout(patience, client.request(request)).await {
+    let mut response = match tokio::time::timeout(timeout, client.request(request)).await {
         Ok(Ok(response)) => response.map(Body::new),
         Ok(Err(error)) if error.is_connect() => return Err(format!("{server} cannot be reached")),
         Ok(Err(_)) => return Err(format!("the connection to {server} broke")),
-        Err(_) => return Err(format!("{server} did not answer within {} s", patience.as_secs())),
+        Err(_) => return Err(format!("{server} did not answer within {} s", timeout.as_secs())),
     };
+
+    // These hop-by-hop headers apply only to the connection to `server`.
     for name in [CONNECTION, TRANSFER_ENCODING] {
         response.headers_mut().remove(name);
     }

@@ -1,19 +1,18 @@
-//! Errors as problem documents (RFC 9457).
+//! HTTP error responses in the problem details format (RFC 9457).
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde_json::json;
 
-/// What is wrong with a request, or why it cannot be answered.
+/// An error that is returned to the client as `application/problem+json`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
-    /// The HTTP status.
     pub status: StatusCode,
     /// The stable code, such as `OSTLER-L022`.
     pub code: &'static str,
     /// What is wrong and what to do.
     pub detail: String,
-    /// The field of the request that is wrong.
+    /// The invalid field of the request, if the problem is about one.
     pub field: Option<String>,
 }
 
@@ -38,20 +37,22 @@ impl IntoResponse for Problem {
         }
         let content_type = (header::CONTENT_TYPE, "application/problem+json");
         let mut response = (self.status, [content_type], document.to_string()).into_response();
-        let hint = match self.status {
-            StatusCode::UNAUTHORIZED => Some((header::WWW_AUTHENTICATE, "Bearer")),
-            StatusCode::TOO_MANY_REQUESTS => Some((header::RETRY_AFTER, "1")),
-            _ => None,
-        };
-        response.headers_mut().extend(hint.map(|(name, value)| (name, HeaderValue::from_static(value))));
+
+        let headers = response.headers_mut();
+        if self.status == StatusCode::UNAUTHORIZED {
+            headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+        } else if self.status == StatusCode::TOO_MANY_REQUESTS {
+            headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
+        }
         response
     }
 }
 
+/// The response extension that makes the server close the connection.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Disconnect;
 
-/// Closes the connection after this answer: a refused client must not keep it.
+/// Makes the server close the connection after this response, so that a rejected client does not keep its slot.
 pub fn disconnect(mut response: Response) -> Response {
     response.extensions_mut().insert(Disconnect);
     response

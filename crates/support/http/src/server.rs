@@ -1,4 +1,4 @@
-//! Accepting connections and serving requests on them.
+//! The HTTP server loop. It accepts connections, and serves a router on them with limits against slow and idle clients.
 
 use crate::access::{Caller, Secured};
 use crate::connections::{Connection, ConnectionLimit};
@@ -26,25 +26,25 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
-/// For a TLS handshake. A Polars scheduler gives up after 5 s.
-const HANDSHAKE: Duration = Duration::from_secs(5);
-/// For the head of a request, and for a connection without requests.
-const IDLE: Duration = Duration::from_secs(10);
-/// For requests that are still running when their connection or the server closes.
-const CLOSING: Duration = Duration::from_secs(2);
-const HEAD_BYTES_MAX: usize = 16 * 1024;
-/// Concurrent requests on one HTTP/2 connection.
+/// The time limit for a TLS handshake. A Polars scheduler gives up after 5 s.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time limit for receiving a request's headers, and for a connection without requests.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long requests in flight may continue when their connection or the server closes.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
+const HEADER_BYTES_MAX: usize = 16 * 1024;
+/// The maximum number of concurrent requests on one HTTP/2 connection.
 const STREAMS_MAX: u32 = 256;
-/// Unread bytes that one HTTP/2 connection may send ahead.
+/// The HTTP/2 flow-control window: how many unread bytes one connection may send ahead.
 const WINDOW_BYTES: u32 = 128 * 1024;
 /// An HTTP/2 client with a long-lived stream is pinged this often, to notice when it is gone.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 const PING_TIMEOUT: Duration = Duration::from_secs(10);
-/// After a failed `accept`, because the next one would most likely fail too.
+/// The pause after a failed `accept`, because an immediate retry would most likely fail too.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Serves until `shutdown` is ready, then gives running requests a moment to finish. New connections use TLS if `tls`
-/// says so at that moment. Requests carry their [`Caller`] as an extension.
+/// Serves until `shutdown` completes, and then gives requests in flight a moment to finish. `tls` is called for each
+/// new connection, and returns `None` for plain HTTP. Each request carries its [`Caller`] as an extension.
 pub async fn serve(
     listener: TcpListener,
     limit: Arc<ConnectionLimit>,
@@ -53,7 +53,8 @@ pub async fn serve(
     shutdown: impl Future<Output = ()>,
 ) {
     let stop = CancellationToken::new();
-    let mut open = JoinSet::new(); // dropped with this future, and every connection with it
+    // If this future is dropped, the set aborts all connections.
+    let mut connections = JoinSet::new();
     let mut shutdown = pin!(shutdown);
     loop {
         let accepted = tokio::select! {
@@ -63,8 +64,10 @@ pub async fn serve(
         match accepted {
             Ok((stream, peer)) => {
                 let connection = limit.add(peer.ip());
-                let (tls, router, stop) = (tls(), router.clone(), stop.clone());
-                open.spawn(async move {
+                let tls = tls();
+                let router = router.clone();
+                let stop = stop.clone();
+                connections.spawn(async move {
                     let served = serve_stream(stream, tls, &connection, router, stop);
                     connection.displaced.run_until_cancelled(served).await;
                 });
@@ -74,13 +77,17 @@ pub async fn serve(
                 sleep(ACCEPT_PAUSE).await;
             }
         }
-        while open.try_join_next().is_some() {}
+
+        // Free the tasks of closed connections.
+        while connections.try_join_next().is_some() {}
     }
+
     drop(listener);
     stop.cancel();
-    let _ = timeout(CLOSING, async { while open.join_next().await.is_some() {} }).await;
+    let _ = timeout(SHUTDOWN_GRACE, async { while connections.join_next().await.is_some() {} }).await;
 }
 
+/// Performs the TLS handshake if there is one, and then serves the connection.
 async fn serve_stream(
     stream: TcpStream,
     tls: Option<Arc<Tls>>,
@@ -93,13 +100,14 @@ async fn serve_stream(
     let Some(tls) = tls else {
         return serve_http(Stream::new(stream), caller(Secured::Plain), connection, router, stop).await;
     };
-    match timeout(HANDSHAKE, tls.accept(stream)).await {
+    match timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await {
         Ok(Ok(stream)) => serve_http(stream, caller(tls.secured()), connection, router, stop).await,
         Ok(Err(error)) => tracing::debug!(peer = %connection.address, %error, "TLS handshake failed"),
         Err(_) => tracing::debug!(peer = %connection.address, "TLS handshake timed out"),
     }
 }
 
+/// Serves requests until the connection closes or is idle, a handler requests a disconnect, or the server stops.
 async fn serve_http<IO>(
     io: IO,
     caller: Caller,
@@ -109,58 +117,66 @@ async fn serve_http<IO>(
 ) where
     IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let refused = CancellationToken::new();
-    let answer = service_fn(|request: Request<Incoming>| {
-        let (running, refused, version) = (connection.begin(), refused.clone(), request.version());
+    let disconnect = CancellationToken::new();
+    let service = service_fn(|request: Request<Incoming>| {
+        let guard = connection.begin_request();
+        let disconnect = disconnect.clone();
+        let version = request.version();
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(caller);
         let response = router.clone().oneshot(request);
         async move {
             let mut response = response.await?;
-            // Other requests on the same connection may come from other clients of a proxy.
-            if response.extensions().get::<Disconnect>().is_some() && running.is_only() {
-                match version {
-                    Version::HTTP_2 => refused.cancel(),
-                    _ => drop(response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"))),
+
+            // Do not disconnect while other requests are in flight, because they may come from other clients of a
+            // proxy.
+            if response.extensions().get::<Disconnect>().is_some() && guard.is_only_request() {
+                if version == Version::HTTP_2 {
+                    disconnect.cancel();
+                } else {
+                    response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
                 }
             }
-            // The request is running until its answer has been sent.
+
+            // Move the guard into the body, so that the request is in flight until its response has been sent.
             Ok::<_, Infallible>(response.map(|body| {
                 body.map_frame(move |frame| {
-                    let _running = &running;
+                    let _guard = &guard;
                     frame
                 })
             }))
         }
     });
-    let http = http();
-    let mut served = pin!(http.serve_connection(TokioIo::new(io), answer));
-    let end = async {
+
+    let builder = connection_builder();
+    let mut served = pin!(builder.serve_connection(TokioIo::new(io), service));
+    let should_close = async {
         tokio::select! {
-            () = connection.idle(IDLE) => {}
-            () = refused.cancelled() => {}
+            () = connection.wait_until_idle(IDLE_TIMEOUT) => {}
+            () = disconnect.cancelled() => {}
             () = stop.cancelled() => {}
         }
     };
-    let ended = tokio::select! {
-        ended = served.as_mut() => ended,
-        () = end => {
+    let result = tokio::select! {
+        result = served.as_mut() => result,
+        () = should_close => {
             served.as_mut().graceful_shutdown();
-            timeout(CLOSING, served).await.unwrap_or(Ok(()))
+            timeout(SHUTDOWN_GRACE, served).await.unwrap_or(Ok(()))
         }
     };
-    if let Err(error) = ended {
+    if let Err(error) = result {
         tracing::debug!(peer = %caller.address, %error, "a connection failed");
     }
 }
 
-fn http() -> auto::Builder<TokioExecutor> {
+/// The HTTP/1 and HTTP/2 settings of a connection.
+fn connection_builder() -> auto::Builder<TokioExecutor> {
     let mut http = auto::Builder::new(TokioExecutor::new());
-    http.http1().timer(TokioTimer::new()).header_read_timeout(IDLE).max_buf_size(HEAD_BYTES_MAX);
+    http.http1().timer(TokioTimer::new()).header_read_timeout(IDLE_TIMEOUT).max_buf_size(HEADER_BYTES_MAX);
     http.http2()
         .timer(TokioTimer::new())
         .max_concurrent_streams(STREAMS_MAX)
-        .max_header_list_size(HEAD_BYTES_MAX as u32)
+        .max_header_list_size(HEADER_BYTES_MAX as u32)
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES)
         .keep_alive_interval(PING_INTERVAL)

@@ -1,4 +1,4 @@
-//! A TCP stream that gives up on clients that do not read, and that lets clients finish sending before it closes.
+//! A server-side TCP stream with a write timeout for clients that do not read, and with a lingering close.
 
 use std::future::Future;
 use std::io;
@@ -9,17 +9,17 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
-/// A client that accepts no byte for this long is gone.
-const WRITE: Duration = Duration::from_secs(10);
-/// How long a client may go on sending after we have answered.
-const LINGER: Duration = Duration::from_secs(5);
+/// A write fails if the client accepts no data for this long.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a client may continue sending after the server has shut down its side.
+const LINGER_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(crate) struct Stream {
     tcp: TcpStream,
-    /// While a write waits.
+    /// Set while a write is blocked.
     write_deadline: Option<Pin<Box<Sleep>>>,
-    /// Since we have closed our side.
+    /// Set once the server's side has been shut down.
     linger_deadline: Option<Pin<Box<Sleep>>>,
 }
 
@@ -46,7 +46,7 @@ impl AsyncWrite for Stream {
             self.write_deadline = None;
             return written;
         }
-        let deadline = self.write_deadline.get_or_insert_with(|| Box::pin(sleep(WRITE)));
+        let deadline = self.write_deadline.get_or_insert_with(|| Box::pin(sleep(WRITE_TIMEOUT)));
         deadline.as_mut().poll(cx).map(|()| Err(io::ErrorKind::TimedOut.into()))
     }
 
@@ -54,13 +54,13 @@ impl AsyncWrite for Stream {
         Pin::new(&mut self.tcp).poll_flush(cx)
     }
 
-    /// Closes our side, and reads on until the client has closed its own. If a socket is closed with unread data, the
-    /// system resets the connection, and a client that is still sending never sees the answer.
+    /// Shuts down the write side, and discards input until the client closes its side. Closing a socket with unread
+    /// data would reset the connection, and a client that is still sending would never see the response.
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.linger_deadline.is_none() {
             ready!(Pin::new(&mut self.tcp).poll_shutdown(cx))?;
         }
-        let deadline = self.linger_deadline.get_or_insert_with(|| Box::pin(sleep(LINGER)));
+        let deadline = self.linger_deadline.get_or_insert_with(|| Box::pin(sleep(LINGER_TIMEOUT)));
         if deadline.as_mut().poll(cx).is_ready() {
             return Poll::Ready(Ok(()));
         }

@@ -1,7 +1,7 @@
-//! TLS with certificates from files.
+//! Server-side TLS with certificates from PEM files, which are reloaded when they change.
 
 use crate::access::Secured;
-use crate::follow::{FileError, Followed};
+use crate::reload::{FileError, Followed};
 use crate::stream::Stream;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
@@ -19,22 +19,23 @@ use tokio_rustls::server::TlsStream;
 
 /// The first byte of a TLS connection.
 const HANDSHAKE_RECORD: u8 = 22;
-const PLAIN_HTTP: &[u8] =
+/// The response to a client that sends plain HTTP to a TLS port.
+const PLAIN_HTTP_RESPONSE: &[u8] =
     b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-type: text/plain\r\n\r\n\
     this port speaks TLS: use https:// [OSTLER-L014]\n";
 
-/// PEM files.
+/// The paths of the PEM files for TLS.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TlsFiles {
     /// The server's certificate, followed by the intermediate ones.
     pub certificate: PathBuf,
     /// The private key of the certificate.
     pub key: PathBuf,
-    /// Certificates of the authorities that issue client certificates. `None` means that clients need none.
+    /// The certificate authorities for mutual TLS. `None` means that clients need no certificate.
     pub client_ca: Option<PathBuf>,
 }
 
-/// The server side of TLS. Follows renewed files.
+/// Accepts TLS connections with the most recent certificates.
 #[derive(Debug)]
 pub struct Tls {
     config: Arc<Followed<ServerConfig>>,
@@ -42,7 +43,7 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// Reads the files. Needs a Tokio runtime.
+    /// Reads the files, and starts watching them for changes. This must be called in a Tokio runtime.
     ///
     /// # Errors
     /// If a file cannot be used.
@@ -54,18 +55,19 @@ impl Tls {
         Ok(Arc::new(Self { config, secured }))
     }
 
-    /// How connections are secured.
+    /// The security level of the connections that this accepts.
     pub const fn secured(&self) -> Secured {
         self.secured
     }
 
-    /// Shakes hands. A client that speaks plain HTTP is told to use TLS, in plain HTTP.
+    /// Performs the TLS handshake. A client that sends plain HTTP gets a plain error response that explains the
+    /// mistake.
     pub(crate) async fn accept(&self, tcp: TcpStream) -> io::Result<TlsStream<Stream>> {
-        let mut first = [0];
-        let is_tls = tcp.peek(&mut first).await? == 1 && first[0] == HANDSHAKE_RECORD;
+        let mut first_byte = [0];
+        let is_tls = tcp.peek(&mut first_byte).await? == 1 && first_byte[0] == HANDSHAKE_RECORD;
         let mut stream = Stream::new(tcp);
         if !is_tls {
-            stream.write_all(PLAIN_HTTP).await?;
+            stream.write_all(PLAIN_HTTP_RESPONSE).await?;
             stream.shutdown().await?;
             return Err(io::Error::other("the client speaks plain HTTP"));
         }
@@ -73,10 +75,11 @@ impl Tls {
     }
 }
 
+/// Builds the configuration. `contents` holds the certificate, the key and the optional client CA, in this order.
 fn server_config(files: &TlsFiles, contents: &[Vec<u8>]) -> Result<ServerConfig, FileError> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let content = |n: usize| contents.get(n).map_or(&[][..], Vec::as_slice);
-    let chain = certificates(&files.certificate, content(0))?;
+    let chain = parse_certificates(&files.certificate, content(0))?;
     let key = PrivateKeyDer::from_pem_slice(content(1)).map_err(|error| FileError::new(&files.key, error))?;
     let builder = ServerConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
@@ -97,15 +100,16 @@ fn client_verifier(
     provider: Arc<CryptoProvider>,
 ) -> Result<Arc<dyn ClientCertVerifier>, FileError> {
     let mut roots = RootCertStore::empty();
-    for certificate in certificates(file, content)? {
+    for certificate in parse_certificates(file, content)? {
         roots.add(certificate).map_err(|error| FileError::new(file, error))?;
     }
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).build();
     verifier.map_err(|error| FileError::new(file, error))
 }
 
-fn certificates(file: &Path, content: &[u8]) -> Result<Vec<CertificateDer<'static>>, FileError> {
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(content).collect();
-    let all = all.map_err(|error| FileError::new(file, error))?;
-    if all.is_empty() { Err(FileError::new(file, "it contains no certificate")) } else { Ok(all) }
+/// Parses the PEM certificates in a file's content. Fails if there is none.
+fn parse_certificates(file: &Path, content: &[u8]) -> Result<Vec<CertificateDer<'static>>, FileError> {
+    let parsed: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(content).collect();
+    let parsed = parsed.map_err(|error| FileError::new(file, error))?;
+    if parsed.is_empty() { Err(FileError::new(file, "it contains no certificate")) } else { Ok(parsed) }
 }

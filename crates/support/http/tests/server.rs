@@ -1,4 +1,4 @@
-//! Real connections of clients that are slow, silent or refused.
+//! Tests the server over real connections, with slow, idle and rejected clients.
 
 use axum::Router;
 use axum::response::IntoResponse;

@@ -1,4 +1,4 @@
-//! A connection with a thread of its own, for requests that must not wait for other work.
+//! A Kubernetes client on a dedicated thread, for requests that a busy runtime must not delay, such as Lease renewals.
 
 use crate::connection::Connection;
 use crate::error::{Cause, KubeError};
@@ -6,19 +6,20 @@ use kube::Client;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinHandle;
 
-/// A runtime with one thread. Dropping it ends its tasks.
+/// A Tokio runtime with one worker thread. Dropping it aborts its tasks.
 #[derive(Debug)]
 pub struct Background {
     handle: Handle,
+    /// `None` only while being dropped.
     runtime: Option<Runtime>,
 }
 
 impl Background {
-    /// Starts a thread with this name, and returns a client for its tasks. Use that client nowhere else, because a
-    /// connection stays on the runtime that has opened it.
+    /// Starts a thread with this name, and returns it with a client for its tasks. Use that client nowhere else,
+    /// because a TCP connection is driven by the runtime that has opened it.
     ///
     /// # Errors
-    /// [`Cause::Config`]
+    /// The thread cannot be started, or the kubeconfig or service account is unusable.
     pub fn connect(name: &str, connection: &Connection) -> Result<(Self, Client), KubeError> {
         let runtime = Builder::new_multi_thread().worker_threads(1).thread_name(name).enable_all().build();
         let runtime = runtime.map_err(|error| KubeError {
@@ -28,7 +29,7 @@ impl Background {
         let background = Self { handle: runtime.handle().clone(), runtime: Some(runtime) };
 
         let client = {
-            let _inside = background.handle.enter();
+            let _runtime_guard = background.handle.enter();
             connection.client()?
         };
         Ok((background, client))
@@ -40,7 +41,7 @@ impl Background {
 }
 
 impl Drop for Background {
-    /// To drop a runtime is to wait for it, which is not allowed on every thread.
+    /// A plain drop of a runtime blocks until it has stopped, which panics in an async context.
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();

@@ -1,6 +1,6 @@
-//! Where the API server is, and who we are.
+//! Finds the API server and the credentials in a kubeconfig or a pod's service account, and creates clients from them.
 
-use crate::error::{Cause, KubeError, chain};
+use crate::error::{Cause, KubeError, error_chain};
 use crate::session::Session;
 use crate::{proxy, read_only};
 use kube::client::ClientBuilder;
@@ -15,44 +15,46 @@ use tower::filter::FilterLayer;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How to reach a cluster. By default, a pod uses its service account, and everything else what `kubectl` uses.
+/// How to reach a cluster. By default, Ostler uses the service account inside a pod, and `kubectl`'s settings
+/// elsewhere.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Connection {
-    /// The kubeconfig; `None`: the service account, `$KUBECONFIG` or `~/.kube/config`.
+    /// The path of the kubeconfig. `None` means the service account, `$KUBECONFIG` or `~/.kube/config`.
     pub kubeconfig: Option<PathBuf>,
-    /// The context in the kubeconfig; `None`: the current one.
+    /// The context in the kubeconfig. `None` means the current context.
     pub context: Option<String>,
-    /// What its clients may do. By default they only read.
+    /// Whether clients may write. By default they are read-only.
     pub access: Access,
 }
 
 impl Connection {
-    /// The connection that the configuration describes.
+    /// Creates a connection from the user's settings.
     pub fn new(settings: &KubeConnection, access: Access) -> Self {
         let KubeConnection { kubeconfig, context } = settings.clone();
         Self { kubeconfig, context, access }
     }
 
-    /// Reads and writes through the current context of a kubeconfig.
+    /// A connection with write access through the current context of a kubeconfig.
     pub fn read_write(kubeconfig: impl Into<PathBuf>) -> Self {
         Self { kubeconfig: Some(kubeconfig.into()), context: None, access: Access::ReadWrite }
     }
 
-    /// The same connection with this access.
+    /// Returns the same connection with another access level.
     #[must_use]
     pub fn with(self, access: Access) -> Self {
         Self { access, ..self }
     }
 
-    /// A client, which connects with its first request. Needs a Tokio runtime.
+    /// Creates a client, which connects on its first request. This must be called in a Tokio runtime.
     ///
     /// # Errors
-    /// [`Cause::Config`]
+    /// The kubeconfig or the service account is unusable.
     pub fn client(&self) -> Result<Client, KubeError> {
+        // Pin the context, so that reloading the credentials later cannot switch to another cluster.
         let pinned = Self { context: self.context_name(), ..self.clone() };
         let config = pinned.config()?;
-        let session =
-            Session::open(pinned, &config).map_err(|error| invalid("the kubeconfig", &chain(&*error)))?;
+        let session = Session::open(pinned, &config)
+            .map_err(|error| config_error("the kubeconfig", &error_chain(&*error)))?;
 
         let service = tower::service_fn(move |request| session.clone().send(request));
         let builder = ClientBuilder::new(service, config.default_namespace);
@@ -62,15 +64,16 @@ impl Connection {
         })
     }
 
-    /// Reads the kubeconfig or the service account. Requests that fail are not repeated, so that callers see the reason at once.
+    /// Loads the kubeconfig or the service account. kube's automatic retries are turned off, so that callers see an
+    /// error at once.
     ///
     /// # Errors
-    /// [`Cause::Config`]
+    /// The kubeconfig or the service account is unusable.
     pub fn config(&self) -> Result<Config, KubeError> {
         let is_in_cluster = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
         let mut config = match (&self.kubeconfig, &self.context) {
             (None, None) if is_in_cluster => {
-                Config::incluster().map_err(|error| invalid("the pod's service account", &error))?
+                Config::incluster().map_err(|error| config_error("the pod's service account", &error))?
             }
             _ => self.read_kubeconfig()?,
         };
@@ -79,30 +82,33 @@ impl Connection {
         Ok(config)
     }
 
-    /// The context that is used; `None` for a pod's service account.
+    /// The name of the context in use. `None` for a pod's service account, or if the kubeconfig names none.
     pub fn context_name(&self) -> Option<String> {
         if self.kubeconfig.is_none() && std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
             return self.context.clone();
         }
-        let current = || self.kubeconfig.as_ref().map_or_else(Kubeconfig::read, Kubeconfig::read_from).ok();
-        self.context.clone().or_else(|| current()?.current_context)
+        if self.context.is_some() {
+            return self.context.clone();
+        }
+        self.kubeconfig.as_ref().map_or_else(Kubeconfig::read, Kubeconfig::read_from).ok()?.current_context
     }
 
     fn read_kubeconfig(&self) -> Result<Config, KubeError> {
-        let place = match &self.kubeconfig {
+        let source = match &self.kubeconfig {
             Some(path) => path.display().to_string(),
             None => "no `kubeconfig` is set, and the default one".to_owned(),
         };
         let read = self.kubeconfig.as_ref().map_or_else(Kubeconfig::read, Kubeconfig::read_from);
-        let mut file = read.map_err(|error| invalid(&place, &chain(&error)))?;
+        let mut file = read.map_err(|error| config_error(&source, &error_chain(&error)))?;
         if self.context.is_some() {
             file.current_context.clone_from(&self.context);
         }
 
-        // kube falls back on `HTTPS_PROXY` for every server.
-        let has_own_proxy = own_proxy(&file).is_some();
-        let mut config = Config::try_from(file).map_err(|error| invalid(&place, &chain(&error)))?;
-        if !has_own_proxy && !proxy::applies_to(&config.cluster_url) {
+        // kube uses `HTTPS_PROXY` for every server without a `proxy-url`, so apply `kubectl`'s exceptions here.
+        let has_configured_proxy = configured_proxy(&file).is_some();
+        let mut config =
+            Config::try_from(file).map_err(|error| config_error(&source, &error_chain(&error)))?;
+        if !has_configured_proxy && !proxy::applies_to(&config.cluster_url) {
             config.proxy_url = None;
         }
         Ok(config)
@@ -110,17 +116,17 @@ impl Connection {
 }
 
 /// Returns the `proxy-url` of the current context's cluster.
-fn own_proxy(file: &Kubeconfig) -> Option<&str> {
+fn configured_proxy(file: &Kubeconfig) -> Option<&str> {
     let current = file.current_context.as_ref()?;
     let context = file.contexts.iter().find(|named| named.name == *current)?.context.as_ref()?;
     let cluster = file.clusters.iter().find(|named| named.name == context.cluster)?.cluster.as_ref()?;
     cluster.proxy_url.as_deref().filter(|url| !url.is_empty())
 }
 
-fn invalid(what: &str, error: &dyn Display) -> KubeError {
+fn config_error(source: &str, error: &dyn Display) -> KubeError {
     KubeError {
         cause: Cause::Config,
-        message: format!("cannot connect to Kubernetes: {what} is unusable: {error}"),
+        message: format!("cannot connect to Kubernetes: {source} is unusable: {error}"),
     }
 }
 

@@ -1,4 +1,4 @@
-//! What the errors of an API server mean.
+//! Classifies the errors of Kubernetes API requests, and turns them into messages that tell the user what to do.
 
 use kube::Error;
 use kube::client::AuthError;
@@ -6,27 +6,26 @@ use ostler_model::FailureClass;
 use std::io;
 use std::time::Duration;
 
-/// The API server's messages can contain whole objects.
-const REASON_MAX: usize = 1000;
+/// The maximum length of a message from the API server, which can otherwise contain whole objects.
+const MESSAGE_CHARS_MAX: usize = 1000;
 
-/// Why something could not be done: one sentence that says what, why, and what to do.
+/// A failed Kubernetes operation.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct KubeError {
-    /// What kind of trouble it is.
     pub cause: Cause,
-    /// For people.
+    /// One sentence for users that says what has failed, why, and what to do.
     pub message: String,
 }
 
-/// The kinds of trouble with an API server.
+/// Why a Kubernetes operation has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
     /// The kubeconfig or the service account cannot be used.
     Config,
     /// The credentials are not accepted.
     Credentials,
-    /// RBAC does not allow it.
+    /// RBAC does not allow the request.
     Permission,
     /// A ResourceQuota is used up.
     Quota,
@@ -36,25 +35,26 @@ pub enum Cause {
     NotFound,
     /// The object is invalid, or an admission controller rejected it.
     Rejected,
-    /// Too many requests.
+    /// The API server is rate-limiting requests.
     Throttled,
-    /// No answer, an internal error, or a conflict with another writer: it may work next time.
+    /// There was no response, an internal error, or a conflict with another writer. A retry may succeed.
     Unreachable,
 }
 
 impl Cause {
-    fn of(error: &Error) -> Self {
+    fn from_error(error: &Error) -> Self {
         let Error::Api(status) = error else { return Self::Unreachable };
         match status.code {
             401 => Self::Credentials,
             403 if status.message.contains("exceeded quota") => Self::Quota,
-            // Admission controllers answer 403 as well. They do not name the user.
+            // Admission controllers also respond with 403, but unlike RBAC they do not name the user.
             403 if status.message.contains("is forbidden: ") && !status.message.contains("User \"") => {
                 Self::Rejected
             }
             403 => Self::Permission,
+            // A 404 for a missing object names that object. A 404 for an unknown kind does not.
             404 if status.reason == "NotFound"
-                && status.details.as_ref().is_some_and(|it| !it.name.is_empty()) =>
+                && status.details.as_ref().is_some_and(|details| !details.name.is_empty()) =>
             {
                 Self::NotFound
             }
@@ -65,7 +65,7 @@ impl Cause {
         }
     }
 
-    /// What the caller should do next.
+    /// The failure class, which determines whether and when the caller retries.
     pub fn class(self) -> FailureClass {
         match self {
             Self::Credentials | Self::Permission => FailureClass::Denied,
@@ -78,31 +78,33 @@ impl Cause {
 }
 
 impl KubeError {
-    /// Explains why it was not possible to `what`, such as "list the pods of node a". `needs` says which permissions Ostler needs for
-    /// it, such as "the permissions in deploy/rbac.yaml".
-    pub fn new(what: &str, error: &Error, needs: &str) -> Self {
-        let cause = Cause::of(error);
+    /// Describes a failed request. `action` completes "cannot …", as in "list the pods of node a". `permissions`
+    /// completes "grant Ostler …", as in "the permissions in deploy/rbac.yaml".
+    pub fn new(action: &str, error: &Error, permissions: &str) -> Self {
+        let cause = Cause::from_error(error);
         let advice = match cause {
             Cause::Credentials => "; has the token or certificate expired?".to_owned(),
-            Cause::Permission => format!("; grant Ostler {needs}"),
+            Cause::Permission => format!("; grant Ostler {permissions}"),
             Cause::UnknownKind => {
                 "; the cluster does not know this kind of object: is its CRD installed?".to_owned()
             }
             _ => String::new(),
         };
-        Self { cause, message: format!("cannot {what}: {}{advice}", reason(error)) }
+        Self { cause, message: format!("cannot {action}: {}{advice}", reason(error)) }
     }
 }
 
-/// A request that got no HTTP answer.
+/// A request that got no HTTP response.
 #[derive(Debug, thiserror::Error)]
 #[error("the request to the API server at {route} failed: {cause}; {remedy}")]
-pub(crate) struct Unanswered {
+pub(crate) struct TransportError {
+    /// The server's address, and its proxy if there is one.
     route: String,
     cause: String,
     remedy: Remedy,
 }
 
+/// What the user should check after a [`TransportError`].
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 enum Remedy {
     #[error("check the address, and that routes, firewalls and network policies let Ostler reach it")]
@@ -113,8 +115,8 @@ enum Remedy {
     Login,
 }
 
-impl Unanswered {
-    pub(crate) fn failed(route: &str, error: &Error) -> Self {
+impl TransportError {
+    pub(crate) fn from_error(route: &str, error: &Error) -> Self {
         let remedy = if is_caused_by::<AuthError>(error) {
             Remedy::Login
         } else if is_tls_failure(error) {
@@ -131,10 +133,10 @@ impl Unanswered {
     }
 }
 
-/// Returns whether the server was asked and gave no sign of life. A refusal or a certificate is such a sign.
+/// Whether a request has failed on the network. An HTTP error, a TLS failure or a failed login does not count.
 pub fn is_silence(error: &Error) -> bool {
     let Error::Service(inner) = error else { return false };
-    inner.downcast_ref::<Unanswered>().is_some_and(|unanswered| unanswered.remedy == Remedy::Network)
+    inner.downcast_ref::<TransportError>().is_some_and(|error| error.remedy == Remedy::Network)
 }
 
 /// Returns whether TLS failed, as it does when either side rejects the other's certificate.
@@ -150,7 +152,7 @@ fn is_caused_by<E: std::error::Error + 'static>(error: &(dyn std::error::Error +
     error.is::<E>() || error.source().is_some_and(is_caused_by::<E>)
 }
 
-/// The HTTP status of the API server's answer.
+/// The HTTP status code of the API server's response, or `None` if the error is not such a response.
 pub fn status(error: &Error) -> Option<u16> {
     match error {
         Error::Api(status) => Some(status.code),
@@ -158,17 +160,17 @@ pub fn status(error: &Error) -> Option<u16> {
     }
 }
 
-/// What the API server says, or why there is no answer.
+/// The API server's error message, or the reason why there was no response.
 pub fn reason(error: &Error) -> String {
     match error {
-        Error::Api(status) => status.message.chars().take(REASON_MAX).collect(),
-        Error::Service(inner) => chain(&**inner),
-        _ => chain(error),
+        Error::Api(status) => status.message.chars().take(MESSAGE_CHARS_MAX).collect(),
+        Error::Service(inner) => error_chain(&**inner),
+        _ => error_chain(error),
     }
 }
 
-/// An error with its causes. Many repeat those in their own text.
-pub(crate) fn chain(error: &dyn std::error::Error) -> String {
+/// Formats an error with its sources. A source is skipped if the text already contains it, as it does for many errors.
+pub(crate) fn error_chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(inner) = source {
@@ -191,15 +193,15 @@ mod tests {
     }
 
     #[test]
-    fn refusals_are_told_apart() {
+    fn errors_are_classified() {
         let quota = r#"pods "a" is forbidden: exceeded quota: small, requested: pods=1, used: pods=2, limited: pods=2"#;
-        let rights = r#"pods is forbidden: User "ostler" cannot list resource "pods" in API group "" at the cluster scope"#;
+        let rbac = r#"pods is forbidden: User "ostler" cannot list resource "pods" in API group "" at the cluster scope"#;
         let policy = r#"pods "a" is forbidden: violates PodSecurity "restricted:latest""#;
         let gone = r#"{"code": 404, "reason": "NotFound", "message": "gone", "details": {"name": "a"}}"#;
         let gone: Status = serde_json::from_str(gone).expect("a status");
         let cases = [
             (error(403, "Forbidden", quota), Cause::Quota, FailureClass::Quota),
-            (error(403, "Forbidden", rights), Cause::Permission, FailureClass::Denied),
+            (error(403, "Forbidden", rbac), Cause::Permission, FailureClass::Denied),
             (error(403, "Forbidden", policy), Cause::Rejected, FailureClass::Permanent),
             (Error::Api(Box::new(gone)), Cause::NotFound, FailureClass::Permanent),
             (error(404, "", "404 page not found"), Cause::UnknownKind, FailureClass::Permanent),
@@ -208,8 +210,8 @@ mod tests {
         for (error, cause, class) in cases {
             let explained = KubeError::new("list the pods", &error, "these rights");
             assert_eq!((explained.cause, explained.cause.class()), (cause, class), "{explained}");
-            let asks_for_rights = explained.message.ends_with("grant Ostler these rights");
-            assert_eq!(asks_for_rights, cause == Cause::Permission, "{explained}");
+            let asks_for_permissions = explained.message.ends_with("grant Ostler these rights");
+            assert_eq!(asks_for_permissions, cause == Cause::Permission, "{explained}");
         }
     }
 }

@@ -1,15 +1,16 @@
-//! The eviction of one pod.
+//! Evicts a pod through the Eviction API.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, PostParams};
 use serde::de::IgnoredAny;
 use serde_json::json;
 
-/// Evicts a pod, unless another pod has taken its name. kube's own call sends the precondition as `delete_options`, which the API
-/// server ignores.
+/// Evicts the pod with this name and UID. The UID protects a newer pod of the same name.
+///
+/// kube's own `evict` is not used, because it sends the precondition as `delete_options`, which the API server ignores.
 ///
 /// # Errors
-/// The API server refuses, for example because of a disruption budget, or does not answer.
+/// The API server rejects the eviction, for example because of a PodDisruptionBudget, or does not respond.
 pub async fn evict(pods: &Api<Pod>, name: &str, uid: &str) -> Result<(), kube::Error> {
     let eviction = json!({
         "apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name},

@@ -2,12 +2,12 @@
 
 use serde_json::Value;
 
-/// An object's name; empty if it has none.
+/// An object's name, or an empty string if it has none.
 pub fn name(object: &Value) -> &str {
     object["metadata"]["name"].as_str().unwrap_or_default()
 }
 
-/// A string without its quotes, or any other value as JSON.
+/// Formats a value for display: a string without its quotes, and any other value as JSON.
 pub fn text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }

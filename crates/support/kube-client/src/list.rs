@@ -1,12 +1,12 @@
-//! Lists that are read page by page.
+//! Lists Kubernetes objects with pagination, so that no single response is too large.
 
 use kube::api::{Api, ListParams};
 use serde::de::DeserializeOwned;
 use std::fmt::Debug;
 
-const PAGE: u32 = 500;
+const PAGE_SIZE: u32 = 500;
 
-/// Visits all objects, without holding more than a page of them.
+/// Calls `visit` for each matching object. Only one page is in memory at a time.
 ///
 /// # Errors
 /// A page cannot be read.
@@ -15,10 +15,12 @@ pub async fn for_each_object<K: Clone + DeserializeOwned + Debug>(
     params: ListParams,
     mut visit: impl FnMut(K),
 ) -> Result<(), kube::Error> {
-    let mut params = params.limit(PAGE);
+    let mut params = params.limit(PAGE_SIZE);
     loop {
         let page = api.list(&params).await?;
-        page.items.into_iter().for_each(&mut visit);
+        for object in page.items {
+            visit(object);
+        }
 
         params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
         if params.continue_token.is_none() {
@@ -27,6 +29,8 @@ pub async fn for_each_object<K: Clone + DeserializeOwned + Debug>(
     }
 }
 
+/// Returns all matching objects.
+///
 /// # Errors
 /// A page cannot be read.
 pub async fn list_all<K: Clone + DeserializeOwned + Debug>(

@@ -1,9 +1,9 @@
-//! Objects that are machines: pods, NodeClaims.
+//! Support for providers whose machines are Kubernetes objects, such as pods or Karpenter's NodeClaims.
 
 use crate::error::{Cause, KubeError, status};
 use k8s_openapi::api::core::v1::{Event, EventSource};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use k8s_openapi::jiff::Timestamp as Clock;
+use k8s_openapi::jiff::Timestamp as KubeTime;
 use kube::api::{
     Api, ApiResource, DeleteParams, DynamicObject, ListParams, ObjectMeta, PartialObjectMeta, PostParams,
     Preconditions,
@@ -12,17 +12,17 @@ use kube::{Client, Resource, ResourceExt};
 use ostler_model::{Millis, Timestamp};
 use std::fmt;
 
-/// The label that says which Ostler an object belongs to.
+/// The label that identifies the Ostler installation (site) to which an object belongs.
 pub const SITE: &str = "ostler.dev/site";
-/// The annotation of a node that names the object that its machine is. Earlier releases made it a label.
+/// The node annotation with the name of the object that represents the node's machine. Earlier releases used a label.
 pub const MACHINE: &str = "ostler.dev/machine";
-/// Objects in one answer of the API server.
-const PAGE: u32 = 500;
+/// The maximum number of Events that are read for one object.
+const EVENTS_MAX: u32 = 500;
 
-/// The objects of one kind that are machines of one site. Each is named after its launch, so a launch that is repeated finds the object of
-/// the first one.
+/// A client for the objects of one kind that represent the machines of one site.
 ///
-/// A launch is remembered for an hour after its object was deleted, by an Event that users see in `kubectl get events`.
+/// Each object is named after its launch token, so a repeated launch finds the object of the first attempt. After a
+/// deletion, an Event serves as a tombstone for an hour. Users see it in `kubectl get events`.
 #[derive(Clone)]
 pub struct Machines {
     objects: Api<DynamicObject>,
@@ -41,7 +41,7 @@ impl fmt::Debug for Machines {
 }
 
 impl Machines {
-    /// The machines of `site`, in a namespace unless their kind has none.
+    /// Pass `None` as the namespace for a cluster-scoped kind.
     pub fn new(client: Client, kind: ApiResource, namespace: Option<&str>, site: &str) -> Self {
         let objects = match namespace {
             Some(namespace) => Api::namespaced_with(client.clone(), namespace, &kind),
@@ -51,7 +51,7 @@ impl Machines {
         Self { objects, events, kind, site: site.to_owned() }
     }
 
-    /// All of them.
+    /// Lists the objects of this site.
     ///
     /// # Errors
     /// A page cannot be read.
@@ -59,112 +59,118 @@ impl Machines {
         crate::list_all(&self.objects, ListParams::default().labels(&format!("{SITE}={}", self.site))).await
     }
 
-    /// One of them.
+    /// Returns the object with this name, if it exists and belongs to this site.
     ///
     /// # Errors
-    /// The API server refuses or does not answer.
+    /// The API server rejects a request or does not respond.
     pub async fn get(&self, name: &str) -> Result<Option<DynamicObject>, kube::Error> {
-        let is_ours = |object: &DynamicObject| object.labels().get(SITE) == Some(&self.site);
-        Ok(self.objects.get_opt(name).await?.filter(is_ours))
+        let belongs_to_site = |object: &DynamicObject| object.labels().get(SITE) == Some(&self.site);
+        Ok(self.objects.get_opt(name).await?.filter(belongs_to_site))
     }
 
-    /// Whether Ostler has deleted an object.
+    /// Whether Ostler has deleted the object with this name, as far as its tombstone Event still exists.
     ///
     /// # Errors
-    /// The API server refuses or does not answer.
+    /// The API server rejects a request or does not respond.
     pub async fn was_deleted(&self, name: &str) -> Result<bool, kube::Error> {
-        Ok(self.events.get_metadata_opt(&ended(name)).await?.is_some())
+        Ok(self.events.get_metadata_opt(&tombstone_name(name)).await?.is_some())
     }
 
-    /// Whether the object of a launch has been created. It may have ended since.
+    /// Whether the object with this name has been created. It may have been deleted since.
     ///
     /// # Errors
-    /// The API server refuses or does not answer.
+    /// The API server rejects a request or does not respond.
     pub async fn was_created(&self, name: &str) -> Result<bool, kube::Error> {
         Ok(self.was_deleted(name).await? || self.find(name).await?.is_some())
     }
 
-    /// What others have reported about an object: the reason and the message of each event.
+    /// The reason and the message of each Event about an object.
     ///
     /// # Errors
-    /// The API server refuses or does not answer.
+    /// The API server rejects a request or does not respond.
     pub async fn events(&self, object: &DynamicObject) -> Result<Vec<(String, String)>, kube::Error> {
         let uid = object.uid().unwrap_or_default();
-        let about = ListParams::default().fields(&format!("involvedObject.uid={uid}")).limit(PAGE);
-        let events = self.events.list(&about).await?.items;
+        let subject = ListParams::default().fields(&format!("involvedObject.uid={uid}")).limit(EVENTS_MAX);
+        let events = self.events.list(&subject).await?.items;
         let text = |event: Event| (event.reason.unwrap_or_default(), event.message.unwrap_or_default());
         Ok(events.into_iter().map(text).collect())
     }
 
-    /// Creates an object, unless that has been done. `false`: an object of somebody else has its name.
+    /// Creates an object with this site's label, unless it already exists. Returns false if an object that does not
+    /// belong to this site has the name.
     ///
     /// # Errors
-    /// The API server refuses or does not answer.
+    /// The API server rejects a request or does not respond.
     pub async fn create(&self, mut object: DynamicObject) -> Result<bool, kube::Error> {
         object.labels_mut().insert(SITE.to_owned(), self.site.clone());
         match self.objects.create(&PostParams::default(), &object).await {
             Err(error) if status(&error) == Some(409) => {
-                // Without an object of this name, it was another conflict, such as that of two pods over one ResourceQuota.
+                // If no object has this name, the conflict had another cause, such as concurrent updates of a
+                // ResourceQuota.
                 let found = self.objects.get_metadata_opt(&object.name_any()).await?;
-                found.map(|found| self.is_ours(&found)).ok_or(error)
+                found.map(|found| self.belongs_to_site(&found)).ok_or(error)
             }
             created => created.map(|_| true),
         }
     }
 
-    /// Asks whether an object would be accepted.
+    /// Checks with a dry run whether the API server would accept an object.
     ///
     /// # Errors
-    /// It would not be.
+    /// The API server would reject the object, or does not respond.
     pub async fn try_out(&self, object: &DynamicObject) -> Result<(), kube::Error> {
         let params = PostParams { dry_run: true, ..PostParams::default() };
         self.objects.create(&params, object).await.map(drop)
     }
 
-    /// Deletes exactly this machine. Other objects of the same name stay.
+    /// Deletes this site's object with this name, if it exists. An object that replaces it meanwhile is not deleted.
     ///
     /// # Errors
-    /// The API server refuses or does not answer.
+    /// The API server rejects a request or does not respond.
     pub async fn delete(&self, name: &str) -> Result<(), kube::Error> {
         let Some(object) = self.find(name).await? else { return Ok(()) };
         if object.metadata.deletion_timestamp.is_some() {
             return Ok(());
         }
-        self.remember(name, &object).await?;
+
+        self.create_tombstone(name, &object).await?;
         let uid = object.metadata.uid.clone();
         let params = DeleteParams::default().preconditions(Preconditions { uid, resource_version: None });
         match self.objects.delete(name, &params).await {
-            // Another object has its name now.
+            // The object is already gone, and another one may have its name now.
             Err(error) if matches!(status(&error), Some(404 | 409)) => Ok(()),
             deleted => deleted.map(drop),
         }
     }
 
+    /// The metadata of this site's object with this name.
     async fn find(&self, name: &str) -> Result<Option<PartialObjectMeta<DynamicObject>>, kube::Error> {
-        // The API server rejects other names.
+        // No object can have an invalid name, and the API server would reject the request.
         let is_valid = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-.".contains(c);
         if name.is_empty() || name.len() > 253 || !name.chars().all(is_valid) {
             return Ok(None);
         }
-        Ok(self.objects.get_metadata_opt(name).await?.filter(|object| self.is_ours(object)))
+        Ok(self.objects.get_metadata_opt(name).await?.filter(|object| self.belongs_to_site(object)))
     }
 
-    fn is_ours(&self, object: &PartialObjectMeta<DynamicObject>) -> bool {
+    fn belongs_to_site(&self, object: &PartialObjectMeta<DynamicObject>) -> bool {
         object.labels().get(SITE) == Some(&self.site)
     }
 
-    /// If Events are refused for good, the machine is deleted nevertheless.
-    async fn remember(
+    /// Creates the Event that records a deletion. Only a transient failure is returned, so that the machine can still
+    /// be deleted if Events are permanently rejected.
+    async fn create_tombstone(
         &self,
         name: &str,
         object: &PartialObjectMeta<DynamicObject>,
     ) -> Result<(), kube::Error> {
-        let now = Time(Clock::now());
-        let mut about = object.object_ref(&self.kind);
-        (about.api_version, about.kind) = (Some(self.kind.api_version.clone()), Some(self.kind.kind.clone()));
+        let now = Time(KubeTime::now());
+        let mut subject = object.object_ref(&self.kind);
+        subject.api_version = Some(self.kind.api_version.clone());
+        subject.kind = Some(self.kind.kind.clone());
         let event = Event {
-            metadata: ObjectMeta { name: Some(ended(name)), ..ObjectMeta::default() },
-            involved_object: about,
+            metadata: ObjectMeta { name: Some(tombstone_name(name)), ..ObjectMeta::default() },
+            involved_object: subject,
             type_: Some("Normal".to_owned()),
             reason: Some("Terminated".to_owned()),
             message: Some("Ostler terminated this machine".to_owned()),
@@ -188,20 +194,20 @@ impl Machines {
     }
 }
 
-fn ended(name: &str) -> String {
+fn tombstone_name(name: &str) -> String {
     format!("{name}.ostler-ended")
 }
 
 /// One of the conditions in an object's status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Condition {
-    /// `Some(true)` for `True`, `Some(false)` for `False`.
+    /// `None` if the status is neither `True` nor `False`.
     pub status: Option<bool>,
-    /// For programs.
+    /// The machine-readable reason.
     pub reason: String,
-    /// For people.
+    /// The human-readable message.
     pub message: String,
-    /// Since when it has this status.
+    /// The condition's `lastTransitionTime`.
     pub since: Option<Timestamp>,
 }
 
@@ -218,7 +224,7 @@ pub fn condition(object: &DynamicObject, kind: &str) -> Option<Condition> {
         },
         reason: text("reason"),
         message: text("message"),
-        since: text("lastTransitionTime").parse::<Clock>().ok().map(timestamp),
+        since: text("lastTransitionTime").parse::<KubeTime>().ok().map(timestamp),
     })
 }
 
@@ -227,17 +233,17 @@ pub fn created_at(object: &DynamicObject) -> Option<Timestamp> {
     object.creation_timestamp().map(|time| timestamp(time.0))
 }
 
-/// How long ago that was. Not negative, also if the clock of the API server is ahead.
+/// The time since an object was created. This is zero if the API server's clock is ahead by more than that.
 pub fn age(object: &DynamicObject) -> Millis {
     created_at(object).map_or(Millis(0), |created_at| now().since(created_at))
 }
 
-/// The clock of this host.
+/// The current time on this host.
 pub fn now() -> Timestamp {
-    timestamp(Clock::now())
+    timestamp(KubeTime::now())
 }
 
-/// Kubernetes' time as ours.
-pub fn timestamp(time: Clock) -> Timestamp {
+/// Converts a Kubernetes time to Ostler's [`Timestamp`].
+pub fn timestamp(time: KubeTime) -> Timestamp {
     Timestamp(u64::try_from(time.as_millisecond()).unwrap_or(0))
 }

@@ -1,4 +1,4 @@
-//! What the API server would allow.
+//! Checks in advance whether the API server would allow a request, with access reviews and dry runs.
 
 use crate::error::{Cause, KubeError, status};
 use k8s_openapi::NamespaceResourceScope;
@@ -11,18 +11,18 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt;
 
-/// Something that RBAC must allow.
+/// An RBAC permission: a verb on a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Permission {
-    /// `get`, `create` …
+    /// The RBAC verb, such as `get` or `create`.
     pub verb: &'static str,
     /// The API group; empty for pods, nodes and other core objects.
     pub group: String,
     /// The plural name of the kind, with the subresource if there is one: `pods`, `deployments/scale`.
     pub resource: String,
-    /// `None`: in all namespaces, or of a kind that has none.
+    /// `None` means all namespaces, or a cluster-scoped resource.
     pub namespace: Option<String>,
-    /// `None`: for all objects.
+    /// The name of one object. `None` means all objects.
     pub name: Option<String>,
 }
 
@@ -32,37 +32,43 @@ impl fmt::Display for Permission {
         if !self.group.is_empty() {
             write!(f, ".{}", self.group)?;
         }
-        self.name.iter().try_for_each(|name| write!(f, " {name}"))?;
-        self.namespace.iter().try_for_each(|namespace| write!(f, " in namespace {namespace}"))
+        if let Some(name) = &self.name {
+            write!(f, " {name}")?;
+        }
+        if let Some(namespace) = &self.namespace {
+            write!(f, " in namespace {namespace}")?;
+        }
+        Ok(())
     }
 }
 
 impl Permission {
-    /// `None` for the namespace: in all of them, or of a kind that has none.
+    /// Pass `None` as the namespace for all namespaces, or for a cluster-scoped resource.
     pub fn new(verb: &'static str, group: &str, resource: &str, namespace: Option<&str>) -> Self {
         let namespace = namespace.map(str::to_owned);
         Self { verb, group: group.to_owned(), resource: resource.to_owned(), namespace, name: None }
     }
 
-    /// The same for one object.
+    /// Limits the permission to the object with this name.
     #[must_use]
     pub fn named(self, name: &str) -> Self {
         Self { name: Some(name.to_owned()), ..self }
     }
 }
 
-/// Asks whether all of `wanted` is allowed. Every account may ask this. `source` is the file that lists the permissions for users.
+/// Checks each permission with a SelfSubjectAccessReview, which every account may create. `source` names the file that
+/// grants the permissions, for the error message.
 ///
 /// # Errors
-/// Some are missing, and the message names them all. Or the API server does not answer.
-pub async fn require(client: &Client, wanted: Vec<Permission>, source: &str) -> Result<(), KubeError> {
+/// Some permissions are missing, and the message lists all of them. Fails also if a review cannot be created.
+pub async fn require(client: &Client, permissions: Vec<Permission>, source: &str) -> Result<(), KubeError> {
     let reviews: Api<SelfSubjectAccessReview> = Api::all(client.clone());
     let mut denied = Vec::new();
-    for permission in wanted {
-        let answer = reviews.create(&PostParams::default(), &review(&permission)).await;
-        let answer = answer
+    for permission in permissions {
+        let response = reviews.create(&PostParams::default(), &access_review(&permission)).await;
+        let response = response
             .map_err(|error| KubeError::new("check the permissions", &error, "to create access reviews"))?;
-        if !answer.status.is_some_and(|status| status.allowed) {
+        if !response.status.is_some_and(|status| status.allowed) {
             denied.push(permission.to_string());
         }
     }
@@ -73,7 +79,8 @@ pub async fn require(client: &Client, wanted: Vec<Permission>, source: &str) -> 
     Err(KubeError { cause: Cause::Permission, message })
 }
 
-/// Creates an empty object as a dry run, which also finds a missing namespace, a quota or an admission rule.
+/// Creates an empty object as a dry run. Unlike an access review, this also finds a missing namespace, an exhausted
+/// quota or an admission rule.
 ///
 /// # Errors
 /// The object does not exist, and could not be created.
@@ -95,7 +102,7 @@ where
     }
 }
 
-fn review(permission: &Permission) -> SelfSubjectAccessReview {
+fn access_review(permission: &Permission) -> SelfSubjectAccessReview {
     let (resource, subresource) = match permission.resource.split_once('/') {
         Some((resource, subresource)) => (resource, Some(subresource.to_owned())),
         None => (permission.resource.as_str(), None),

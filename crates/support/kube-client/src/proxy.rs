@@ -1,4 +1,4 @@
-//! Which proxy the environment names for an API server. The rules are those that `kubectl` follows.
+//! Decides whether `HTTPS_PROXY` applies to an API server, with the same rules for `NO_PROXY` as `kubectl`.
 
 use http::Uri;
 use ipnet::IpNet;
@@ -13,6 +13,8 @@ pub(crate) fn applies_to(server: &Uri) -> bool {
     !is_direct(server, &exceptions)
 }
 
+/// Whether the proxy is bypassed: for a local or plain HTTP server, or if `exceptions` (the value of `NO_PROXY`) covers
+/// it.
 fn is_direct(server: &Uri, exceptions: &str) -> bool {
     let host = without_brackets(server.host().unwrap_or_default()).to_lowercase();
     let is_local = host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
@@ -40,10 +42,11 @@ fn covers(exception: &str, host: &str, port: u16) -> bool {
         return without_brackets(name).parse().ok() == address;
     }
 
-    let is_below = |domain: &str| host.ends_with(&format!(".{domain}"));
+    // `corp.test` covers that host and its subdomains. `.corp.test` and `*.corp.test` cover only the subdomains.
+    let is_subdomain_of = |domain: &str| host.ends_with(&format!(".{domain}"));
     match name.strip_prefix("*.").or(name.strip_prefix('.')) {
-        Some(domain) => is_below(domain),
-        None => !name.is_empty() && (host == name || is_below(name)),
+        Some(domain) => is_subdomain_of(domain),
+        None => !name.is_empty() && (host == name || is_subdomain_of(name)),
     }
 }
 
@@ -55,7 +58,7 @@ fn name_for_port(exception: &str, port: u16) -> Option<&str> {
     }
 
     match exception.rsplit_once(':') {
-        Some((name, its_port)) => (its_port.parse() == Ok(port)).then_some(name),
+        Some((name, exception_port)) => (exception_port.parse() == Ok(port)).then_some(name),
         None => Some(exception),
     }
 }

@@ -1,10 +1,10 @@
-//! The requests that a read-only client lets through.
+//! The request filter of a read-only client. It rejects every write before it is sent.
 
 use http::{Method, Request};
 use ostler_model::access::READ_ONLY;
 use tower::BoxError;
 
-/// The API server answers a review without storing it.
+/// Creating an access review changes nothing, because the API server does not store it.
 const ACCESS_REVIEWS: &str = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
 
 /// Passes a request on if it changes nothing in the cluster.
@@ -15,7 +15,7 @@ pub(crate) fn admit<Body>(request: Request<Body>) -> Result<Request<Body>, BoxEr
         Method::GET => true,
         Method::POST => is_dry_run || uri.path() == ACCESS_REVIEWS,
         Method::PUT | Method::PATCH => is_dry_run,
-        // The options in the body of a deletion take the place of those in its query.
+        // A DELETE is never safe, because options in its body override a `dryRun` in its query.
         _ => false,
     };
     if is_harmless { Ok(request) } else { Err(READ_ONLY.into()) }

@@ -1,4 +1,4 @@
-//! Deadlines and credentials, in front of a server that knows one token.
+//! Tests request timeouts and the renewal of credentials against a mock API server that accepts one token.
 
 use axum::Router;
 use axum::http::{HeaderMap, Request, StatusCode};
