@@ -1,11 +1,13 @@
-//! What is known of the cluster, kept up by the watches (`watch`), read by everybody.
+//! The in-memory copy of the cluster, like an informer cache. The watches in `reflector` fill it, and observations and
+//! the background controllers read it. It also tracks how fresh each kind is, and carries the signals between the
+//! controllers.
 
 use crate::counts::Counts;
 use crate::freshness::Freshness;
 use crate::map::{
     Facts, Key, NodeFacts, PodFacts, Release, RequestFacts, ScalableFacts, ScalableRef, Shared,
 };
-use crate::object::{GROUPS, NODES, PODS};
+use crate::object::{NODES, POD_GROUPS, PODS};
 use ostler_drain::{CACHE_AGE_MAX, Permits};
 use ostler_model::FailureClass;
 use ostler_workload::{ChangeSignal, WorkloadError};
@@ -15,96 +17,99 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
-/// What must be known beside all kinds before a look answers.
-const RELEASE: &str = "the API server's version";
+/// The entry of [`State::unsynced`] that stands for the Kubernetes release, which is needed to parse pods.
+const RELEASE_PSEUDO_KIND: &str = "the API server's version";
 
-/// Shared by the watches and the workload.
+/// The state that the watches, the controllers and the workload share.
 #[derive(Debug)]
 pub(crate) struct Cache {
     state: Mutex<State>,
-    shared: Mutex<Shared>,
+    interner: Mutex<Shared>,
     counts: Mutex<Counts>,
+    /// The drains that the daemon allows to evict pods.
     permits: Mutex<Permits>,
-    /// The Ray workers and single replicas that a drain wants to leave without an eviction.
-    asked_to_leave: Mutex<BTreeSet<Key>>,
-    /// By whose rules objects are read.
+    /// The Ray workers and single-replica pods that a drain wants to move without an eviction.
+    move_requests: Mutex<BTreeSet<Key>>,
+    /// The Kubernetes release by whose scheduling rules objects are parsed.
     release: tokio::sync::watch::Sender<Release>,
-    /// The API server's silence, and the age of any kind, up to which a look still answers.
-    outage: Duration,
-    /// Something that matters has changed.
-    pub(crate) changed: Notify,
-    /// The same, for the evictor.
-    pub(crate) for_evictor: Notify,
-    /// The same, for the taints of closed nodes.
-    pub(crate) for_closer: Notify,
-    /// The same, for the annotations of Ray workers.
-    pub(crate) for_workers: Notify,
-    /// The same, for surges.
-    pub(crate) for_surges: Notify,
-    /// The same, for deletion costs.
-    pub(crate) for_deletion_costs: Notify,
-    /// CapacityBuffers have changed.
-    pub(crate) for_scalables: Notify,
-    synced: Notify,
-    /// For the main loop, once a burst of changes is over.
+    /// Observations fail once the API server has not responded, or any kind has been stale, for this long.
+    outage_limit: Duration,
+    /// Wakes the task that batches changes into [`Self::changes`].
+    pub(crate) wake_batcher: Notify,
+    // Each controller has its own `Notify`, because a stored notification reaches only one waiter.
+    pub(crate) wake_evictor: Notify,
+    pub(crate) wake_closer: Notify,
+    pub(crate) wake_workers: Notify,
+    pub(crate) wake_surges: Notify,
+    pub(crate) wake_deletion_costs: Notify,
+    /// Wakes the task that polls the workloads to which CapacityBuffers refer.
+    pub(crate) wake_scalables: Notify,
+    /// Wakes the callers of [`Self::snapshot`] when all kinds have synced or a watch has failed.
+    sync_changed: Notify,
+    /// Signals the daemon's main loop after a burst of changes.
     pub(crate) changes: Arc<ChangeSignal>,
 }
 
 #[derive(Debug)]
 struct State {
-    /// A look has them for as long as it takes; what changes meanwhile, changes in a copy.
+    /// Copy-on-write, so that an observation can keep a snapshot without blocking the watches.
     facts: Arc<Facts>,
-    /// Rises with every change that matters.
+    /// Incremented by every change of `facts`.
     version: i64,
-    /// Kinds whose first list is not complete.
-    waiting: BTreeSet<&'static str>,
+    /// The kinds whose initial list is not complete.
+    unsynced: BTreeSet<&'static str>,
     freshness: Freshness,
-    /// Why PodGroups may not be read. Ostler can do without them, and earlier releases were not granted the permission.
-    groups_denied: Option<String>,
-    heard: Instant,
+    /// The error message if PodGroups may not be read. That is not fatal, because Ostler can work without them, and the
+    /// role of earlier releases does not grant the permission.
+    pod_groups_denial: Option<String>,
+    /// When the API server last responded.
+    last_response_at: Instant,
+    /// The UID of the namespace `kube-system`, which identifies the cluster.
     session: String,
 }
 
 impl State {
-    /// A first list may take as long as it needs, and nothing waits for PodGroups that may not be read.
+    /// Whether a kind can become stale. An initial list may take any time, and forbidden PodGroups are ignored.
     fn can_age(&self, kind: &str) -> bool {
-        let is_left_out = kind == GROUPS[0].name && self.groups_denied.is_some();
-        !self.waiting.contains(kind) && !is_left_out
+        let is_ignored = kind == POD_GROUPS[0].name && self.pod_groups_denial.is_some();
+        !self.unsynced.contains(kind) && !is_ignored
     }
 
     fn set_current(&mut self, kind: &'static str) {
         self.freshness.set_current(kind);
-        self.groups_denied.take_if(|_| kind == GROUPS[0].name);
+        if kind == POD_GROUPS[0].name {
+            self.pod_groups_denial = None;
+        }
     }
 }
 
 impl Cache {
-    pub(crate) fn new(kinds: impl IntoIterator<Item = &'static str>, outage: Duration) -> Self {
+    pub(crate) fn new(kinds: impl IntoIterator<Item = &'static str>, outage_limit: Duration) -> Self {
         let state = State {
             facts: Arc::default(),
             version: 0,
-            waiting: kinds.into_iter().chain([RELEASE]).collect(),
+            unsynced: kinds.into_iter().chain([RELEASE_PSEUDO_KIND]).collect(),
             freshness: Freshness::default(),
-            groups_denied: None,
-            heard: Instant::now(),
+            pod_groups_denial: None,
+            last_response_at: Instant::now(),
             session: String::new(),
         };
         Self {
             state: Mutex::new(state),
-            shared: Mutex::default(),
+            interner: Mutex::default(),
             counts: Mutex::default(),
             permits: Mutex::default(),
-            asked_to_leave: Mutex::default(),
+            move_requests: Mutex::default(),
             release: tokio::sync::watch::Sender::new(Release::NEWEST),
-            outage,
-            changed: Notify::new(),
-            for_evictor: Notify::new(),
-            for_closer: Notify::new(),
-            for_workers: Notify::new(),
-            for_surges: Notify::new(),
-            for_deletion_costs: Notify::new(),
-            for_scalables: Notify::new(),
-            synced: Notify::new(),
+            outage_limit,
+            wake_batcher: Notify::new(),
+            wake_evictor: Notify::new(),
+            wake_closer: Notify::new(),
+            wake_workers: Notify::new(),
+            wake_surges: Notify::new(),
+            wake_deletion_costs: Notify::new(),
+            wake_scalables: Notify::new(),
+            sync_changed: Notify::new(),
             changes: Arc::default(),
         }
     }
@@ -113,16 +118,16 @@ impl Cache {
         self.state.lock()
     }
 
-    /// The pod, made of things that are known already as far as they are.
-    pub(crate) fn shared(&self, pod: PodFacts) -> PodFacts {
-        self.shared.lock().pod(pod)
+    /// Makes the pod share its spec and owner with equal pods, to save memory.
+    pub(crate) fn intern(&self, pod: PodFacts) -> PodFacts {
+        self.interner.lock().pod(pod)
     }
 
     pub(crate) fn counts(&self) -> MutexGuard<'_, Counts> {
         self.counts.lock()
     }
 
-    pub(crate) fn requests(&self) -> BTreeMap<Key, Arc<RequestFacts>> {
+    pub(crate) fn provisioning_requests(&self) -> BTreeMap<Key, Arc<RequestFacts>> {
         BTreeMap::clone(&self.lock().facts.requests.good)
     }
 
@@ -130,92 +135,92 @@ impl Cache {
         self.lock().facts.nodes.good.values().cloned().collect()
     }
 
-    /// Reads the facts, once every kind has been listed. All watches wait meanwhile.
+    /// Calls `read` with the cached objects, or returns `None` until all kinds have synced. This blocks all watches.
     pub(crate) fn read<T>(&self, read: impl FnOnce(&Facts) -> T) -> Option<T> {
         let state = self.lock();
-        state.waiting.is_empty().then(|| read(&state.facts))
+        state.unsynced.is_empty().then(|| read(&state.facts))
     }
 
-    /// Changes the facts; says whether anything that matters is other than before.
-    pub(crate) fn change(&self, change: impl FnOnce(&mut Facts) -> bool) {
+    /// Modifies the cached objects. If `modify` returns true to report a change, all controllers are woken.
+    pub(crate) fn update(&self, modify: impl FnOnce(&mut Facts) -> bool) {
         let mut state = self.lock();
-        let changed = change(Arc::make_mut(&mut state.facts));
+        let changed = modify(Arc::make_mut(&mut state.facts));
         state.version += i64::from(changed);
         drop(state);
         if changed {
-            self.changed.notify_one();
-            self.for_evictor.notify_one();
-            self.for_closer.notify_one();
-            self.for_workers.notify_one();
-            self.for_surges.notify_one();
-            self.for_deletion_costs.notify_one();
+            self.wake_batcher.notify_one();
+            self.wake_evictor.notify_one();
+            self.wake_closer.notify_one();
+            self.wake_workers.notify_one();
+            self.wake_surges.notify_one();
+            self.wake_deletion_costs.notify_one();
         }
     }
 
-    /// By whose rules objects are read.
+    /// The Kubernetes release by whose scheduling rules objects are parsed.
     pub(crate) fn release(&self) -> Release {
         *self.release.borrow()
     }
 
-    /// Tells when that changes.
-    pub(crate) fn releases(&self) -> tokio::sync::watch::Receiver<Release> {
+    pub(crate) fn subscribe_to_release(&self) -> tokio::sync::watch::Receiver<Release> {
         self.release.subscribe()
     }
 
-    /// The API server has said what it is. If objects were read by the rules of another release, no look answers
-    /// until those kinds that are read by them have been listed again.
-    pub(crate) fn release_is(&self, release: Release, kinds: impl IntoIterator<Item = &'static str>) {
+    /// Records the API server's release. If it has changed, `kinds` were parsed by the wrong rules, so they count as
+    /// unsynced until they have been listed again.
+    pub(crate) fn set_release(&self, release: Release, kinds: impl IntoIterator<Item = &'static str>) {
         let mut state = self.lock();
         if release != self.release() {
             tracing::info!(%release, "following the rules of kube-scheduler of this release");
-            state.waiting.extend(kinds);
+            state.unsynced.extend(kinds);
             self.release.send_replace(release);
         }
         drop(state);
-        self.complete(RELEASE, None);
+        self.mark_synced(RELEASE_PSEUDO_KIND, None);
     }
 
-    /// The first list of a kind is complete (or there is none). One that was read by the rules of a release does not
-    /// count once these are others.
-    pub(crate) fn complete(&self, kind: &'static str, release: Option<Release>) {
+    /// Records that a kind's initial list is complete, or that the cluster does not have the kind. `release` is the one
+    /// that was used for parsing, if that matters for the kind. A list for an outdated release does not count.
+    pub(crate) fn mark_synced(&self, kind: &'static str, release: Option<Release>) {
         let mut state = self.lock();
         state.set_current(kind);
-        let current = release.is_none_or(|release| release == self.release());
-        if current && state.waiting.remove(kind) && state.waiting.is_empty() {
-            self.synced.notify_waiters();
-            self.for_evictor.notify_one();
+        let is_release_current = release.is_none_or(|release| release == self.release());
+        if is_release_current && state.unsynced.remove(kind) && state.unsynced.is_empty() {
+            self.sync_changed.notify_waiters();
+            self.wake_evictor.notify_one();
         }
     }
 
-    /// A list that `began` then is complete.
-    pub(crate) fn listed(&self, kind: &'static str, release: Option<Release>, began: Instant) {
+    /// Records a complete list of a kind, initial or repeated.
+    pub(crate) fn record_list(&self, kind: &'static str, release: Option<Release>, started_at: Instant) {
         let mut state = self.lock();
         if state.can_age(kind) {
-            return state.freshness.set_listed(kind, began);
+            state.freshness.set_listed(kind, started_at);
+            return;
         }
 
         drop(state);
-        self.complete(kind, release);
+        self.mark_synced(kind, release);
     }
 
-    /// A page has arrived, so earlier failures no longer count against a first list.
-    pub(crate) fn list_advanced(&self, kind: &'static str) {
+    /// Records that a page of a list has arrived, which clears earlier errors of an initial list.
+    pub(crate) fn record_list_progress(&self, kind: &'static str) {
         let mut state = self.lock();
-        if state.waiting.contains(kind) {
+        if state.unsynced.contains(kind) {
             state.freshness.set_current(kind);
         }
     }
 
-    /// The kind's watch is open, and has sent what was missed.
-    pub(crate) fn caught_up(&self, kind: &'static str) {
+    /// Records that the kind's watch is open and has delivered all missed events.
+    pub(crate) fn mark_current(&self, kind: &'static str) {
         self.lock().set_current(kind);
     }
 
-    /// The kind has no open watch.
-    pub(crate) fn fell_behind(&self, kind: &'static str) {
+    /// Records that the kind has no open watch, so its data ages from now on.
+    pub(crate) fn mark_stale(&self, kind: &'static str) {
         let mut state = self.lock();
         if state.can_age(kind) {
-            state.freshness.set_behind(kind, None);
+            state.freshness.set_stale(kind, None);
         }
     }
 
@@ -224,133 +229,139 @@ impl Cache {
         self.lock().freshness.age(kind)
     }
 
+    /// Whether the cached pods and nodes are fresh enough to base an eviction on.
     pub(crate) fn is_current_enough_to_evict(&self) -> bool {
         let state = self.lock();
         let age = state.freshness.age(PODS.name).max(state.freshness.age(NODES.name));
-        age < Duration::from_millis(CACHE_AGE_MAX.0) && self.trouble(&state).is_ok()
+        age < Duration::from_millis(CACHE_AGE_MAX.0) && self.check_health(&state).is_ok()
     }
 
-    /// A watch has failed.
-    pub(crate) fn failed(&self, kind: &'static str, error: WorkloadError) {
+    /// Records that a list or a watch has failed.
+    pub(crate) fn record_failure(&self, kind: &'static str, error: WorkloadError) {
         let mut state = self.lock();
-        if kind == GROUPS[0].name && error.class == FailureClass::Denied {
-            state.groups_denied = Some(error.message);
+
+        // Continue without PodGroups if the permission to read them is missing.
+        if kind == POD_GROUPS[0].name && error.class == FailureClass::Denied {
+            state.pod_groups_denial = Some(error.message);
             state.freshness.set_current(kind);
-            state.waiting.remove(kind);
-            self.for_evictor.notify_one();
-            return self.synced.notify_waiters();
+            state.unsynced.remove(kind);
+            self.wake_evictor.notify_one();
+            self.sync_changed.notify_waiters();
+            return;
         }
-        state.freshness.set_behind(kind, Some(error));
+
+        state.freshness.set_stale(kind, Some(error));
         drop(state);
-        self.synced.notify_waiters();
+        self.sync_changed.notify_waiters();
     }
 
-    /// What Ostler must do without.
-    pub(crate) fn warnings(&self) -> Option<String> {
-        let why = self.lock().groups_denied.clone()?;
-        Some(format!("every PodGroup is treated as a gang that needs all of its pods: {why}"))
+    /// A warning for `ostler status` if PodGroups may not be read.
+    pub(crate) fn pod_group_warning(&self) -> Option<String> {
+        let denial = self.lock().pod_groups_denial.clone()?;
+        Some(format!("every PodGroup is treated as a gang that needs all of its pods: {denial}"))
     }
 
-    /// The API server has answered.
-    pub(crate) fn heard(&self) {
-        self.lock().heard = Instant::now();
+    /// Records that the API server has just responded.
+    pub(crate) fn record_response(&self) {
+        self.lock().last_response_at = Instant::now();
     }
 
-    pub(crate) fn session_is(&self, session: &str) {
+    pub(crate) fn set_session(&self, session: &str) {
         let mut state = self.lock();
         if state.session != session {
             session.clone_into(&mut state.session);
         }
     }
 
-    /// All facts, once every kind has been listed; an error if any of them may be too old.
-    pub(crate) async fn known(&self) -> Result<Known, WorkloadError> {
+    /// Waits until all kinds have synced, and returns the cached objects. Fails if any of them may be too stale.
+    pub(crate) async fn snapshot(&self) -> Result<CacheSnapshot, WorkloadError> {
         loop {
-            let news = self.synced.notified();
-            tokio::pin!(news);
-            news.as_mut().enable();
+            let notified = self.sync_changed.notified();
+            tokio::pin!(notified);
+            notified.as_mut().enable();
             {
                 let state = self.lock();
-                self.trouble(&state)?;
-                if state.waiting.is_empty() {
-                    return Ok(Known {
+                self.check_health(&state)?;
+                if state.unsynced.is_empty() {
+                    return Ok(CacheSnapshot {
                         facts: state.facts.clone(),
                         version: state.version,
                         session: state.session.clone(),
                     });
                 }
             }
-            // Silence is no news: it is looked for again.
-            let _ = tokio::time::timeout(Duration::from_secs(1), news).await;
+            // An API server that stops responding causes no notification, so check again every second.
+            let _ = tokio::time::timeout(Duration::from_secs(1), notified).await;
         }
     }
 
-    fn trouble(&self, state: &State) -> Result<(), WorkloadError> {
-        // What is forbidden will not be allowed by waiting, as long as there is nothing to answer from.
-        if let Some(denial) = state.waiting.iter().find_map(|kind| state.freshness.denial(kind)) {
+    /// Fails if the API server denies access or is unreachable, or if any kind is too stale.
+    fn check_health(&self, state: &State) -> Result<(), WorkloadError> {
+        // Waiting does not fix a missing permission, so report it at once for a kind that has no data yet.
+        if let Some(denial) = state.unsynced.iter().find_map(|kind| state.freshness.denial(kind)) {
             return Err(denial.clone());
         }
-        state.freshness.check(self.outage)?;
+        state.freshness.check(self.outage_limit)?;
 
-        let silence = state.heard.elapsed();
-        if silence >= self.outage {
-            // A failed request names the address and the cause.
+        let unresponsive_for = state.last_response_at.elapsed();
+        if unresponsive_for >= self.outage_limit {
+            // Prefer the error of a failed request, because it names the address and the cause.
             if let Some(error) = state.freshness.any_error() {
                 return Err(error.clone());
             }
             return Err(WorkloadError::new(
                 FailureClass::Transient,
                 "kubernetes.away",
-                format!("the API server has not answered for {} s", silence.as_secs()),
+                format!("the API server has not answered for {} s", unresponsive_for.as_secs()),
             ));
         }
         Ok(())
     }
 
-    /// Rises with every change that matters.
+    /// A counter that is incremented by every change of the cached objects.
     pub(crate) fn version(&self) -> i64 {
         self.lock().version
     }
 
-    /// What CapacityBuffers are to be like.
-    pub(crate) fn wanted_scalables(&self) -> BTreeSet<ScalableRef> {
+    /// The workloads that CapacityBuffers name in their `scalableRef`.
+    pub(crate) fn scalable_refs(&self) -> BTreeSet<ScalableRef> {
         let state = self.lock();
         state.facts.buffers.good.values().filter_map(|buffer| buffer.scalable.clone()).collect()
     }
 
-    /// Returns one of those, as it was last read.
-    pub(crate) fn scalable(&self, to: &ScalableRef) -> Option<Arc<ScalableFacts>> {
-        self.lock().facts.scalables.get(to).cloned()
+    /// The workload that a `scalableRef` names, as it was last read.
+    pub(crate) fn scalable(&self, reference: &ScalableRef) -> Option<Arc<ScalableFacts>> {
+        self.lock().facts.scalables.get(reference).cloned()
     }
 
     pub(crate) fn permits(&self) -> Permits {
         self.permits.lock().clone()
     }
 
-    pub(crate) fn permit(&self, nodes: Permits) {
+    pub(crate) fn set_permits(&self, nodes: Permits) {
         let mut permits = self.permits.lock();
         if *permits != nodes {
             *permits = nodes;
-            self.for_evictor.notify_one();
+            self.wake_evictor.notify_one();
         }
     }
 
-    pub(crate) fn asked_to_leave(&self) -> BTreeSet<Key> {
-        self.asked_to_leave.lock().clone()
+    pub(crate) fn move_requests(&self) -> BTreeSet<Key> {
+        self.move_requests.lock().clone()
     }
 
-    pub(crate) fn ask_to_leave(&self, pods: BTreeSet<Key>) {
-        let mut asked = self.asked_to_leave.lock();
-        if *asked != pods {
-            *asked = pods;
-            self.for_workers.notify_one();
+    pub(crate) fn set_move_requests(&self, pods: BTreeSet<Key>) {
+        let mut stored = self.move_requests.lock();
+        if *stored != pods {
+            *stored = pods;
+            self.wake_workers.notify_one();
         }
     }
 }
 
-/// All that is known at one moment.
+/// The content of the cache at one moment.
 #[derive(Debug, Clone)]
-pub(crate) struct Known {
+pub(crate) struct CacheSnapshot {
     pub(crate) facts: Arc<Facts>,
     pub(crate) version: i64,
     pub(crate) session: String,

@@ -1,8 +1,12 @@
-//! Keeps the taints of closed nodes as the last plan wants them. It follows the watch of the nodes, so a new node is closed
-//! as soon as it registers, before it is ready for pods.
+//! The background task that closes and opens nodes. A closed node has `PreferNoSchedule` taints, so the scheduler
+//! places new pods elsewhere if it can. An open node has none of these taints.
+//!
+//! Each plan lists the taints that each of Ostler's machines should have. Whenever the plan or the cluster changes, the
+//! task compares that list with the cached nodes, and patches the differing nodes one at a time. The list also covers
+//! machines that have not joined yet, so a new node can be closed as soon as it registers, before it is ready for pods.
 
 use crate::cache::Cache;
-use crate::nodes::Nodes;
+use crate::nodes::NodeWriter;
 use crate::retries::Retries;
 use ostler_model::{CloudId, NodeId};
 use ostler_workload::Closing;
@@ -11,87 +15,114 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
 
-/// Changes that happen together are seen together.
+/// The pause after each reconciliation, so that a burst of changes is handled at once.
 const PAUSE_BETWEEN_PASSES: Duration = Duration::from_millis(100);
-/// Each change of a node's taints makes the scheduler try pending pods again, so at most 20 are made in a second.
-const BETWEEN_CHANGES: Duration = Duration::from_millis(50);
+/// Limits the patches to 20 a second, because each change of a node's taints makes the scheduler retry pending pods.
+const PAUSE_BETWEEN_PATCHES: Duration = Duration::from_millis(50);
 
-/// Only nodes of Ostler's own machines are touched, and none before the first plan.
+/// Reconciles the closing taints of nodes with the last plan. It changes only the nodes of Ostler's own machines, and
+/// none before the first plan.
 #[derive(Debug)]
-pub(crate) struct Closer {
-    nodes: Nodes,
+pub(crate) struct NodeCloser {
+    nodes: NodeWriter,
     cache: Arc<Cache>,
-    wanted: tokio::sync::watch::Sender<Vec<Closing>>,
-    /// Held while nodes are changed. Set once Ostler stops.
-    has_left: Mutex<bool>,
+    /// The taints that the last plan wants on each machine's node.
+    desired: tokio::sync::watch::Sender<Vec<Closing>>,
+    /// Set by [`Self::shut_down`]. The lock is held during each patch, so that no node is closed after the shutdown.
+    is_shut_down: Mutex<bool>,
 }
 
-impl Closer {
-    pub(crate) fn new(nodes: Nodes, cache: Arc<Cache>) -> Self {
-        Self { nodes, cache, wanted: tokio::sync::watch::Sender::default(), has_left: Mutex::new(false) }
+/// A node whose closing taints must change.
+struct TaintUpdate {
+    node: NodeId,
+    /// The keys of the closing taints that the node should have. Empty to open the node.
+    taints: &'static [&'static str],
+}
+
+impl NodeCloser {
+    pub(crate) fn new(nodes: NodeWriter, cache: Arc<Cache>) -> Self {
+        Self { nodes, cache, desired: tokio::sync::watch::Sender::default(), is_shut_down: Mutex::new(false) }
     }
 
-    pub(crate) fn want(&self, closing: &[Closing]) {
-        if *self.wanted.borrow() != closing {
-            self.wanted.send_replace(closing.to_vec());
-            self.cache.for_closer.notify_one();
+    /// Stores the taints of a new plan, and wakes the task if they have changed.
+    pub(crate) fn set_desired(&self, closing: &[Closing]) {
+        if *self.desired.borrow() != closing {
+            self.desired.send_replace(closing.to_vec());
+            self.cache.wake_closer.notify_one();
         }
     }
 
-    /// Runs until it is dropped.
+    /// Runs the reconciliation loop until the future is dropped.
     pub(crate) async fn run(self: Arc<Self>) {
         let mut retries = Retries::default();
         loop {
-            retries.wait(&self.cache.for_closer).await;
+            retries.wait(&self.cache.wake_closer).await;
             self.reconcile(&mut retries).await;
             tokio::time::sleep(PAUSE_BETWEEN_PASSES).await;
         }
     }
 
-    /// Opens all nodes, for good.
-    pub(crate) async fn leave(&self) {
-        *self.has_left.lock().await = true;
-        for (node, taints) in self.differences(true) {
-            if let Err(error) = self.nodes.close(&node, taints).await {
-                return tracing::warn!(%node, %error, "cannot open the node");
+    /// Stops closing nodes, and opens the closed ones. Gives up at the first error.
+    pub(crate) async fn shut_down(&self) {
+        *self.is_shut_down.lock().await = true;
+        for TaintUpdate { node, taints } in self.needed_updates(|_| &[]) {
+            if let Err(error) = self.nodes.set_closing_taints(&node, taints).await {
+                tracing::warn!(%node, %error, "cannot open the node");
+                return;
             }
         }
     }
 
-    /// A new plan makes the remaining changes void.
+    /// Patches each node whose taints differ from the plan, unless the node is backing off after a failed patch.
     async fn reconcile(&self, retries: &mut Retries<NodeId>) {
-        let plan = self.wanted.subscribe();
-        let mut differences = self.differences(false);
-        let nodes: BTreeSet<&NodeId> = differences.iter().map(|(node, _)| node).collect();
-        retries.retain(|node| nodes.contains(node));
-        differences.retain(|(node, _)| retries.is_due(node));
+        let plan = self.desired.subscribe();
+        let mut updates = self.needed_updates(|closing| closing.taints);
 
-        for (node, taints) in differences {
-            let has_left = self.has_left.lock().await;
-            if *has_left || plan.has_changed().unwrap_or(false) {
+        let nodes_to_update: BTreeSet<&NodeId> = updates.iter().map(|update| &update.node).collect();
+        retries.retain(|node| nodes_to_update.contains(node));
+        updates.retain(|update| retries.is_due(&update.node));
+
+        for TaintUpdate { node, taints } in updates {
+            // A new plan makes the remaining updates obsolete. It has also woken the task for another pass.
+            let is_shut_down = self.is_shut_down.lock().await;
+            if *is_shut_down || plan.has_changed().unwrap_or(false) {
                 break;
             }
-            let written = self.nodes.close(&node, taints).await;
-            if let Err(error) = &written {
+
+            let result = self.nodes.set_closing_taints(&node, taints).await;
+            if let Err(error) = &result {
                 tracing::warn!(%node, %error, "cannot close or open the node, trying again later");
             }
-            retries.note(node, written.is_ok());
-            drop(has_left);
-            tokio::time::sleep(BETWEEN_CHANGES).await;
+            retries.record(node, result.is_ok());
+
+            drop(is_shut_down);
+            tokio::time::sleep(PAUSE_BETWEEN_PATCHES).await;
         }
     }
 
-    fn differences(&self, open_all: bool) -> Vec<(NodeId, &'static [&'static str])> {
-        let wanted = self.wanted.borrow();
+    /// Returns the nodes in the plan whose cached taints differ from what `target_taints` returns for them.
+    fn needed_updates(&self, target_taints: fn(&Closing) -> &'static [&'static str]) -> Vec<TaintUpdate> {
+        let desired = self.desired.borrow();
         let by_node: BTreeMap<&NodeId, &Closing> =
-            wanted.iter().filter_map(|one| Some((one.node.as_ref()?, one))).collect();
-        let by_cloud: BTreeMap<&CloudId, &Closing> = wanted.iter().map(|one| (&one.cloud, one)).collect();
-        let differs = |facts: Arc<crate::map::NodeFacts>| {
-            let one = by_node.get(&facts.node.id).or_else(|| by_cloud.get(facts.cloud.as_ref()?))?;
-            let taints = if open_all { &[] } else { one.taints };
-            (facts.closed != taints).then(|| (facts.node.id.clone(), taints))
-        };
-        // A drain closes its node itself.
-        self.cache.nodes().into_iter().filter(|facts| !facts.node.draining).filter_map(differs).collect()
+            desired.iter().filter_map(|closing| Some((closing.node.as_ref()?, closing))).collect();
+        let by_machine: BTreeMap<&CloudId, &Closing> =
+            desired.iter().map(|closing| (&closing.cloud, closing)).collect();
+
+        let mut updates = Vec::new();
+        for facts in self.cache.nodes() {
+            // A drain sets the closing taints of its node itself.
+            if facts.node.draining {
+                continue;
+            }
+            // The plan knows a node that has just registered only by the id of its machine.
+            let closing = by_node.get(&facts.node.id).or_else(|| by_machine.get(facts.cloud.as_ref()?));
+            let Some(closing) = closing else { continue };
+
+            let taints = target_taints(closing);
+            if facts.closed != taints {
+                updates.push(TaintUpdate { node: facts.node.id.clone(), taints });
+            }
+        }
+        updates
     }
 }

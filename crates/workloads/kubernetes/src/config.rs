@@ -1,4 +1,4 @@
-//! How to reach a cluster, and how to treat it.
+//! The settings of the Kubernetes workload. The daemon derives them from the user's configuration.
 
 use ostler_drain::Settings;
 use ostler_kube_client::Connection;
@@ -7,28 +7,26 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A Kubernetes cluster.
+/// The settings of a [`KubernetesWorkload`](crate::KubernetesWorkload).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Config {
-    /// How to reach it.
     pub connection: Connection,
-    /// Where Ostler's own objects are: the status ConfigMap and the Lease.
+    /// The namespace of Ostler's status ConfigMap and Lease.
     pub namespace: String,
-    /// How nodes are drained.
     pub drain: Settings,
-    /// Pods are evicted only from the nodes that `permit_drains` has named, and not from every marked node.
+    /// Whether pods are evicted only from the nodes passed to `permit_drains`, instead of from every draining node.
     pub needs_permits: bool,
-    /// The loop is woken once nothing has changed for this long …
+    /// After a change in the cluster, the daemon's main loop is woken once nothing has changed for this long.
     pub batch_idle: Duration,
-    /// … and at the latest so long after the first change.
+    /// The maximum time from the first change of a burst until the main loop is woken.
     pub batch_max: Duration,
-    /// A look fails once the API server has been silent, or any kind has not been current, for this long.
+    /// Observations fail once the API server has not responded, or any cached kind has been stale, for this long.
     pub outage: Duration,
-    /// The conditions of nodes that count as broken, as `TYPE=STATUS`.
+    /// The node conditions that mark a node as broken, as `TYPE=STATUS_CONFIG_MAP`.
     pub conditions: BTreeSet<Arc<str>>,
-    /// If replicas get a `pod-deletion-cost`, this is `scale_down.unneeded`, which sets the pace of the writes.
+    /// The value of `scale_down.unneeded`, which paces the writes of `pod-deletion-cost`. `None` disables these writes.
     pub deletion_costs: Option<Millis>,
-    /// Nothing is done by itself: nodes that are to be emptied are left to whoever marked them.
+    /// Shadow mode: no background task writes to the cluster, and nodes that another Ostler drains are left to it.
     pub shadow: bool,
 }
 

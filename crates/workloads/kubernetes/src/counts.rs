@@ -1,42 +1,43 @@
-//! Counts evictions, and how long pods wait for a node.
+//! Collects pod statistics for the daemon: the evictions, and how long unschedulable pods wait until they run.
 
-use crate::map::moment;
+use crate::map::parse_time;
 use crate::object::Object;
 use ostler_model::Timestamp;
 use ostler_model::kube::PodCounts;
 use ostler_workload::Eviction;
 use std::collections::HashSet;
 
-/// The daemon takes them every second, so only a client that nobody asks reaches this.
+/// Bounds the buffer of evictions. The daemon empties it every second, so only a client that never does reaches this.
 const EVICTIONS_MAX: usize = 10_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct Counts {
     pub(crate) pods: PodCounts,
-    /// Those that nobody has taken yet.
+    /// The evictions since the daemon last collected them.
     pub(crate) evictions: Vec<Eviction>,
-    /// The unique ids of pods that were unschedulable and do not run yet.
+    /// The UIDs of pods that were unschedulable and are not running yet.
     waiting: HashSet<String>,
 }
 
 impl Counts {
-    pub(crate) fn evicted(&mut self, eviction: Eviction) {
+    pub(crate) fn record_eviction(&mut self, eviction: Eviction) {
         self.pods.evicted += 1;
         if self.evictions.len() < EVICTIONS_MAX {
             self.evictions.push(eviction);
         }
     }
 
-    /// Nothing tells which pods were deleted while the watch was broken.
+    /// Stops tracking all waiting pods. Called before a new list, which does not report the pods deleted meanwhile.
     pub(crate) fn forget_waiting(&mut self) {
         self.waiting.clear();
     }
 
-    pub(crate) fn deleted(&mut self, pod: &Object) {
+    pub(crate) fn on_pod_deleted(&mut self, pod: &Object) {
         self.waiting.remove(uid(pod));
     }
 
-    pub(crate) fn changed(&mut self, pod: &Object, now: Timestamp) {
+    /// Starts tracking a pod when it is unschedulable. Once it runs, records the time since its creation.
+    pub(crate) fn on_pod_changed(&mut self, pod: &Object, now: Timestamp) {
         let status = &pod.value["status"];
         if status["phase"] != "Running" {
             let mut conditions = status["conditions"].as_array().into_iter().flatten();
@@ -44,7 +45,7 @@ impl Counts {
                 self.waiting.insert(uid(pod).to_owned());
             }
         } else if self.waiting.remove(uid(pod))
-            && let Some(created) = pod.text("/metadata/creationTimestamp").and_then(moment)
+            && let Some(created) = pod.text("/metadata/creationTimestamp").and_then(parse_time)
         {
             self.pods.add_wait(now.since(created));
         }

@@ -1,10 +1,11 @@
-//! Writes the [deletion costs](ostler_model::kube::deletion_costs) with which a shrinking Deployment empties nodes.
+//! The background task that sets [`pod-deletion-cost`](ostler_model::kube::deletion_costs) on pods, so that a
+//! Deployment that scales down deletes the pods of the nodes that Ostler wants to remove.
 //!
-//! The annotation is written with server-side apply and without force. So the API server itself refuses to change or to remove a
-//! value that somebody else has set, however late Ostler hears of it.
+//! The annotation is written with server-side apply and without force. So the API server itself refuses to change or
+//! remove a value that another manager has set, even if Ostler's cache does not show that value yet.
 
 use crate::cache::Cache;
-use crate::error::explain;
+use crate::error::request_error;
 use crate::map::{DELETION_COST, Facts, Key, OWN_DELETION_COST, PodFacts};
 use crate::now;
 use kube::Client;
@@ -20,32 +21,36 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-const WRITES_AT_ONCE: usize = 20;
-/// This pause follows each such batch, except when Ostler stops.
-const BETWEEN_BATCHES: Duration = Duration::from_secs(1);
-/// A round reads all pods, so a large cluster waits so long for each of them before the next one.
+/// The number of concurrent writes in a batch.
+const BATCH_SIZE: usize = 20;
+/// The pause after each batch, except during shutdown.
+const PAUSE_BETWEEN_BATCHES: Duration = Duration::from_secs(1);
+/// Each pass scans all pods, so the pause after it grows with the cluster: 3 s more for 10,000 pods.
 const PAUSE_PER_POD: Duration = Duration::from_micros(300);
-const FORBIDDEN: &str = "deletion costs are not set, because Ostler may not patch pods. Allow that for fewer evictions, or set `scale_down.deletion_costs: false`";
-/// After a round with a failure. All pods wait together, because there can be thousands and no cost is urgent.
+const FORBIDDEN_WARNING: &str = "deletion costs are not set, because Ostler may not patch pods. Allow that for fewer evictions, or set `scale_down.deletion_costs: false`";
+/// The backoff after a pass with a failure. All pods share it, because there can be thousands and no cost is urgent.
 const BACKOFF: Backoff = Backoff { first: Millis::secs(10), most: Millis::secs(120) };
-/// An apply removes what the same manager has applied before, so no other write uses this one.
-const MANAGER: &str = "ostler-deletion-cost";
+/// An apply removes the other fields of its field manager, so no other write may use this name.
+const FIELD_MANAGER: &str = "ostler-deletion-cost";
 
-type Write = (Arc<PodFacts>, i32);
+/// A pod and its new deletion cost. A cost of 0 removes the annotation.
+type CostUpdate = (Arc<PodFacts>, i32);
 
-pub(crate) struct DeletionCosts {
+/// Keeps the deletion costs of ReplicaSet pods in line with the last plan.
+pub(crate) struct DeletionCostWriter {
     client: Client,
     cache: Arc<Cache>,
-    /// `scale_down.unneeded`. Without it, costs are turned off, and those of an earlier run are removed.
+    /// The setting `scale_down.unneeded`. `None` disables deletion costs, and removes those of an earlier run.
     unneeded: Option<Millis>,
-    /// `None` before the first plan, and once Ostler stops.
+    /// The order in which the plan wants nodes to be emptied. `None` before the first plan and after shutdown.
     order: Mutex<Option<Arc<NodeOrder>>>,
+    /// The error of the last pass.
     warning: Mutex<Option<String>>,
-    /// The pods whose spec an admission policy would change with any write.
-    left_alone: Mutex<BTreeSet<Key>>,
+    /// The pods that are not annotated, because an admission policy would change their spec with any write.
+    skipped_pods: Mutex<BTreeSet<Key>>,
 }
 
-impl DeletionCosts {
+impl DeletionCostWriter {
     pub(crate) fn new(client: Client, cache: Arc<Cache>, unneeded: Option<Millis>) -> Self {
         Self {
             client,
@@ -53,21 +58,23 @@ impl DeletionCosts {
             unneeded,
             order: Mutex::default(),
             warning: Mutex::default(),
-            left_alone: Mutex::default(),
+            skipped_pods: Mutex::default(),
         }
     }
 
-    pub(crate) fn want(&self, order: &NodeOrder) {
-        let mut known = self.order.lock();
-        if known.as_deref() != Some(order) {
-            *known = Some(Arc::new(order.clone()));
-            self.cache.for_deletion_costs.notify_one();
+    /// Stores the node order of a new plan, and wakes the task if it has changed.
+    pub(crate) fn set_node_order(&self, order: &NodeOrder) {
+        let mut stored = self.order.lock();
+        if stored.as_deref() != Some(order) {
+            *stored = Some(Arc::new(order.clone()));
+            self.cache.wake_deletion_costs.notify_one();
         }
     }
 
+    /// A warning for `ostler status` if some costs could not be written.
     pub(crate) fn warning(&self) -> Option<String> {
         self.warning.lock().clone().or_else(|| {
-            let (namespace, name) = self.left_alone.lock().first()?.clone();
+            let (namespace, name) = self.skipped_pods.lock().first()?.clone();
             Some(format!(
                 "pods such as {namespace}/{name} get no deletion cost, because an admission policy would change their \
                  spec with any write. Limit that policy to the creation of pods"
@@ -75,112 +82,126 @@ impl DeletionCosts {
         })
     }
 
+    /// Whether the last pass has failed because Ostler may not patch pods.
     pub(crate) fn are_forbidden(&self) -> bool {
-        self.warning.lock().as_deref() == Some(FORBIDDEN)
+        self.warning.lock().as_deref() == Some(FORBIDDEN_WARNING)
     }
 
-    /// Runs until it is dropped, or until it is off and has removed all costs.
+    /// Runs until the future is dropped. If deletion costs are disabled, returns once all old ones are removed.
     pub(crate) async fn run(self: Arc<Self>) {
         let mut budget = WriteBudget::default();
         let mut failures = 0_u32;
-        // The budget must not notice if the clock is set.
-        let (started_at, started) = (now(), tokio::time::Instant::now());
-        let now = || started_at + Millis::secs(started.elapsed().as_secs());
-        loop {
-            self.cache.for_deletion_costs.notified().await;
-            let Some(order) = self.order.lock().clone() else { continue };
-            let Ok(known) = self.cache.known().await else { continue };
 
-            self.left_alone.lock().retain(|pod| known.facts.pods.good.contains_key(pod));
-            let left_alone = self.left_alone.lock().clone();
+        // The write budget needs a monotonic clock.
+        let started_at = now();
+        let started = tokio::time::Instant::now();
+        let now = || started_at + Millis::secs(started.elapsed().as_secs());
+
+        loop {
+            self.cache.wake_deletion_costs.notified().await;
+            let Some(order) = self.order.lock().clone() else { continue };
+            let Ok(snapshot) = self.cache.snapshot().await else { continue };
+
+            self.skipped_pods.lock().retain(|pod| snapshot.facts.pods.good.contains_key(pod));
+            let skipped_pods = self.skipped_pods.lock().clone();
             let writes = match self.unneeded {
                 Some(unneeded) => {
-                    budget.take_writes(&replica_sets(&known.facts, &left_alone), &order, unneeded, now())
+                    budget.take_writes(&replica_sets(&snapshot.facts, &skipped_pods), &order, unneeded, now())
                 }
-                None => removals(&known.facts, &left_alone),
+                None => removals(&snapshot.facts, &skipped_pods),
             };
-            let pause = PAUSE_PER_POD * known.facts.pods.good.len() as u32 + BETWEEN_BATCHES;
-            drop(known);
+            let pause = PAUSE_PER_POD * snapshot.facts.pods.good.len() as u32 + PAUSE_BETWEEN_BATCHES;
+            drop(snapshot);
 
-            let failure = self.write_slowly(&writes).await.err();
+            let failure = self.write_rate_limited(&writes).await.err();
             failures = if failure.is_some() { failures.saturating_add(1) } else { 0 };
             *self.warning.lock() = failure;
             if writes.is_empty() && self.unneeded.is_none() {
                 return;
             }
 
+            // Postponed and failed writes need another pass, even if the cluster does not change.
             let until_allowed = Duration::from_millis(budget.wait(now()).0);
             if failures > 0 || !until_allowed.is_zero() {
-                self.cache.for_deletion_costs.notify_one();
+                self.cache.wake_deletion_costs.notify_one();
             }
             tokio::time::sleep(BACKOFF.pause(failures).max(until_allowed).max(pause)).await;
         }
     }
 
-    /// Removes Ostler's costs. Without updates, they would in time unbalance the zones.
-    pub(crate) async fn leave(self: &Arc<Self>) {
+    /// Stops the task and removes Ostler's costs. Costs that are no longer updated would unbalance the zones over time.
+    pub(crate) async fn shut_down(self: &Arc<Self>) {
         if self.order.lock().take().is_none() {
             return;
         }
 
-        let left_alone = self.left_alone.lock().clone();
-        let writes = self.cache.read(|facts| removals(facts, &left_alone)).unwrap_or_default();
-        for batch in writes.chunks(WRITES_AT_ONCE) {
-            if let Err(why) = self.write_together(batch).await {
-                return tracing::warn!("{why}");
+        let skipped_pods = self.skipped_pods.lock().clone();
+        let writes = self.cache.read(|facts| removals(facts, &skipped_pods)).unwrap_or_default();
+        for batch in writes.chunks(BATCH_SIZE) {
+            if let Err(error) = self.write_batch(batch).await {
+                tracing::warn!("{error}");
+                return;
             }
         }
     }
 
-    async fn write_slowly(self: &Arc<Self>, writes: &[Write]) -> Result<(), String> {
+    /// Writes in batches, with pauses, until done or shut down. Returns the first error.
+    async fn write_rate_limited(self: &Arc<Self>, writes: &[CostUpdate]) -> Result<(), String> {
         let mut result = Ok(());
-        for batch in writes.chunks(WRITES_AT_ONCE) {
+        for batch in writes.chunks(BATCH_SIZE) {
             if self.order.lock().is_none() {
                 break;
             }
-            // An admission policy may refuse the pods of one namespace, which must not hold up the others.
-            result = result.and(self.write_together(batch).await);
-            tokio::time::sleep(BETWEEN_BATCHES).await;
+            // Continue after an error, because an admission policy may reject only the pods of one namespace.
+            result = result.and(self.write_batch(batch).await);
+            tokio::time::sleep(PAUSE_BETWEEN_BATCHES).await;
         }
         result
     }
 
-    async fn write_together(self: &Arc<Self>, writes: &[Write]) -> Result<(), String> {
+    /// Sends all writes concurrently, and returns the first error.
+    async fn write_batch(self: &Arc<Self>, writes: &[CostUpdate]) -> Result<(), String> {
         let mut calls = tokio::task::JoinSet::new();
         for (pod, cost) in writes.iter().cloned() {
-            let this = self.clone();
-            calls.spawn(async move { this.apply(&pod, cost).await });
+            let writer = self.clone();
+            calls.spawn(async move { writer.apply(&pod, cost).await });
         }
         calls.join_all().await.into_iter().collect()
     }
 
+    /// Sets a pod's deletion cost, or removes it if `cost` is 0.
     async fn apply(&self, pod: &PodFacts, cost: i32) -> Result<(), String> {
-        let (namespace, name, text) = (&pod.spec.namespace, &pod.name, cost.to_string());
+        let namespace = &pod.spec.namespace;
+        let name = &pod.name;
+        let text = cost.to_string();
         let mut patch =
             json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": &**name, "uid": &*pod.uid}});
         if cost != 0 {
             patch["metadata"]["annotations"] = json!({ DELETION_COST: text, OWN_DELETION_COST: text });
         }
-        let params = PatchParams::apply(MANAGER);
+
+        let params = PatchParams::apply(FIELD_MANAGER);
         match annotate_pod::<IgnoredAny>(&self.client, namespace, name, &params, &Patch::Apply(patch)).await {
             Err(error) if would_change_spec(&error) => {
-                self.left_alone.lock().insert((namespace.clone(), name.clone()));
+                self.skipped_pods.lock().insert((namespace.clone(), name.clone()));
                 Ok(())
             }
+            // Admission policies also respond with 403, but their messages contain "denied".
             Err(error) if status(&error) == Some(403) && !error.to_string().contains("denied") => {
-                Err(FORBIDDEN.to_owned())
+                Err(FORBIDDEN_WARNING.to_owned())
             }
             Err(error) if !matches!(status(&error), Some(404 | 409)) => {
-                let why = explain(&format!("annotate pod {namespace}/{name}"), &error);
-                Err(format!("deletion costs are not up to date: {why}"))
+                let error = request_error(&format!("annotate pod {namespace}/{name}"), &error);
+                Err(format!("deletion costs are not up to date: {error}"))
             }
+            // The write has succeeded, the pod is gone (404), or it has changed or another manager owns its cost (409).
             _ => Ok(()),
         }
     }
 }
 
-/// A drain removes the pods of its node anyway, so those are left out.
-fn replica_sets<'f>(facts: &'f Facts, left_alone: &BTreeSet<Key>) -> Vec<Vec<Replica<'f, Arc<PodFacts>>>> {
+/// Groups the scheduled pods by ReplicaSet. Pods on draining nodes are left out, because the drain removes them anyway.
+fn replica_sets<'f>(facts: &'f Facts, skipped_pods: &BTreeSet<Key>) -> Vec<Vec<Replica<'f, Arc<PodFacts>>>> {
     let mut sets: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (key, pod) in facts.pods.good.iter().filter(|(_, pod)| pod.gone_by.is_none()) {
         if let Some(owner) = pod.owner.as_ref().filter(|owner| &*owner.kind == "ReplicaSet")
@@ -192,22 +213,28 @@ fn replica_sets<'f>(facts: &'f Facts, left_alone: &BTreeSet<Key>) -> Vec<Vec<Rep
                 spec: &pod.spec,
                 node,
                 node_labels: &host.node.labels,
-                cost: pod.deletion_cost.filter(|_| !left_alone.contains(key)),
+                cost: if skipped_pods.contains(key) { None } else { pod.deletion_cost },
             };
             sets.entry(&owner.uid).or_default().push(replica);
         }
     }
 
-    // Of equal replicas the first is chosen. The oldest should stay, because the scheduler has spread them evenly.
+    // Among equal replicas, the first is chosen for deletion. Put the newest first, because the scheduler has spread
+    // the oldest ones evenly.
     for set in sets.values_mut() {
         set.sort_by_key(|replica| Reverse(replica.pod.created_at));
     }
     sets.into_values().collect()
 }
 
-fn removals(facts: &Facts, left_alone: &BTreeSet<Key>) -> Vec<Write> {
-    let has_our_cost =
-        |pod: &&Arc<PodFacts>| pod.deletion_cost.is_some_and(|cost| cost != 0) && pod.gone_by.is_none();
-    let pods = facts.pods.good.iter().filter(|(key, _)| !left_alone.contains(*key)).map(|(_, pod)| pod);
-    pods.filter(has_our_cost).map(|pod| (pod.clone(), 0)).collect()
+/// The updates that remove all costs that Ostler has set.
+fn removals(facts: &Facts, skipped_pods: &BTreeSet<Key>) -> Vec<CostUpdate> {
+    let mut updates = Vec::new();
+    for (key, pod) in facts.pods.good.iter() {
+        let has_ostler_cost = pod.deletion_cost.is_some_and(|cost| cost != 0);
+        if has_ostler_cost && pod.gone_by.is_none() && !skipped_pods.contains(key) {
+            updates.push((pod.clone(), 0));
+        }
+    }
+    updates
 }

@@ -1,15 +1,19 @@
-//! Begins the drain of a node, and takes it back. All that must outlast a restart is on the node itself.
+//! Starts and cancels node drains. A drain's state is stored on its node, so it survives a restart of Ostler.
 //!
-//! 1. The node is tainted, so that no more pods come. A taint alone is a drain that is being checked;
-//!    whoever finds one without going on (a crash) takes it back.
-//! 2. The scheduler is given time to see it.
-//! 3. What is on the node is read afresh. If it may not be moved, the taint goes again, and the answer is
-//!    no.
-//! 4. The go-mark says until when pods are evicted. From here on `evict` does the rest, as `ostler_drain` decides.
+//! The plan to remove a node is based on cached data, and a pod may have been scheduled there since. So a drain starts
+//! in four steps:
+//!
+//! 1. Taint the node, so that no new pods are scheduled on it.
+//! 2. Wait for the scheduler to see the taint.
+//! 3. List the node's pods from the API server. If one must not be evicted, remove the taint and reject the drain.
+//! 4. Write the eviction deadline ([`map::EVICT_UNTIL`]) on the node. From then on, [`crate::evict`] evicts its pods.
+//!
+//! A node with the taint but without a deadline is still being checked. If Ostler crashes at that point, the drain is
+//! later either started again or cancelled.
 
 use crate::cache::Cache;
-use crate::error::explain;
-use crate::nodes::{Nodes, is_draining};
+use crate::error::request_error;
+use crate::nodes::{NodeWriter, StartOutcome, is_draining};
 use crate::object::{self, Object};
 use crate::{map, now};
 use kube::Client;
@@ -21,89 +25,125 @@ use ostler_workload::{DrainAnswer, DrainCause, DrainRequest, WorkloadError};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Drains, as they are asked for.
+/// Starts and cancels drains on behalf of the daemon.
 #[derive(Debug)]
-pub(crate) struct Drains {
-    nodes: Nodes,
+pub(crate) struct Drainer {
+    nodes: NodeWriter,
     pods: Api<Object>,
     cache: Arc<Cache>,
     settings: Settings,
 }
 
-impl Drains {
+impl Drainer {
     pub(crate) fn new(client: Client, cache: Arc<Cache>, settings: Settings) -> Self {
         Self {
             pods: Api::all_with(client.clone(), &object::PODS.resource()),
-            nodes: Nodes::new(client),
+            nodes: NodeWriter::new(client),
             cache,
             settings,
         }
     }
 
-    /// See the module.
+    /// Starts draining a node, unless one of its pods prevents that. Does not wait for the evictions.
     pub(crate) async fn drain(
         &self,
         node: &NodeId,
         request: &DrainRequest,
     ) -> Result<DrainAnswer, WorkloadError> {
-        let failed = |error: kube::Error| explain(&format!("taint node {node}"), &error);
-        let Some(before) =
-            self.nodes.taint(node, request, self.settings.soft_taints()).await.map_err(failed)?
-        else {
+        let write_error = |error: kube::Error| request_error(&format!("taint node {node}"), &error);
+
+        let node_before_taint = self
+            .nodes
+            .add_drain_taint(node, request, self.settings.soft_taints())
+            .await
+            .map_err(write_error)?;
+        let Some(node_before_taint) = node_before_taint else {
+            // The node no longer exists, so there is nothing to drain.
             return Ok(DrainAnswer::Accepted);
         };
-        if is_draining(&before) {
-            // It is on its way already; only another time may be told.
+
+        // A repeated request can only change the deadline, for example after a spot interruption notice.
+        if is_draining(&node_before_taint) {
             if request.deadline.is_some() {
-                self.nodes.go(node, &request.marks(self.settings.timeout, now())).await.map_err(failed)?;
+                self.start_evictions(node, request).await.map_err(write_error)?;
             }
             return Ok(DrainAnswer::Accepted);
         }
 
-        tokio::time::sleep(Duration::from_millis(self.settings.settle_for(request.cause.motive()).0)).await;
-        if let Some(why) = self.objection(node, request.cause).await? {
-            self.nodes.clear(node).await.map_err(failed)?;
-            return Ok(DrainAnswer::Rejected(why));
+        // The scheduler may still bind pods to the node until it has seen the taint.
+        let settle_time = self.settings.settle_for(request.cause.motive());
+        tokio::time::sleep(Duration::from_millis(settle_time.0)).await;
+
+        if let Some(reason) = self.reason_not_to_drain(node, request.cause).await? {
+            self.nodes.clear_drain(node).await.map_err(write_error)?;
+            return Ok(DrainAnswer::Rejected(reason));
         }
 
-        match self.nodes.go(node, &request.marks(self.settings.timeout, now())).await.map_err(failed)? {
-            Some(false) => Ok(DrainAnswer::Rejected(format!("the drain of node {node} was cancelled"))),
-            Some(true) | None => {
-                self.cache.for_evictor.notify_one();
+        match self.start_evictions(node, request).await.map_err(write_error)? {
+            StartOutcome::TaintRemoved => {
+                Ok(DrainAnswer::Rejected(format!("the drain of node {node} was cancelled")))
+            }
+            StartOutcome::Started | StartOutcome::NodeDeleted => {
+                self.cache.wake_evictor.notify_one();
                 Ok(DrainAnswer::Accepted)
             }
         }
     }
 
-    /// Takes a drain back.
+    /// Cancels a drain, and makes the node schedulable again.
     pub(crate) async fn undrain(&self, node: &NodeId) -> Result<(), WorkloadError> {
-        self.nodes.clear(node).await.map_err(|error| explain(&format!("untaint node {node}"), &error))
+        self.nodes
+            .clear_drain(node)
+            .await
+            .map_err(|error| request_error(&format!("untaint node {node}"), &error))
     }
 
-    /// Why the node must stay, by what the API server says now.
-    async fn objection(&self, node: &NodeId, cause: DrainCause) -> Result<Option<String>, WorkloadError> {
+    /// Writes the drain's deadline on the node, which allows the evictions to begin.
+    async fn start_evictions(
+        &self,
+        node: &NodeId,
+        request: &DrainRequest,
+    ) -> Result<StartOutcome, kube::Error> {
+        let annotations = request.marks(self.settings.timeout, now());
+        self.nodes.set_eviction_deadline(node, &annotations).await
+    }
+
+    /// Returns why one of the node's pods prevents the drain, or `None` if none does. The pods are listed from the API
+    /// server, because the cache may not show the newest ones yet.
+    async fn reason_not_to_drain(
+        &self,
+        node: &NodeId,
+        cause: DrainCause,
+    ) -> Result<Option<String>, WorkloadError> {
+        // The provider reclaims the machine whatever runs on it.
         if cause == DrainCause::Reclaimed {
             return Ok(None);
         }
-        let on_it = ListParams::default().fields(&format!("spec.nodeName={node}"));
-        let list = self
+
+        let on_node = ListParams::default().fields(&format!("spec.nodeName={node}"));
+        let pods = self
             .pods
-            .list(&on_it)
+            .list(&on_node)
             .await
-            .map_err(|error| explain(&format!("list the pods of node {node}"), &error))?;
-        let at = now();
-        for object in list.items {
+            .map_err(|error| request_error(&format!("list the pods of node {node}"), &error))?;
+
+        let listed_at = now();
+        for object in pods.items {
             let (namespace, name) = object.key();
             let pod = match map::pod(object.value, self.cache.release()) {
-                Ok(None) => continue,
                 Ok(Some(pod)) => pod,
-                Err(why) => return Ok(Some(format!("pod {namespace}/{name} cannot be read: {why}"))),
+                // The pod has already succeeded or failed.
+                Ok(None) => continue,
+                Err(error) => return Ok(Some(format!("pod {namespace}/{name} cannot be read: {error}"))),
             };
-            let surge = self.cache.read(|facts| facts.surge_of(&pod, Surge::Impossible)).flatten();
-            let objection =
-                self.settings.objection(&pod.for_a_drain(surge), cause.motive(), cause.must_be_empty(), at);
-            if objection.is_some() {
-                return Ok(objection);
+
+            // If the pod requests a surge and its Deployment has not been read yet, assume that it cannot surge.
+            let surge = self.cache.read(|facts| facts.surge_state(&pod, Surge::Impossible)).flatten();
+            let pod = pod.for_a_drain(surge);
+            if let Some(reason) =
+                self.settings.objection(&pod, cause.motive(), cause.must_be_empty(), listed_at)
+            {
+                return Ok(Some(reason));
             }
         }
         Ok(None)

@@ -1,14 +1,15 @@
-//! What the errors of the API server mean for this workload.
+//! Converts errors of the Kubernetes client to [`WorkloadError`]s with stable error codes.
 
 use ostler_kube_client::{Cause, KubeError};
 use ostler_workload::WorkloadError;
 
-/// Why the API server did not do `what`.
-pub(crate) fn explain(what: &str, error: &kube::Error) -> WorkloadError {
-    translate(KubeError::new(what, error, "the permissions in deploy/rbac.yaml"))
+/// Converts the error of a failed request. `action` completes the message "cannot …", as in "taint node a".
+pub(crate) fn request_error(action: &str, error: &kube::Error) -> WorkloadError {
+    to_workload_error(KubeError::new(action, error, "the permissions in deploy/rbac.yaml"))
 }
 
-pub(crate) fn translate(error: KubeError) -> WorkloadError {
+/// Assigns the error code and the failure class that match the error's cause.
+pub(crate) fn to_workload_error(error: KubeError) -> WorkloadError {
     let code = match error.cause {
         Cause::Config => "kubernetes.config",
         Cause::Credentials => "kubernetes.auth",

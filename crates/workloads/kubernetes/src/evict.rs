@@ -1,10 +1,16 @@
-//! Carries out the steps that [`Evictor`] decides for the nodes that are being drained.
+//! The background task that evicts the pods of draining nodes.
+//!
+//! [`Evictor`] makes the decisions and does no I/O. This file runs it in a loop:
+//!
+//! 1. Pass the draining nodes from the cache to the evictor, which returns the next [`Step`]s.
+//! 2. Send each step to the API server in a task of its own, so that a slow request delays no other.
+//! 3. Wait for a change in the cluster, a response or a timer, and report all responses back to the evictor.
 
 use crate::cache::Cache;
 use crate::config::Config;
-use crate::nodes::Nodes;
+use crate::nodes::NodeWriter;
 use crate::now;
-use crate::publish::{Events, Line, On};
+use crate::publish::{EventMessage, EventObject, EventRecorder};
 use kube::Client;
 use kube::api::Api;
 use ostler_drain::{Answer, DrainPod, Evictor, Permits, Step};
@@ -16,58 +22,63 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// During a drain, times and budgets change without an event.
-const TICK: Duration = Duration::from_millis(500);
-/// A step goes over all pods, so what happens together should be seen together.
-const PAUSE_BETWEEN_STEPS: Duration = Duration::from_millis(100);
+/// How often the evictor runs during a drain if nothing wakes it. Deadlines and backoffs expire without a watch event.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The minimum time between two runs of the evictor. Each run scans all pods, so changes are handled in batches.
+const PAUSE_BETWEEN_RUNS: Duration = Duration::from_millis(100);
 
-#[derive(Clone)]
-struct Calls {
-    client: Client,
-    cache: Arc<Cache>,
-    nodes: Nodes,
-    events: Events,
-}
-
-/// Runs until it is dropped.
-pub(crate) async fn run(client: Client, cache: Arc<Cache>, events: Events, config: Config) {
-    let calls = Calls { nodes: Nodes::new(client.clone()), client, cache: cache.clone(), events };
+/// Runs the eviction loop until the future is dropped.
+pub(crate) async fn run(client: Client, cache: Arc<Cache>, events: EventRecorder, config: Config) {
+    let executor =
+        StepExecutor { nodes: NodeWriter::new(client.clone()), client, cache: cache.clone(), events };
     let mut evictor = Evictor::default();
-    let mut under_way = JoinSet::new();
+    let mut in_flight = JoinSet::new();
     loop {
         let mut permits = cache.permits();
-        let steps = decide(&mut evictor, &cache, &config, &mut permits);
+        let steps = next_steps(&mut evictor, &cache, &config, &mut permits);
         let is_draining = steps.is_some();
 
-        let mut asked = BTreeSet::new();
-        for step in steps.into_iter().flatten() {
+        // Pods that move without an eviction are passed to the `surge` and `workers` controllers through the cache.
+        let mut pods_to_move = BTreeSet::new();
+        for step in steps.unwrap_or_default() {
             match step {
-                Step::AskToLeave { pod, .. } => _ = asked.insert((pod.spec.namespace.clone(), pod.pod.name)),
+                Step::AskToLeave { pod, .. } => {
+                    pods_to_move.insert((pod.spec.namespace.clone(), pod.pod.name));
+                }
                 Step::Evict { ref node, .. }
                 | Step::Mark { ref node, .. }
                 | Step::Cancel { ref node, .. } => {
                     let cause = permits.get(node).copied().unwrap_or(EndCause::Asked);
-                    under_way.spawn(calls.clone().carry_out(step, cause));
+                    in_flight.spawn(executor.clone().execute(step, cause));
                 }
             }
         }
-        cache.ask_to_leave(asked);
+        cache.set_move_requests(pods_to_move);
 
         tokio::select! {
-            () = cache.for_evictor.notified() => {}
-            Some(Ok((step, answer))) = under_way.join_next() => evictor.note(&step, answer, now()),
-            () = tokio::time::sleep(TICK), if is_draining => {}
+            () = cache.wake_evictor.notified() => {}
+            Some(Ok((step, response))) = in_flight.join_next() => evictor.note(&step, response, now()),
+            () = tokio::time::sleep(POLL_INTERVAL), if is_draining => {}
         }
-        tokio::time::sleep(PAUSE_BETWEEN_STEPS).await;
-        while let Some(Ok((step, answer))) = under_way.try_join_next() {
-            evictor.note(&step, answer, now());
+
+        // Let more responses arrive, so that the next run handles them together.
+        tokio::time::sleep(PAUSE_BETWEEN_RUNS).await;
+        while let Some(Ok((step, response))) = in_flight.try_join_next() {
+            evictor.note(&step, response, now());
         }
     }
 }
 
-/// Returns `None` if no node is being drained.
-fn decide(evictor: &mut Evictor, cache: &Cache, config: &Config, permits: &mut Permits) -> Option<Vec<Step>> {
-    let is_current = cache.is_current_enough_to_evict();
+/// Runs the evictor once on the cached state. Returns `None` if no node is draining or the cache has not synced yet.
+///
+/// Unless [`Config::needs_permits`] is set, every draining node is added to `permits`.
+fn next_steps(
+    evictor: &mut Evictor,
+    cache: &Cache,
+    config: &Config,
+    permits: &mut Permits,
+) -> Option<Vec<Step>> {
+    let is_cache_fresh = cache.is_current_enough_to_evict();
 
     cache.read(|facts| {
         let drains = facts.drains(facts.pods.good.values());
@@ -75,75 +86,110 @@ fn decide(evictor: &mut Evictor, cache: &Cache, config: &Config, permits: &mut P
             permits.extend(drains.iter().map(|drain| (drain.node.clone(), EndCause::Asked)));
         }
 
+        // The evictor also runs without drains, so that it forgets the ones that have ended.
         let is_draining = !drains.is_empty();
-        let steps = evictor.step(&config.drain, drains, facts, permits, is_current, now());
+        let steps = evictor.step(&config.drain, drains, facts, permits, is_cache_fresh, now());
         is_draining.then_some(steps)
     })?
 }
 
-impl Calls {
-    async fn carry_out(self, step: Step, cause: EndCause) -> (Step, Answer) {
+/// Sends the evictor's steps to the API server. Each request in flight owns a clone.
+#[derive(Clone)]
+struct StepExecutor {
+    client: Client,
+    cache: Arc<Cache>,
+    nodes: NodeWriter,
+    events: EventRecorder,
+}
+
+impl StepExecutor {
+    /// Sends one step, and returns it with the response. `cause` is why the step's node is being removed.
+    async fn execute(self, step: Step, cause: EndCause) -> (Step, Answer) {
         let result = match &step {
             Step::Evict { node, pod } => self.evict(node, pod, cause).await,
-            Step::Mark { node, marks } => self.nodes.mark(node, marks).await.inspect_err(|error| {
-                tracing::warn!(%node, %error, "cannot note the drain's progress on the node, trying again later");
-            }),
-            Step::Cancel { node, why } => self.cancel(node, why).await,
+            Step::Mark { node, marks: annotations } => {
+                self.nodes.update_drain_progress(node, annotations).await.inspect_err(|error| {
+                    tracing::warn!(%node, %error, "cannot note the drain's progress on the node, trying again later");
+                })
+            }
+            Step::Cancel { node, why: reason } => self.cancel_drain(node, reason).await,
+            // `run` handles this step itself.
             Step::AskToLeave { .. } => Ok(()),
         };
-        (step, result.map_or_else(|error| answer(&error), |()| Answer::Accepted))
+
+        let response = match result {
+            Ok(()) => Answer::Accepted,
+            Err(error) => classify_error(&error),
+        };
+        (step, response)
     }
 
+    /// Evicts a pod through the Eviction API, and counts the outcome.
     async fn evict(&self, node: &NodeId, pod: &DrainPod, cause: EndCause) -> Result<(), kube::Error> {
         let pods = Api::namespaced(self.client.clone(), &pod.spec.namespace);
         let result = evict(&pods, &pod.pod.name, &pod.pod.uid).await;
         match result.as_ref().map_err(status) {
-            Ok(()) => self.report(node, pod, cause),
-            // There was no answer, or the pod was already gone.
+            Ok(()) => self.report_eviction(node, pod, cause),
+            // A request without a response, or for a pod that is already gone, does not count as refused.
             Err(None | Some(404 | 409)) => {}
             Err(Some(_)) => self.cache.counts().pods.evictions_refused += 1,
         }
         result
     }
 
-    fn report(&self, node: &NodeId, DrainPod { pod, spec, .. }: &DrainPod, cause: EndCause) {
+    /// Records an accepted eviction for the daemon, and writes an Event on the pod.
+    fn report_eviction(&self, node: &NodeId, DrainPod { pod, spec, .. }: &DrainPod, cause: EndCause) {
         let name = format!("{}/{}", spec.namespace, pod.name);
         let owner = pod.owner.as_ref().map(|owner| format!("{}/{}", owner.kind, owner.name));
         let text = format!(
             "Ostler evicted this pod to remove node {node} (reason: {cause}). `ostler explain pod/{name}` says more"
         );
-        self.cache.counts().evicted(Eviction { at: now(), node: node.clone(), cause, pod: name, owner });
+        self.cache.counts().record_eviction(Eviction {
+            at: now(),
+            node: node.clone(),
+            cause,
+            pod: name,
+            owner,
+        });
 
-        // The drain does not wait for the event.
-        let on = On::Pod { namespace: spec.namespace.clone(), name: pod.name.clone(), uid: pod.uid.clone() };
+        // Write the Event in the background, so that the drain does not wait for it.
+        let object = EventObject::Pod {
+            namespace: spec.namespace.clone(),
+            name: pod.name.clone(),
+            uid: pod.uid.clone(),
+        };
         let events = self.events.clone();
-        tokio::spawn(async move { events.tell(&on, &Line::normal("Evicted", text)).await });
+        tokio::spawn(async move { events.record(&object, &EventMessage::normal("Evicted", text)).await });
     }
 
-    async fn cancel(&self, node: &NodeId, why: &str) -> Result<(), kube::Error> {
-        tracing::warn!(%node, why, "drain failed, the node stays");
-        self.nodes.clear(node).await?;
+    /// Returns the node of a failed drain to service, and writes an Event with the reason.
+    async fn cancel_drain(&self, node: &NodeId, reason: &str) -> Result<(), kube::Error> {
+        tracing::warn!(%node, why = reason, "drain failed, the node stays");
+        self.nodes.clear_drain(node).await?;
 
-        let line = Line::warning("ScaleDownFailed", format!("the node is not removed: {why}"));
-        self.events.tell(&On::Node(node.clone()), &line).await;
+        let message = EventMessage::warning("ScaleDownFailed", format!("the node is not removed: {reason}"));
+        self.events.record(&EventObject::Node(node.clone()), &message).await;
         Ok(())
     }
 }
 
-fn answer(error: &kube::Error) -> Answer {
-    let why = words(error);
+/// Converts a failed request to the response that the evictor bases its retry on.
+fn classify_error(error: &kube::Error) -> Answer {
+    let message = detailed_message(error);
     match status(error) {
+        // An eviction has the pod's UID as a precondition, so a conflict means that another pod has its name now.
         Some(404 | 409) => Answer::Gone,
-        None | Some(502 | 504) => Answer::Lost { why },
+        // After a network error or a gateway error, the request may or may not have taken effect.
+        None | Some(502 | 504) => Answer::Lost { why: message },
         Some(_) => Answer::Refused {
-            why,
-            retry_after: retry_after(error).map(|asked| Millis::secs(asked.as_secs())),
+            why: message,
+            retry_after: retry_after(error).map(|delay| Millis::secs(delay.as_secs())),
         },
     }
 }
 
-/// What the API server says, with the budget that it names.
-fn words(error: &kube::Error) -> String {
+/// The most specific message of an error. For a refused eviction, only the causes name the PodDisruptionBudget.
+fn detailed_message(error: &kube::Error) -> String {
     let kube::Error::Api(status) = error else { return reason(error) };
     let causes = status.details.iter().flat_map(|details| &details.causes);
     let causes: Vec<_> = causes.map(|cause| cause.message.as_str()).filter(|text| !text.is_empty()).collect();

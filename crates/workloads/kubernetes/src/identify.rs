@@ -1,9 +1,10 @@
-//! Which cluster a configuration leads to, and whether an Ostler is at work there. This only reads, and starts no watch.
+//! Finds out which cluster a configuration points to, and whether another Ostler is running there. These checks only
+//! read, and start no watch.
 
 use crate::config::Config;
-use crate::error::{explain, translate};
-use crate::follow::pause_after;
-use crate::lease::RELEASE;
+use crate::error::{request_error, to_workload_error};
+use crate::lease::RELEASE_ANNOTATION;
+use crate::reflector::retry_delay;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::jiff::Timestamp;
@@ -14,35 +15,35 @@ use ostler_workload::WorkloadError;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// What the Lease is called unless the configuration says otherwise.
-const USUAL_NAME: &str = "ostler";
-const BETWEEN_LOOKS: Duration = Duration::from_millis(500);
-const BETWEEN_ATTEMPTS: Duration = Duration::from_secs(1);
-/// A Lease that lasts longer than this is judged by its timestamp instead of being waited for.
-const WAIT_MAX: Duration = Duration::from_secs(30);
-/// How far the clock of a Lease's holder may be behind ours.
-const SKEW_MAX: Duration = Duration::from_secs(300);
+/// The name of the Lease unless the configuration sets another.
+const DEFAULT_LEASE_NAME: &str = "ostler";
+const LEASE_POLL_INTERVAL: Duration = Duration::from_millis(500);
+const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
+/// The maximum time to wait for a renewal. A Lease with a longer duration is then judged by its `renewTime`.
+const RENEWAL_WAIT_MAX: Duration = Duration::from_secs(30);
+/// How far the clock of a Lease's holder may be behind the local clock.
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(300);
 
 /// The address of the API server.
 ///
 /// # Errors
-/// `kubernetes.config`
+/// `kubernetes.config` if the kubeconfig or the service account is unusable.
 pub fn address(config: &Config) -> Result<String, WorkloadError> {
-    let url = config.connection.config().map_err(translate)?.cluster_url;
+    let url = config.connection.config().map_err(to_workload_error)?.cluster_url;
     Ok(ostler_kube_client::address(&url))
 }
 
-/// Returns the id of the cluster, which is the UID of its namespace `kube-system`, or `None` if no attempt
-/// gets any answer within `deadline`.
+/// Returns the id of the cluster, which is the UID of its namespace `kube-system`. Returns `None` if no attempt gets
+/// any response within `deadline`.
 ///
 /// # Errors
-/// The credentials cannot be had, or a server is there and does not tell.
+/// The credentials cannot be loaded, or a server responds but rejects the request.
 pub async fn cluster_id(
     config: &Config,
     attempts: u32,
     deadline: Duration,
 ) -> Result<Option<String>, WorkloadError> {
-    let namespaces: Api<Namespace> = Api::all(config.connection.client().map_err(translate)?);
+    let namespaces: Api<Namespace> = Api::all(config.connection.client().map_err(to_workload_error)?);
     let system = ListParams::default().fields("metadata.name=kube-system");
 
     let mut refusal = None;
@@ -55,35 +56,38 @@ pub async fn cluster_id(
             Err(_) => continue,
         };
         if !is_silence(&error) {
-            refusal = Some(explain("list namespaces", &error));
+            refusal = Some(request_error("list namespaces", &error));
         }
         if attempt < attempts {
-            tokio::time::sleep(pause_after(&error, attempt).max(BETWEEN_ATTEMPTS)).await;
+            tokio::time::sleep(retry_delay(&error, attempt).max(RETRY_DELAY_MIN)).await;
         }
     }
     refusal.map_or(Ok(None), Err)
 }
 
-/// Says who holds which Lease, if an Ostler renews one. The Lease called `own` in the configured namespace does not count.
+/// Describes the holder of a Lease that an Ostler is renewing, or returns `None` if there is no such Lease. The Lease
+/// named `own_lease` in the configured namespace is ignored.
 ///
 /// # Errors
-/// The API server cannot be asked.
-pub async fn live_ostler(config: &Config, own: Option<&str>) -> Result<Option<String>, WorkloadError> {
-    let client = config.connection.client().map_err(translate)?;
-    let failed = |error| explain("read the Leases", &error);
+/// The Leases cannot be read.
+pub async fn live_ostler(config: &Config, own_lease: Option<&str>) -> Result<Option<String>, WorkloadError> {
+    let client = config.connection.client().map_err(to_workload_error)?;
+    let read_error = |error| request_error("read the Leases", &error);
     let is_own = |lease: &Lease| {
-        lease.metadata.name.as_deref() == own && lease.namespace().is_none_or(|its| its == config.namespace)
+        lease.metadata.name.as_deref() == own_lease
+            && lease.namespace().is_none_or(|namespace| namespace == config.namespace)
     };
 
-    let mut leases = match leases(&client, &config.namespace).await {
+    let mut leases = match list_leases(&client, &config.namespace).await {
         // The account may be limited to its own Lease, which the caller is about to take.
-        Err(error) if status(&error) == Some(403) && own.is_some() => Vec::new(),
-        found => found.map_err(failed)?,
+        Err(error) if status(&error) == Some(403) && own_lease.is_some() => Vec::new(),
+        found => found.map_err(read_error)?,
     };
-    leases.retain(|lease| is_of_an_ostler(lease) && !is_own(lease) && !has_run_out(lease, SKEW_MAX));
-    let begun = Instant::now();
+    leases.retain(|lease| is_held_by_ostler(lease) && !is_own(lease) && !has_expired(lease, CLOCK_SKEW_MAX));
+
+    let read_at = Instant::now();
     for lease in leases {
-        if is_renewed(&client, config, &lease, begun).await.map_err(failed)? {
+        if is_renewed(&client, config, &lease, read_at).await.map_err(read_error)? {
             let namespace = lease.namespace().unwrap_or_else(|| config.namespace.clone());
             return Ok(Some(format!("{} holds the Lease {namespace}/{}", holder(&lease), lease.name_any())));
         }
@@ -91,61 +95,63 @@ pub async fn live_ostler(config: &Config, own: Option<&str>) -> Result<Option<St
     Ok(None)
 }
 
-/// The chart puts the Lease into the namespace of its release, which the user's file does not name. An account that may
-/// not list Leases can often still read the usual one.
-async fn leases(client: &Client, namespace: &str) -> Result<Vec<Lease>, kube::Error> {
-    let not_of_nodes = ListParams::default().fields("metadata.namespace!=kube-node-lease");
-    match Api::<Lease>::all(client.clone()).list(&not_of_nodes).await {
+/// Lists the Leases of all namespaces, because the Helm chart puts the Lease into the namespace of its release, which
+/// the user's configuration does not name. If listing is forbidden, tries to get the default Lease in `namespace`.
+async fn list_leases(client: &Client, namespace: &str) -> Result<Vec<Lease>, kube::Error> {
+    let except_node_leases = ListParams::default().fields("metadata.namespace!=kube-node-lease");
+    match Api::<Lease>::all(client.clone()).list(&except_node_leases).await {
         Err(error) if status(&error) == Some(403) => {}
         listed => return listed.map(|list| list.items),
     }
-    Api::<Lease>::namespaced(client.clone(), namespace).get_opt(USUAL_NAME).await.map(Vec::from_iter)
+    Api::<Lease>::namespaced(client.clone(), namespace).get_opt(DEFAULT_LEASE_NAME).await.map(Vec::from_iter)
 }
 
-/// Watches a Lease that was read at `begun` until it changes or runs out.
+/// Polls a Lease that was read at `read_at` until it changes or expires. Returns whether its holder is alive.
 async fn is_renewed(
     client: &Client,
     config: &Config,
     lease: &Lease,
-    begun: Instant,
+    read_at: Instant,
 ) -> Result<bool, kube::Error> {
     let namespace = lease.namespace().unwrap_or_else(|| config.namespace.clone());
     let leases: Api<Lease> = Api::namespaced(client.clone(), &namespace);
     loop {
-        let is_last_look = begun.elapsed() >= lasts(lease).min(WAIT_MAX);
-        let Some(now) = leases.get_opt(&lease.name_any()).await? else { return Ok(false) };
-        if now.resource_version() != lease.resource_version() {
-            return Ok(!holder(&now).is_empty());
+        let is_last_poll = read_at.elapsed() >= lease_duration(lease).min(RENEWAL_WAIT_MAX);
+        let Some(current) = leases.get_opt(&lease.name_any()).await? else { return Ok(false) };
+        if current.resource_version() != lease.resource_version() {
+            return Ok(!holder(&current).is_empty());
         }
-        if is_last_look {
-            return Ok(lasts(lease) > WAIT_MAX && !has_run_out(lease, Duration::ZERO));
+        if is_last_poll {
+            return Ok(lease_duration(lease) > RENEWAL_WAIT_MAX && !has_expired(lease, Duration::ZERO));
         }
-        tokio::time::sleep(BETWEEN_LOOKS).await;
+        tokio::time::sleep(LEASE_POLL_INTERVAL).await;
     }
 }
 
-/// Released Ostlers mark no Lease as theirs unless their store is in the cluster, but all sign as `HOST-PID-8_HEX_DIGITS`.
-fn is_of_an_ostler(lease: &Lease) -> bool {
+/// Whether an Ostler holds the Lease. Earlier releases annotate a Lease only if their store is in the cluster, but all
+/// use a holder identity of the form `HOST-PID-8_HEX_DIGITS`.
+fn is_held_by_ostler(lease: &Lease) -> bool {
     let mut parts = holder(lease).rsplit('-');
-    let is_signed =
+    let has_ostler_identity =
         parts.next().is_some_and(|unique| unique.len() == 8 && u32::from_str_radix(unique, 16).is_ok())
             && parts.next().is_some_and(|process| process.parse::<u32>().is_ok());
-    let is_marked = lease.name_any() == USUAL_NAME || lease.annotations().contains_key(RELEASE);
-    is_signed || is_marked && !holder(lease).is_empty()
+    let is_ostler_lease =
+        lease.name_any() == DEFAULT_LEASE_NAME || lease.annotations().contains_key(RELEASE_ANNOTATION);
+    has_ostler_identity || is_ostler_lease && !holder(lease).is_empty()
 }
 
 fn holder(lease: &Lease) -> &str {
     lease.spec.as_ref().and_then(|spec| spec.holder_identity.as_deref()).unwrap_or_default()
 }
 
-fn lasts(lease: &Lease) -> Duration {
+fn lease_duration(lease: &Lease) -> Duration {
     let seconds = lease.spec.as_ref().and_then(|spec| spec.lease_duration_seconds).unwrap_or(0);
     Duration::from_secs(u64::try_from(seconds).unwrap_or(0))
 }
 
-/// Did it run out more than `margin` ago, by our clock?
-fn has_run_out(lease: &Lease, margin: Duration) -> bool {
+/// Whether the Lease expired more than `margin` ago by the local clock.
+fn has_expired(lease: &Lease, margin: Duration) -> bool {
     let renewed = lease.spec.as_ref().and_then(|spec| spec.renew_time.as_ref());
     let age = renewed.and_then(|at| Duration::try_from(Timestamp::now().duration_since(at.0)).ok());
-    age.is_some_and(|age| age > lasts(lease) + margin)
+    age.is_some_and(|age| age > lease_duration(lease) + margin)
 }

@@ -1,17 +1,18 @@
-//! The contract, kept by a Kubernetes cluster.
+//! Implements [`Workload`] for a Kubernetes cluster. [`KubernetesWorkload`] starts the watches and the background
+//! controllers of this crate, and passes each call of the daemon to one of them.
 
 use crate::cache::Cache;
-use crate::close::Closer;
+use crate::close::NodeCloser;
 use crate::config::Config;
-use crate::deletion_costs::DeletionCosts;
-use crate::drain::Drains;
-use crate::error::{explain, translate};
-use crate::look::Looks;
-use crate::nodes::Nodes;
+use crate::deletion_costs::DeletionCostWriter;
+use crate::drain::Drainer;
+use crate::error::{request_error, to_workload_error};
+use crate::nodes::NodeWriter;
+use crate::observe::Observer;
 use crate::publish::Publisher;
 use crate::retries::Retries;
-use crate::surge::{self, Surges};
-use crate::workers::Workers;
+use crate::surge::{self, SurgeController};
+use crate::workers::WorkerNotifier;
 use crate::{evict, requests, watch};
 use async_trait::async_trait;
 use kube::Client;
@@ -26,20 +27,20 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A Kubernetes cluster, through its API server. Dropping it ends its tasks.
+/// A connection to a Kubernetes cluster. Dropping it aborts its watches and background tasks.
 pub struct KubernetesWorkload {
     client: Client,
     cache: Arc<Cache>,
-    looks: Looks,
-    drains: Drains,
+    observer: Observer,
+    drainer: Drainer,
     /// `None` in shadow mode.
-    closer: Option<Arc<Closer>>,
-    workers: Arc<Workers>,
-    deletion_costs: Arc<DeletionCosts>,
+    closer: Option<Arc<NodeCloser>>,
+    workers: Arc<WorkerNotifier>,
+    deletion_costs: Arc<DeletionCostWriter>,
     surge_warnings: surge::Warnings,
     publisher: Publisher,
-    /// ProvisioningRequests that could not be answered, by their unique ids.
-    unanswered: Mutex<Retries<Arc<str>>>,
+    /// The backoff of ProvisioningRequests whose status could not be written, by UID.
+    request_retries: Mutex<Retries<Arc<str>>>,
     _tasks: watch::Tasks,
 }
 
@@ -50,50 +51,60 @@ impl fmt::Debug for KubernetesWorkload {
 }
 
 impl KubernetesWorkload {
-    /// Starts to watch the cluster, in the current Tokio runtime. A cluster that does not answer is not an error here, but when it is
-    /// observed.
+    /// Starts watching the cluster in the current Tokio runtime. An unreachable cluster is reported later, by
+    /// [`Workload::observe`].
     ///
     /// # Errors
-    /// `kubernetes.config`
+    /// `kubernetes.config` if the kubeconfig or the service account is unusable.
     pub fn start(config: Config) -> Result<Self, WorkloadError> {
-        let client = config.connection.client().map_err(translate)?;
-        // The tasks that evict pods and mark nodes would only be refused.
+        let client = config.connection.client().map_err(to_workload_error)?;
+        // A read-only client would reject every eviction and node update, so it implies shadow mode.
         let shadow = config.shadow || !config.connection.access.may_write();
         Ok(Self::with(client, Config { shadow, ..config }))
     }
 
-    /// The same with a client that is there already.
+    /// Like [`Self::start`], but with an existing client.
     pub fn with(client: Client, config: Config) -> Self {
         let cache = Arc::new(Cache::new(watch::kinds(), config.outage));
         let publisher = Publisher::new(client.clone(), &config);
         let mut tasks = watch::start(&client, &cache, &config);
-        let closer =
-            (!config.shadow).then(|| Arc::new(Closer::new(Nodes::new(client.clone()), cache.clone())));
-        let workers = Arc::new(Workers::new(client.clone(), cache.clone()));
+
+        let closer = if config.shadow {
+            None
+        } else {
+            Some(Arc::new(NodeCloser::new(NodeWriter::new(client.clone()), cache.clone())))
+        };
+        let workers = Arc::new(WorkerNotifier::new(client.clone(), cache.clone()));
         let deletion_costs =
-            Arc::new(DeletionCosts::new(client.clone(), cache.clone(), config.deletion_costs));
-        let (events, surge_warnings) =
-            ((!config.shadow).then(|| publisher.events()), surge::Warnings::default());
-        tasks.spawn(Surges::new(client.clone(), cache.clone(), events, surge_warnings.clone()).run());
+            Arc::new(DeletionCostWriter::new(client.clone(), cache.clone(), config.deletion_costs));
+
+        // The surge controller also runs in shadow mode, read-only, because the planner needs its findings.
+        let events = if config.shadow { None } else { Some(publisher.events()) };
+        let surge_warnings = surge::Warnings::default();
+        tasks
+            .spawn(SurgeController::new(client.clone(), cache.clone(), events, surge_warnings.clone()).run());
+
+        // The other controllers only write, so they do not run in shadow mode.
         if let Some(closer) = &closer {
             tasks.spawn(workers.clone().run());
             tasks.spawn(deletion_costs.clone().run());
             tasks.spawn(closer.clone().run());
             tasks.spawn(evict::run(client.clone(), cache.clone(), publisher.events(), config.clone()));
         }
-        let drains = Drains::new(client.clone(), cache.clone(), config.drain);
-        let looks = Looks::new(config.drain);
+
+        let drainer = Drainer::new(client.clone(), cache.clone(), config.drain);
+        let observer = Observer::new(config.drain);
         Self {
             client,
             cache,
-            looks,
-            drains,
+            observer,
+            drainer,
             closer,
             workers,
             deletion_costs,
             surge_warnings,
             publisher,
-            unanswered: Mutex::default(),
+            request_retries: Mutex::default(),
             _tasks: tasks,
         }
     }
@@ -106,38 +117,44 @@ impl Workload for KubernetesWorkload {
     }
 
     async fn observe(&self) -> Result<WorkloadState, WorkloadError> {
-        let state = self.looks.look(&self.cache).await?;
+        let state = self.observer.observe(&self.cache).await?;
         Ok(WorkloadState { refuses_deletion_costs: self.deletion_costs.are_forbidden(), ..state })
     }
 
     async fn drain(&self, node: &NodeId, request: &DrainRequest) -> Result<DrainAnswer, WorkloadError> {
-        self.drains.drain(node, request).await
+        self.drainer.drain(node, request).await
     }
 
     async fn undrain(&self, node: &NodeId) -> Result<(), WorkloadError> {
-        self.drains.undrain(node).await
+        self.drainer.undrain(node).await
     }
 
     fn permit_drains(&self, nodes: Permits) {
-        self.cache.permit(nodes);
+        self.cache.set_permits(nodes);
     }
 
     async fn publish(&self, status: &Published) -> Result<(), WorkloadError> {
-        self.closer.iter().for_each(|closer| closer.want(&status.closing));
-        self.deletion_costs.want(&status.emptying);
-        self.workers.plan(&status.pods);
-        let answered = requests::answer(&self.client, &self.cache, &status.requests, &self.unanswered).await;
-        self.publisher.publish(status).await.and(answered)
+        if let Some(closer) = &self.closer {
+            closer.set_desired(&status.closing);
+        }
+        self.deletion_costs.set_node_order(&status.emptying);
+        self.workers.set_pod_notices(&status.pods);
+
+        let requests_result =
+            requests::update_statuses(&self.client, &self.cache, &status.requests, &self.request_retries)
+                .await;
+        self.publisher.publish(status).await.and(requests_result)
     }
 
-    async fn answer(&self, node: &NodeId, question: &str, answer: &str) -> Result<(), WorkloadError> {
-        let written = Nodes::new(self.client.clone()).answer(node, question, answer).await;
-        written.map_err(|error| explain(&format!("annotate node {node}"), &error))
+    async fn answer(&self, node: &NodeId, request_id: &str, response: &str) -> Result<(), WorkloadError> {
+        let result =
+            NodeWriter::new(self.client.clone()).write_handover_response(node, request_id, response).await;
+        result.map_err(|error| request_error(&format!("annotate node {node}"), &error))
     }
 
     async fn leave(&self) {
         if let Some(closer) = &self.closer {
-            tokio::join!(closer.leave(), self.deletion_costs.leave());
+            tokio::join!(closer.shut_down(), self.deletion_costs.shut_down());
         }
     }
 
@@ -156,17 +173,16 @@ impl Workload for KubernetesWorkload {
     fn warnings(&self) -> Vec<String> {
         let general = [
             self.cache.release().warning(),
-            self.cache.warnings(),
+            self.cache.pod_group_warning(),
             self.workers.warning(),
             self.deletion_costs.warning(),
         ];
-        let unstarted = self.cache.read(|facts| facts.warnings_of_unstarted_pods(crate::now()));
-        general
-            .into_iter()
-            .flatten()
-            .chain(unstarted.unwrap_or_default())
-            .chain(self.surge_warnings.lock().clone())
-            .collect()
+        let unstarted_pods = self.cache.read(|facts| facts.unstarted_pod_warnings(crate::now()));
+
+        let mut warnings: Vec<String> = general.into_iter().flatten().collect();
+        warnings.extend(unstarted_pods.unwrap_or_default());
+        warnings.extend(self.surge_warnings.lock().clone());
+        warnings
     }
 
     fn changes(&self) -> Option<Arc<ChangeSignal>> {

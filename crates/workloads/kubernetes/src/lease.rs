@@ -1,14 +1,15 @@
-//! One of several Ostlers leads: the one that holds the Lease. Each time it changes hands its count of
-//! transitions rises, and that count is the leader's term: whoever fences what he writes by the term shuts
-//! out every leader of before, also one that was asleep and does not know. Who does not write where the next leader
-//! writes is shut out by his own clock: see [`Claim`].
+//! Leader election with a Kubernetes Lease.
 //!
-//! Clocks of different hosts are never compared: a Lease has run out if it was not renewed for its whole
-//! length by our own clock.
+//! The Lease's `leaseTransitions` rises with each takeover, and serves as the leader's term. A store that uses the term
+//! as a fencing token rejects all earlier leaders, even one that was suspended and has not noticed its loss. Writes
+//! that cannot be fenced are guarded by the leader's own clock instead: see [`LeaseValidity`].
+//!
+//! Clocks of different hosts are never compared. Another holder's Lease has expired once it has stayed unchanged for
+//! its whole duration, as measured locally.
 
 use crate::config::Config;
-use crate::error::{explain, translate};
-use k8s_openapi::api::coordination::v1::{Lease as Object, LeaseSpec};
+use crate::error::{request_error, to_workload_error};
+use k8s_openapi::api::coordination::v1::{Lease as LeaseObject, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use k8s_openapi::jiff;
 use kube::ResourceExt;
@@ -24,236 +25,281 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-/// With the default length, that is every two seconds, as for the components of Kubernetes.
-const RENEWALS_PER_LENGTH: u32 = 5;
-/// A try to renew that fails is repeated after this.
-const AGAIN: Duration = Duration::from_millis(500);
-/// Another's Lease is looked at this often, and when it runs out.
-const LOOK: Duration = Duration::from_secs(1);
+/// With the default duration, this is a renewal every two seconds, as for Kubernetes' own components.
+const RENEWALS_PER_DURATION: u32 = 5;
+/// The delay before a failed renewal is retried.
+const RENEW_RETRY_DELAY: Duration = Duration::from_millis(500);
+/// How often a Lease that another process holds is read. It is also read when it expires.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The annotation that says which release a Lease belongs to.
-pub(crate) const RELEASE: &str = "ostler.dev/release";
+/// The annotation that names the Helm release to which a Lease belongs.
+pub(crate) const RELEASE_ANNOTATION: &str = "ostler.dev/release";
 
-/// The annotation with the holder's name and the address of its API. Older versions leave it as it is when they take over.
-const API: &str = "ostler.dev/api";
+/// The annotation with the holder's name and the address of its API. It includes the name because older versions of
+/// Ostler leave the annotation unchanged when they take over.
+const API_ANNOTATION: &str = "ostler.dev/api";
 
-/// Which Lease, and for whom.
+/// A Lease to acquire, and the identity under which to hold it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lease {
-    /// Its name, in the namespace of the configuration.
+    /// The name of the Lease in the configured namespace.
     pub name: String,
-    /// Who asks; no two that run at the same time may have the same name (pod name and process, say).
+    /// The holder identity. It must be unique among running processes, such as a pod name with a process id.
     pub holder: String,
-    /// For how long it holds without being renewed; whole seconds.
+    /// How long the Lease is valid without a renewal, in whole seconds.
     pub lasts: Duration,
-    /// The installation that the holder is a replica of, if that is known. A Lease never passes to another one, which would
-    /// have other records and other pools.
+    /// The Helm release of which the holder is a replica, if known. A Lease never passes to another release, which
+    /// would have other instance records and other pools.
     pub release: Option<String>,
     /// Where the other replicas reach the holder's API.
     pub api: Option<SocketAddr>,
 }
 
-/// Ours until then unless it is renewed before, or lost. A time since boot: other clocks stop while the host sleeps, and
-/// the Lease does not.
-type Until = Result<Duration, Loss>;
+/// The time since boot until which the Lease is safely held without another renewal, or how it was lost.
+type ValidUntil = Result<Duration, Loss>;
 
+/// Reads `CLOCK_BOOTTIME`. Unlike the monotonic clock, it advances while the host is suspended, as the Lease does.
 fn since_boot() -> Duration {
     let time = clock_gettime(ClockId::Boottime);
     Duration::new(u64::try_from(time.tv_sec).unwrap_or(0), u32::try_from(time.tv_nsec).unwrap_or(0))
 }
 
+/// When a request to acquire or renew the Lease was sent, on both clocks.
+#[derive(Clone, Copy)]
+struct SentAt {
+    /// For timers.
+    instant: Instant,
+    /// For [`ValidUntil`].
+    since_boot: Duration,
+}
+
+impl SentAt {
+    fn now() -> Self {
+        Self { instant: Instant::now(), since_boot: since_boot() }
+    }
+}
+
 /// How a Lease was lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Loss {
-    /// Somebody else has it.
+    /// Another process has taken over or deleted the Lease.
     Taken,
-    /// It could not be renewed in time. Maybe nobody has it.
+    /// The Lease could not be renewed in time. It may have no holder now.
     NotRenewed,
 }
 
-/// Why a Lease is not ours yet.
+/// Why a Lease has not been acquired yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Wait {
-    /// This other holder renews it.
+    /// Another process holds the Lease. `api` is the address of its API, if it has published one.
     Holder { name: String, api: Option<SocketAddr> },
-    /// The API server cannot be asked, for this reason.
+    /// A request to the API server has failed with this message.
     Failure(String),
 }
 
-/// Whether a Lease is ours still, by our own clock.
+/// A handle for checking, by the local clock, that this process still holds the Lease.
 #[derive(Debug, Clone)]
-pub struct Claim(watch::Receiver<Until>);
+pub struct Claim(watch::Receiver<ValidUntil>);
 
 impl Claim {
-    /// `false` as soon as somebody else may have taken it over: also at the first moment after a long sleep, when
-    /// nobody has told us yet.
+    /// Returns false as soon as another process may have taken over. That includes the first moment after a long
+    /// suspension, before any renewal has failed.
     pub fn holds(&self) -> bool {
         self.0.borrow().is_ok_and(|until| since_boot() < until)
     }
 }
 
-/// The Lease is ours. Dropping this stops renewing it; [`Held::release`] gives it up at once.
+/// A Lease that this process holds. Dropping it stops the renewals, and [`HeldLease::release`] frees it at once.
 #[derive(Debug)]
 pub struct Held {
     term: u64,
-    claim: Claim,
+    validity: Claim,
     stop: oneshot::Sender<()>,
-    renewing: JoinHandle<()>,
-    /// A renewal that waited for busy workers could miss its deadline.
+    renewal_task: JoinHandle<()>,
+    /// Renewals have their own thread, because on a busy runtime they could miss their deadline.
     _thread: Background,
 }
 
 impl Held {
-    /// The term: higher than that of every leader before, as long as nobody removes the Lease.
+    /// The fencing token. It is higher than that of every earlier leader, unless the Lease was deleted in between.
     pub fn term(&self) -> u64 {
         self.term
     }
 
-    /// Waits until it is not ours any more: somebody has taken it over, or it could not be renewed for two
-    /// thirds of its length, so that we stop before anybody else may begin.
+    /// Waits until another process takes the Lease over, or until it has not been renewed for two thirds of its
+    /// duration. The last third lets this leader stop before the next one may start.
     pub async fn lost(&self) -> Loss {
-        let mut until = self.claim.0.clone();
-        let loss = until.wait_for(Result::is_err).await.ok().and_then(|until| until.err());
-        loss.unwrap_or(Loss::NotRenewed) // the task has ended
+        let mut valid_until = self.validity.0.clone();
+        let loss = valid_until.wait_for(Result::is_err).await.ok().and_then(|until| until.err());
+        // The channel closes without a loss if the renewal task has been aborted or has panicked.
+        loss.unwrap_or(Loss::NotRenewed)
     }
 
-    /// For whoever writes or acts by it.
+    /// Returns a handle to check before each action that only the leader may take.
     pub fn claim(&self) -> Claim {
-        self.claim.clone()
+        self.validity.clone()
     }
 
-    /// Gives it up, so that the next one need not wait.
+    /// Releases the Lease, so that the next leader need not wait for it to expire.
     pub async fn release(self) {
-        let _ = self.stop.send(()); // it may be lost already
-        let _ = self.renewing.await; // a panic in there loses it as well
+        // Both calls fail only if the renewal task has already ended, and then the Lease is lost anyway.
+        let _ = self.stop.send(());
+        let _ = self.renewal_task.await;
     }
 }
 
-/// Another holder's Lease. It has run out once it has been the same for its whole length.
-struct Seen {
-    version: Option<String>,
+/// The last observed state of a Lease that another process holds.
+struct ObservedLease {
+    resource_version: Option<String>,
     holder: String,
     api: Option<SocketAddr>,
-    ends: Instant,
+    /// When the Lease expires unless its resource version changes.
+    expires_at: Instant,
 }
 
 impl Lease {
-    /// Waits until the Lease is ours, and renews it for as long as its holder is `alive`. Each new reason
-    /// to wait is reported to `waits_for` once. Trouble with the API server is waited out; what waiting does
-    /// not help is an error.
+    /// Waits until the Lease is acquired, and then renews it for as long as `is_alive` returns true. `on_wait` is
+    /// called whenever the reason for waiting changes. Transient errors are retried, and permanent ones are returned.
     pub async fn hold(
         &self,
         config: &Config,
-        waits_for: impl Fn(Wait) + Send + 'static,
-        alive: impl Fn() -> bool + Send + 'static,
+        on_wait: impl Fn(Wait) + Send + 'static,
+        is_alive: impl Fn() -> bool + Send + 'static,
     ) -> Result<Held, WorkloadError> {
-        let (thread, client) = Background::connect("lease", &config.connection).map_err(translate)?;
+        let (thread, client) = Background::connect("lease", &config.connection).map_err(to_workload_error)?;
         let leases = Api::namespaced(client, &config.namespace);
 
         let acquiring =
-            thread.spawn(self.clone().acquire(leases.clone(), config.namespace.clone(), waits_for));
-        let (object, asked) = acquiring.await.unwrap_or_else(|error| resume_unwind(error.into_panic()))?;
-        Ok(self.keep(thread, leases, object, asked, alive))
+            thread.spawn(self.clone().wait_and_acquire(leases.clone(), config.namespace.clone(), on_wait));
+        let (object, sent_at) = acquiring.await.unwrap_or_else(|error| resume_unwind(error.into_panic()))?;
+        Ok(self.start_renewing(thread, leases, object, sent_at, is_alive))
     }
 
-    /// Returns the Lease, and when the request that got it was sent.
-    async fn acquire(
+    /// Polls until the Lease is acquired. Returns the Lease object, and when the successful attempt started.
+    async fn wait_and_acquire(
         self,
-        leases: Api<Object>,
+        leases: Api<LeaseObject>,
         namespace: String,
-        waits_for: impl Fn(Wait),
-    ) -> Result<(Object, (Instant, Duration)), WorkloadError> {
-        let mut seen: Option<Seen> = None;
-        let mut reported = None;
-        let mut report = move |wait: Wait| {
-            if reported.replace(wait.clone()).as_ref() != Some(&wait) {
-                waits_for(wait);
-            }
-        };
-        let what = format!("use Lease {} in namespace {namespace}", self.name);
+        on_wait: impl Fn(Wait),
+    ) -> Result<(LeaseObject, SentAt), WorkloadError> {
+        let action = format!("use Lease {} in namespace {namespace}", self.name);
+        let mut observed: Option<ObservedLease> = None;
+        let mut last_reported = None;
 
         loop {
-            let asked = (Instant::now(), since_boot());
-            let tried = match leases.get_opt(&self.name).await {
-                Ok(found) => {
-                    found.iter().try_for_each(|object| self.check_release(object))?;
-                    self.try_to_take(&leases, found, &mut seen).await
+            let sent_at = SentAt::now();
+            let result = match leases.get_opt(&self.name).await {
+                Ok(existing) => {
+                    if let Some(object) = &existing {
+                        self.check_release(object)?;
+                    }
+                    self.try_acquire(&leases, existing, &mut observed).await
                 }
                 Err(error) => Err(error),
             };
-            match tried {
-                Ok(Some(object)) => return Ok((object, asked)),
+
+            match result {
+                Ok(Some(object)) => return Ok((object, sent_at)),
                 Ok(None) => {
-                    if let Some(seen) = &seen {
-                        report(Wait::Holder { name: seen.holder.clone(), api: seen.api });
+                    if let Some(lease) = &observed {
+                        let wait = Wait::Holder { name: lease.holder.clone(), api: lease.api };
+                        report_if_changed(wait, &mut last_reported, &on_wait);
                     }
                 }
+                // Retrying does not fix bad credentials, a missing permission or namespace, or an invalid object.
                 Err(error) if matches!(status(&error), Some(401 | 403 | 404 | 422)) => {
-                    return Err(explain(&what, &error));
+                    return Err(request_error(&action, &error));
                 }
                 Err(error) => {
-                    report(Wait::Failure(explain(&what, &error).message));
-                    tokio::time::sleep(retry_after(&error).unwrap_or(LOOK)).await;
+                    report_if_changed(
+                        Wait::Failure(request_error(&action, &error).message),
+                        &mut last_reported,
+                        &on_wait,
+                    );
+                    tokio::time::sleep(retry_after(&error).unwrap_or(POLL_INTERVAL)).await;
                     continue;
                 }
             }
-            let left = seen.as_ref().map_or(LOOK, |seen| seen.ends.saturating_duration_since(Instant::now()));
-            tokio::time::sleep(left.clamp(LOOK / 10, LOOK.min(self.lasts / 4))).await;
+
+            // Poll earlier if the Lease is about to expire.
+            let until_expiry = match &observed {
+                Some(lease) => lease.expires_at.saturating_duration_since(Instant::now()),
+                None => POLL_INTERVAL,
+            };
+            tokio::time::sleep(until_expiry.clamp(POLL_INTERVAL / 10, POLL_INTERVAL.min(self.lasts / 4)))
+                .await;
         }
     }
 
-    fn check_release(&self, object: &Object) -> Result<(), WorkloadError> {
-        let releases = self.release.as_ref().zip(object.annotations().get(RELEASE));
-        let Some((ours, other)) = releases.filter(|(ours, other)| ours != other) else { return Ok(()) };
-        let (name, namespace) = (&self.name, object.namespace().unwrap_or_default());
+    /// Fails if the Lease belongs to another Helm release.
+    fn check_release(&self, object: &LeaseObject) -> Result<(), WorkloadError> {
+        let Some(own) = &self.release else { return Ok(()) };
+        let Some(other) = object.annotations().get(RELEASE_ANNOTATION) else { return Ok(()) };
+        if own == other {
+            return Ok(());
+        }
+
+        let name = &self.name;
+        let namespace = object.namespace().unwrap_or_default();
         let message = format!(
-            "release {other} already scales this cluster, so release {ours} does nothing. If {other} was uninstalled, \
+            "release {other} already scales this cluster, so release {own} does nothing. If {other} was uninstalled, \
              run `kubectl delete lease {name} --namespace {namespace}`"
         );
         Err(WorkloadError::new(FailureClass::Permanent, "kubernetes.second_release", message))
     }
 
-    fn sign(&self, object: &mut Object) {
-        object.annotations_mut().extend(self.release.clone().map(|release| (RELEASE.to_owned(), release)));
-        object
-            .annotations_mut()
-            .extend(self.api.map(|api| (API.to_owned(), format!("{} {api}", self.holder))));
+    /// Adds this holder's release and API address to the Lease object.
+    fn annotate(&self, object: &mut LeaseObject) {
+        let annotations = object.annotations_mut();
+        if let Some(release) = &self.release {
+            annotations.insert(RELEASE_ANNOTATION.to_owned(), release.clone());
+        }
+        if let Some(api) = self.api {
+            annotations.insert(API_ANNOTATION.to_owned(), format!("{} {api}", self.holder));
+        }
     }
 
-    /// One try. `seen` is the Lease as it was at the last one.
-    async fn try_to_take(
+    /// Creates the Lease, or takes it over if it is free. Returns `None` if another process holds it or was faster.
+    /// `observed` carries the Lease's state from one attempt to the next.
+    async fn try_acquire(
         &self,
-        leases: &Api<Object>,
-        found: Option<Object>,
-        seen: &mut Option<Seen>,
-    ) -> Result<Option<Object>, kube::Error> {
-        let Some(mut object) = found else {
+        leases: &Api<LeaseObject>,
+        existing: Option<LeaseObject>,
+        observed: &mut Option<ObservedLease>,
+    ) -> Result<Option<LeaseObject>, kube::Error> {
+        let Some(mut object) = existing else {
             let metadata = ObjectMeta { name: Some(self.name.clone()), ..ObjectMeta::default() };
-            let mut new = Object { metadata, spec: Some(self.spec(1)) };
-            self.sign(&mut new);
-            return taken(leases.create(&PostParams::default(), &new).await);
+            let mut new = LeaseObject { metadata, spec: Some(self.spec(1)) };
+            self.annotate(&mut new);
+            return none_on_conflict(leases.create(&PostParams::default(), &new).await);
         };
-        let api = api_of_holder(&object);
+
+        // Any change of the Lease counts as a renewal, and restarts its duration.
+        let api = holder_api_address(&object);
         let spec = object.spec.unwrap_or_default();
-        let version = object.metadata.resource_version.clone();
+        let resource_version = object.metadata.resource_version.clone();
         let holder = spec.holder_identity.as_deref().unwrap_or_default();
-        let lasts = u64::try_from(spec.lease_duration_seconds.unwrap_or(0)).unwrap_or(0);
-        let ends = match seen {
-            Some(known) if known.version == version => known.ends,
+        let duration_secs = u64::try_from(spec.lease_duration_seconds.unwrap_or(0)).unwrap_or(0);
+        let expires_at = match observed {
+            Some(lease) if lease.resource_version == resource_version => lease.expires_at,
             _ => {
-                let ends = Instant::now() + Duration::from_secs(lasts);
-                seen.insert(Seen { version, holder: holder.to_owned(), api, ends }).ends
+                let expires_at = Instant::now() + Duration::from_secs(duration_secs);
+                *observed =
+                    Some(ObservedLease { resource_version, holder: holder.to_owned(), api, expires_at });
+                expires_at
             }
         };
-        let free = holder.is_empty() || holder == self.holder || Instant::now() >= ends;
-        if !free {
+
+        let is_free = holder.is_empty() || holder == self.holder || Instant::now() >= expires_at;
+        if !is_free {
             return Ok(None);
         }
         object.spec = Some(self.spec(spec.lease_transitions.unwrap_or(0).saturating_add(1)));
-        self.sign(&mut object);
-        taken(leases.replace(&self.name, &PostParams::default(), &object).await)
+        self.annotate(&mut object);
+        none_on_conflict(leases.replace(&self.name, &PostParams::default(), &object).await)
     }
 
+    /// The spec of a Lease that this holder acquires now.
     fn spec(&self, term: i32) -> LeaseSpec {
         let now = MicroTime(jiff::Timestamp::now());
         LeaseSpec {
@@ -266,96 +312,112 @@ impl Lease {
         }
     }
 
-    fn keep(
+    fn start_renewing(
         &self,
         thread: Background,
-        leases: Api<Object>,
-        object: Object,
-        asked: (Instant, Duration),
-        alive: impl Fn() -> bool + Send + 'static,
+        leases: Api<LeaseObject>,
+        object: LeaseObject,
+        sent_at: SentAt,
+        is_alive: impl Fn() -> bool + Send + 'static,
     ) -> Held {
         let term = object.spec.as_ref().and_then(|spec| spec.lease_transitions).unwrap_or(0);
         let term = u64::try_from(term).unwrap_or(0);
         tracing::info!(lease = self.name, holder = self.holder, term, "acquired the Lease");
-        let renewing = Renewing { lease: self.clone(), leases, object, renewed: asked };
-        let (until, claim) = watch::channel(renewing.until());
+
+        let renewer = Renewer { lease: self.clone(), leases, object, renewed_at: sent_at };
+        let (valid_until, validity) = watch::channel(renewer.valid_until());
         let (stop, stopped) = oneshot::channel();
-        let renewing = thread.spawn(async move {
-            let loss = renewing.run(stopped, &until, alive).await;
-            until.send_modify(|until| *until = Err(loss));
+        let renewal_task = thread.spawn(async move {
+            let loss = renewer.run(stopped, &valid_until, is_alive).await;
+            valid_until.send_modify(|until| *until = Err(loss));
         });
-        Held { term, claim: Claim(claim), stop, renewing, _thread: thread }
+        Held { term, validity: Claim(validity), stop, renewal_task, _thread: thread }
     }
 }
 
-fn api_of_holder(lease: &Object) -> Option<SocketAddr> {
-    let holder = lease.spec.as_ref()?.holder_identity.as_deref()?;
-    let (name, address) = lease.annotations().get(API)?.rsplit_once(' ')?;
-    address.parse().ok().filter(|_| name == holder)
+fn report_if_changed(wait: Wait, last_reported: &mut Option<Wait>, on_wait: &impl Fn(Wait)) {
+    if last_reported.as_ref() != Some(&wait) {
+        *last_reported = Some(wait.clone());
+        on_wait(wait);
+    }
 }
 
-/// Somebody else was quicker: no error.
-fn taken(result: Result<Object, kube::Error>) -> Result<Option<Object>, kube::Error> {
+/// The API address in the Lease's annotation, unless that is left over from an earlier holder.
+fn holder_api_address(lease: &LeaseObject) -> Option<SocketAddr> {
+    let holder = lease.spec.as_ref()?.holder_identity.as_deref()?;
+    let (name, address) = lease.annotations().get(API_ANNOTATION)?.rsplit_once(' ')?;
+    if name == holder { address.parse().ok() } else { None }
+}
+
+/// A conflict is no error here. It means that another process has written the Lease first.
+fn none_on_conflict(result: Result<LeaseObject, kube::Error>) -> Result<Option<LeaseObject>, kube::Error> {
     match result {
         Err(error) if status(&error) == Some(409) => Ok(None),
         result => result.map(Some),
     }
 }
 
-struct Renewing {
+/// The state of the task that renews a held Lease.
+struct Renewer {
     lease: Lease,
-    leases: Api<Object>,
-    object: Object,
-    /// When, by the clock of timers and since boot.
-    renewed: (Instant, Duration),
+    leases: Api<LeaseObject>,
+    /// The Lease as it was last read or written.
+    object: LeaseObject,
+    /// When the last successful renewal was sent.
+    renewed_at: SentAt,
 }
 
-impl Renewing {
-    /// From then on we do not count on it.
-    fn end(&self) -> Instant {
-        self.renewed.0 + self.lease.lasts * 2 / 3
+impl Renewer {
+    /// When the Lease counts as lost unless it has been renewed.
+    fn renew_deadline(&self) -> Instant {
+        self.renewed_at.instant + self.lease.lasts * 2 / 3
     }
 
-    /// This counts from when the last renewal was sent, so that a slow answer does not shorten the time for the next.
-    fn due(&self) -> Instant {
-        self.renewed.0 + self.lease.lasts / RENEWALS_PER_LENGTH
+    /// Counts from when the last renewal was sent, so that a slow response does not shorten the time for the next one.
+    fn next_renewal(&self) -> Instant {
+        self.renewed_at.instant + self.lease.lasts / RENEWALS_PER_DURATION
     }
 
-    fn until(&self) -> Until {
-        Ok(self.renewed.1 + self.lease.lasts * 2 / 3)
+    /// [`Self::renew_deadline`] as a time since boot.
+    fn valid_until(&self) -> ValidUntil {
+        Ok(self.renewed_at.since_boot + self.lease.lasts * 2 / 3)
     }
 
-    /// Until it is lost or given up.
+    /// Renews the Lease until it is lost or released, and publishes each new deadline to `valid_until`.
     async fn run(
         mut self,
         mut stopped: oneshot::Receiver<()>,
-        until: &watch::Sender<Until>,
-        alive: impl Fn() -> bool,
+        valid_until: &watch::Sender<ValidUntil>,
+        is_alive: impl Fn() -> bool,
     ) -> Loss {
-        let mut next_try = self.due();
+        let mut next_try = self.next_renewal();
         loop {
             tokio::select! {
-                told = &mut stopped => {
-                    if told.is_ok() {
-                        self.give_up().await;
+                signal = &mut stopped => {
+                    // An error means that the `HeldLease` was dropped, and then the Lease is left to expire.
+                    if signal.is_ok() {
+                        self.release().await;
                     }
                     return Loss::NotRenewed;
                 }
                 () = tokio::time::sleep_until(next_try) => {}
             }
-            let end = self.end();
-            if !alive() {
-                if Instant::now() >= end {
+            let deadline = self.renew_deadline();
+
+            // Skip the renewal while the leader hangs, so that another replica can take over.
+            if !is_alive() {
+                if Instant::now() >= deadline {
                     tracing::error!(
                         lease = self.lease.name,
                         "the task that renews the Lease hangs; giving up the Lease"
                     );
                     return Loss::NotRenewed;
                 }
-                next_try = end.min(Instant::now() + AGAIN);
+                next_try = deadline.min(Instant::now() + RENEW_RETRY_DELAY);
                 continue;
             }
-            let Ok(result) = tokio::time::timeout_at(end, self.renew()).await else {
+
+            let Ok(result) = tokio::time::timeout_at(deadline, self.renew()).await else {
                 tracing::error!(
                     lease = self.lease.name,
                     "the Lease could not be renewed in time; it is lost"
@@ -364,8 +426,8 @@ impl Renewing {
             };
             match result {
                 Ok(true) => {
-                    next_try = self.due();
-                    until.send_modify(|until| *until = self.until());
+                    next_try = self.next_renewal();
+                    valid_until.send_modify(|until| *until = self.valid_until());
                 }
                 Ok(false) => {
                     tracing::error!(lease = self.lease.name, "lost the Lease to another holder");
@@ -377,34 +439,35 @@ impl Renewing {
                         error = reason(&error),
                         "cannot renew the Lease, trying again"
                     );
-                    next_try = end.min(Instant::now() + AGAIN);
+                    next_try = deadline.min(Instant::now() + RENEW_RETRY_DELAY);
                 }
             }
         }
     }
 
-    /// `false`: it is somebody else's.
+    /// Renews the Lease once. Returns false if it has been taken over or deleted.
     async fn renew(&mut self) -> Result<bool, kube::Error> {
-        let begun = (Instant::now(), since_boot());
+        let sent_at = SentAt::now();
         if let Some(spec) = &mut self.object.spec {
             spec.renew_time = Some(MicroTime(jiff::Timestamp::now()));
         }
         match self.leases.replace(&self.lease.name, &PostParams::default(), &self.object).await {
             Ok(object) => {
                 self.object = object;
-                self.renewed = begun;
+                self.renewed_at = sent_at;
                 Ok(true)
             }
-            // An answer that was lost leaves us with an old version of what is still ours.
+            // A conflict can also mean that the response to an earlier renewal was lost. If holder and term are
+            // unchanged, the caller retries with the current resource version.
             Err(error) if status(&error) == Some(409) => {
-                let Some(now) = self.leases.get_opt(&self.lease.name).await? else { return Ok(false) };
-                let same = |object: &Object| {
+                let Some(current) = self.leases.get_opt(&self.lease.name).await? else { return Ok(false) };
+                let holder_and_term = |object: &LeaseObject| {
                     object.spec.as_ref().map(|spec| (spec.holder_identity.clone(), spec.lease_transitions))
                 };
-                if same(&now) != same(&self.object) {
+                if holder_and_term(&current) != holder_and_term(&self.object) {
                     return Ok(false);
                 }
-                self.object = now;
+                self.object = current;
                 Err(error)
             }
             Err(error) if status(&error) == Some(404) => Ok(false),
@@ -412,14 +475,15 @@ impl Renewing {
         }
     }
 
-    async fn give_up(&mut self) {
+    /// Clears the holder, so that another process can acquire the Lease at once.
+    async fn release(&mut self) {
         if let Some(spec) = &mut self.object.spec {
             spec.holder_identity = Some(String::new());
             spec.lease_duration_seconds = Some(1);
         }
-        let how = PostParams::default();
-        let replace = self.leases.replace(&self.lease.name, &how, &self.object);
-        // If it cannot be told, the Lease runs out.
+        let params = PostParams::default();
+        let replace = self.leases.replace(&self.lease.name, &params, &self.object);
+        // If this write fails, the Lease simply expires.
         let _ = tokio::time::timeout(self.lease.lasts, replace).await;
     }
 }

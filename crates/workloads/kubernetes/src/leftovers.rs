@@ -1,7 +1,7 @@
-//! What an Ostler that was killed leaves on nodes and pods.
+//! Removes the taints and annotations that an Ostler leaves on nodes and pods if it is killed before it can clean up.
 
-use crate::map::{DELETION_COST, DRAIN_TAINT, OWN_DELETION_COST, is_closing};
-use crate::nodes::Nodes;
+use crate::map::{DELETION_COST, DRAIN_TAINT, OWN_DELETION_COST, is_closing_taint};
+use crate::nodes::NodeWriter;
 use k8s_openapi::api::core::v1::{Node, Pod, Taint};
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use kube::{Client, ResourceExt};
@@ -10,68 +10,67 @@ use ostler_model::NodeId;
 use serde::de::IgnoredAny;
 use serde_json::json;
 
-/// Ends the drains of the nodes that Ostler no longer manages, opens these nodes, and removes Ostler's deletion costs from
-/// their pods.
+/// Cancels the drains of the nodes that Ostler no longer manages, and removes Ostler's taints from them and its
+/// deletion costs from their pods. `is_released` selects these nodes by name.
 ///
 /// # Errors
-/// The API server refused or did not answer.
+/// The API server rejects a request or does not respond.
 pub async fn remove_leftovers(
     client: &Client,
     is_released: impl Fn(&str) -> bool,
 ) -> Result<(), kube::Error> {
-    let is_ours = |taint: &Taint| {
-        taint.key == DRAIN_TAINT || is_closing(&taint.key, taint.effect == "PreferNoSchedule")
+    let is_ostler_taint = |taint: &Taint| {
+        taint.key == DRAIN_TAINT || is_closing_taint(&taint.key, taint.effect == "PreferNoSchedule")
     };
-    let mut marked = Vec::new();
+    let mut tainted_nodes = Vec::new();
     for_each_object(&Api::all(client.clone()), ListParams::default(), |node: Node| {
-        let is_marked = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten()).any(is_ours);
-        if is_marked && is_released(&node.name_any()) {
-            marked.push(NodeId::new(node.name_any()));
+        let is_tainted = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten()).any(is_ostler_taint);
+        if is_tainted && is_released(&node.name_any()) {
+            tainted_nodes.push(NodeId::new(node.name_any()));
         }
     })
     .await?;
 
-    let nodes = Nodes::new(client.clone());
-    for node in &marked {
-        nodes.clear(node).await?;
-        nodes.close(node, &[]).await?;
+    let nodes = NodeWriter::new(client.clone());
+    for node in &tainted_nodes {
+        nodes.clear_drain(node).await?;
+        nodes.set_closing_taints(node, &[]).await?;
     }
 
-    match remove_costs(client, is_released).await {
-        // Costs that stay change only which pod is deleted first.
+    match remove_deletion_costs(client, is_released).await {
+        // Ostler may lack the permission to patch pods. Leftover costs only affect which pod is deleted first.
         Err(error) if status(&error) == Some(403) => Ok(()),
         removed => removed,
     }
 }
 
-async fn remove_costs(client: &Client, is_released: impl Fn(&str) -> bool) -> Result<(), kube::Error> {
-    let mut marked = Vec::new();
+async fn remove_deletion_costs(
+    client: &Client,
+    is_released: impl Fn(&str) -> bool,
+) -> Result<(), kube::Error> {
+    let mut patches = Vec::new();
     for_each_object(&Api::all(client.clone()), ListParams::default(), |pod: Pod| {
-        let Some(ours) = pod.annotations().get(OWN_DELETION_COST) else { return };
+        let Some(ostler_cost) = pod.annotations().get(OWN_DELETION_COST) else { return };
         if !is_released(pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref()).unwrap_or_default()) {
             return;
         }
 
-        let users = pod.annotations().get(DELETION_COST).filter(|cost| *cost != ours);
-        let patch = json!({"metadata": {"annotations": {OWN_DELETION_COST: null, DELETION_COST: users}}});
-        marked.push((pod.namespace().unwrap_or_default(), pod.name_any(), patch));
+        // Keep a cost that the user has set since.
+        let user_cost = pod.annotations().get(DELETION_COST).filter(|cost| *cost != ostler_cost);
+        let patch = json!({"metadata": {"annotations": {OWN_DELETION_COST: null, DELETION_COST: user_cost}}});
+        patches.push((pod.namespace().unwrap_or_default(), pod.name_any(), Patch::Merge(patch)));
     })
     .await?;
 
-    for (namespace, name, patch) in marked {
-        match annotate_pod::<IgnoredAny>(
-            client,
-            &namespace,
-            &name,
-            &PatchParams::default(),
-            &Patch::Merge(patch),
-        )
-        .await
+    for (namespace, name, patch) in patches {
+        let result =
+            annotate_pod::<IgnoredAny>(client, &namespace, &name, &PatchParams::default(), &patch).await;
+        // Skip pods that are gone or have changed, and pods whose spec an admission policy would rewrite.
+        if let Err(error) = result
+            && !matches!(status(&error), Some(404 | 409))
+            && !would_change_spec(&error)
         {
-            Err(error) if !matches!(status(&error), Some(404 | 409)) && !would_change_spec(&error) => {
-                return Err(error);
-            }
-            _ => {}
+            return Err(error);
         }
     }
     Ok(())

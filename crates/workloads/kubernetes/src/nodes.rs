@@ -1,6 +1,7 @@
 //! Writes Ostler's taints, labels and annotations on nodes.
 //!
-//! Taints and cordons of others are never touched; each change holds only for the node as it was read.
+//! Taints and cordons that others have set are left unchanged. Every patch carries the `resourceVersion` of the node as
+//! it was read, so it cannot overwrite a concurrent change.
 
 use crate::map::{
     self, DRAIN_BEGAN, DRAIN_PODS, DRAIN_REASON, DRAIN_RENEWAL, DRAIN_SAVING, DRAIN_TAINT, EVICT_UNTIL,
@@ -8,6 +9,7 @@ use crate::map::{
 };
 use crate::now;
 use crate::object::{self, Object};
+use crate::publish::truncate;
 use k8s_openapi::jiff;
 use kube::Client;
 use kube::api::{Api, Patch, PatchParams};
@@ -19,186 +21,219 @@ use ostler_workload::{DrainCause, DrainRequest};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 
-/// A change of a node is tried so often if others change it at the same time.
-const TRIES: u32 = 10;
-/// Room for a sentence in an annotation.
-const REASON_MAX: usize = 200;
+/// How often a patch is retried after a conflict with another writer.
+const CONFLICT_RETRIES_MAX: u32 = 10;
+/// The maximum length of the annotation [`DRAIN_REASON`].
+const REASON_BYTES_MAX: usize = 200;
+/// The annotations that a drain may leave on its node.
+const DRAIN_ANNOTATIONS: [&str; 7] =
+    [EVICT_UNTIL, DRAIN_BEGAN, DRAIN_PODS, DRAIN_REASON, DRAIN_SAVING, DRAIN_RENEWAL, EXCLUDED_AT];
 
+/// The result of [`NodeWriter::set_eviction_deadline`].
+pub(crate) enum StartOutcome {
+    Started,
+    /// Nothing was written, because the drain taint has been removed in the meantime.
+    TaintRemoved,
+    NodeDeleted,
+}
+
+/// A client for changing Node objects.
 #[derive(Debug, Clone)]
-pub(crate) struct Nodes(Api<Object>);
+pub(crate) struct NodeWriter(Api<Object>);
 
-impl Nodes {
+impl NodeWriter {
     pub(crate) fn new(client: Client) -> Self {
         Self(Api::all_with(client, &object::NODES.resource()))
     }
 
-    /// Changes a node to what `change` makes of it, once more if somebody else changes it meanwhile. `None`
-    /// from `change`: it is well as it is. Answers the node as it was read last, `None` if it is not there.
-    async fn edit(
+    /// Reads a node and applies the merge patch that `make_patch` returns for it, if any. Starts over after a conflict.
+    /// Returns the node as it was before the patch, or `None` if it does not exist.
+    async fn update(
         &self,
         node: &NodeId,
-        change: impl Fn(&Object) -> Option<Value>,
+        make_patch: impl Fn(&Object) -> Option<Value>,
     ) -> Result<Option<Object>, kube::Error> {
-        let mut tried = 0;
+        let mut conflicts = 0;
         loop {
             let Some(object) = self.0.get_opt(node.as_str()).await? else { return Ok(None) };
-            let Some(mut patch) = change(&object) else { return Ok(Some(object)) };
+            let Some(mut patch) = make_patch(&object) else { return Ok(Some(object)) };
             patch["metadata"]["resourceVersion"] = object.value["metadata"]["resourceVersion"].clone();
+
             match self.0.patch(node.as_str(), &PatchParams::default(), &Patch::Merge(&patch)).await {
                 Ok(_) => return Ok(Some(object)),
                 Err(error) if status(&error) == Some(404) => return Ok(None),
-                Err(error) if status(&error) == Some(409) && tried < TRIES => {
-                    tried += 1;
-                    tokio::time::sleep(Duration::from_millis(20 * u64::from(tried))).await;
+                Err(error) if status(&error) == Some(409) && conflicts < CONFLICT_RETRIES_MAX => {
+                    conflicts += 1;
+                    tokio::time::sleep(Duration::from_millis(20 * u64::from(conflicts))).await;
                 }
                 Err(error) => return Err(error),
             }
         }
     }
 
-    /// Taints it, unless it is.
-    pub(crate) async fn taint(
+    /// Adds the drain taint and `soft_taints`, unless the node already has the drain taint. Returns the node as it was
+    /// before, or `None` if it does not exist.
+    pub(crate) async fn add_drain_taint(
         &self,
         node: &NodeId,
         request: &DrainRequest,
         soft_taints: &[&str],
     ) -> Result<Option<Object>, kube::Error> {
         let cause = request.cause.taint_value();
-        let saving = (request.cause.motive() == Motive::Saving).then_some("true");
+        let saving = if request.cause.motive() == Motive::Saving { Some("true") } else { None };
         let renewal = match request.cause {
             DrainCause::Renewal { goes_first } => Some(if goes_first { GOES_FIRST } else { "true" }),
             _ => None,
         };
-        let reason = &request.message;
-        let end = (0..=REASON_MAX.min(reason.len())).rev().find(|&n| reason.is_char_boundary(n)).unwrap_or(0);
-        let reason = &reason[..end];
-        let change = |object: &Object| {
-            if is_tainted(object) {
+        let reason = truncate(&request.message, REASON_BYTES_MAX);
+
+        let make_patch = |object: &Object| {
+            if has_drain_taint(object) {
                 return None;
             }
-            let mut taints = with_closing(object, soft_taints);
+            let mut taints = replace_closing_taints(object, soft_taints);
             taints.push(json!({"key": DRAIN_TAINT, "value": cause, "effect": "NoSchedule"}));
-            let marks = json!({
+            // The nulls remove whatever an earlier drain has left behind.
+            let annotations = json!({
                 EVICT_UNTIL: null, DRAIN_BEGAN: null, EXCLUDED_AT: null, DRAIN_PODS: null,
                 DRAIN_REASON: reason, DRAIN_SAVING: saving, DRAIN_RENEWAL: renewal,
             });
-            Some(json!({"metadata": {"annotations": marks}, "spec": {"taints": taints}}))
+            Some(json!({"metadata": {"annotations": annotations}, "spec": {"taints": taints}}))
         };
-        self.edit(node, change).await
+        self.update(node, make_patch).await
     }
 
-    /// Sets the go-mark; `false` if the taint has gone meanwhile.
-    pub(crate) async fn go(&self, node: &NodeId, marks: &Marks) -> Result<Option<bool>, kube::Error> {
-        let change = |object: &Object| {
-            let mut patch = exclusion(object, marks);
-            patch["annotations"][EVICT_UNTIL] = written(marks.until).into();
+    /// Writes [`EVICT_UNTIL`], which allows evictions to begin. A drain that is already running keeps its start time.
+    pub(crate) async fn set_eviction_deadline(
+        &self,
+        node: &NodeId,
+        drain: &Marks,
+    ) -> Result<StartOutcome, kube::Error> {
+        let make_patch = |object: &Object| {
+            let mut metadata = load_balancer_exclusion_patch(object, drain);
+            metadata["annotations"][EVICT_UNTIL] = format_time(drain.until).into();
             if annotation(object, DRAIN_BEGAN).is_none() {
-                patch["annotations"][DRAIN_BEGAN] = marks.began.map(written).into();
+                metadata["annotations"][DRAIN_BEGAN] = drain.began.map(format_time).into();
             }
-            is_tainted(object).then(|| json!({ "metadata": patch }))
+            has_drain_taint(object).then(|| json!({ "metadata": metadata }))
         };
-        Ok(self.edit(node, change).await?.map(|object| is_tainted(&object)))
+        Ok(match self.update(node, make_patch).await? {
+            Some(object) if has_drain_taint(&object) => StartOutcome::Started,
+            Some(_) => StartOutcome::TaintRemoved,
+            None => StartOutcome::NodeDeleted,
+        })
     }
 
-    /// Writes the marks that change during a drain, unless that drain has ended meanwhile.
-    pub(crate) async fn mark(&self, node: &NodeId, marks: &Marks) -> Result<(), kube::Error> {
-        let change = |object: &Object| {
-            let mut patch = exclusion(object, marks);
-            patch["annotations"][DRAIN_PODS] = marks.roster.to_string().into();
+    /// Writes the drain's list of pods and its exclusion from load balancers, unless that drain has ended meanwhile.
+    pub(crate) async fn update_drain_progress(
+        &self,
+        node: &NodeId,
+        drain: &Marks,
+    ) -> Result<(), kube::Error> {
+        let make_patch = |object: &Object| {
+            let mut metadata = load_balancer_exclusion_patch(object, drain);
+            metadata["annotations"][DRAIN_PODS] = drain.roster.to_string().into();
 
-            let is_same_drain = annotation(object, DRAIN_BEGAN).and_then(map::moment) == marks.began;
-            (is_draining(object) && is_same_drain).then(|| json!({ "metadata": patch }))
+            let is_same_drain = annotation(object, DRAIN_BEGAN).and_then(map::parse_time) == drain.began;
+            (is_draining(object) && is_same_drain).then(|| json!({ "metadata": metadata }))
         };
-        self.edit(node, change).await.map(drop)
+        self.update(node, make_patch).await.map(drop)
     }
 
-    /// Gives it exactly these of the taints of a closed node, unless a drain has set its own.
-    pub(crate) async fn close(&self, node: &NodeId, keys: &[&str]) -> Result<(), kube::Error> {
-        let change = |object: &Object| {
-            let all = with_closing(object, keys);
-            (all != taints(object) && !is_tainted(object)).then(|| json!({"spec": {"taints": all}}))
+    /// Replaces the `PreferNoSchedule` taints with which Ostler steers pods away from a node. Skips a node that has the
+    /// drain taint, because a drain sets its own.
+    pub(crate) async fn set_closing_taints(&self, node: &NodeId, keys: &[&str]) -> Result<(), kube::Error> {
+        let make_patch = |object: &Object| {
+            let desired = replace_closing_taints(object, keys);
+            (desired != taints(object) && !has_drain_taint(object))
+                .then(|| json!({"spec": {"taints": desired}}))
         };
-        self.edit(node, change).await.map(drop)
+        self.update(node, make_patch).await.map(drop)
     }
 
-    /// Writes the answer to a question of `ostler handover`, unless that has been withdrawn.
-    pub(crate) async fn answer(&self, node: &NodeId, id: &str, answer: &str) -> Result<(), kube::Error> {
-        let change = |object: &Object| {
-            let question: HandoverQuestion =
+    /// Writes the response to a request from `ostler handover`, unless that request has been withdrawn or replaced.
+    pub(crate) async fn write_handover_response(
+        &self,
+        node: &NodeId,
+        request_id: &str,
+        response: &str,
+    ) -> Result<(), kube::Error> {
+        let make_patch = |object: &Object| {
+            let request: HandoverQuestion =
                 serde_json::from_str(annotation(object, HANDOVER_QUESTION)?).ok()?;
-            let annotations = json!({ HANDOVER_ANSWER: answer });
-            (question.id == id).then(|| json!({"metadata": {"annotations": annotations}}))
+            let annotations = json!({ HANDOVER_ANSWER: response });
+            (request.id == request_id).then(|| json!({"metadata": {"annotations": annotations}}))
         };
-        self.edit(node, change).await.map(drop)
+        self.update(node, make_patch).await.map(drop)
     }
 
-    /// Takes all marks of a drain away.
-    pub(crate) async fn clear(&self, node: &NodeId) -> Result<(), kube::Error> {
-        let change = |object: &Object| {
-            let marks = [
-                EVICT_UNTIL,
-                DRAIN_BEGAN,
-                DRAIN_PODS,
-                DRAIN_REASON,
-                DRAIN_SAVING,
-                DRAIN_RENEWAL,
-                EXCLUDED_AT,
-            ];
-            let marked = marks.iter().any(|mark| annotation(object, mark).is_some());
-            let unbalanced = label(object, NO_LOAD_BALANCERS) == Some(OURS);
-            if !marked && !unbalanced && !is_tainted(object) {
-                return None;
-            }
-            let marks: Map<_, _> = marks.map(|mark| (mark.to_owned(), Value::Null)).into_iter().collect();
-            let mut patch = json!({"metadata": {"annotations": marks}});
-            if unbalanced {
-                patch["metadata"]["labels"] = json!({ NO_LOAD_BALANCERS: null });
-            }
-            if is_tainted(object) {
-                let mut taints = with_closing(object, &[]);
-                taints.retain(|taint| !is_ours(taint));
-                patch["spec"] = json!({ "taints": taints });
-            }
-            Some(patch)
-        };
-        self.edit(node, change).await.map(drop).inspect_err(|error| {
+    /// Removes the taints, annotations and label of a drain.
+    pub(crate) async fn clear_drain(&self, node: &NodeId) -> Result<(), kube::Error> {
+        self.update(node, clear_drain_patch).await.map(drop).inspect_err(|error| {
             tracing::warn!(%node, %error, "cannot uncordon the node, trying again later");
         })
     }
+}
+
+/// The patch that removes all traces of a drain from a node, or `None` if there are none.
+fn clear_drain_patch(object: &Object) -> Option<Value> {
+    let has_annotations = DRAIN_ANNOTATIONS.iter().any(|name| annotation(object, name).is_some());
+    let is_excluded_by_ostler = label(object, NO_LOAD_BALANCERS) == Some(OURS);
+    if !has_annotations && !is_excluded_by_ostler && !has_drain_taint(object) {
+        return None;
+    }
+
+    let annotations: Map<_, _> =
+        DRAIN_ANNOTATIONS.into_iter().map(|name| (name.to_owned(), Value::Null)).collect();
+    let mut patch = json!({"metadata": {"annotations": annotations}});
+    if is_excluded_by_ostler {
+        patch["metadata"]["labels"] = json!({ NO_LOAD_BALANCERS: null });
+    }
+    if has_drain_taint(object) {
+        let mut taints = replace_closing_taints(object, &[]);
+        taints.retain(|taint| !is_drain_taint(taint));
+        patch["spec"] = json!({ "taints": taints });
+    }
+    Some(patch)
 }
 
 fn taints(object: &Object) -> Vec<Value> {
     object.value.pointer("/spec/taints").and_then(Value::as_array).cloned().unwrap_or_default()
 }
 
-/// The node's taints, with exactly these of a closed node.
-fn with_closing(object: &Object, keys: &[&str]) -> Vec<Value> {
-    let mut all = taints(object);
-    all.retain(|taint| {
-        !map::is_closing(taint["key"].as_str().unwrap_or_default(), taint["effect"] == "PreferNoSchedule")
+/// Returns the node's taints, with its closing taints replaced by `PreferNoSchedule` taints with these keys.
+fn replace_closing_taints(object: &Object, keys: &[&str]) -> Vec<Value> {
+    let mut taints = taints(object);
+    taints.retain(|taint| {
+        !map::is_closing_taint(
+            taint["key"].as_str().unwrap_or_default(),
+            taint["effect"] == "PreferNoSchedule",
+        )
     });
-    all.extend(keys.iter().map(|key| json!({"key": key, "effect": "PreferNoSchedule"})));
-    all
+    taints.extend(keys.iter().map(|key| json!({"key": key, "effect": "PreferNoSchedule"})));
+    taints
 }
 
-/// The patch of the metadata that takes the node out of load balancers, if that is still to be done.
-fn exclusion(object: &Object, marks: &Marks) -> Value {
-    if marks.excluded_at.is_none() || label(object, NO_LOAD_BALANCERS).is_some() {
+/// The metadata patch that excludes the node from external load balancers. It is empty if the drain does not want that
+/// yet, or if the node is already excluded.
+fn load_balancer_exclusion_patch(object: &Object, drain: &Marks) -> Value {
+    if drain.excluded_at.is_none() || label(object, NO_LOAD_BALANCERS).is_some() {
         return json!({});
     }
-    json!({"labels": {NO_LOAD_BALANCERS: OURS}, "annotations": {EXCLUDED_AT: written(now())}})
+    json!({"labels": {NO_LOAD_BALANCERS: OURS}, "annotations": {EXCLUDED_AT: format_time(now())}})
 }
 
+/// Whether the node has both the drain taint and an eviction deadline.
 pub(crate) fn is_draining(object: &Object) -> bool {
-    is_tainted(object) && annotation(object, EVICT_UNTIL).is_some()
+    has_drain_taint(object) && annotation(object, EVICT_UNTIL).is_some()
 }
 
-fn is_ours(taint: &Value) -> bool {
+fn is_drain_taint(taint: &Value) -> bool {
     taint.get("key").and_then(Value::as_str) == Some(DRAIN_TAINT)
 }
 
-fn is_tainted(object: &Object) -> bool {
-    taints(object).iter().any(is_ours)
+fn has_drain_taint(object: &Object) -> bool {
+    taints(object).iter().any(is_drain_taint)
 }
 
 fn annotation<'a>(object: &'a Object, name: &str) -> Option<&'a str> {
@@ -209,8 +244,8 @@ fn label<'a>(object: &'a Object, name: &str) -> Option<&'a str> {
     object.value.get("metadata")?.get("labels")?.get(name)?.as_str()
 }
 
-/// RFC 3339.
-pub(crate) fn written(at: Timestamp) -> String {
-    let at = i64::try_from(at.0).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
-    at.unwrap_or(jiff::Timestamp::MAX).to_string()
+/// Formats a time as RFC 3339.
+pub(crate) fn format_time(time: Timestamp) -> String {
+    let time = i64::try_from(time.0).ok().and_then(|millis| jiff::Timestamp::from_millisecond(millis).ok());
+    time.unwrap_or(jiff::Timestamp::MAX).to_string()
 }

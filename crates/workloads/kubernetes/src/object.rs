@@ -1,5 +1,4 @@
-//! An object of any kind as JSON, with just enough of its metadata to be watched. Decoding it cannot fail,
-//! so that one malformed object costs itself alone and never a list or a watch.
+//! The kinds that Ostler reads, and an untyped object for listing and watching any of them.
 
 use crate::trimmed::Trimmed;
 use kube::Resource;
@@ -10,7 +9,7 @@ use serde_json::Value;
 use std::borrow::Cow;
 use std::sync::Arc;
 
-/// A kind, and where the API server has it.
+/// A kind of Kubernetes object, with its API group, version and resource name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Kind {
     pub(crate) name: &'static str,
@@ -19,50 +18,54 @@ pub(crate) struct Kind {
     pub(crate) plural: &'static str,
 }
 
+/// A kind in the core API group.
 const fn core(name: &'static str, plural: &'static str) -> Kind {
     Kind { name, group: "", version: "v1", plural }
 }
-const fn of(group: &'static str, name: &'static str, plural: &'static str) -> Kind {
+
+/// A kind in version `v1` of another API group.
+const fn grouped(group: &'static str, name: &'static str, plural: &'static str) -> Kind {
     Kind { name, group, version: "v1", plural }
 }
 
 pub(crate) const PODS: Kind = core("Pod", "pods");
 pub(crate) const NODES: Kind = core("Node", "nodes");
 pub(crate) const NAMESPACES: Kind = core("Namespace", "namespaces");
-pub(crate) const CLAIMS: Kind = core("PersistentVolumeClaim", "persistentvolumeclaims");
+pub(crate) const VOLUME_CLAIMS: Kind = core("PersistentVolumeClaim", "persistentvolumeclaims");
 pub(crate) const VOLUMES: Kind = core("PersistentVolume", "persistentvolumes");
-pub(crate) const TEMPLATES: Kind = core("PodTemplate", "podtemplates");
-pub(crate) const CLASSES: Kind = of("storage.k8s.io", "StorageClass", "storageclasses");
-pub(crate) const CSI_NODES: Kind = of("storage.k8s.io", "CSINode", "csinodes");
-pub(crate) const ATTACHMENTS: Kind = of("storage.k8s.io", "VolumeAttachment", "volumeattachments");
-pub(crate) const DAEMONS: Kind = of("apps", "DaemonSet", "daemonsets");
-pub(crate) const DEPLOYMENTS: Kind = of("apps", "Deployment", "deployments");
-pub(crate) const BUDGETS: Kind = of("policy", "PodDisruptionBudget", "poddisruptionbudgets");
-pub(crate) const DRIVERS: Kind = of("storage.k8s.io", "CSIDriver", "csidrivers");
-pub(crate) const CAPACITIES: Kind = of("storage.k8s.io", "CSIStorageCapacity", "csistoragecapacities");
-pub(crate) const DEVICE_CLASSES: Kind = of("resource.k8s.io", "DeviceClass", "deviceclasses");
-pub(crate) const SLICES: Kind = of("resource.k8s.io", "ResourceSlice", "resourceslices");
-pub(crate) const DEVICE_CLAIMS: Kind = of("resource.k8s.io", "ResourceClaim", "resourceclaims");
+pub(crate) const POD_TEMPLATES: Kind = core("PodTemplate", "podtemplates");
+pub(crate) const STORAGE_CLASSES: Kind = grouped("storage.k8s.io", "StorageClass", "storageclasses");
+pub(crate) const CSI_NODES: Kind = grouped("storage.k8s.io", "CSINode", "csinodes");
+pub(crate) const ATTACHMENTS: Kind = grouped("storage.k8s.io", "VolumeAttachment", "volumeattachments");
+pub(crate) const DAEMON_SETS: Kind = grouped("apps", "DaemonSet", "daemonsets");
+pub(crate) const DEPLOYMENTS: Kind = grouped("apps", "Deployment", "deployments");
+pub(crate) const BUDGETS: Kind = grouped("policy", "PodDisruptionBudget", "poddisruptionbudgets");
+pub(crate) const CSI_DRIVERS: Kind = grouped("storage.k8s.io", "CSIDriver", "csidrivers");
+pub(crate) const CAPACITIES: Kind = grouped("storage.k8s.io", "CSIStorageCapacity", "csistoragecapacities");
+pub(crate) const DEVICE_CLASSES: Kind = grouped("resource.k8s.io", "DeviceClass", "deviceclasses");
+pub(crate) const RESOURCE_SLICES: Kind = grouped("resource.k8s.io", "ResourceSlice", "resourceslices");
+pub(crate) const RESOURCE_CLAIMS: Kind = grouped("resource.k8s.io", "ResourceClaim", "resourceclaims");
 pub(crate) const CLAIM_TEMPLATES: Kind =
-    of("resource.k8s.io", "ResourceClaimTemplate", "resourceclaimtemplates");
-pub(crate) const REQUESTS: Kind = of("autoscaling.x-k8s.io", "ProvisioningRequest", "provisioningrequests");
-/// Newest first.
-pub(crate) const BUFFERS: [Kind; 2] = [
-    Kind { version: "v1beta1", ..of("autoscaling.x-k8s.io", "CapacityBuffer", "capacitybuffers") },
-    Kind { version: "v1alpha1", ..of("autoscaling.x-k8s.io", "CapacityBuffer", "capacitybuffers") },
+    grouped("resource.k8s.io", "ResourceClaimTemplate", "resourceclaimtemplates");
+pub(crate) const PROVISIONING_REQUESTS: Kind =
+    grouped("autoscaling.x-k8s.io", "ProvisioningRequest", "provisioningrequests");
+/// The supported API versions of CapacityBuffer, newest first.
+pub(crate) const CAPACITY_BUFFERS: [Kind; 2] = [
+    Kind { version: "v1beta1", ..grouped("autoscaling.x-k8s.io", "CapacityBuffer", "capacitybuffers") },
+    Kind { version: "v1alpha1", ..grouped("autoscaling.x-k8s.io", "CapacityBuffer", "capacitybuffers") },
 ];
-/// Newest first.
-pub(crate) const GROUPS: [Kind; 3] = [
-    Kind { version: "v1beta1", ..of("scheduling.k8s.io", "PodGroup", "podgroups") },
-    Kind { version: "v1alpha3", ..of("scheduling.k8s.io", "PodGroup", "podgroups") },
-    Kind { version: "v1alpha2", ..of("scheduling.k8s.io", "PodGroup", "podgroups") },
+/// The supported API versions of PodGroup, newest first.
+pub(crate) const POD_GROUPS: [Kind; 3] = [
+    Kind { version: "v1beta1", ..grouped("scheduling.k8s.io", "PodGroup", "podgroups") },
+    Kind { version: "v1alpha3", ..grouped("scheduling.k8s.io", "PodGroup", "podgroups") },
+    Kind { version: "v1alpha2", ..grouped("scheduling.k8s.io", "PodGroup", "podgroups") },
 ];
-/// Things that a CapacityBuffer may be like.
+/// The kinds that a CapacityBuffer's `scalableRef` may name.
 pub(crate) const SCALABLES: [Kind; 5] = [
     DEPLOYMENTS,
-    of("apps", "ReplicaSet", "replicasets"),
-    of("apps", "StatefulSet", "statefulsets"),
-    of("batch", "Job", "jobs"),
+    grouped("apps", "ReplicaSet", "replicasets"),
+    grouped("apps", "StatefulSet", "statefulsets"),
+    grouped("batch", "Job", "jobs"),
     core("ReplicationController", "replicationcontrollers"),
 ];
 
@@ -74,7 +77,8 @@ impl Kind {
             format!("{}/{}", self.group, self.version)
         }
     }
-    /// As the client asks for it.
+
+    /// The kind as kube's dynamic API needs it.
     pub(crate) fn resource(&self) -> ApiResource {
         ApiResource {
             group: self.group.to_owned(),
@@ -86,21 +90,23 @@ impl Kind {
     }
 }
 
-/// See the module.
+/// An object of any kind as JSON, with just enough typed metadata to be watched. Any JSON value decodes, so one
+/// malformed object cannot break a whole list or watch.
 #[derive(Debug, Clone)]
 pub(crate) struct Object {
     meta: ObjectMeta,
-    /// All of it that anything reads.
+    /// The whole object, except for the large fields that [`Trimmed`] drops.
     pub(crate) value: Value,
 }
 
 impl Object {
-    /// Namespace (empty if none) and name.
+    /// The namespace, which is empty for a cluster-scoped object, and the name.
     pub(crate) fn key(&self) -> crate::map::Key {
         let text = |text: &Option<String>| Arc::from(text.as_deref().unwrap_or_default());
         (text(&self.meta.namespace), text(&self.meta.name))
     }
-    /// A text in it.
+
+    /// The string at a JSON pointer, such as `/spec/nodeName`.
     pub(crate) fn text(&self, pointer: &str) -> Option<&str> {
         self.value.pointer(pointer).and_then(Value::as_str)
     }
@@ -150,7 +156,7 @@ mod tests {
     use kube::core::{ObjectList, WatchEvent};
 
     #[test]
-    fn an_odd_object_breaks_neither_a_list_nor_a_watch() {
+    fn a_malformed_object_breaks_neither_a_list_nor_a_watch() {
         let list = r#"{"kind": "PodList", "apiVersion": "v1", "metadata": {"resourceVersion": "7"}, "items": [
             {"metadata": {"name": "a", "namespace": "n", "creationTimestamp": "when?", "labels": [1]}, "spec": 4},
             {"metadata": 5}, 6, {"metadata": {"name": "b"}}]}"#;

@@ -1,7 +1,10 @@
-//! Telling the cluster's users what is planned: events on pods and nodes, and a ConfigMap with the status.
+//! Reports Ostler's decisions to the cluster's users, as Events on pods and nodes and as a status ConfigMap.
+//!
+//! Every plan repeats all notices that still apply, so the [`Publisher`] remembers what it has written and skips
+//! duplicates.
 
 use crate::config::Config;
-use crate::error::explain;
+use crate::error::request_error;
 use crate::retries::Retries;
 use k8s_openapi::api::core::v1::{ConfigMap, ObjectReference};
 use k8s_openapi::api::events::v1::Event as KubeEvent;
@@ -14,78 +17,85 @@ use ostler_model::NodeId;
 use ostler_workload::{NodeNews, NodeNotice, PodNews, PodNotice, Published, Severity, WorkloadError};
 use parking_lot::Mutex;
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// Who speaks.
-const WE: &str = "ostler";
-/// The ConfigMap.
-pub(crate) const STATUS: &str = "ostler-status";
-/// Events of one publication; the rest is told with the next one.
-const EVENTS_MAX: usize = 50;
-/// What is still so is told again after this, since events are forgotten after an hour.
-const AGAIN: Duration = Duration::from_secs(20 * 60);
-/// A pod is told once of the node that comes for it, whatever its place is in the plans that follow: the scheduler
-/// decides in the end. What is told is forgotten after [`AGAIN`], so that this may be told again then.
-const ONCE: &str = "TriggeredScaleUp";
-/// The API server takes no longer text in an event.
-const NOTE_MAX: usize = 1000;
-/// A ConfigMap may have 1 MiB.
-const STATUS_MAX: usize = 500_000;
+/// Ostler's name as the reporter of Events and as a field manager.
+const COMPONENT: &str = "ostler";
+pub(crate) const STATUS_CONFIG_MAP: &str = "ostler-status";
+/// The maximum number of Events for one status update. Remaining notices are written with the next update.
+const EVENTS_PER_UPDATE_MAX: usize = 50;
+/// A notice that still applies is written again after this time, because Kubernetes deletes Events after an hour.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(20 * 60);
+/// A pod gets an Event with this reason at most once per [`REPEAT_INTERVAL`], even if later plans place it on another
+/// node. The scheduler makes the final choice anyway.
+const TRIGGERED_SCALE_UP: &str = "TriggeredScaleUp";
+/// The API server limits the length of an Event's `note`.
+const NOTE_BYTES_MAX: usize = 1000;
+/// A ConfigMap can hold 1 MiB.
+const STATUS_BYTES_MAX: usize = 500_000;
 
-/// What an event is about.
+/// The object that an Event is about.
 #[derive(Debug, Clone)]
-pub(crate) enum On {
-    Pod { namespace: Arc<str>, name: Arc<str>, uid: Arc<str> },
+pub(crate) enum EventObject {
+    Pod {
+        namespace: Arc<str>,
+        name: Arc<str>,
+        uid: Arc<str>,
+    },
     Node(NodeId),
+    /// The status ConfigMap, for Events about Ostler itself.
     Status,
 }
 
-/// What an event says.
+/// The type, reason and text of an Event.
 #[derive(Debug, Clone)]
-pub(crate) struct Line {
-    warning: bool,
+pub(crate) struct EventMessage {
+    is_warning: bool,
     reason: &'static str,
     text: String,
 }
 
-impl Line {
+impl EventMessage {
     pub(crate) fn warning(reason: &'static str, text: String) -> Self {
-        Self { warning: true, reason, text }
+        Self { is_warning: true, reason, text }
     }
+
     pub(crate) fn normal(reason: &'static str, text: String) -> Self {
-        Self { warning: false, reason, text }
+        Self { is_warning: false, reason, text }
     }
 }
 
-/// Writes events.
+/// Creates Kubernetes Events.
 #[derive(Clone)]
-pub(crate) struct Events {
+pub(crate) struct EventRecorder {
     client: Client,
+    /// The namespace of the status ConfigMap.
     namespace: String,
-    made: Arc<AtomicU64>,
+    /// Makes the names of Events unique.
+    sequence: Arc<AtomicU64>,
 }
 
-impl Events {
-    /// Writes one; that it cannot be written is logged, nothing depends on it.
-    pub(crate) async fn tell(&self, on: &On, line: &Line) -> bool {
-        let regarding = self.regarding(on);
+impl EventRecorder {
+    /// Creates an Event, and returns whether that has succeeded. Events are best effort, so a failure is only logged.
+    pub(crate) async fn record(&self, object: &EventObject, message: &EventMessage) -> bool {
+        let regarding = self.regarding(object);
         let namespace = regarding.namespace.clone().unwrap_or_else(|| "default".to_owned());
-        let event = self.event(&namespace, regarding, line);
+        let event = self.event(&namespace, regarding, message);
         let events: Api<KubeEvent> = Api::namespaced(self.client.clone(), &namespace);
         match events.create(&PostParams::default(), &event).await {
             Ok(_) => true,
             Err(error) => {
-                tracing::debug!(%error, reason = line.reason, text = line.text, "an event could not be written");
+                tracing::debug!(%error, reason = message.reason, text = message.text, "an event could not be written");
                 false
             }
         }
     }
 
-    fn regarding(&self, on: &On) -> ObjectReference {
-        let of = |kind: &str, namespace: Option<&str>, name: &str, uid: &str| ObjectReference {
+    fn regarding(&self, object: &EventObject) -> ObjectReference {
+        let reference = |kind: &str, namespace: Option<&str>, name: &str, uid: &str| ObjectReference {
             api_version: Some("v1".to_owned()),
             kind: Some(kind.to_owned()),
             namespace: namespace.map(str::to_owned),
@@ -93,199 +103,249 @@ impl Events {
             uid: Some(uid.to_owned()).filter(|uid| !uid.is_empty()),
             ..ObjectReference::default()
         };
-        match on {
-            On::Pod { namespace, name, uid } => of("Pod", Some(namespace), name, uid),
-            // As the kubelet does it: a node's events go by its name.
-            On::Node(node) => of("Node", None, node.as_str(), node.as_str()),
-            On::Status => of("ConfigMap", Some(&self.namespace), STATUS, ""),
+        match object {
+            EventObject::Pod { namespace, name, uid } => reference("Pod", Some(namespace), name, uid),
+            // Like the kubelet, use the node's name as its UID.
+            EventObject::Node(node) => reference("Node", None, node.as_str(), node.as_str()),
+            EventObject::Status => reference("ConfigMap", Some(&self.namespace), STATUS_CONFIG_MAP, ""),
         }
     }
 
-    fn event(&self, namespace: &str, regarding: ObjectReference, line: &Line) -> KubeEvent {
+    fn event(&self, namespace: &str, regarding: ObjectReference, message: &EventMessage) -> KubeEvent {
         let at = jiff::Timestamp::now();
-        let unique = self.made.fetch_add(1, Ordering::Relaxed);
-        let name = regarding.name.as_deref().unwrap_or(WE);
-        let name = format!("{}.{:x}.{unique:x}", cut(name, 200), at.as_nanosecond());
+        let unique = self.sequence.fetch_add(1, Ordering::Relaxed);
+        let name = regarding.name.as_deref().unwrap_or(COMPONENT);
+        let name = format!("{}.{:x}.{unique:x}", truncate(name, 200), at.as_nanosecond());
         KubeEvent {
             metadata: ObjectMeta {
                 name: Some(name),
                 namespace: Some(namespace.to_owned()),
                 ..ObjectMeta::default()
             },
-            action: Some(line.reason.to_owned()),
-            reason: Some(line.reason.to_owned()),
-            note: Some(cut(&line.text, NOTE_MAX).to_owned()),
-            type_: Some(if line.warning { "Warning" } else { "Normal" }.to_owned()),
+            action: Some(message.reason.to_owned()),
+            reason: Some(message.reason.to_owned()),
+            note: Some(truncate(&message.text, NOTE_BYTES_MAX).to_owned()),
+            type_: Some(if message.is_warning { "Warning" } else { "Normal" }.to_owned()),
             event_time: Some(MicroTime(at)),
             regarding: Some(regarding),
-            reporting_controller: Some(format!("{WE}.dev/{WE}")),
-            reporting_instance: Some(WE.to_owned()),
+            reporting_controller: Some(format!("{COMPONENT}.dev/{COMPONENT}")),
+            reporting_instance: Some(COMPONENT.to_owned()),
             ..KubeEvent::default()
         }
     }
 }
 
-fn cut(text: &str, max: usize) -> &str {
-    let end = (0..=max.min(text.len())).rev().find(|&n| text.is_char_boundary(n)).unwrap_or(0);
+/// Shortens a text to at most `bytes_max` bytes, at a character boundary.
+pub(crate) fn truncate(text: &str, bytes_max: usize) -> &str {
+    let end = (0..=bytes_max.min(text.len())).rev().find(|&n| text.is_char_boundary(n)).unwrap_or(0);
     &text[..end]
 }
 
-/// What was told of a thing, by its id and the event's reason.
-type Told = BTreeMap<(Arc<str>, &'static str), (String, Instant)>;
+/// Identifies a notice across status updates.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct NoticeKey {
+    /// The UID of a pod, or the name of a node.
+    object_id: Arc<str>,
+    reason: &'static str,
+}
 
-/// What a permission, a quota or a missing namespace can keep from being written.
+/// The last Event that was written for a notice.
+struct SentNotice {
+    text: String,
+    sent_at: Instant,
+}
+
+/// An Event that is yet to be written.
+struct PendingEvent {
+    object: EventObject,
+    message: EventMessage,
+    /// `None` for a one-off Event, which needs no deduplication.
+    key: Option<NoticeKey>,
+}
+
+/// A destination with its own backoff, because a missing permission, a quota or a missing namespace can block it alone.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Target {
+    /// The status ConfigMap.
     Status,
-    /// The events of a namespace.
+    /// The Events of one namespace.
     Events(String),
 }
 
-/// Tells.
+/// Writes the daemon's status updates to the cluster.
 pub(crate) struct Publisher {
-    events: Events,
-    /// The highest generation that was told; an older one is ignored.
+    events: EventRecorder,
+    /// The highest generation of any update so far. An update with a lower one is outdated, and is ignored.
     generation: AtomicU64,
-    told: Mutex<Told>,
-    status: tokio::sync::Mutex<Option<String>>,
-    /// The namespace of the status is not there, and that has been said.
-    homeless: AtomicBool,
+    sent_notices: Mutex<BTreeMap<NoticeKey, SentNotice>>,
+    /// The text that was last written to the ConfigMap.
+    last_status: tokio::sync::Mutex<Option<String>>,
+    /// Whether the warning about the ConfigMap's missing namespace has been logged.
+    is_namespace_missing: AtomicBool,
     retries: Mutex<Retries<Target>>,
 }
 
 impl Publisher {
     pub(crate) fn new(client: Client, config: &Config) -> Self {
-        let events = Events { client, namespace: config.namespace.clone(), made: Arc::default() };
+        let events = EventRecorder { client, namespace: config.namespace.clone(), sequence: Arc::default() };
         Self {
             events,
             generation: AtomicU64::new(0),
-            told: Mutex::default(),
-            status: tokio::sync::Mutex::default(),
-            homeless: AtomicBool::new(false),
+            sent_notices: Mutex::default(),
+            last_status: tokio::sync::Mutex::default(),
+            is_namespace_missing: AtomicBool::new(false),
             retries: Mutex::default(),
         }
     }
 
-    pub(crate) fn events(&self) -> Events {
+    pub(crate) fn events(&self) -> EventRecorder {
         self.events.clone()
     }
 
+    /// Updates the status ConfigMap, and writes the Events that are due.
     pub(crate) async fn publish(&self, status: &Published) -> Result<(), WorkloadError> {
         if status.generation < self.generation.fetch_max(status.generation, Ordering::Relaxed) {
             return Ok(());
         }
         self.write_status(&status.status).await?;
-        for (on, line, key) in self.due(status) {
-            if self.tell(&on, &line).await
+        for PendingEvent { object, message, key } in self.due_events(status) {
+            if self.record(&object, &message).await
                 && let Some(key) = key
             {
-                self.told.lock().insert(key, (line.text, Instant::now()));
+                self.sent_notices
+                    .lock()
+                    .insert(key, SentNotice { text: message.text, sent_at: Instant::now() });
             }
         }
         Ok(())
     }
 
-    async fn tell(&self, on: &On, line: &Line) -> bool {
-        let target = self.target(on);
+    /// Writes an Event unless its namespace is backing off. Returns whether it was written.
+    async fn record(&self, object: &EventObject, message: &EventMessage) -> bool {
+        let target = self.target(object);
         if !self.retries.lock().is_due(&target) {
             return false;
         }
-        let is_told = self.events.tell(on, line).await;
-        self.retries.lock().note(target, is_told);
-        is_told
+        let is_written = self.events.record(object, message).await;
+        self.retries.lock().record(target, is_written);
+        is_written
     }
 
-    fn target(&self, on: &On) -> Target {
-        Target::Events(self.events.regarding(on).namespace.unwrap_or_default())
+    fn target(&self, object: &EventObject) -> Target {
+        Target::Events(self.events.regarding(object).namespace.unwrap_or_default())
     }
 
-    /// Writes the ConfigMap if it is not what was written last. Nothing to say writes nothing.
+    /// Writes the ConfigMap, unless the text is empty or unchanged, or an earlier failure is still backing off.
     async fn write_status(&self, text: &str) -> Result<(), WorkloadError> {
-        let mut last = self.status.lock().await;
+        let mut last = self.last_status.lock().await;
         if text.is_empty() || last.as_deref() == Some(text) || !self.retries.lock().is_due(&Target::Status) {
             return Ok(());
         }
-        let maps: Api<ConfigMap> = Api::namespaced(self.events.client.clone(), &self.events.namespace);
+
+        let config_maps: Api<ConfigMap> = Api::namespaced(self.events.client.clone(), &self.events.namespace);
         let map = json!({
             "apiVersion": "v1",
             "kind": "ConfigMap",
-            "metadata": {"name": STATUS},
-            "data": {"status": cut(text, STATUS_MAX)},
+            "metadata": {"name": STATUS_CONFIG_MAP},
+            "data": {"status": truncate(text, STATUS_BYTES_MAX)},
         });
-        let written = maps.patch(STATUS, &PatchParams::apply(WE).force(), &Patch::Apply(&map)).await;
-        self.retries.lock().note(Target::Status, written.is_ok());
+        let written = config_maps
+            .patch(STATUS_CONFIG_MAP, &PatchParams::apply(COMPONENT).force(), &Patch::Apply(&map))
+            .await;
+        self.retries.lock().record(Target::Status, written.is_ok());
         match written {
             Ok(_) => {
-                self.homeless.store(false, Ordering::Relaxed);
+                self.is_namespace_missing.store(false, Ordering::Relaxed);
                 *last = Some(text.to_owned());
                 Ok(())
             }
-            // What is made by applying it can only be not found because its namespace is not: the rest is told.
+            // An apply creates a missing object, so a 404 means that the namespace is missing. Events can still be
+            // written.
             Err(error) if status(&error) == Some(404) => {
-                self.say_homeless();
+                self.warn_of_missing_namespace();
                 Ok(())
             }
-            Err(error) => Err(explain(&format!("write the ConfigMap {STATUS}"), &error)),
+            Err(error) => Err(request_error(&format!("write the ConfigMap {STATUS_CONFIG_MAP}"), &error)),
         }
     }
 
-    /// Says once that the status has no place, until it has one.
-    fn say_homeless(&self) {
+    /// Logs that the ConfigMap's namespace does not exist, once until a write succeeds again.
+    fn warn_of_missing_namespace(&self) {
         let namespace = &self.events.namespace;
-        if !self.homeless.swap(true, Ordering::Relaxed) {
+        if !self.is_namespace_missing.swap(true, Ordering::Relaxed) {
             tracing::warn!(
-                "there is no namespace {namespace}, so the ConfigMap {STATUS} is not written: create it (kubectl create \
+                "there is no namespace {namespace}, so the ConfigMap {STATUS_CONFIG_MAP} is not written: create it (kubectl create \
                  namespace {namespace}), or set `namespace` [kubernetes.namespace]"
             );
         }
     }
 
-    /// What has not been told yet, or not for long; no more than a bounded number.
-    #[allow(clippy::type_complexity, reason = "a private helper's answer")]
-    fn due(&self, status: &Published) -> Vec<(On, Line, Option<(Arc<str>, &'static str)>)> {
-        let mut told = self.told.lock();
-        let notices = status.pods.iter().map(of_pod).chain(status.nodes.iter().map(of_node));
-        let notices: Vec<_> = notices.collect();
-        let now: std::collections::BTreeSet<_> =
-            notices.iter().map(|(_, line, id)| (id.clone(), line.reason)).collect();
-        told.retain(|key, (_, at)| (now.contains(key) || key.1 == ONCE) && at.elapsed() < AGAIN);
-        let new = notices.into_iter().filter_map(|(on, line, id)| {
-            let key = (id, line.reason);
-            let known = told.get(&key).is_some_and(|(text, _)| *text == line.text || key.1 == ONCE);
-            (!known).then_some((on, line, Some(key)))
-        });
-        let events = status.events.iter().map(|event| {
-            let text = event.text.clone();
-            let line = if event.severity > Severity::Info {
-                Line::warning("Ostler", text)
-            } else {
-                Line::normal("Ostler", text)
-            };
-            (On::Status, line, None)
-        });
-        let all: Vec<_> = events.chain(new).collect();
+    /// Returns the Events to write now: the update's one-off Events, and then its new or changed notices.
+    fn due_events(&self, status: &Published) -> Vec<PendingEvent> {
+        let mut sent_notices = self.sent_notices.lock();
+        let notices: Vec<_> =
+            status.pods.iter().map(pod_event).chain(status.nodes.iter().map(node_event)).collect();
 
-        let targets: std::collections::BTreeSet<_> = all.iter().map(|(on, ..)| self.target(on)).collect();
+        // Forget the notices that no longer apply or are due to be repeated.
+        let current_keys: BTreeSet<_> = notices.iter().filter_map(|notice| notice.key.as_ref()).collect();
+        sent_notices.retain(|key, sent| {
+            (current_keys.contains(key) || key.reason == TRIGGERED_SCALE_UP)
+                && sent.sent_at.elapsed() < REPEAT_INTERVAL
+        });
+
+        let mut pending = Vec::new();
+        for event in &status.events {
+            let text = event.text.clone();
+            let message = if event.severity > Severity::Info {
+                EventMessage::warning("Ostler", text)
+            } else {
+                EventMessage::normal("Ostler", text)
+            };
+            pending.push(PendingEvent { object: EventObject::Status, message, key: None });
+        }
+        for notice in notices {
+            let sent = notice.key.as_ref().and_then(|key| sent_notices.get(key));
+            let is_duplicate = sent.is_some_and(|sent| {
+                sent.text == notice.message.text || notice.message.reason == TRIGGERED_SCALE_UP
+            });
+            if !is_duplicate {
+                pending.push(notice);
+            }
+        }
+
+        // Skip the namespaces that are backing off, so that they do not use up the limit.
+        let targets: BTreeSet<_> = pending.iter().map(|event| self.target(&event.object)).collect();
         let mut retries = self.retries.lock();
         retries.retain(|target| *target == Target::Status || targets.contains(target));
-        all.into_iter().filter(|(on, ..)| retries.is_due(&self.target(on))).take(EVENTS_MAX).collect()
+        pending
+            .into_iter()
+            .filter(|event| retries.is_due(&self.target(&event.object)))
+            .take(EVENTS_PER_UPDATE_MAX)
+            .collect()
     }
 }
 
-fn of_pod(notice: &PodNotice) -> (On, Line, Arc<str>) {
-    let on =
-        On::Pod { namespace: notice.namespace.clone(), name: notice.name.clone(), uid: notice.uid.clone() };
+fn pod_event(notice: &PodNotice) -> PendingEvent {
     let reason = match notice.news {
-        PodNews::TriggeredScaleUp => ONCE,
+        PodNews::TriggeredScaleUp => TRIGGERED_SCALE_UP,
         PodNews::NotTriggerScaleUp => "NotTriggerScaleUp",
     };
-    (on, Line::normal(reason, notice.text.clone()), notice.uid.clone())
+    PendingEvent {
+        object: EventObject::Pod {
+            namespace: notice.namespace.clone(),
+            name: notice.name.clone(),
+            uid: notice.uid.clone(),
+        },
+        message: EventMessage::normal(reason, notice.text.clone()),
+        key: Some(NoticeKey { object_id: notice.uid.clone(), reason }),
+    }
 }
 
-fn of_node(notice: &NodeNotice) -> (On, Line, Arc<str>) {
-    let line = match notice.news {
-        NodeNews::ScaleDown => Line::normal("ScaleDown", notice.text.clone()),
-        NodeNews::ScaleDownFailed => Line::warning("ScaleDownFailed", notice.text.clone()),
+fn node_event(notice: &NodeNotice) -> PendingEvent {
+    let message = match notice.news {
+        NodeNews::ScaleDown => EventMessage::normal("ScaleDown", notice.text.clone()),
+        NodeNews::ScaleDownFailed => EventMessage::warning("ScaleDownFailed", notice.text.clone()),
     };
-    (On::Node(notice.node.clone()), line, notice.node.as_str().into())
+    let key = NoticeKey { object_id: notice.node.as_str().into(), reason: message.reason };
+    PendingEvent { object: EventObject::Node(notice.node.clone()), message, key: Some(key) }
 }

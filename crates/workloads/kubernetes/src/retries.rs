@@ -1,21 +1,21 @@
-//! When a write that has failed is tried again. Each object has its own wait, so one that is refused holds up no other.
+//! Exponential backoff for failed writes. Each object has its own, so a rejected object does not delay the others.
 
 use ostler_model::{Backoff, Millis};
 use std::collections::BTreeMap;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// A missing permission or an admission rule stays until somebody changes it.
+/// Writes are retried slowly, because a missing permission or an admission rule stays until somebody fixes it.
 const BACKOFF: Backoff = Backoff { first: Millis::secs(5), most: Millis::secs(120) };
 
-/// The objects whose last write has failed.
+/// The backoff of each object whose last write has failed.
 #[derive(Debug)]
 pub(crate) struct Retries<K>(BTreeMap<K, Retry>);
 
 #[derive(Debug)]
 struct Retry {
-    failures: u32,
-    at: Instant,
+    consecutive_failures: u32,
+    due_at: Instant,
 }
 
 impl<K> Default for Retries<K> {
@@ -25,21 +25,24 @@ impl<K> Default for Retries<K> {
 }
 
 impl<K: Ord> Retries<K> {
-    /// May the object be written now?
+    /// Whether the object may be written now.
     pub(crate) fn is_due(&self, key: &K) -> bool {
-        self.0.get(key).is_none_or(|retry| retry.at <= Instant::now())
+        self.0.get(key).is_none_or(|retry| retry.due_at <= Instant::now())
     }
 
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// A success ends the object's wait, and a failure doubles it.
-    pub(crate) fn note(&mut self, key: K, has_succeeded: bool) {
-        let before = self.0.remove(&key).map_or(0, |retry| retry.failures);
+    /// Records the outcome of a write. A success clears the object's backoff, and a failure doubles it.
+    pub(crate) fn record(&mut self, key: K, has_succeeded: bool) {
+        let previous_failures = self.0.remove(&key).map_or(0, |retry| retry.consecutive_failures);
         if !has_succeeded {
-            let failures = before.saturating_add(1);
-            self.0.insert(key, Retry { failures, at: Instant::now() + BACKOFF.pause(failures) });
+            let consecutive_failures = previous_failures.saturating_add(1);
+            self.0.insert(
+                key,
+                Retry { consecutive_failures, due_at: Instant::now() + BACKOFF.pause(consecutive_failures) },
+            );
         }
     }
 
@@ -48,11 +51,13 @@ impl<K: Ord> Retries<K> {
         self.0.retain(|key, _| needs_a_write(key));
     }
 
-    /// Waits until there is news, or until a write is due again.
-    pub(crate) async fn wait(&self, news: &Notify) {
-        match self.0.values().map(|retry| retry.at).min() {
-            Some(at) => drop(tokio::time::timeout_at(at, news.notified()).await),
-            None => news.notified().await,
+    /// Waits until `wakeup` is notified or a retry is due.
+    pub(crate) async fn wait(&self, wakeup: &Notify) {
+        match self.0.values().map(|retry| retry.due_at).min() {
+            Some(due_at) => {
+                let _ = tokio::time::timeout_at(due_at, wakeup.notified()).await;
+            }
+            None => wakeup.notified().await,
         }
     }
 }
@@ -67,7 +72,7 @@ mod tests {
         let mut waits = Vec::new();
         for _ in 0..7 {
             let failed_at = Instant::now();
-            retries.note("refused", false);
+            retries.record("refused", false);
             assert!(!retries.is_due(&"refused") && retries.is_due(&"other"));
 
             retries.wait(&Notify::new()).await;
@@ -76,7 +81,7 @@ mod tests {
         }
         assert_eq!(waits, [5, 10, 20, 40, 80, 120, 120]);
 
-        retries.note("refused", true);
+        retries.record("refused", true);
         assert!(retries.is_empty());
     }
 }

@@ -1,5 +1,5 @@
-//! Reads an object without the fields that nothing needs. They are most of a node, and each kubelet sends its node again every
-//! few minutes.
+//! Deserializes a Kubernetes object without `metadata.managedFields` and `status.images`. Ostler never reads these
+//! fields, but they make up most of a Node, which each kubelet updates every few minutes.
 
 use serde::Deserialize;
 use serde::de::value::SeqAccessDeserializer;
@@ -7,10 +7,12 @@ use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Seq
 use serde_json::{Map, Value};
 use std::fmt;
 
-/// A part of an object, by what is left out of it. Whatever else it holds is read, however invalid.
+/// A deserializer seed that drops the unused fields. Everything else is kept as it is, even if it is invalid.
 #[derive(Clone, Copy)]
 pub(crate) enum Trimmed {
+    /// A whole Kubernetes object.
     Object,
+    /// A map from which the field with this name is dropped.
     Without(&'static str),
 }
 
@@ -35,7 +37,7 @@ impl<'de> Visitor<'de> for Trimmed {
             let value = match (self, name.as_str()) {
                 (Self::Object, "metadata") => fields.next_value_seed(Self::Without("managedFields"))?,
                 (Self::Object, "status") => fields.next_value_seed(Self::Without("images"))?,
-                (Self::Without(unread), name) if name == unread => {
+                (Self::Without(dropped), name) if name == dropped => {
                     fields.next_value::<IgnoredAny>()?;
                     continue;
                 }

@@ -1,12 +1,12 @@
-//! Starts the tasks that keep the cache up: one that follows each kind, and a heartbeat.
+//! Starts the tasks that keep the cache up to date: a list-and-watch loop for each kind, a poller for the workloads
+//! that CapacityBuffers refer to, a heartbeat to the API server, and a task that signals changes to the daemon.
 
 use crate::cache::Cache;
 use crate::config::Config;
-use crate::error::explain;
-use crate::follow::{BY_RELEASE, Follow, pause_after};
-use crate::map::{self, Facts, Named, Release};
+use crate::error::request_error;
+use crate::map::{self, Facts, Named, Release, ScalableFacts, ScalableRef};
 use crate::object::{self, Kind, Object};
-
+use crate::reflector::{RELEASE_DEPENDENT_KINDS, WatchedKind, retry_delay};
 use kube::Client;
 use kube::api::Api;
 use ostler_kube_client::{reason, retry_after, status};
@@ -15,181 +15,206 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// Between two questions whether the API server is there, and for how long the answer is waited for.
-const HEARTBEAT: Duration = Duration::from_secs(3);
-/// Between two looks for a kind that the cluster does not have.
-const DISCOVER: Duration = Duration::from_secs(60);
-/// What CapacityBuffers are like is read again after this, since it is not watched.
-const SCALABLES: Duration = Duration::from_secs(30);
-/// Before a kind that was not found is asked for again.
-const AFTER_NOT_FOUND: Duration = Duration::from_secs(2);
+/// The pause between two heartbeats, and also the timeout of each.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
+/// How often API discovery is repeated for a kind that the cluster does not have.
+const DISCOVERY_INTERVAL: Duration = Duration::from_secs(60);
+/// How often the workloads that CapacityBuffers refer to are read. They are not watched.
+const SCALABLE_POLL_INTERVAL: Duration = Duration::from_secs(30);
+/// The delay before a kind is requested again after a 404.
+const NOT_FOUND_DELAY: Duration = Duration::from_secs(2);
 
-/// Ends the tasks when it is dropped.
+/// Background tasks, which are aborted when the set is dropped.
 pub(crate) type Tasks = JoinSet<()>;
 
-/// The kinds that are watched if the cluster has them, and that Ostler must then be allowed to read. PodGroups are watched too.
+/// The kinds that Ostler watches, and must be allowed to read, if the cluster has them. PodGroups are watched too, but
+/// that permission is optional.
 pub(crate) const KINDS: &[Kind] = &[
     object::PODS,
     object::NODES,
     object::NAMESPACES,
-    object::CLAIMS,
+    object::VOLUME_CLAIMS,
     object::VOLUMES,
-    object::CLASSES,
+    object::STORAGE_CLASSES,
     object::CSI_NODES,
     object::ATTACHMENTS,
-    object::DAEMONS,
+    object::DAEMON_SETS,
     object::BUDGETS,
-    object::BUFFERS[0],
-    object::TEMPLATES,
-    object::REQUESTS,
-    object::DRIVERS,
+    object::CAPACITY_BUFFERS[0],
+    object::POD_TEMPLATES,
+    object::PROVISIONING_REQUESTS,
+    object::CSI_DRIVERS,
     object::CAPACITIES,
     object::DEVICE_CLASSES,
-    object::SLICES,
-    object::DEVICE_CLAIMS,
+    object::RESOURCE_SLICES,
+    object::RESOURCE_CLAIMS,
     object::CLAIM_TEMPLATES,
 ];
 
-/// Names of kinds that must have been listed before a look answers.
+/// The names of the kinds that must have synced before the cluster can be observed.
 pub(crate) fn kinds() -> impl Iterator<Item = &'static str> {
-    KINDS.iter().chain(&object::GROUPS[..1]).map(|kind| kind.name)
+    KINDS.iter().chain(&object::POD_GROUPS[..1]).map(|kind| kind.name)
 }
 
-/// Starts all watches.
+/// Starts all tasks that fill the cache.
 pub(crate) fn start(client: &Client, cache: &Arc<Cache>, config: &Config) -> Tasks {
     let mut tasks = Tasks::new();
-    let shared = cache.clone();
-    let pod = move |object, release| Ok(map::pod(object, release)?.map(|pod| shared.shared(pod)));
-    let mut follow = Starter { client, cache, tasks: &mut tasks };
-    follow.start(object::PODS, pod, |facts| &mut facts.pods);
-    let broken = config.conditions.clone();
-    let node = move |object, _| {
+    let mut spawner = WatchSpawner { client, cache, tasks: &mut tasks };
+
+    let pod_cache = cache.clone();
+    let read_pod = move |object, release| Ok(map::pod(object, release)?.map(|pod| pod_cache.intern(pod)));
+    spawner.watch(object::PODS, read_pod, |facts| &mut facts.pods);
+
+    // Keep only the conditions that mark a node as broken, so that changes of the others wake nobody.
+    let broken_conditions = config.conditions.clone();
+    let read_node = move |object, _| {
         let mut node = map::node(object)?;
-        node.conditions.retain(|condition| broken.contains(condition));
+        node.conditions.retain(|condition| broken_conditions.contains(condition));
         Ok(Some(node))
     };
-    follow.start(object::NODES, node, |facts| &mut facts.nodes);
-    let session = cache.clone();
-    let namespace = move |object: Value, _| {
+    spawner.watch(object::NODES, read_node, |facts| &mut facts.nodes);
+
+    // The UID of `kube-system` identifies the cluster.
+    let namespace_cache = cache.clone();
+    let read_namespace = move |object: Value, _| {
         let text = |pointer| object.pointer(pointer).and_then(Value::as_str);
         if text("/metadata/name") == Some("kube-system") {
-            session.session_is(text("/metadata/uid").unwrap_or_default());
+            namespace_cache.set_session(text("/metadata/uid").unwrap_or_default());
         }
         map::namespace(object).map(Some)
     };
-    follow.start(object::NAMESPACES, namespace, |facts| &mut facts.namespaces);
-    follow.start(object::CLAIMS, |object, _| map::volume_claim(object).map(Some), |facts| &mut facts.claims);
-    follow.start(
+    spawner.watch(object::NAMESPACES, read_namespace, |facts| &mut facts.namespaces);
+
+    spawner.watch(
+        object::VOLUME_CLAIMS,
+        |object, _| map::volume_claim(object).map(Some),
+        |facts| &mut facts.claims,
+    );
+    spawner.watch(
         object::VOLUMES,
         |object, _| map::persistent_volume(object).map(Some),
         |facts| &mut facts.volumes,
     );
-    follow.start(object::CLASSES, |object, _| map::class(object).map(Some), |facts| &mut facts.classes);
-    follow.start(
+    spawner.watch(
+        object::STORAGE_CLASSES,
+        |object, _| map::class(object).map(Some),
+        |facts| &mut facts.classes,
+    );
+    spawner.watch(
         object::CSI_NODES,
         |object, _| map::csi_node(object).map(Some),
         |facts| &mut facts.csi_nodes,
     );
-    follow.start(
+    spawner.watch(
         object::ATTACHMENTS,
         |object, _| map::attachment(object).map(Some),
         |facts| &mut facts.attachments,
     );
-    follow.start(object::DAEMONS, map::daemon, |facts| &mut facts.daemons);
-    follow.start(object::BUDGETS, |object, _| map::budget(object).map(Some), |facts| &mut facts.budgets);
-    let template = |object, release| map::template(object, release).map(Some);
-    follow.start(object::TEMPLATES, template, |facts| &mut facts.templates);
-    follow.start(object::DRIVERS, |object, _| map::csi_driver(object), |facts| &mut facts.drivers);
-    follow.start(object::CAPACITIES, |object, _| map::capacity(object), |facts| &mut facts.capacities);
-    follow.optional(&object::BUFFERS, map::buffer, |facts| &mut facts.buffers);
-    follow.optional(&[object::REQUESTS], map::request, |facts| &mut facts.requests);
-    follow.optional(&object::GROUPS, map::pod_group, |facts| &mut facts.groups);
-    follow.optional(&[object::DEVICE_CLASSES], map::device_class, |facts| &mut facts.devices.classes);
-    follow.optional(&[object::SLICES], map::slice, |facts| &mut facts.devices.slices);
-    follow.optional(&[object::DEVICE_CLAIMS], map::device_claim, |facts| &mut facts.devices.claims);
-    follow.optional(&[object::CLAIM_TEMPLATES], map::claim_template, |facts| &mut facts.devices.templates);
-    tasks.spawn(scalables(client.clone(), cache.clone()));
+    spawner.watch(object::DAEMON_SETS, map::daemon, |facts| &mut facts.daemons);
+    spawner.watch(object::BUDGETS, |object, _| map::budget(object).map(Some), |facts| &mut facts.budgets);
+    let read_template = |object, release| map::template(object, release).map(Some);
+    spawner.watch(object::POD_TEMPLATES, read_template, |facts| &mut facts.templates);
+    spawner.watch(object::CSI_DRIVERS, |object, _| map::csi_driver(object), |facts| &mut facts.drivers);
+    spawner.watch(object::CAPACITIES, |object, _| map::capacity(object), |facts| &mut facts.capacities);
+
+    // These kinds need a CRD, a feature gate or a recent release.
+    spawner.watch_optional(&object::CAPACITY_BUFFERS, map::buffer, |facts| &mut facts.buffers);
+    spawner.watch_optional(&[object::PROVISIONING_REQUESTS], map::request, |facts| &mut facts.requests);
+    spawner.watch_optional(&object::POD_GROUPS, map::pod_group, |facts| &mut facts.groups);
+    spawner.watch_optional(&[object::DEVICE_CLASSES], map::device_class, |facts| &mut facts.devices.classes);
+    spawner.watch_optional(&[object::RESOURCE_SLICES], map::slice, |facts| &mut facts.devices.slices);
+    spawner.watch_optional(&[object::RESOURCE_CLAIMS], map::device_claim, |facts| &mut facts.devices.claims);
+    spawner.watch_optional(&[object::CLAIM_TEMPLATES], map::claim_template, |facts| {
+        &mut facts.devices.templates
+    });
+
+    tasks.spawn(poll_scalables(client.clone(), cache.clone()));
     tasks.spawn(heartbeat(client.clone(), cache.clone()));
-    tasks.spawn(signal(cache.clone(), config.batch_idle, config.batch_max));
+    tasks.spawn(batch_changes(cache.clone(), config.batch_idle, config.batch_max));
     tasks
 }
 
-struct Starter<'a> {
+/// Spawns one list-and-watch task for each kind.
+struct WatchSpawner<'a> {
     client: &'a Client,
     cache: &'a Arc<Cache>,
     tasks: &'a mut Tasks,
 }
 
-impl Starter<'_> {
-    fn optional<T: PartialEq + Send + Sync + 'static>(
+impl WatchSpawner<'_> {
+    /// Watches a kind that not every cluster has. `versions` lists its API versions, the preferred one first.
+    fn watch_optional<T: PartialEq + Send + Sync + 'static>(
         &mut self,
         versions: &'static [Kind],
-        read: fn(Value) -> Result<Option<T>, String>,
-        field: fn(&mut Facts) -> &mut Named<T>,
+        parse: fn(Value) -> Result<Option<T>, String>,
+        store: fn(&mut Facts) -> &mut Named<T>,
     ) {
-        let follow = Follow { kind: versions[0], read: Arc::new(move |object, _| read(object)), field };
-        self.tasks.spawn(optional(self.client.clone(), self.cache.clone(), versions, follow));
+        let watched =
+            WatchedKind { kind: versions[0], parse: Arc::new(move |object, _| parse(object)), store };
+        self.tasks.spawn(watch_while_served(self.client.clone(), self.cache.clone(), versions, watched));
     }
 
-    fn start<T: PartialEq + Send + Sync + 'static>(
+    /// Watches a kind that every cluster has.
+    fn watch<T: PartialEq + Send + Sync + 'static>(
         &mut self,
         kind: Kind,
-        read: impl Fn(Value, Release) -> Result<Option<T>, String> + Send + Sync + 'static,
-        field: fn(&mut Facts) -> &mut Named<T>,
+        parse: impl Fn(Value, Release) -> Result<Option<T>, String> + Send + Sync + 'static,
+        store: fn(&mut Facts) -> &mut Named<T>,
     ) {
-        let follow = Follow { kind, read: Arc::new(read), field };
-        let (client, cache) = (self.client.clone(), self.cache.clone());
-        let mut releases = cache.releases();
+        let watched = WatchedKind { kind, parse: Arc::new(parse), store };
+        let client = self.client.clone();
+        let cache = self.cache.clone();
+        let mut releases = cache.subscribe_to_release();
         self.tasks.spawn(async move {
             loop {
                 let release = *releases.borrow_and_update();
                 tokio::select! {
-                    () = follow.until_gone(&client, &cache, release) => {
-                        tokio::time::sleep(AFTER_NOT_FOUND).await;
+                    () = watched.list_and_watch(&client, &cache, release) => {
+                        tokio::time::sleep(NOT_FOUND_DELAY).await;
                     }
-                    // All of it is read again, by the rules of another release.
-                    _ = releases.changed(), if BY_RELEASE.contains(&follow.kind.name) => {}
+                    // After an upgrade of the cluster, list again to parse the objects by the new release's rules.
+                    _ = releases.changed(), if RELEASE_DEPENDENT_KINDS.contains(&watched.kind.name) => {}
                 }
             }
         });
     }
 }
 
-/// Follows a kind that not every cluster has, whenever the API server has one of these versions of it.
-async fn optional<T: PartialEq + Send + Sync + 'static>(
+/// Watches a kind whenever the API server serves one of its `versions`.
+async fn watch_while_served<T: PartialEq + Send + Sync + 'static>(
     client: Client,
     cache: Arc<Cache>,
     versions: &[Kind],
-    mut follow: Follow<T>,
+    mut watched: WatchedKind<T>,
 ) {
     let mut failures = 0_u32;
     loop {
-        let found = known(&client, versions).await;
+        let found = served_version(&client, versions).await;
         failures = if found.is_ok() { 0 } else { failures.saturating_add(1) };
 
         let pause = match found {
             Ok(Some(kind)) => {
-                follow.kind = kind;
-                follow.until_gone(&client, &cache, cache.release()).await;
-                AFTER_NOT_FOUND
+                watched.kind = kind;
+                watched.list_and_watch(&client, &cache, cache.release()).await;
+                NOT_FOUND_DELAY
             }
-            // Only this shows that the objects are gone. After a 404, another version may still serve them.
+            // Clear the objects only here. After a 404 alone, another API version may still serve them.
             Ok(None) => {
-                cache.change(|facts| std::mem::take((follow.field)(facts)) != Named::default());
-                cache.complete(follow.kind.name, None);
-                DISCOVER
+                cache.update(|facts| std::mem::take((watched.store)(facts)) != Named::default());
+                cache.mark_synced(watched.kind.name, None);
+                DISCOVERY_INTERVAL
             }
             Err(error) => {
-                cache.failed(follow.kind.name, explain("list its API groups", &error));
-                pause_after(&error, failures)
+                cache.record_failure(watched.kind.name, request_error("list its API groups", &error));
+                retry_delay(&error, failures)
             }
         };
         tokio::time::sleep(pause).await;
     }
 }
 
-/// The first of these versions that the API server has.
-pub(crate) async fn known(client: &Client, versions: &[Kind]) -> Result<Option<Kind>, kube::Error> {
+/// The first of these versions of a kind that the API server serves.
+pub(crate) async fn served_version(client: &Client, versions: &[Kind]) -> Result<Option<Kind>, kube::Error> {
     for &kind in versions {
         match client.list_api_group_resources(&kind.api_version()).await {
             Ok(list) if list.resources.iter().any(|resource| resource.name == kind.plural) => {
@@ -203,71 +228,83 @@ pub(crate) async fn known(client: &Client, versions: &[Kind]) -> Result<Option<K
     Ok(None)
 }
 
-/// Reads what CapacityBuffers are to be like.
-async fn scalables(client: Client, cache: Arc<Cache>) {
+/// Keeps the workloads that CapacityBuffers name in their `scalableRef` up to date in the cache.
+async fn poll_scalables(client: Client, cache: Arc<Cache>) {
     loop {
-        let mut read = std::collections::BTreeMap::new();
-        for to in cache.wanted_scalables() {
-            let kind =
-                object::SCALABLES.into_iter().find(|kind| kind.group == &*to.group && kind.name == &*to.kind);
-            let Some(kind) = kind else { continue };
-            let api: Api<Object> = Api::namespaced_with(client.clone(), &to.namespace, &kind.resource());
-            let facts = match api.get_opt(&to.name).await {
-                Ok(Some(object)) => map::scalable(object.value, cache.release()),
-                Ok(None) => continue,
-                Err(error) if matches!(status(&error), None | Some(429 | 500..)) => {
-                    // Without the last answer, the buffer's nodes would seem unneeded.
-                    if let Some(known) = cache.scalable(&to) {
-                        read.insert(to, known);
-                        continue;
-                    }
-                    Err(reason(&error))
+        let mut scalables = std::collections::BTreeMap::new();
+        for reference in cache.scalable_refs() {
+            match fetch_scalable(&client, &cache, &reference).await {
+                Ok(Some(scalable)) => {
+                    scalables.insert(reference, scalable);
                 }
-                Err(error) => Err(reason(&error)),
-            };
-            match facts {
-                Ok(facts) => drop(read.insert(to, Arc::new(facts))),
-                Err(why) => tracing::warn!(kind = %to.kind, namespace = %to.namespace, name = %to.name, why,
-                    "what a CapacityBuffer is to be like cannot be read"),
+                Ok(None) => {}
+                Err(error) => tracing::warn!(
+                    kind = %reference.kind, namespace = %reference.namespace, name = %reference.name, why = error,
+                    "what a CapacityBuffer is to be like cannot be read"
+                ),
             }
         }
-        cache.change(|facts| {
-            let changed = facts.scalables != read;
-            facts.scalables = read;
+
+        cache.update(|facts| {
+            let changed = facts.scalables != scalables;
+            facts.scalables = scalables;
             changed
         });
-        let _ = tokio::time::timeout(SCALABLES, cache.for_scalables.notified()).await;
+        let _ = tokio::time::timeout(SCALABLE_POLL_INTERVAL, cache.wake_scalables.notified()).await;
     }
 }
 
-/// Asks whether the API server is there, and which release it is: watches can be silent for long, and be dead.
+/// Reads the workload that a `scalableRef` names. Returns `None` if it does not exist or its kind is not supported.
+async fn fetch_scalable(
+    client: &Client,
+    cache: &Cache,
+    reference: &ScalableRef,
+) -> Result<Option<Arc<ScalableFacts>>, String> {
+    let kind = object::SCALABLES
+        .into_iter()
+        .find(|kind| kind.group == &*reference.group && kind.name == &*reference.kind);
+    let Some(kind) = kind else { return Ok(None) };
+
+    let api: Api<Object> = Api::namespaced_with(client.clone(), &reference.namespace, &kind.resource());
+    match api.get_opt(&reference.name).await {
+        Ok(Some(object)) => Ok(Some(Arc::new(map::scalable(object.value, cache.release())?))),
+        Ok(None) => Ok(None),
+        // Keep the cached value after a transient error. Without it, the buffer's nodes would seem unneeded.
+        Err(error) if matches!(status(&error), None | Some(429 | 500..)) => {
+            cache.scalable(reference).map(Some).ok_or_else(|| reason(&error))
+        }
+        Err(error) => Err(reason(&error)),
+    }
+}
+
+/// Polls the API server's version. That detects upgrades, and also outages, which a quiet watch would not reveal.
 async fn heartbeat(client: Client, cache: Arc<Cache>) {
     loop {
-        let answer = tokio::time::timeout(HEARTBEAT, client.apiserver_version()).await;
-        let asked_pause = if let Ok(Err(error)) = &answer { retry_after(error) } else { None };
+        let response = tokio::time::timeout(HEARTBEAT_INTERVAL, client.apiserver_version()).await;
+        let requested_delay = if let Ok(Err(error)) = &response { retry_after(error) } else { None };
 
-        match answer {
+        match response {
             Ok(Ok(version)) => {
-                cache.heard();
-                cache.release_is(Release::of(&version.minor), BY_RELEASE);
+                cache.record_response();
+                cache.set_release(Release::of(&version.minor), RELEASE_DEPENDENT_KINDS);
             }
-            // It is there, and will not tell.
-            Ok(Err(kube::Error::Api(status))) if status.code < 500 => cache.release_is(cache.release(), []),
-            Ok(Err(kube::Error::SerdeError(_))) => cache.release_is(cache.release(), []),
+            // The server responds but does not reveal its version, so continue with the assumed release.
+            Ok(Err(kube::Error::Api(status))) if status.code < 500 => cache.set_release(cache.release(), []),
+            Ok(Err(kube::Error::SerdeError(_))) => cache.set_release(cache.release(), []),
             Ok(Err(_)) | Err(_) => {}
         }
-        tokio::time::sleep(HEARTBEAT.max(asked_pause.unwrap_or_default())).await;
+        tokio::time::sleep(HEARTBEAT_INTERVAL.max(requested_delay.unwrap_or_default())).await;
     }
 }
 
-/// Signals the main loop once a burst of changes is over, and at the latest so long after it began.
-async fn signal(cache: Arc<Cache>, idle: Duration, max: Duration) {
+/// Signals the daemon's main loop once the cache has been unchanged for `idle`, but at most `max` after a change.
+async fn batch_changes(cache: Arc<Cache>, idle: Duration, max: Duration) {
     loop {
-        cache.changed.notified().await;
-        let begun = tokio::time::Instant::now();
+        cache.wake_batcher.notified().await;
+        let first_change = tokio::time::Instant::now();
         loop {
-            let wait = idle.min(max.saturating_sub(begun.elapsed()));
-            if wait.is_zero() || tokio::time::timeout(wait, cache.changed.notified()).await.is_err() {
+            let wait = idle.min(max.saturating_sub(first_change.elapsed()));
+            if wait.is_zero() || tokio::time::timeout(wait, cache.wake_batcher.notified()).await.is_err() {
                 break;
             }
         }

@@ -1,10 +1,15 @@
-//! Tells Ray workers, through annotations on their pods, that their node is being drained, or whether a node comes for them.
-//! Their own autoscaler acts on that.
+//! The background task that notifies Ray workers through annotations on their pods. The autoscaler of the Ray cluster,
+//! which may be another process, reads the annotations and acts on them.
+//!
+//! Each pass collects the annotations that are missing from the cached pods, and writes them in this order:
+//!
+//! 1. A worker that a drain wants to move gets [`LEAVE`], and also [`LEAVE_BY`] if its machine is being reclaimed.
+//! 2. A pending worker gets [`NODE_STARTING`] if a node is being launched for it, or [`NO_NODE`] if none is.
 
 use crate::cache::Cache;
-use crate::error::explain;
+use crate::error::request_error;
 use crate::map::{Facts, Key, PodFacts};
-use crate::nodes::written;
+use crate::nodes::format_time;
 use crate::retries::Retries;
 use kube::Client;
 use kube::api::{Patch, PatchParams};
@@ -18,49 +23,57 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// At most 20 pods are annotated in a second.
-const BETWEEN_WRITES: Duration = Duration::from_millis(50);
-/// After so many writes the list is made anew, so that a drain does not wait behind pending workers.
-const WRITES_IN_A_ROUND: usize = 40;
-/// The watch has shown a round's writes by then.
+/// Limits the writes to 20 a second.
+const PAUSE_BETWEEN_WRITES: Duration = Duration::from_millis(50);
+/// The maximum number of writes in one pass, so that a new drain does not wait behind many pending workers.
+const WRITES_PER_PASS_MAX: usize = 40;
+/// Gives the watch time to show the writes of a pass, so that the next pass does not repeat them.
 const PAUSE_BETWEEN_PASSES: Duration = Duration::from_millis(500);
-/// Room for the reasons of many pools.
-const TEXT_MAX: usize = 1000;
+/// The maximum number of characters in a pending worker's annotation. The text can list a reason for each pool.
+const NOTICE_CHARS_MAX: usize = 1000;
 
-/// A pod, and the annotations that it lacks.
-type Message = (Arc<PodFacts>, Value);
+/// Annotations that must be written on a worker's pod.
+struct PodUpdate {
+    pod: Arc<PodFacts>,
+    /// A JSON merge patch of the annotations, in which `null` removes one.
+    annotations: Value,
+}
 
-pub(crate) struct Workers {
+/// Keeps the annotations of Ray worker pods up to date with drains and plans.
+pub(crate) struct WorkerNotifier {
     client: Client,
     cache: Arc<Cache>,
-    pending: Mutex<Vec<PodNotice>>,
+    /// What the last plan has decided for each pending pod, whether or not it is a Ray worker.
+    pod_notices: Mutex<Vec<PodNotice>>,
+    /// The last write error, for as long as any pod is waiting for a retry.
     warning: Mutex<Option<String>>,
 }
 
-impl Workers {
+impl WorkerNotifier {
     pub(crate) fn new(client: Client, cache: Arc<Cache>) -> Self {
-        Self { client, cache, pending: Mutex::default(), warning: Mutex::default() }
+        Self { client, cache, pod_notices: Mutex::default(), warning: Mutex::default() }
     }
 
-    /// What the last plan says of pending pods.
-    pub(crate) fn plan(&self, notices: &[PodNotice]) {
-        let mut pending = self.pending.lock();
-        if *pending != notices {
-            *pending = notices.to_vec();
-            self.cache.for_workers.notify_one();
+    /// Stores a new plan's decisions about pending pods, and wakes the task if they have changed.
+    pub(crate) fn set_pod_notices(&self, notices: &[PodNotice]) {
+        let mut stored = self.pod_notices.lock();
+        if *stored != notices {
+            *stored = notices.to_vec();
+            self.cache.wake_workers.notify_one();
         }
     }
 
+    /// A warning for `ostler status` if some workers cannot be annotated.
     pub(crate) fn warning(&self) -> Option<String> {
         self.warning.lock().clone()
     }
 
-    /// Runs until it is dropped.
+    /// Runs the reconciliation loop until the future is dropped.
     pub(crate) async fn run(self: Arc<Self>) {
         let mut retries = Retries::default();
         loop {
-            retries.wait(&self.cache.for_workers).await;
-            self.round(&mut retries).await;
+            retries.wait(&self.cache.wake_workers).await;
+            self.reconcile(&mut retries).await;
             if retries.is_empty() {
                 *self.warning.lock() = None;
             }
@@ -68,92 +81,104 @@ impl Workers {
         }
     }
 
-    /// One pod that cannot be annotated does not hold up the others.
-    async fn round(&self, retries: &mut Retries<Arc<str>>) {
-        let asked = self.cache.asked_to_leave();
-        let mut messages = self
-            .cache
-            .read(|facts| asked.iter().filter_map(|pod| to_leave(facts, pod)).collect::<Vec<_>>())
-            .unwrap_or_default();
-        messages.extend(self.to_pending());
-        let pods: BTreeSet<&Arc<str>> = messages.iter().map(|(pod, _)| &pod.uid).collect();
-        retries.retain(|uid| pods.contains(uid));
-        messages.retain(|(pod, _)| retries.is_due(&pod.uid));
-        if messages.len() > WRITES_IN_A_ROUND {
-            self.cache.for_workers.notify_one();
+    /// Runs one pass. `retries` is keyed by pod UID, so a pod that cannot be annotated does not delay the others.
+    async fn reconcile(&self, retries: &mut Retries<Arc<str>>) {
+        let mut updates = self.draining_worker_updates();
+        updates.extend(self.pending_worker_updates());
+
+        let uids_to_update: BTreeSet<&Arc<str>> = updates.iter().map(|update| &update.pod.uid).collect();
+        retries.retain(|uid| uids_to_update.contains(uid));
+        updates.retain(|update| retries.is_due(&update.pod.uid));
+
+        // Schedule another pass for the updates that do not fit into this one.
+        if updates.len() > WRITES_PER_PASS_MAX {
+            self.cache.wake_workers.notify_one();
         }
 
-        for (pod, annotations) in messages.into_iter().take(WRITES_IN_A_ROUND) {
-            let written = self.annotate(&pod, annotations).await;
-            retries.note(pod.uid.clone(), written.is_ok());
-            if let Err(why) = written {
-                self.warn(&why);
+        for PodUpdate { pod, annotations } in updates.into_iter().take(WRITES_PER_PASS_MAX) {
+            let result = self.annotate(&pod, annotations).await;
+            retries.record(pod.uid.clone(), result.is_ok());
+            if let Err(error) = result {
+                self.set_warning(&error);
             }
-            tokio::time::sleep(BETWEEN_WRITES).await;
+            tokio::time::sleep(PAUSE_BETWEEN_WRITES).await;
         }
     }
 
-    fn warn(&self, why: &str) {
-        let warning = format!("Ray workers learn nothing of drains and refusals: {why}");
-        if self.warning.lock().replace(warning.clone()).is_none() {
+    /// Stores a write error as the warning. Only the first error of a series is logged.
+    fn set_warning(&self, error: &str) {
+        let warning = format!("Ray workers learn nothing of drains and refusals: {error}");
+        let previous = self.warning.lock().replace(warning.clone());
+        if previous.is_none() {
             tracing::warn!("{warning}");
         }
     }
 
-    fn to_pending(&self) -> Vec<Message> {
-        let pending = self.pending.lock();
-        let messages = self.cache.read(|facts| {
-            let message = |notice: &PodNotice| {
-                let pod = facts.pods.get(&notice.namespace, &notice.name)?;
-                let listens = pod.uid == notice.uid && pod.eviction.worker.is_some() && pod.node.is_none();
-                (listens && pod.told != Some(notice.news)).then(|| (pod.clone(), of_notice(notice)))
-            };
-            pending.iter().filter_map(message).collect()
-        });
-        messages.unwrap_or_default()
+    /// The missing annotations of the workers that a drain wants to move.
+    fn draining_worker_updates(&self) -> Vec<PodUpdate> {
+        let pods_to_move = self.cache.move_requests();
+        self.cache
+            .read(|facts| pods_to_move.iter().filter_map(|key| draining_worker_update(facts, key)).collect())
+            .unwrap_or_default()
     }
 
+    /// The missing annotations of pending workers.
+    fn pending_worker_updates(&self) -> Vec<PodUpdate> {
+        let notices = self.pod_notices.lock();
+        self.cache
+            .read(|facts| notices.iter().filter_map(|notice| pending_worker_update(facts, notice)).collect())
+            .unwrap_or_default()
+    }
+
+    /// Patches a pod's annotations. The UID in the patch protects a newer pod of the same name.
     async fn annotate(&self, pod: &PodFacts, annotations: Value) -> Result<(), String> {
         let params = PatchParams::default();
-        let patch = json!({"metadata": {"uid": &*pod.uid, "annotations": annotations}});
-        match annotate_pod::<IgnoredAny>(
-            &self.client,
-            &pod.spec.namespace,
-            &pod.name,
-            &params,
-            &Patch::Merge(patch),
-        )
-        .await
+        let patch = Patch::Merge(json!({"metadata": {"uid": &*pod.uid, "annotations": annotations}}));
+        match annotate_pod::<IgnoredAny>(&self.client, &pod.spec.namespace, &pod.name, &params, &patch).await
         {
-            Ok(_) => {}
-            Err(error) if matches!(status(&error), Some(404 | 409)) => {}
+            Ok(_) => Ok(()),
+            // The pod was deleted or changed meanwhile. A later pass sees its new state.
+            Err(error) if matches!(status(&error), Some(404 | 409)) => Ok(()),
             Err(error) => {
-                return Err(
-                    explain(&format!("annotate pod {}/{}", pod.spec.namespace, pod.name), &error).to_string()
-                );
+                Err(request_error(&format!("annotate pod {}/{}", pod.spec.namespace, pod.name), &error)
+                    .to_string())
             }
         }
-        Ok(())
     }
 }
 
-/// Returns what a pod that is asked to leave has yet to be told, if it is a Ray worker.
-fn to_leave(facts: &Facts, pod: &Key) -> Option<Message> {
-    let pod = facts.pods.good.get(pod)?;
+/// The annotations that request a worker to leave its draining node. `None` if the pod is not a Ray worker on a
+/// draining node, or already has them.
+fn draining_worker_update(facts: &Facts, key: &Key) -> Option<PodUpdate> {
+    let pod = facts.pods.good.get(key)?;
     let node = facts.nodes.get("", pod.node.as_ref()?.as_str())?;
-    let by = node.drain.as_ref()?.machine_ends_at().map(written);
-    if pod.eviction.worker?.is_leaving && (by.is_none() || pod.knows_its_end) {
+    let deadline = node.drain.as_ref()?.machine_ends_at().map(format_time);
+
+    // A worker that is already draining is annotated again only to add the deadline of an interruption.
+    let needs_deadline = deadline.is_some() && !pod.knows_its_end;
+    if pod.eviction.worker?.is_leaving && !needs_deadline {
         return None;
     }
 
-    let why = node.drain_reason.as_deref().unwrap_or("Ostler removes the node.");
-    Some((pod.clone(), json!({ LEAVE: format!("node {} is drained: {why}", node.node.id), LEAVE_BY: by })))
+    let reason = node.drain_reason.as_deref().unwrap_or("Ostler removes the node.");
+    let annotations =
+        json!({ LEAVE: format!("node {} is drained: {reason}", node.node.id), LEAVE_BY: deadline });
+    Some(PodUpdate { pod: pod.clone(), annotations })
 }
 
-fn of_notice(notice: &PodNotice) -> Value {
-    let text: String = notice.text.chars().take(TEXT_MAX).collect();
-    match notice.news {
+/// The annotations that report whether a node is being launched for a pending worker. `None` if the pod is not a
+/// pending Ray worker, or already has this outcome. A change of only the text is not written.
+fn pending_worker_update(facts: &Facts, notice: &PodNotice) -> Option<PodUpdate> {
+    let pod = facts.pods.get(&notice.namespace, &notice.name)?;
+    let is_pending_worker = pod.uid == notice.uid && pod.eviction.worker.is_some() && pod.node.is_none();
+    if !is_pending_worker || pod.told == Some(notice.news) {
+        return None;
+    }
+
+    let text: String = notice.text.chars().take(NOTICE_CHARS_MAX).collect();
+    let annotations = match notice.news {
         PodNews::TriggeredScaleUp => json!({ NODE_COMING: text, NO_NODE: null }),
         PodNews::NotTriggerScaleUp => json!({ NO_NODE: text, NODE_COMING: null }),
-    }
+    };
+    Some(PodUpdate { pod: pod.clone(), annotations })
 }

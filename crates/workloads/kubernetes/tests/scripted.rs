@@ -1,5 +1,5 @@
-//! An API server that says what a real one hardly ever does: objects that make no sense, lines that are
-//! none, a history that is gone, a right that is taken away, silence.
+//! Tests against a mock API server that does what a real one rarely does: it sends malformed objects and watch events,
+//! expires resource versions, revokes permissions, and stops responding.
 
 use axum::Router;
 use axum::body::{Body, Bytes};

@@ -1,7 +1,11 @@
-//! What a pod says about where it may be: tolerations, ports, affinity, spread.
+//! Converts a pod's scheduling constraints: tolerations, host ports, affinity and topology spread constraints.
+//!
+//! A required rule that Ostler does not understand is left out, and the first such error is stored in the `unsupported`
+//! parameter. Lists are sorted and deduplicated where their order has no meaning, so that equivalent pods compare
+//! equal.
 
 use super::Release;
-use super::requests::restarts;
+use super::requests::is_sidecar;
 use super::selector::{label_selector, node_selector, node_term};
 use k8s_openapi::api::core::v1 as core;
 use ostler_model::Labels;
@@ -10,206 +14,236 @@ use ostler_model::kube::{
     Protocol, Spread, TaintEffect, Toleration,
 };
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Notes the first thing that nobody can judge, and goes on without it.
-fn known<T>(read: Result<T, String>, odd: &mut Option<String>) -> Option<T> {
-    read.map_err(|why| odd.get_or_insert(why)).ok()
+/// Returns the valid items, sorted and deduplicated. The first error is stored in `unsupported`, unless that has one.
+fn collect_supported<T: Ord>(
+    results: impl Iterator<Item = Result<T, String>>,
+    unsupported: &mut Option<String>,
+) -> Vec<T> {
+    let mut items = Vec::new();
+    for result in results {
+        match result {
+            Ok(item) => items.push(item),
+            Err(error) => {
+                unsupported.get_or_insert(error);
+            }
+        }
+    }
+    items.sort();
+    items.dedup();
+    items
 }
 
-// ---- taints and tolerations ----
-
-/// Tolerations, each once, in order: any of them will do.
-pub(super) fn tolerations(list: Option<Vec<core::Toleration>>, odd: &mut Option<String>) -> Vec<Toleration> {
-    let list = list.into_iter().flatten();
-    let mut all: Vec<_> = list.filter_map(|t| known(toleration(t), odd)).collect();
-    all.sort();
-    all.dedup();
-    all
+pub(super) fn tolerations(
+    list: Option<Vec<core::Toleration>>,
+    unsupported: &mut Option<String>,
+) -> Vec<Toleration> {
+    collect_supported(list.into_iter().flatten().map(toleration), unsupported)
 }
 
-fn toleration(t: core::Toleration) -> Result<Toleration, String> {
-    let text = |value: Option<String>| value.filter(|value| !value.is_empty());
-    let (key, effect_name) = (text(t.key), text(t.effect));
-    let effect = match effect_name {
+fn toleration(toleration: core::Toleration) -> Result<Toleration, String> {
+    let non_empty = |text: Option<String>| text.filter(|text| !text.is_empty());
+    let effect = match non_empty(toleration.effect) {
         None => None,
         Some(name) => Some(
             TaintEffect::parse(&name).ok_or_else(|| format!("the toleration effect {name} is not known"))?,
         ),
     };
-    let value = || Some(Arc::from(t.value.as_deref().unwrap_or_default()));
-    let (value, compare) = match text(t.operator).as_deref() {
+    let value = || Some(Arc::from(toleration.value.as_deref().unwrap_or_default()));
+    let (value, compare) = match non_empty(toleration.operator).as_deref() {
         None | Some("Equal") => (value(), None),
         Some("Exists") => (None, None),
         Some("Gt") => (value(), Some(Compare::Greater)),
         Some("Lt") => (value(), Some(Compare::Less)),
         Some(other) => return Err(format!("the toleration operator {other} is not known")),
     };
-    Ok(Toleration { key: key.map(Arc::from), value, effect, compare })
+    Ok(Toleration { key: non_empty(toleration.key).map(Arc::from), value, effect, compare })
 }
 
-/// The tolerations that the DaemonSet controller gives its pods.
-pub(super) fn daemon_tolerations(host_network: bool) -> impl Iterator<Item = Toleration> {
-    let execute = ["not-ready", "unreachable"].into_iter().map(|name| (name, TaintEffect::NoExecute));
-    let schedule = ["disk-pressure", "memory-pressure", "pid-pressure", "unschedulable"].into_iter();
-    let schedule = schedule.chain(host_network.then_some("network-unavailable"));
-    execute.chain(schedule.map(|name| (name, TaintEffect::NoSchedule))).map(|(name, effect)| Toleration {
+/// The tolerations that the DaemonSet controller adds to its pods.
+pub(super) fn daemon_set_tolerations(host_network: bool) -> Vec<Toleration> {
+    let tolerate = |name: &str, effect| Toleration {
         key: Some(format!("node.kubernetes.io/{name}").into()),
         value: None,
         effect: Some(effect),
         compare: None,
-    })
+    };
+    let mut tolerations = vec![
+        tolerate("not-ready", TaintEffect::NoExecute),
+        tolerate("unreachable", TaintEffect::NoExecute),
+        tolerate("disk-pressure", TaintEffect::NoSchedule),
+        tolerate("memory-pressure", TaintEffect::NoSchedule),
+        tolerate("pid-pressure", TaintEffect::NoSchedule),
+        tolerate("unschedulable", TaintEffect::NoSchedule),
+    ];
+    if host_network {
+        tolerations.push(tolerate("network-unavailable", TaintEffect::NoSchedule));
+    }
+    tolerations
 }
 
-// ---- ports ----
+/// The host ports of a pod's containers and sidecars.
+pub(super) fn host_ports(spec: &core::PodSpec, is_template: bool) -> Vec<HostPort> {
+    // With `hostNetwork`, every container port is a host port. The API server fills that in for pods, not for
+    // templates.
+    let default_to_container_port = is_template && spec.host_network == Some(true);
 
-/// Ports of the host that the pod takes: of its containers and sidecars. `template`: with host networking
-/// every port of a container is one of the host, which the API server writes down for pods only.
-pub(super) fn ports(spec: &core::PodSpec, template: bool) -> Vec<HostPort> {
-    let sidecars = spec.init_containers.iter().flatten().filter(|container| restarts(container));
-    let every = template && spec.host_network == Some(true);
+    let sidecars = spec.init_containers.iter().flatten().filter(|container| is_sidecar(container));
     let ports = sidecars.chain(&spec.containers).flat_map(|container| container.ports.iter().flatten());
-    let mut all: Vec<_> = ports.filter_map(|port| host_port(port, every)).collect();
-    all.sort();
-    all.dedup();
-    all
+    let mut ports: Vec<_> = ports.filter_map(|port| host_port(port, default_to_container_port)).collect();
+    ports.sort();
+    ports.dedup();
+    ports
 }
 
-fn host_port(port: &core::ContainerPort, every: bool) -> Option<HostPort> {
-    let number = port.host_port.filter(|&number| number > 0);
-    let number = number.or(every.then_some(port.container_port))?;
+fn host_port(port: &core::ContainerPort, default_to_container_port: bool) -> Option<HostPort> {
+    let number = match port.host_port {
+        Some(number) if number > 0 => number,
+        _ if default_to_container_port => port.container_port,
+        _ => return None,
+    };
     let protocol = match port.protocol.as_deref() {
         Some("UDP") => Protocol::Udp,
         Some("SCTP") => Protocol::Sctp,
         _ => Protocol::Tcp,
     };
     let address = port.host_ip.as_deref().unwrap_or_default().into();
-    u16::try_from(number).ok().filter(|&n| n > 0).map(|port| HostPort { address, protocol, port })
+    u16::try_from(number).ok().filter(|&port| port > 0).map(|port| HostPort { address, protocol, port })
 }
 
-// ---- affinity ----
-
-/// Fills in what the pod requires of its node and of other pods.
-pub(super) fn affinity(
-    from: core::Affinity,
-    template: bool,
+/// Sets the node affinity, pod affinity and pod anti-affinity of `spec`, whose namespace and labels must be set
+/// already.
+pub(super) fn set_affinity(
+    affinity: core::Affinity,
+    is_template: bool,
     release: Release,
-    into: &mut PodSpec,
-    odd: &mut Option<String>,
+    spec: &mut PodSpec,
+    unsupported: &mut Option<String>,
 ) {
-    let node = from.node_affinity.unwrap_or_default();
-    let preferred = node.preferred_during_scheduling_ignored_during_execution;
-    into.preferences = preferred.into_iter().flatten().map(preference).collect();
-    let node = node.required_during_scheduling_ignored_during_execution;
-    into.node_affinity = node.map(|selector| node_selector(selector, odd));
+    let node_affinity = affinity.node_affinity.unwrap_or_default();
+    let preferred = node_affinity.preferred_during_scheduling_ignored_during_execution;
+    spec.preferences = preferred.into_iter().flatten().map(node_preference).collect();
+    if let Some(required) = node_affinity.required_during_scheduling_ignored_during_execution {
+        spec.node_affinity = Some(node_selector(required, unsupported));
+    }
 
-    let near = from.pod_affinity.unwrap_or_default();
-    let apart = from.pod_anti_affinity.unwrap_or_default();
-    let own = into.namespace.clone();
-    let labels = into.labels.clone();
-    let heaviest_first = |list: Option<Vec<core::WeightedPodAffinityTerm>>| {
-        let mut list = list.unwrap_or_default();
-        list.sort_by_key(|term| Reverse(term.weight));
-        list.into_iter()
-            .filter_map(|term| pod_term(term.pod_affinity_term, &own, template.then_some(&labels)).ok())
-    };
-    into.soft_affinity = heaviest_first(near.preferred_during_scheduling_ignored_during_execution).next();
-    into.soft_anti_affinity =
-        heaviest_first(apart.preferred_during_scheduling_ignored_during_execution).collect();
+    let pod_affinity = affinity.pod_affinity.unwrap_or_default();
+    let anti_affinity = affinity.pod_anti_affinity.unwrap_or_default();
+    let template_labels = if is_template { Some(&spec.labels) } else { None };
+    let convert = |term| pod_affinity_term(term, &spec.namespace, template_labels);
 
-    let mut terms = |list: Option<Vec<core::PodAffinityTerm>>| {
-        let list = list.into_iter().flatten();
-        let read = list.filter_map(|term| known(pod_term(term, &own, template.then_some(&labels)), odd));
-        let mut all: Vec<AffinityTerm> = read.collect();
-        all.sort();
-        all.dedup();
-        all
-    };
-    into.affinity = terms(near.required_during_scheduling_ignored_during_execution);
-    into.anti_affinity = terms(apart.required_during_scheduling_ignored_during_execution);
-    if release.widens_namespaces() {
-        into.avoids = into.anti_affinity.iter().filter_map(widened).collect();
-        for term in &mut into.affinity {
-            *term = widened(term).unwrap_or_else(|| term.clone());
+    // Of the preferred affinity terms, only the heaviest is used. Unsupported preferences are ignored.
+    let preferred = heaviest_first(pod_affinity.preferred_during_scheduling_ignored_during_execution);
+    spec.soft_affinity = preferred.map(convert).find_map(Result::ok);
+    let preferred = heaviest_first(anti_affinity.preferred_during_scheduling_ignored_during_execution);
+    spec.soft_anti_affinity = preferred.map(convert).filter_map(Result::ok).collect();
+
+    let required = pod_affinity.required_during_scheduling_ignored_during_execution;
+    spec.affinity = collect_supported(required.into_iter().flatten().map(convert), unsupported);
+    let required = anti_affinity.required_during_scheduling_ignored_during_execution;
+    spec.anti_affinity = collect_supported(required.into_iter().flatten().map(convert), unsupported);
+
+    // Some schedulers widen namespace selectors, but only those of the pod that is being scheduled. So a widened
+    // anti-affinity applies in one direction only.
+    if release.widens_namespace_selectors() {
+        spec.avoids = spec.anti_affinity.iter().filter_map(widen_to_all_namespaces).collect();
+        for term in &mut spec.affinity {
+            if let Some(widened) = widen_to_all_namespaces(term) {
+                *term = widened;
+            }
         }
     }
 }
 
-/// A term that cannot be judged holds nowhere, and the pod can still be placed.
-fn preference(term: core::PreferredSchedulingTerm) -> Preference {
+fn heaviest_first(
+    terms: Option<Vec<core::WeightedPodAffinityTerm>>,
+) -> impl Iterator<Item = core::PodAffinityTerm> {
+    let mut terms = terms.unwrap_or_default();
+    terms.sort_by_key(|term| Reverse(term.weight));
+    terms.into_iter().map(|term| term.pod_affinity_term)
+}
+
+/// Converts a preferred node affinity term. An unknown operator matches no node, but does not make the pod unsupported.
+fn node_preference(term: core::PreferredSchedulingTerm) -> Preference {
     Preference {
         weight: term.weight.clamp(0, 100).unsigned_abs(),
         nodes: node_term(term.preference, &mut None),
     }
 }
 
-/// The term for every namespace, if its selector holds for one without labels.
-fn widened(term: &AffinityTerm) -> Option<AffinityTerm> {
+/// Returns the term for all namespaces, if its namespace selector is not empty but matches a namespace without labels.
+fn widen_to_all_namespaces(term: &AffinityTerm) -> Option<AffinityTerm> {
     let selector = term.namespace_selector.as_ref()?;
-    let everywhere = LabelSelector::default();
-    let wide = *selector != everywhere && selector.matches(&Labels::new());
-    wide.then(|| AffinityTerm { namespace_selector: Some(everywhere), ..term.clone() })
+    let match_all = LabelSelector::default();
+    let is_widened = *selector != match_all && selector.matches(&Labels::new());
+    is_widened.then(|| AffinityTerm { namespace_selector: Some(match_all), ..term.clone() })
 }
 
-/// `labels` are those of a pod that is yet to be made: the API server merges them into its terms when it
-/// is.
-fn pod_term(
+/// Converts a pod affinity or anti-affinity term. `template_labels` is `None` for an existing pod, because the API
+/// server has already merged its `matchLabelKeys` and `mismatchLabelKeys` into the selector.
+fn pod_affinity_term(
     term: core::PodAffinityTerm,
-    own: &Arc<str>,
-    labels: Option<&Labels>,
+    pod_namespace: &Arc<str>,
+    template_labels: Option<&Labels>,
 ) -> Result<AffinityTerm, String> {
     let mut selector = term.label_selector.map(label_selector).transpose()?;
-    if let (Some(selector), Some(labels)) = (&mut selector, labels) {
-        merge(selector, term.match_label_keys.as_deref(), LabelOperator::In, labels);
-        merge(selector, term.mismatch_label_keys.as_deref(), LabelOperator::NotIn, labels);
+    if let (Some(selector), Some(labels)) = (&mut selector, template_labels) {
+        merge_label_keys(selector, term.match_label_keys.as_deref(), LabelOperator::In, labels);
+        merge_label_keys(selector, term.mismatch_label_keys.as_deref(), LabelOperator::NotIn, labels);
     }
+
+    // A term that names no namespace applies to the pod's own.
     let namespace_selector = term.namespace_selector.map(label_selector).transpose()?;
-    let mut namespaces: std::collections::BTreeSet<Arc<str>> =
-        term.namespaces.into_iter().flatten().map(Arc::from).collect();
+    let mut namespaces: BTreeSet<Arc<str>> = term.namespaces.into_iter().flatten().map(Arc::from).collect();
     if namespaces.is_empty() && namespace_selector.is_none() {
-        namespaces.insert(own.clone());
+        namespaces.insert(pod_namespace.clone());
     }
     Ok(AffinityTerm { selector, namespaces, namespace_selector, topology: term.topology_key.into() })
 }
 
-/// Adds what the pod's own labels say for these keys, once.
-fn merge(selector: &mut LabelSelector, keys: Option<&[String]>, operator: LabelOperator, labels: &Labels) {
+/// Adds a requirement for each of `keys` that is among the pod's `labels`, with the pod's value for that key.
+fn merge_label_keys(
+    selector: &mut LabelSelector,
+    keys: Option<&[String]>,
+    operator: LabelOperator,
+    labels: &Labels,
+) {
     for key in keys.into_iter().flatten() {
         let Some((key, value)) = labels.get_key_value(key.as_str()) else { continue };
-        let more = LabelRequirement { key: key.clone(), operator, values: vec![value.clone()] };
-        if !selector.requirements.contains(&more) {
-            selector.requirements.push(more);
+        let requirement = LabelRequirement { key: key.clone(), operator, values: vec![value.clone()] };
+        if !selector.requirements.contains(&requirement) {
+            selector.requirements.push(requirement);
         }
     }
 }
 
-// ---- spread ----
-
-/// How evenly the pod's like must lie. `matchLabelKeys` are merged here for every pod, as the scheduler
-/// does it too.
-pub(super) fn spread(
-    list: Vec<core::TopologySpreadConstraint>,
+/// Converts topology spread constraints. Like the scheduler, this merges `matchLabelKeys` for existing pods too.
+pub(super) fn spread_constraints(
+    constraints: Vec<core::TopologySpreadConstraint>,
     labels: &Labels,
-    odd: &mut Option<String>,
+    unsupported: &mut Option<String>,
 ) -> Vec<Spread> {
-    let mut all: Vec<_> = list.into_iter().filter_map(|c| known(constraint(c, labels), odd)).collect();
-    all.sort();
-    all.dedup();
-    all
+    collect_supported(
+        constraints.into_iter().map(|constraint| spread_constraint(constraint, labels)),
+        unsupported,
+    )
 }
 
-fn constraint(c: core::TopologySpreadConstraint, labels: &Labels) -> Result<Spread, String> {
-    let mut selector = c.label_selector.map(label_selector).transpose()?;
+fn spread_constraint(constraint: core::TopologySpreadConstraint, labels: &Labels) -> Result<Spread, String> {
+    let mut selector = constraint.label_selector.map(label_selector).transpose()?;
     if let Some(selector) = &mut selector {
-        merge(selector, c.match_label_keys.as_deref(), LabelOperator::In, labels);
+        merge_label_keys(selector, constraint.match_label_keys.as_deref(), LabelOperator::In, labels);
     }
-    let honors = |policy: Option<String>, unsaid: bool| policy.map_or(unsaid, |policy| policy == "Honor");
+    let honors = |policy: Option<String>, default: bool| policy.map_or(default, |policy| policy == "Honor");
     Ok(Spread {
-        topology: c.topology_key.into(),
-        max_skew: u32::try_from(c.max_skew).map_err(|_| format!("a spread with the skew {}", c.max_skew))?,
-        min_domains: c.min_domains.and_then(|n| u32::try_from(n).ok()).unwrap_or(0),
+        topology: constraint.topology_key.into(),
+        max_skew: u32::try_from(constraint.max_skew)
+            .map_err(|_| format!("a spread with the skew {}", constraint.max_skew))?,
+        min_domains: constraint.min_domains.and_then(|count| u32::try_from(count).ok()).unwrap_or(0),
         selector,
-        honor_affinity: honors(c.node_affinity_policy, true),
-        honor_taints: honors(c.node_taints_policy, false),
+        honor_affinity: honors(constraint.node_affinity_policy, true),
+        honor_taints: honors(constraint.node_taints_policy, false),
     })
 }

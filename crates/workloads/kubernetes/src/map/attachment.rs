@@ -1,34 +1,48 @@
-//! The volumes that are still attached to a node whose pods have left.
+//! Parses VolumeAttachments, so that a drained node's machine is not terminated while its volumes are still detaching.
 
+use super::deserialize;
 use super::facts::Facts;
 use super::node::NodeFacts;
 use super::pod::PodFacts;
-use super::typed;
 use k8s_openapi::api::storage::v1::VolumeAttachment;
 use ostler_model::NodeId;
 use serde_json::Value;
 use std::sync::Arc;
 
-/// What is kept of a VolumeAttachment.
+/// The fields of a VolumeAttachment that Ostler needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AttachmentFacts {
     node: NodeId,
+    /// The name of the PersistentVolume. `None` for an inline volume.
     volume: Option<Arc<str>>,
 }
 
-/// Reads a VolumeAttachment.
+/// Parses a VolumeAttachment.
 pub fn attachment(object: Value) -> Result<AttachmentFacts, String> {
-    let VolumeAttachment { spec, .. } = typed(object)?;
+    let VolumeAttachment { spec, .. } = deserialize(object)?;
     let volume = spec.source.persistent_volume_name.map(Arc::from);
     Ok(AttachmentFacts { node: NodeId::new(spec.node_name), volume })
 }
 
-/// Are volumes attached, beside those of the pods that stay?
-pub(super) fn has_volumes(facts: &Facts, node: &NodeFacts, pods: &[Arc<PodFacts>]) -> bool {
-    let claims =
-        pods.iter().flat_map(|pod| pod.claims.iter().map(|claim| (&pod.spec.namespace, &claim.name)));
-    let kept: Vec<_> =
-        claims.filter_map(|(namespace, name)| facts.claims.get(namespace, name)?.volume.as_ref()).collect();
-    let mut attached = facts.attachments.iter().filter(|(_, attached)| attached.node == node.node.id);
-    attached.any(|(_, attached)| attached.volume.as_ref().is_none_or(|volume| !kept.contains(&volume)))
+/// Whether a volume is attached to the node although none of its remaining pods, such as DaemonSet pods, uses it.
+pub(super) fn has_detaching_volumes(
+    facts: &Facts,
+    node: &NodeFacts,
+    remaining_pods: &[Arc<PodFacts>],
+) -> bool {
+    let mut used_volumes = Vec::new();
+    for pod in remaining_pods {
+        for claim in &pod.claims {
+            if let Some(claim) = facts.claims.get(&pod.spec.namespace, &claim.name)
+                && let Some(volume) = &claim.volume
+            {
+                used_volumes.push(volume);
+            }
+        }
+    }
+
+    facts.attachments.iter().any(|(_, attachment)| {
+        attachment.node == node.node.id
+            && attachment.volume.as_ref().is_none_or(|volume| !used_volumes.contains(&volume))
+    })
 }

@@ -1,122 +1,162 @@
-//! CSIStorageCapacity: where a driver has room for a new volume.
+//! Uses CSIStorageCapacity objects to find the nodes and zones in which a new volume would not fit.
 //!
-//! A driver publishes nothing about a node that does not exist, so a new node counts as having room unless its zone has none.
+//! A driver publishes no capacity for a node that does not exist yet, so a new node is assumed to have enough unless
+//! its zone has too little.
 
+use super::deserialize;
 use super::facts::Facts;
+use super::node::NodeFacts;
 use super::quantity::nanos;
 use super::selector::label_selector;
-use super::typed;
-use super::volume::{ClaimFacts, requirement};
+use super::volume::{ClaimFacts, label_requirement};
 use k8s_openapi::api::storage::v1 as storage;
 use ostler_model::Timestamp;
 use ostler_model::kube::{
-    Field, KubeNode, LabelSelector, NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm,
+    Field, LabelSelector, NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm,
 };
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// What is kept of a CSIStorageCapacity.
+/// The fields of a CSIStorageCapacity that Ostler needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CapacityFacts {
     class: Arc<str>,
+    /// The nodes that have access to the storage.
     nodes: LabelSelector,
-    /// The largest volume that can be created.
-    largest: i128,
+    /// The size of the largest volume that can be created, in billionths of a byte like all sizes in this file.
+    max_volume_size: i128,
 }
 
-/// Reads a CSIStorageCapacity; `None` if no node can reach it.
+/// Parses a CSIStorageCapacity. Returns `None` if no node has access to its storage.
 pub fn capacity(object: Value) -> Result<Option<CapacityFacts>, String> {
-    let read: storage::CSIStorageCapacity = typed(object)?;
-    let Some(nodes) = read.node_topology else { return Ok(None) };
+    let capacity: storage::CSIStorageCapacity = deserialize(object)?;
+    let Some(nodes) = capacity.node_topology else { return Ok(None) };
     Ok(Some(CapacityFacts {
-        class: read.storage_class_name.into(),
+        class: capacity.storage_class_name.into(),
         nodes: label_selector(nodes)?,
-        largest: read.maximum_volume_size.or(read.capacity).map_or(Ok(0), |size| nanos(&size.0))?,
+        max_volume_size: capacity
+            .maximum_volume_size
+            .or(capacity.capacity)
+            .map_or(Ok(0), |size| nanos(&size.0))?,
     }))
 }
 
-/// Reads a CSIDriver; `None` unless the scheduler checks its capacity.
+/// Parses a CSIDriver. Returns `None` unless the scheduler checks the driver's storage capacity.
 pub fn csi_driver(object: Value) -> Result<Option<()>, String> {
-    let driver: storage::CSIDriver = typed(object)?;
+    let driver: storage::CSIDriver = deserialize(object)?;
     Ok((driver.spec.storage_capacity == Some(true)).then_some(()))
 }
 
-/// The room in each StorageClass that has unbound claims and whose capacity is checked.
+/// The free capacity of each StorageClass that has unbound claims and whose driver publishes its capacity.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Capacities(BTreeMap<Arc<str>, Room>);
+pub(super) struct Capacities(BTreeMap<Arc<str>, ClassCapacity>);
 
+/// The free capacity of one StorageClass.
 #[derive(Debug, PartialEq, Eq)]
-struct Room {
-    nodes: Vec<NodeRoom>,
-    /// The largest volume, by the label and value that name a zone.
+struct ClassCapacity {
+    nodes: Vec<NodeCapacity>,
+    /// The size of the largest possible volume in each zone, by the zone's label key and value.
     zones: BTreeMap<(Arc<str>, Arc<str>), i128>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-struct NodeRoom {
+struct NodeCapacity {
     name: Arc<str>,
-    largest: i128,
-    /// When the node was created, if it has no volume of the class.
+    max_volume_size: i128,
+    /// When the node was created. `None` if the scheduler has selected the node for a claim of the class.
     unused_since: Option<Timestamp>,
 }
 
 impl Capacities {
-    pub(super) fn of(facts: &Facts) -> Self {
+    pub(super) fn from_facts(facts: &Facts) -> Self {
         let unbound = facts.claims.iter().filter(|(_, claim)| claim.volume.is_none());
         let mut classes: BTreeSet<&Arc<str>> = unbound.map(|(_, claim)| &claim.class).collect();
         classes.retain(|name| {
             facts.classes.get("", name).is_some_and(|class| facts.drivers.get("", &class.driver).is_some())
         });
-        Self(classes.into_iter().map(|class| (class.clone(), Room::of(facts, class))).collect())
+        Self(
+            classes
+                .into_iter()
+                .map(|class| (class.clone(), ClassCapacity::from_facts(facts, class)))
+                .collect(),
+        )
     }
 
-    /// Where the volume of this claim can be created; `None` is everywhere.
-    pub(super) fn room_for(&self, claim: &ClaimFacts) -> Option<NodeSelector> {
-        let room = self.0.get(&claim.class).filter(|_| claim.node.is_none())?;
-        // An unused node that came after the claim is as good as a new one. If it were ruled out, a volume that is too large
-        // for the pool, or a driver that starts slowly, would add one node after another.
-        let is_full =
-            |node: &&NodeRoom| node.largest < claim.size && node.unused_since < Some(claim.created_at);
-        let nodes = room.nodes.iter().filter(is_full).map(|node| NodeRequirement {
-            field: Field::Name,
-            operator: NodeOperator::NotIn,
-            values: vec![node.name.clone()],
-        });
-        let zones = room.zones.iter().filter(|(_, largest)| **largest < claim.size);
-        let zones = zones
-            .map(|((label, zone), _)| requirement(label, NodeOperator::NotIn, std::slice::from_ref(zone)));
-        let requirements: Vec<_> = zones.chain(nodes).collect();
+    /// Selects the nodes on which this claim's volume can be created. `None` means all nodes.
+    pub(super) fn nodes_with_capacity(&self, claim: &ClaimFacts) -> Option<NodeSelector> {
+        if claim.selected_node.is_some() {
+            return None;
+        }
+        let capacity = self.0.get(&claim.class)?;
+
+        let mut requirements = Vec::new();
+        for ((label, zone), &max_volume_size) in &capacity.zones {
+            if max_volume_size < claim.size {
+                requirements.push(label_requirement(label, NodeOperator::NotIn, std::slice::from_ref(zone)));
+            }
+        }
+        for node in &capacity.nodes {
+            // An unused node that is younger than the claim is as good as a new one. If it were excluded, a volume that
+            // is too large for the pool, or a driver that starts slowly, would cause one launch after another.
+            let is_like_new = node.unused_since.is_some_and(|created_at| created_at >= claim.created_at);
+            if node.max_volume_size < claim.size && !is_like_new {
+                let values = vec![node.name.clone()];
+                requirements.push(NodeRequirement {
+                    field: Field::Name,
+                    operator: NodeOperator::NotIn,
+                    values,
+                });
+            }
+        }
         (!requirements.is_empty()).then(|| NodeSelector(vec![NodeSelectorTerm { requirements }]))
     }
 }
 
-impl Room {
-    fn of(facts: &Facts, class: &Arc<str>) -> Self {
-        // Local storage has an object for each node, so they are looked up by one of their labels.
+impl ClassCapacity {
+    fn from_facts(facts: &Facts, class: &Arc<str>) -> Self {
+        // Local storage has one object for each node, so index the objects by their first label to avoid a quadratic
+        // scan.
         let mut by_label: BTreeMap<_, Vec<&CapacityFacts>> = BTreeMap::new();
         let mut zones: BTreeMap<_, i128> = BTreeMap::new();
-        for (_, one) in facts.capacities.iter().filter(|(_, one)| one.class == *class) {
-            let label = one.nodes.labels.first_key_value();
-            by_label.entry(label).or_default().push(one);
-            let alone = one.nodes.labels.len() == 1 && one.nodes.requirements.is_empty();
-            if let Some((label, zone)) = label.filter(|(label, _)| alone && label.ends_with("/zone")) {
-                let largest = zones.entry((label.clone(), zone.clone())).or_default();
-                *largest = one.largest.max(*largest);
+        for (_, capacity) in facts.capacities.iter().filter(|(_, capacity)| capacity.class == *class) {
+            let first_label = capacity.nodes.labels.first_key_value();
+            by_label.entry(first_label).or_default().push(capacity);
+
+            // An object that selects nothing but a zone also applies to future nodes in that zone.
+            let has_single_label = capacity.nodes.labels.len() == 1 && capacity.nodes.requirements.is_empty();
+            if let Some((label, zone)) = first_label
+                && has_single_label
+                && label.ends_with("/zone")
+            {
+                let max_volume_size = zones.entry((label.clone(), zone.clone())).or_default();
+                *max_volume_size = capacity.max_volume_size.max(*max_volume_size);
             }
         }
+
         let claims = facts.claims.iter().filter(|(_, claim)| claim.class == *class);
-        let used: BTreeSet<&str> = claims.filter_map(|(_, claim)| claim.node.as_deref()).collect();
-        let room = |node: &KubeNode| {
-            let labels = node.labels.iter().map(Some).chain([None]);
-            let near = labels.filter_map(|label| by_label.get(&label)).flatten();
-            let sizes = near.filter(|one| one.nodes.matches(&node.labels)).map(|one| one.largest);
-            NodeRoom {
+        let used_nodes: BTreeSet<&str> =
+            claims.filter_map(|(_, claim)| claim.selected_node.as_deref()).collect();
+
+        let mut nodes = Vec::with_capacity(facts.nodes.good.len());
+        for (_, NodeFacts { node, .. }) in facts.nodes.iter() {
+            // The key `None` holds the objects whose selector has no `matchLabels`.
+            let keys = node.labels.iter().map(Some).chain([None]);
+            let sizes = keys
+                .filter_map(|key| by_label.get(&key))
+                .flatten()
+                .filter(|capacity| capacity.nodes.matches(&node.labels))
+                .map(|capacity| capacity.max_volume_size);
+            nodes.push(NodeCapacity {
                 name: node.id.as_str().into(),
-                largest: sizes.max().unwrap_or(0),
-                unused_since: (!used.contains(node.id.as_str())).then_some(node.created_at),
-            }
-        };
-        Self { nodes: facts.nodes.iter().map(|(_, node)| room(&node.node)).collect(), zones }
+                max_volume_size: sizes.max().unwrap_or(0),
+                unused_since: if used_nodes.contains(node.id.as_str()) {
+                    None
+                } else {
+                    Some(node.created_at)
+                },
+            });
+        }
+        Self { nodes, zones }
     }
 }

@@ -1,7 +1,12 @@
-//! A claim for whole devices of a class becomes a request for a resource, and nodes have as much of it as their
-//! ResourceSlices list. Any other claim cannot be judged.
+//! Models dynamic resource allocation (DRA) with ordinary resources, so that the planner needs no special support.
+//!
+//! A claim for whole devices of a class becomes a request for a resource that is named after the class. Each node has
+//! as much of that resource as its ResourceSlices list. Shared claims, and claims for all devices of a node, also
+//! become affinity rules. A pod with any other kind of claim is marked as unsupported.
 
-use super::devices::{Device, DeviceClaim, DeviceClaimFacts, DeviceFacts, Pool, SliceFacts};
+use super::devices::{
+    Device, DeviceClaim, DeviceClaimFacts, DeviceFacts, DevicePool, DeviceRequest, SliceFacts,
+};
 use super::facts::{Facts, Key, Named};
 use ostler_model::kube::{
     AffinityTerm, DEVICE_CLASS, DeviceClasses, Field, HOSTNAME, KubeNode, LabelOperator, LabelRequirement,
@@ -11,111 +16,133 @@ use ostler_model::{NodeId, Quantity, Resources};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// How many pending pods name each ResourceClaim.
-pub(super) type Sharers = BTreeMap<Key, usize>;
+/// The number of pending pods that share each ResourceClaim.
+pub(super) type SharerCounts = BTreeMap<Key, usize>;
 
-pub(super) fn sharers(facts: &Facts) -> Sharers {
-    let mut sharers = Sharers::new();
+pub(super) fn count_sharers(facts: &Facts) -> SharerCounts {
+    // The counts matter only for unallocated claims, so skip the scan of all pods if there is none.
+    let mut sharers = SharerCounts::new();
     if facts.devices.claims.iter().all(|(_, claim)| !claim.allocated.is_empty()) {
         return sharers;
     }
 
     for ((namespace, _), pod) in facts.pods.iter().filter(|(_, pod)| pod.node.is_none()) {
-        for name in pod.devices.iter().filter(|one| one.is_shared()).filter_map(|one| one.claim.as_deref()) {
-            *sharers.entry((namespace.clone(), name.into())).or_default() += 1;
+        for entry in pod.devices.iter().filter(|entry| entry.is_shared()) {
+            if let Some(name) = entry.claim.as_deref() {
+                *sharers.entry((namespace.clone(), name.into())).or_default() += 1;
+            }
         }
     }
     sharers
 }
 
+/// The devices of all nodes, counted as resources.
 #[derive(Debug, Default)]
-pub(super) struct Devices {
+pub(super) struct DeviceInventory {
+    /// The objects from which the other fields were computed.
     facts: DeviceFacts,
-    sharers: Sharers,
-    /// By node, under the names of their classes and as extended resources. Withheld ones are left out.
+    sharers: SharerCounts,
+    /// The devices of each node, under the names of their classes and as extended resources. Excludes `withheld`.
     offered: BTreeMap<String, Resources>,
-    /// The devices that are in use in a way that the requests of pods do not show.
+    /// The devices of each node that are in use without any pod's requests showing that, such as those of a shared
+    /// claim.
     withheld: BTreeMap<String, Resources>,
-    /// The nodes of the devices that are in use.
-    hosts: BTreeMap<(Pool, String), String>,
-    /// Classes with a device that is shared, partitioned or not on one node.
-    uncountable: BTreeSet<Arc<str>>,
+    /// The node of each allocated device, by its pool and name.
+    node_by_device: BTreeMap<(DevicePool, String), String>,
+    /// The classes that have a device that is shareable, partitioned or not local to one node.
+    uncountable_classes: BTreeSet<Arc<str>>,
 }
 
-impl Devices {
-    /// Takes in the facts, and says whether they have changed.
-    pub(super) fn follow(&mut self, facts: &DeviceFacts, sharers: Sharers) -> bool {
+/// Under which resource the requests of a pod account for an allocated device.
+struct Usage<'a> {
+    /// The class whose resource the pod requests, if any.
+    class: Option<&'a str>,
+    /// Whether the pod requests the device as an extended resource.
+    is_extended: bool,
+}
+
+impl DeviceInventory {
+    /// Recomputes the inventory if its inputs have changed, and returns whether they have.
+    pub(super) fn update(&mut self, facts: &DeviceFacts, sharers: SharerCounts) -> bool {
         if self.facts == *facts && self.sharers == sharers {
             return false;
         }
         *self = Self { facts: facts.clone(), sharers, ..Self::default() };
 
-        let mut in_use = BTreeMap::new();
+        let mut usages = BTreeMap::new();
         for (_, claim) in facts.claims.iter() {
-            let held = claim.allocated.iter();
-            in_use.extend(
-                held.map(|(pool, name, class)| ((pool, name), (class.as_deref(), claim.is_extended))),
-            );
+            for device in &claim.allocated {
+                let usage = Usage { class: device.counted_as.as_deref(), is_extended: claim.is_extended };
+                usages.insert((&device.pool, &device.name), usage);
+            }
         }
 
-        for (pool, device) in current(&facts.slices) {
-            let used = in_use.get(&(pool, &device.name));
-            self.hosts.extend(
-                used.and(device.node.clone()).map(|node| ((pool.clone(), device.name.clone()), node)),
-            );
-
-            for ((_, name), class) in
-                facts.classes.iter().filter(|(_, class)| class.selects(&device.attributes))
+        for (pool, device) in current_devices(&facts.slices) {
+            let usage = usages.get(&(pool, &device.name));
+            if usage.is_some()
+                && let Some(node) = &device.node
             {
+                self.node_by_device.insert((pool.clone(), device.name.clone()), node.clone());
+            }
+
+            let classes = facts.classes.iter().filter(|(_, class)| class.selects(&device.attributes));
+            for ((_, class_name), class) in classes {
                 let Some(node) = &device.node else {
-                    self.uncountable.insert(name.clone());
+                    self.uncountable_classes.insert(class_name.clone());
                     continue;
                 };
 
-                self.count(node, resource(name), used.is_none_or(|(as_class, _)| *as_class == Some(&**name)));
+                // A device can count under several resources. Once allocated, it stays offered only under the one that
+                // its pod requests, so that it is not handed out again under another.
+                let is_offered = usage.is_none_or(|usage| usage.class == Some(&**class_name));
+                self.count_device(node, class_resource(class_name), is_offered);
                 if let Some(extended) = class.extended_resource.as_deref() {
-                    self.count(node, extended.into(), used.is_none_or(|(_, is_extended)| *is_extended));
+                    self.count_device(node, extended.into(), usage.is_none_or(|usage| usage.is_extended));
                 }
             }
         }
         true
     }
 
-    fn count(&mut self, node: &str, resource: Arc<str>, is_offered: bool) {
+    fn count_device(&mut self, node: &str, resource: Arc<str>, is_offered: bool) {
         let devices = if is_offered { &mut self.offered } else { &mut self.withheld };
         devices.entry(node.to_owned()).or_default().add(&Resources([(resource, Quantity::ONE)].into()));
     }
 
-    pub(super) fn classes(&self) -> DeviceClasses {
+    /// The extended resource of each DeviceClass that has one, by the class's own resource name.
+    pub(super) fn extended_resources(&self) -> DeviceClasses {
         let classes = self.facts.classes.iter();
         classes
             .filter_map(|((_, name), class)| {
-                Some((resource(name), class.extended_resource.as_deref()?.into()))
+                Some((class_resource(name), class.extended_resource.as_deref()?.into()))
             })
             .collect()
     }
 
-    /// What a device plugin provides is never withheld.
+    /// The withheld devices of each existing node. A resource that a device plugin provides is never withheld.
     pub(super) fn withheld(&self, facts: &Facts) -> BTreeMap<NodeId, Resources> {
-        let of_node = |(name, devices): (&String, &Resources)| {
-            let node = &facts.nodes.get("", name)?.node;
+        let mut withheld = BTreeMap::new();
+        for (node_name, devices) in &self.withheld {
+            let Some(node_facts) = facts.nodes.get("", node_name) else { continue };
+            let node = &node_facts.node;
             let mut devices = devices.clone();
             devices
                 .0
                 .retain(|name, _| name.starts_with(DEVICE_CLASS) || node.allocatable.get(name).is_zero());
-            Some((node.id.clone(), devices))
-        };
-        self.withheld.iter().filter_map(of_node).collect()
+            withheld.insert(node.id.clone(), devices);
+        }
+        withheld
     }
 
-    /// Only ResourceSlices say which devices a node has.
-    pub(super) fn equip(&self, mut node: KubeNode) -> KubeNode {
-        // Any write would copy the map, which nodes of one size share.
+    /// Returns the node with its offered devices added to its allocatable resources.
+    pub(super) fn add_to_node(&self, mut node: KubeNode) -> KubeNode {
+        // Only ResourceSlices determine the class resources. Check before removing any, because every write copies the
+        // map, which nodes of the same size share.
         if node.allocatable.0.keys().any(|name| name.starts_with(DEVICE_CLASS)) {
             node.allocatable.0.retain(|name, _| !name.starts_with(DEVICE_CLASS));
         }
 
-        // Where a device plugin provides the resource, the scheduler uses that.
+        // If a device plugin provides the same extended resource, the scheduler uses the plugin's count.
         for (name, count) in self.offered.get(node.id.as_str()).into_iter().flat_map(|offered| &offered.0) {
             if node.allocatable.get(name).is_zero() {
                 node.allocatable.0.insert(name.clone(), *count);
@@ -124,16 +151,19 @@ impl Devices {
         node
     }
 
-    /// Adds the devices of these claims to the requests of their pod.
-    pub(super) fn request(&self, claims: &[DeviceClaim], spec: &mut PodSpec) {
+    /// Adds the requests and affinity rules for a pod's `resourceClaims` to its spec, or marks the spec as unsupported.
+    pub(super) fn add_claims(&self, claims: &[DeviceClaim], spec: &mut PodSpec) {
         for claim in claims {
-            if let Err(why) = self.add(claim, spec) {
-                spec.unjudged.get_or_insert_with(|| format!("its device claim {} {why}", claim.name).into());
+            if let Err(reason) = self.add_claim(claim, spec) {
+                spec.unjudged
+                    .get_or_insert_with(|| format!("its device claim {} {reason}", claim.name).into());
             }
         }
     }
 
-    fn add(&self, entry: &DeviceClaim, spec: &mut PodSpec) -> Result<(), String> {
+    /// An error completes the sentence "its device claim NAME …".
+    fn add_claim(&self, entry: &DeviceClaim, spec: &mut PodSpec) -> Result<(), String> {
+        // Use the template until the pod's ResourceClaim has been created from it.
         let name = entry.claim.as_deref().unwrap_or_default();
         let claim = self.facts.claims.get(&spec.namespace, name);
         let requests = match (claim, &entry.template) {
@@ -145,86 +175,104 @@ impl Devices {
                     .ok_or_else(|| format!("needs ResourceClaimTemplate {template}, which does not exist"))?
             }
         };
-        let requests = requests.as_ref().map_err(|why| *why)?;
+        let requests = requests.as_ref().map_err(|reason| *reason)?;
 
-        // Labels that no selector asks for are dropped later.
-        let user = if entry.is_shared() { format!("{}/{name}", spec.namespace) } else { String::new() };
-        spec.labels.extend(requests.values().map(|(class, _)| (resource(class), user.as_str().into())));
-
-        if let Some(claim) = claim.filter(|claim| entry.is_shared() && !claim.allocated.is_empty()) {
-            return self.tie_to_its_node(claim, spec);
+        // Label the pod with each class that it uses, for the anti-affinity below. Unused labels are dropped later.
+        let shared_claim =
+            if entry.is_shared() { format!("{}/{name}", spec.namespace) } else { String::new() };
+        for request in requests.values() {
+            spec.labels.insert(class_resource(&request.class), shared_claim.as_str().into());
         }
 
-        // Pods that share a claim must share a node, and each requests its part of the devices.
+        if let Some(claim) = claim
+            && entry.is_shared()
+            && !claim.allocated.is_empty()
+        {
+            return self.pin_to_claim_node(claim, spec);
+        }
+
+        // Pods that share an unallocated claim must be placed on one node, and each requests its share of the devices.
         let sharers =
             self.sharers.get(&(spec.namespace.clone(), name.into())).map_or(1, |&count| count.max(1));
         if sharers > 1 {
-            let label = (Arc::from(format!("resourceclaim/{user}")), Arc::from(""));
+            let label = (Arc::from(format!("resourceclaim/{shared_claim}")), Arc::from(""));
             spec.labels.extend([label.clone()]);
-            spec.affinity.push(on_host(LabelSelector { labels: [label].into(), ..LabelSelector::default() }));
+            spec.affinity
+                .push(same_node_term(LabelSelector { labels: [label].into(), ..LabelSelector::default() }));
         }
 
-        for (class, count) in requests.values() {
-            let allocated =
-                claim.iter().flat_map(|claim| &claim.allocated).filter(|(.., of)| of.as_ref() == Some(class));
+        for DeviceRequest { class, count } in requests.values() {
+            // A request for all devices of a node counts as those that it was allocated, or else as one.
+            let allocated = claim
+                .iter()
+                .flat_map(|claim| &claim.allocated)
+                .filter(|device| device.counted_as.as_ref() == Some(class));
             let devices = Quantity::units(count.unwrap_or_else(|| allocated.count().max(1) as i64));
-            let part = Quantity::ten_thousandths((devices.as_ten_thousandths() / sharers as i128).max(1));
+            let share = Quantity::ten_thousandths((devices.as_ten_thousandths() / sharers as i128).max(1));
+            spec.requests.add(&Resources([(class_resource(class), share)].into()));
 
-            spec.requests.add(&Resources([(resource(class), part)].into()));
-            spec.anti_affinity.extend(count.is_none().then(|| on_host(other_users(class, &user))));
+            // A request for all devices also excludes every other user of the class from the node.
+            if count.is_none() {
+                spec.anti_affinity.push(same_node_term(other_users_selector(class, &shared_claim)));
+            }
         }
-        requests.values().try_for_each(|(class, _)| self.check(class))
+
+        for request in requests.values() {
+            self.check_class(&request.class)?;
+        }
+        Ok(())
     }
 
-    /// The devices of an allocated claim that pods share are withheld, so the pods request none.
-    fn tie_to_its_node(&self, claim: &DeviceClaimFacts, spec: &mut PodSpec) -> Result<(), String> {
-        let host = claim
+    /// Requires the pod to run on the node of a shared claim that is already allocated. The claim's devices are
+    /// withheld from that node, so the pod requests none.
+    fn pin_to_claim_node(&self, claim: &DeviceClaimFacts, spec: &mut PodSpec) -> Result<(), String> {
+        let node = claim
             .allocated
             .iter()
-            .find_map(|(pool, device, _)| self.hosts.get(&(pool.clone(), device.clone())));
-        let host = host.ok_or("holds devices that are not on one node")?;
-        let rule = NodeRequirement {
+            .find_map(|device| self.node_by_device.get(&(device.pool.clone(), device.name.clone())))
+            .ok_or("holds devices that are not on one node")?;
+        let requirement = NodeRequirement {
             field: Field::Name,
             operator: NodeOperator::In,
-            values: vec![host.as_str().into()],
+            values: vec![node.as_str().into()],
         };
 
         let selector =
             spec.node_affinity.get_or_insert_with(|| NodeSelector(vec![NodeSelectorTerm::default()]));
-        selector.0.iter_mut().for_each(|term| term.requirements.push(rule.clone()));
+        for term in &mut selector.0 {
+            term.requirements.push(requirement.clone());
+        }
         Ok(())
     }
 
-    fn check(&self, class: &str) -> Result<(), String> {
+    /// Fails if the devices of this class cannot be counted as a resource.
+    fn check_class(&self, class: &str) -> Result<(), String> {
         if self.facts.classes.get("", class).is_none() {
             return Err(format!(
                 "needs DeviceClass {class}, which is missing or has an unsupported selector"
             ));
         }
-        if self.uncountable.contains(class) {
+        if self.uncountable_classes.contains(class) {
             return Err(format!("needs DeviceClass {class}, which has shared or partitioned devices"));
         }
         Ok(())
     }
 }
 
-/// The pods that claim devices of the class, except through this shared claim.
-fn other_users(class: &str, shared: &str) -> LabelSelector {
-    let rule = |operator, value: Option<&str>| LabelRequirement {
-        key: resource(class),
-        operator,
-        values: value.into_iter().map(Arc::from).collect(),
-    };
-    let except = (!shared.is_empty()).then(|| rule(LabelOperator::NotIn, Some(shared)));
-
-    LabelSelector {
-        requirements: except.into_iter().chain([rule(LabelOperator::Exists, None)]).collect(),
-        ..LabelSelector::default()
+/// Selects the pods that use devices of the class, except through `shared_claim`. That is empty for an unshared claim.
+fn other_users_selector(class: &str, shared_claim: &str) -> LabelSelector {
+    let key = class_resource(class);
+    let mut requirements = Vec::new();
+    if !shared_claim.is_empty() {
+        let values = vec![shared_claim.into()];
+        requirements.push(LabelRequirement { key: key.clone(), operator: LabelOperator::NotIn, values });
     }
+    requirements.push(LabelRequirement { key, operator: LabelOperator::Exists, values: Vec::new() });
+    LabelSelector { requirements, ..LabelSelector::default() }
 }
 
-/// Such pods of any namespace on the same node.
-fn on_host(selector: LabelSelector) -> AffinityTerm {
+/// An affinity term for the selected pods of any namespace on the same node.
+fn same_node_term(selector: LabelSelector) -> AffinityTerm {
     AffinityTerm {
         selector: Some(selector),
         namespaces: BTreeSet::new(),
@@ -233,8 +281,8 @@ fn on_host(selector: LabelSelector) -> AffinityTerm {
     }
 }
 
-/// The devices of the newest generation of each pool.
-fn current(slices: &Named<SliceFacts>) -> impl Iterator<Item = (&Pool, &Device)> {
+/// The devices of the newest generation of each device pool.
+fn current_devices(slices: &Named<SliceFacts>) -> impl Iterator<Item = (&DevicePool, &Device)> {
     let mut newest = BTreeMap::new();
     for (_, slice) in slices.iter() {
         let generation = newest.entry(&slice.pool).or_insert(slice.generation);
@@ -245,6 +293,7 @@ fn current(slices: &Named<SliceFacts>) -> impl Iterator<Item = (&Pool, &Device)>
     slices.flat_map(|(_, slice)| slice.devices.iter().map(|device| (&slice.pool, device)))
 }
 
-fn resource(class: &str) -> Arc<str> {
+/// The name of the resource that stands for the devices of a class.
+fn class_resource(class: &str) -> Arc<str> {
     format!("{DEVICE_CLASS}{class}").into()
 }

@@ -1,76 +1,98 @@
-//! Reads the objects of dynamic resource allocation. `device_use.rs` says what they mean for pods and nodes.
+//! Parses the ResourceClaims, ResourceClaimTemplates and ResourceSlices of dynamic resource allocation (DRA).
+//! `device_use` turns them into the resources of pods and nodes.
 
 use super::device_class::{DRIVER, DeviceClassFacts};
 use super::facts::Named;
-use super::{annotation, typed};
+use super::{annotation, deserialize};
 use k8s_openapi::api::{core::v1 as core, resource::v1 as resource};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// Marks a claim that was created from a template, for one pod.
-const OF_POD: &str = "resource.kubernetes.io/pod-claim-name";
-/// Marks a claim that the scheduler has created for the extended resources of a pod.
-const OF_EXTENDED: &str = "resource.kubernetes.io/extended-resource-claim";
+/// The annotation of a claim that was created from a template, for one pod.
+const POD_CLAIM_ANNOTATION: &str = "resource.kubernetes.io/pod-claim-name";
+/// The annotation of a claim that the scheduler has created for a pod's extended resources.
+const EXTENDED_CLAIM_ANNOTATION: &str = "resource.kubernetes.io/extended-resource-claim";
 
-/// Driver and name of a pool of devices.
-pub(super) type Pool = (String, String);
-/// Class and count of each request by its name, or why that does not describe the claim. Without a count, it is for all devices of a node.
-pub(super) type Requests = Result<BTreeMap<String, (String, Option<i64>)>, &'static str>;
+/// Identifies a pool of devices as `(driver, pool name)`.
+pub(super) type DevicePool = (String, String);
+/// The requests of a claim by name, or why Ostler does not support the claim.
+pub(super) type DeviceRequests = Result<BTreeMap<String, DeviceRequest>, &'static str>;
 
-/// All objects of `resource.k8s.io`.
+/// A request for whole devices of one class.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeviceRequest {
+    pub(super) class: String,
+    /// `None` requests all such devices of a node.
+    pub(super) count: Option<i64>,
+}
+
+/// The parsed objects of the API group `resource.k8s.io`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DeviceFacts {
     pub classes: Named<DeviceClassFacts>,
     pub slices: Named<SliceFacts>,
     pub claims: Named<DeviceClaimFacts>,
-    pub templates: Named<Requests>,
+    pub templates: Named<DeviceRequests>,
 }
 
 /// An entry of a pod's `resourceClaims`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeviceClaim {
     pub(super) name: String,
+    /// The name of the ResourceClaimTemplate, unless the entry names a claim directly.
     pub(super) template: Option<String>,
-    /// The ResourceClaim that it names, or that was created from the template.
+    /// The ResourceClaim that the entry names, or that was created from its template.
     pub(super) claim: Option<String>,
 }
 
 impl DeviceClaim {
-    /// Do all pods of its template use the same devices?
+    /// Whether the entry names a claim directly, so that all replicas of the pod use the same devices.
     pub(super) const fn is_shared(&self) -> bool {
         self.template.is_none()
     }
 }
 
-/// What is kept of a ResourceClaim.
+/// The fields of a ResourceClaim that Ostler needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeviceClaimFacts {
-    pub(super) requests: Requests,
-    /// Its devices by pool and name, each with the class under which the requests of its pod count it.
-    pub(super) allocated: Vec<(Pool, String, Option<String>)>,
-    /// Its pod requests the devices as a resource of its containers.
+    pub(super) requests: DeviceRequests,
+    /// Excludes devices that are allocated for admin access, which stay available to others.
+    pub(super) allocated: Vec<AllocatedDevice>,
+    /// Whether the claim's pod requests the devices as an extended resource of its containers.
     pub(super) is_extended: bool,
 }
 
-/// What is kept of a ResourceSlice.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct AllocatedDevice {
+    pub(super) pool: DevicePool,
+    pub(super) name: String,
+    /// The class under which a pod's requests account for the device. `None` unless the claim is supported and was
+    /// created from a template.
+    pub(super) counted_as: Option<String>,
+}
+
+/// The fields of a ResourceSlice that Ostler needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SliceFacts {
-    pub(super) pool: Pool,
+    pub(super) pool: DevicePool,
     pub(super) generation: i64,
     pub(super) devices: Vec<Device>,
 }
 
+/// A device in a ResourceSlice.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Device {
     pub(super) name: String,
+    /// The attributes by `DOMAIN/NAME`, and the driver's name under [`DRIVER`].
     pub(super) attributes: BTreeMap<String, Value>,
-    /// `None` unless it is a whole device for one claim on one node.
+    /// The device's node. `None` if the device is shareable, partitioned or not local to one node.
     pub(super) node: Option<String>,
 }
 
+/// Converts a pod's `resourceClaims`. The status names the claims that were created from templates.
 pub(super) fn device_claims(spec: &core::PodSpec, status: Option<&core::PodStatus>) -> Vec<DeviceClaim> {
     let statuses = status.and_then(|status| status.resource_claim_statuses.as_deref()).unwrap_or_default();
-    let read = |claim: &core::PodResourceClaim| {
+    let convert = |claim: &core::PodResourceClaim| {
         let status = statuses.iter().find(|status| status.name == claim.name);
         DeviceClaim {
             name: claim.name.clone(),
@@ -78,75 +100,111 @@ pub(super) fn device_claims(spec: &core::PodSpec, status: Option<&core::PodStatu
             claim: claim.resource_claim_name.clone().or_else(|| status?.resource_claim_name.clone()),
         }
     };
-    spec.resource_claims.iter().flatten().map(read).collect()
+    spec.resource_claims.iter().flatten().map(convert).collect()
 }
 
-/// Reads a ResourceClaimTemplate.
-pub fn claim_template(object: Value) -> Result<Option<Requests>, String> {
-    let template: resource::ResourceClaimTemplate = typed(object)?;
-    Ok(Some(requests(template.spec.and_then(|spec| spec.spec))))
+/// Parses a ResourceClaimTemplate.
+pub fn claim_template(object: Value) -> Result<Option<DeviceRequests>, String> {
+    let template: resource::ResourceClaimTemplate = deserialize(object)?;
+    Ok(Some(device_requests(template.spec.and_then(|spec| spec.spec))))
 }
 
-/// Reads a ResourceClaim.
+/// Parses a ResourceClaim.
 pub fn device_claim(object: Value) -> Result<Option<DeviceClaimFacts>, String> {
-    let resource::ResourceClaim { metadata, spec, status } = typed(object)?;
-    let requests = requests(spec);
-    let counted = requests.as_ref().ok().filter(|_| annotation(&metadata, &[OF_POD]).is_some());
-    let results = status.and_then(|status| status.allocation?.devices?.results).into_iter().flatten();
-    let allocated = results.filter(|one| one.admin_access != Some(true)).map(|one| {
-        let class = counted.and_then(|requests| requests.get(&one.request)).map(|(class, _)| class.clone());
-        ((one.driver, one.pool), one.device, class)
-    });
-    let is_extended = annotation(&metadata, &[OF_EXTENDED]).is_some();
-    Ok(Some(DeviceClaimFacts { allocated: allocated.collect(), requests, is_extended }))
+    let resource::ResourceClaim { metadata, spec, status } = deserialize(object)?;
+    let requests = device_requests(spec);
+    let is_from_template = annotation(&metadata, &[POD_CLAIM_ANNOTATION]).is_some();
+    let is_extended = annotation(&metadata, &[EXTENDED_CLAIM_ANNOTATION]).is_some();
+
+    let mut allocated = Vec::new();
+    let results = status.and_then(|status| status.allocation?.devices?.results).unwrap_or_default();
+    for result in results.into_iter().filter(|result| result.admin_access != Some(true)) {
+        let counted_as = match &requests {
+            Ok(requests) if is_from_template => {
+                requests.get(&result.request).map(|request| request.class.clone())
+            }
+            _ => None,
+        };
+        allocated.push(AllocatedDevice {
+            pool: (result.driver, result.pool),
+            name: result.device,
+            counted_as,
+        });
+    }
+    Ok(Some(DeviceClaimFacts { requests, allocated, is_extended }))
 }
 
-fn requests(spec: Option<resource::ResourceClaimSpec>) -> Requests {
+fn device_requests(spec: Option<resource::ResourceClaimSpec>) -> DeviceRequests {
     let claim = spec.and_then(|spec| spec.devices).unwrap_or_default();
     if has_any(&claim.constraints) {
         return Err("has constraints");
     }
-    let read = |request: resource::DeviceRequest| match request.exactly {
-        None => Err("lists alternatives"),
-        Some(one) if has_any(&one.selectors) => Err("has selectors"),
-        Some(one) if has_any(&one.tolerations) => Err("has tolerations"),
-        Some(one) if one.capacity.is_some() => Err("requests capacity of a device"),
-        Some(one) if one.admin_access == Some(true) => Err("requests admin access"),
-        Some(one) if one.allocation_mode.as_deref() == Some("All") => {
-            Ok((request.name, (one.device_class_name, None)))
-        }
-        Some(one) if one.allocation_mode.as_ref().is_some_and(|mode| mode != "ExactCount") => {
-            Err("requests no exact count")
-        }
-        Some(one) => Ok((request.name, (one.device_class_name, Some(one.count.unwrap_or(1).max(1))))),
+
+    let mut requests = BTreeMap::new();
+    for request in claim.requests.unwrap_or_default() {
+        let exact = request.exactly.ok_or("lists alternatives")?;
+        requests.insert(request.name, device_request(exact)?);
+    }
+    Ok(requests)
+}
+
+/// Converts a request, or says which unsupported feature it uses.
+fn device_request(request: resource::ExactDeviceRequest) -> Result<DeviceRequest, &'static str> {
+    if has_any(&request.selectors) {
+        return Err("has selectors");
+    }
+    if has_any(&request.tolerations) {
+        return Err("has tolerations");
+    }
+    if request.capacity.is_some() {
+        return Err("requests capacity of a device");
+    }
+    if request.admin_access == Some(true) {
+        return Err("requests admin access");
+    }
+
+    let count = match request.allocation_mode.as_deref() {
+        Some("All") => None,
+        None | Some("ExactCount") => Some(request.count.unwrap_or(1).max(1)),
+        Some(_) => return Err("requests no exact count"),
     };
-    claim.requests.into_iter().flatten().map(read).collect()
+    Ok(DeviceRequest { class: request.device_class_name, count })
 }
 
 fn has_any<T>(list: &Option<Vec<T>>) -> bool {
     list.as_ref().is_some_and(|list| !list.is_empty())
 }
 
-/// Reads a ResourceSlice, without its tainted devices.
+/// Parses a ResourceSlice. Tainted devices are left out.
 pub fn slice(object: Value) -> Result<Option<SliceFacts>, String> {
-    let resource::ResourceSlice { spec, .. } = typed(object)?;
-    let read = |device: resource::Device| {
-        let qualified = |key: String| if key.contains('/') { key } else { format!("{}/{key}", spec.driver) };
-        let attributes = device.attributes.into_iter().flatten();
-        let attributes = attributes.filter_map(|(key, value)| {
-            let value =
-                value.string.map(Value::from).or(value.int.map(Value::from)).or(value.bool.map(Value::from));
-            Some((qualified(key), value?))
-        });
-        let whole = device.allow_multiple_allocations != Some(true) && !has_any(&device.consumes_counters);
-        Device {
-            name: device.name,
-            attributes: attributes.chain([(DRIVER.to_owned(), spec.driver.as_str().into())]).collect(),
-            node: device.node_name.or_else(|| spec.node_name.clone()).filter(|_| whole),
-        }
-    };
-    let usable =
-        |device: &resource::Device| device.taints.iter().flatten().all(|taint| taint.effect == "None");
-    let devices = spec.devices.into_iter().flatten().filter(usable).map(read).collect();
+    let resource::ResourceSlice { spec, .. } = deserialize(object)?;
+    let devices = spec
+        .devices
+        .into_iter()
+        .flatten()
+        .filter(|device| device.taints.iter().flatten().all(|taint| taint.effect == "None"))
+        .map(|device| slice_device(device, &spec.driver, spec.node_name.as_ref()))
+        .collect();
     Ok(Some(SliceFacts { pool: (spec.driver, spec.pool.name), generation: spec.pool.generation, devices }))
+}
+
+fn slice_device(device: resource::Device, driver: &str, slice_node: Option<&String>) -> Device {
+    let mut attributes = BTreeMap::new();
+    for (name, attribute) in device.attributes.unwrap_or_default() {
+        let value = attribute
+            .string
+            .map(Value::from)
+            .or(attribute.int.map(Value::from))
+            .or(attribute.bool.map(Value::from));
+        let Some(value) = value else { continue };
+
+        // An attribute without a domain belongs to the driver's domain.
+        let key = if name.contains('/') { name } else { format!("{driver}/{name}") };
+        attributes.insert(key, value);
+    }
+    attributes.insert(DRIVER.to_owned(), driver.into());
+
+    let is_whole = device.allow_multiple_allocations != Some(true) && !has_any(&device.consumes_counters);
+    let node = if is_whole { device.node_name.or_else(|| slice_node.cloned()) } else { None };
+    Device { name: device.name, attributes, node }
 }

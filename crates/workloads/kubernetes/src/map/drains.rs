@@ -1,7 +1,7 @@
-//! The facts that `ostler_drain` decides on.
+//! Converts the cached nodes and pods to the input of `ostler_drain`, which decides which pods to evict next.
 
 use super::facts::Facts;
-use super::join::described;
+use super::join::build_pod;
 use super::load;
 use super::pod::PodFacts;
 use ostler_drain::{App, Cluster, Drain, DrainPod, Replica};
@@ -10,19 +10,19 @@ use ostler_model::kube::moves::Surge;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// A Deployment, or one of Argo's Rollouts, names its ReplicaSets after itself and the hash in this label of their pods.
-const TEMPLATE_HASHES: [&str; 2] = ["pod-template-hash", "rollouts-pod-template-hash"];
+/// The pod labels with the template hash. A Deployment or an Argo Rollout names its ReplicaSets `NAME-HASH`.
+const TEMPLATE_HASH_LABELS: [&str; 2] = ["pod-template-hash", "rollouts-pod-template-hash"];
 
 impl Facts {
-    /// The nodes that are being drained, each with those of `pods` that are on it.
+    /// The draining nodes, each with those of `pods` that are bound to it.
     pub(crate) fn drains<'p>(&self, pods: impl Iterator<Item = &'p Arc<PodFacts>>) -> Vec<Drain> {
-        let mut unreadable = load::unreadable(self);
+        let mut unreadable = load::unreadable_pods(self);
         let mut drains = BTreeMap::new();
         for facts in self.nodes.good.values() {
-            let Some(marks) = facts.drain.clone() else { continue };
+            let Some(annotations) = facts.drain.clone() else { continue };
             let drain = Drain {
                 node: facts.node.id.clone(),
-                marks,
+                marks: annotations,
                 is_silent: facts.silent,
                 is_held: facts.node.held.is_some(),
                 pods: Vec::new(),
@@ -36,8 +36,9 @@ impl Facts {
 
         for pod in pods {
             if let Some(drain) = pod.node.as_ref().and_then(|node| drains.get_mut(node)) {
-                // After a restart, a drain waits until it is known whether a surge has begun.
-                drain.pods.push(pod.for_a_drain(self.surge_of(pod, Surge::Possible)));
+                // After a restart, a surge may already have begun. Assuming that one is possible keeps the pod from
+                // being evicted until its Deployment has been read.
+                drain.pods.push(pod.for_a_drain(self.surge_state(pod, Surge::Possible)));
             }
         }
         drains.into_values().collect()
@@ -45,14 +46,14 @@ impl Facts {
 }
 
 impl PodFacts {
-    /// `surge` is what the pod's Deployment allows, if the pod asks for its successor to start first.
+    /// Converts the pod for the drain logic. `surge` is `None` unless the pod moves by starting its replacement first.
     pub fn for_a_drain(&self, surge: Option<Surge>) -> DrainPod {
-        let mut pod = described(self, self.created_at);
+        let mut pod = build_pod(self, self.created_at);
         pod.eviction.surge = surge;
         DrainPod {
             pod,
             spec: self.spec.clone(),
-            app: name_of_app(self).map(|name| (self.spec.namespace.clone(), name.into())),
+            app: app_name(self).map(|name| (self.spec.namespace.clone(), name.into())),
             is_ready: self.is_ready,
             gone_by: self.gone_by,
             evict_daemon: self.evict_daemon,
@@ -66,9 +67,7 @@ impl Cluster for Facts {
             apps.iter().map(|(namespace, name)| ((&**namespace, &**name), Vec::new())).collect();
 
         for pod in self.pods.good.values().filter(|pod| pod.gone_by.is_none()) {
-            if let Some(app) =
-                name_of_app(pod).and_then(|name| members.get_mut(&(&*pod.spec.namespace, name)))
-            {
+            if let Some(app) = app_name(pod).and_then(|name| members.get_mut(&(&*pod.spec.namespace, name))) {
                 app.push(Replica {
                     uid: pod.uid.clone(),
                     node: pod.node.clone(),
@@ -85,14 +84,15 @@ impl Cluster for Facts {
     }
 }
 
-/// During a rollout, the pods of all ReplicaSets of a Deployment serve the same clients.
-fn name_of_app(pod: &PodFacts) -> Option<&str> {
+/// Identifies the app of which a pod is a replica: its Deployment's name, or else its owner's UID. During a rollout,
+/// the pods of all ReplicaSets of a Deployment serve the same clients.
+fn app_name(pod: &PodFacts) -> Option<&str> {
     let owner = pod.owner.as_ref()?;
     if &*owner.kind != "ReplicaSet" {
         return Some(&owner.uid);
     }
 
-    let mut hashes = TEMPLATE_HASHES.iter().filter_map(|label| pod.spec.labels.get(*label));
+    let mut hashes = TEMPLATE_HASH_LABELS.iter().filter_map(|label| pod.spec.labels.get(*label));
     let deployment = hashes.find_map(|hash| owner.name.strip_suffix(&**hash)?.strip_suffix('-'));
     Some(deployment.unwrap_or(&owner.uid))
 }

@@ -1,12 +1,13 @@
-//! What is known of all objects, kind by kind.
+//! The store of parsed Kubernetes objects, with one map for each kind. The "facts" of an object are the few fields of
+//! it that Ostler needs.
 
 use super::attachment::AttachmentFacts;
 use super::capacity::CapacityFacts;
 use super::devices::DeviceFacts;
 use super::node::NodeFacts;
 use super::pod::PodFacts;
-use super::policy::{BufferFacts, DaemonFacts, ScalableFacts, ScalableRef, TemplateFacts};
 use super::provisioning::RequestFacts;
+use super::templates::{BufferFacts, DaemonFacts, ScalableFacts, ScalableRef, TemplateFacts};
 use super::volume::{ClaimFacts, ClassFacts, CsiFacts, VolumeFacts};
 use ostler_model::kube::moves::Surge;
 use ostler_model::kube::{Budget, PodGroup};
@@ -15,26 +16,26 @@ use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-/// Names of skipped objects are for people: a flood of them helps nobody.
+/// The maximum number of skipped objects that are reported by name.
 const SKIPPED_MAX: usize = 100;
 
-/// Namespace (empty for things that have none) and name.
+/// An object's namespace and name. The namespace is empty for a cluster-scoped object.
 pub type Key = (Arc<str>, Arc<str>);
 
-/// Why an object cannot be read, and the node that it is on.
+/// Why an object could not be parsed, and the node that it is bound to, if any.
 pub type Odd = (Arc<str>, Option<NodeId>);
 
 /// All objects of one kind.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Named<T> {
-    /// Those that can be read.
+    /// The objects that were parsed successfully.
     pub good: Objects<T>,
-    /// The others.
+    /// The objects that could not be parsed.
     pub bad: BTreeMap<Key, Odd>,
 }
 
-/// A map whose copies share their entries until one of them changes. The facts are copied whenever an event arrives during
-/// an observation, and a kubelet's heartbeat must not copy all pods.
+/// A copy-on-write map of objects. [`Facts`] is cloned whenever a watch event arrives during an observation, and a
+/// node's heartbeat must not cause a copy of all pods.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Objects<T>(Arc<BTreeMap<Key, Arc<T>>>);
 
@@ -59,40 +60,50 @@ impl<T> Default for Named<T> {
 }
 
 impl<T: PartialEq> Named<T> {
-    /// Puts what was read in its place (`None`: nothing is there); is anything other than before? What is the same
-    /// stays the same in memory.
-    pub fn set(&mut self, key: Key, read: Result<Option<T>, Odd>) -> bool {
-        match read {
+    /// Stores the result of parsing an object. `Ok(None)` removes the object. Returns whether anything has changed.
+    ///
+    /// An unchanged object keeps its allocation, so that callers can detect changes by comparing addresses.
+    pub fn set(&mut self, key: Key, result: Result<Option<T>, Odd>) -> bool {
+        match result {
             Ok(Some(facts)) => {
-                let odd = self.bad.remove(&key).is_some();
-                if self.good.get(&key).is_some_and(|known| **known == facts) {
-                    return odd;
+                let was_invalid = self.bad.remove(&key).is_some();
+                if self.good.get(&key).is_some_and(|stored| **stored == facts) {
+                    return was_invalid;
                 }
                 self.good.insert(key, Arc::new(facts));
                 true
             }
             Ok(None) => {
-                let good = self.good.remove(&key).is_some();
-                self.bad.remove(&key).is_some() || good
+                let was_parsed = self.good.remove(&key).is_some();
+                let was_invalid = self.bad.remove(&key).is_some();
+                was_parsed || was_invalid
             }
-            Err(odd) => {
-                let good = self.good.remove(&key).is_some();
-                self.bad.insert(key, odd.clone()).as_ref() != Some(&odd) || good
+            Err(error) => {
+                let was_parsed = self.good.remove(&key).is_some();
+                let previous_error = self.bad.insert(key, error.clone());
+                was_parsed || previous_error != Some(error)
             }
         }
     }
 }
 
 impl<T> Named<T> {
+    /// Looks up a parsed object. Pass an empty namespace for a cluster-scoped kind.
     pub(crate) fn get(&self, namespace: &str, name: &str) -> Option<&Arc<T>> {
         self.good.get(&(namespace.into(), name.into()))
     }
+
     pub(super) fn iter(&self) -> impl Iterator<Item = (&Key, &T)> {
         self.good.iter().map(|(key, facts)| (key, &**facts))
     }
+
+    /// One message for each object that could not be parsed.
+    fn error_messages<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = String> + 'a {
+        self.bad.iter().map(move |(key, (error, _))| format!("{kind} {}: {error}", display_key(key)))
+    }
 }
 
-/// What is known of everything.
+/// The parsed objects of all kinds that Ostler reads.
 #[derive(Debug, Clone, Default)]
 pub struct Facts {
     pub pods: Named<PodFacts>,
@@ -109,48 +120,56 @@ pub struct Facts {
     pub templates: Named<TemplateFacts>,
     pub requests: Named<RequestFacts>,
     pub groups: Named<PodGroup>,
-    /// Only those that publish their capacity.
+    /// The CSIDrivers that publish their storage capacity.
     pub drivers: Named<()>,
     pub capacities: Named<CapacityFacts>,
     pub devices: DeviceFacts,
+    /// The workloads that CapacityBuffers name in their `scalableRef`.
     pub scalables: BTreeMap<ScalableRef, Arc<ScalableFacts>>,
-    /// What their Deployments allow, by the unique id of each pod that asks for a surge. `None`: it has other replicas.
+    /// Whether each pod that requests a surge can have one, by pod UID. `None` if its Deployment has other replicas.
     pub surges: Arc<BTreeMap<Arc<str>, Option<Surge>>>,
 }
 
 impl Facts {
-    /// Why objects are left out, the first of them.
-    pub(super) fn skipped(&self) -> Vec<String> {
-        fn of<'a, T>(kind: &'a str, named: &'a Named<T>) -> impl Iterator<Item = String> + 'a {
-            named.bad.iter().map(move |(key, (why, _))| format!("{kind} {}: {why}", written(key)))
-        }
-        let all = of("pod", &self.pods).chain(of("node", &self.nodes)).chain(of("CSINode", &self.csi_nodes));
-        let all = all.chain(of("PodDisruptionBudget", &self.budgets)).chain(of("DaemonSet", &self.daemons));
-        let all =
-            all.chain(of("PersistentVolumeClaim", &self.claims)).chain(of("PersistentVolume", &self.volumes));
-        let all = all.chain(of("StorageClass", &self.classes)).chain(of("namespace", &self.namespaces));
-        let all = all.chain(of("VolumeAttachment", &self.attachments));
-        let all = all.chain(of("CSIDriver", &self.drivers)).chain(of("CSIStorageCapacity", &self.capacities));
-        let DeviceFacts { classes, slices, claims, templates } = &self.devices;
-        let all = all.chain(of("DeviceClass", classes)).chain(of("ResourceSlice", slices));
-        let all = all.chain(of("ResourceClaim", claims)).chain(of("ResourceClaimTemplate", templates));
-        let all = all.chain(of("ProvisioningRequest", &self.requests)).chain(of("PodGroup", &self.groups));
-        all.chain(of("CapacityBuffer", &self.buffers)).chain(of("PodTemplate", &self.templates)).collect()
+    /// One message for each object of any kind that could not be parsed.
+    pub(super) fn parse_errors(&self) -> Vec<String> {
+        let mut errors = Vec::new();
+        errors.extend(self.pods.error_messages("pod"));
+        errors.extend(self.nodes.error_messages("node"));
+        errors.extend(self.csi_nodes.error_messages("CSINode"));
+        errors.extend(self.budgets.error_messages("PodDisruptionBudget"));
+        errors.extend(self.daemons.error_messages("DaemonSet"));
+        errors.extend(self.claims.error_messages("PersistentVolumeClaim"));
+        errors.extend(self.volumes.error_messages("PersistentVolume"));
+        errors.extend(self.classes.error_messages("StorageClass"));
+        errors.extend(self.namespaces.error_messages("namespace"));
+        errors.extend(self.attachments.error_messages("VolumeAttachment"));
+        errors.extend(self.drivers.error_messages("CSIDriver"));
+        errors.extend(self.capacities.error_messages("CSIStorageCapacity"));
+        errors.extend(self.devices.classes.error_messages("DeviceClass"));
+        errors.extend(self.devices.slices.error_messages("ResourceSlice"));
+        errors.extend(self.devices.claims.error_messages("ResourceClaim"));
+        errors.extend(self.devices.templates.error_messages("ResourceClaimTemplate"));
+        errors.extend(self.requests.error_messages("ProvisioningRequest"));
+        errors.extend(self.groups.error_messages("PodGroup"));
+        errors.extend(self.buffers.error_messages("CapacityBuffer"));
+        errors.extend(self.templates.error_messages("PodTemplate"));
+        errors
     }
 }
 
-/// As people write it.
-pub(super) fn written((namespace, name): &Key) -> String {
-    in_words(namespace, name)
+/// Formats a key with [`qualified_name`].
+pub(super) fn display_key((namespace, name): &Key) -> String {
+    qualified_name(namespace, name)
 }
 
-/// The same.
-pub(super) fn in_words(namespace: &str, name: &str) -> String {
+/// Returns `namespace/name`, or only the name for a cluster-scoped object.
+pub(super) fn qualified_name(namespace: &str, name: &str) -> String {
     if namespace.is_empty() { name.to_owned() } else { format!("{namespace}/{name}") }
 }
 
-/// As many as people read.
-pub(super) fn bounded(mut skipped: Vec<String>) -> Vec<String> {
+/// Keeps the first [`SKIPPED_MAX`] messages, and replaces the rest with their count.
+pub(super) fn truncate_skipped(mut skipped: Vec<String>) -> Vec<String> {
     let more = skipped.len().saturating_sub(SKIPPED_MAX);
     if more > 0 {
         skipped.truncate(SKIPPED_MAX);

@@ -1,14 +1,16 @@
-//! The facts of all objects, joined into one look. Of a large cluster hardly anything changes from one look to the
-//! next, so what was made is kept, and used again where the facts that it was made of are the same in memory.
+//! Joins the parsed objects of all kinds into the [`WorkloadState`] that the planner sees.
+//!
+//! In a large cluster, very little changes between two observations. So [`StateBuilder`] keeps its earlier results, and
+//! reuses each one whose inputs are still the same allocations in the cache.
 
-use super::attachment::has_volumes;
-use super::facts::{Facts, Key, bounded, written};
+use super::attachment::has_detaching_volumes;
+use super::facts::{Facts, Key, display_key, truncate_skipped};
 use super::load::{self, Load};
 use super::node::NodeFacts;
 use super::pod::PodFacts;
-use super::policy::{BufferFacts, DaemonFacts, TemplateFacts};
 use super::provisioning;
-use super::specs::{Kind, Specs};
+use super::specs::{SpecId, SpecTable};
+use super::templates::{BufferFacts, DaemonFacts, TemplateFacts};
 use ostler_drain::{Settings, Survey, survey};
 use ostler_model::kube::moves::Surge;
 use ostler_model::kube::{Cluster, Daemon, Eviction, Headroom, KubeNode, Pod, PodSpec};
@@ -16,12 +18,14 @@ use ostler_model::{Millis, Node, NodeId, NodeStatus, Resources, SpecIx, Timestam
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
-/// Looks that are kept: whoever was given the last one may still have it, the one before is free as a rule.
-const KEPT: usize = 2;
-/// The API server cuts the name of a DaemonSet for the names of its pods, but leaves more than this.
-const NAME_KEPT: usize = 50;
+/// How many earlier results are kept. The caller usually still holds the last one, but has dropped the one before it,
+/// whose pods can then be reused.
+const RETAINED_RESULTS: usize = 2;
+/// A pod's generated name starts with at least this many characters of its DaemonSet's name. The API server may
+/// truncate the rest.
+const POD_NAME_PREFIX_CHARS: usize = 50;
 
-/// One look at facts of which nothing is known yet.
+/// Builds one state from scratch, with the default drain settings. See [`StateBuilder::build`].
 pub fn workload_state(
     facts: &Facts,
     idle_since: &BTreeMap<NodeId, Timestamp>,
@@ -30,58 +34,70 @@ pub fn workload_state(
     Joiner::default().join(facts, idle_since, now)
 }
 
-/// Makes looks, and knows the last ones.
+/// Builds successive states of one cluster incrementally.
 #[derive(Debug, Default)]
 pub struct Joiner {
     drain: Settings,
-    specs: Specs,
-    seats: HashMap<NodeId, Seat>,
-    /// Nodes of one size share what they offer. A plan then compares them by address, and reads far less memory.
-    sizes: BTreeSet<Resources>,
-    kept: VecDeque<Kept>,
-    /// When time alone changes the last look.
-    next: Option<Timestamp>,
+    specs: SpecTable,
+    node_usage: HashMap<NodeId, NodeUsage>,
+    /// The distinct allocatable resources of nodes. Nodes of one size share an allocation, so the planner can compare
+    /// them by address and reads far less memory.
+    node_sizes: BTreeSet<Resources>,
+    /// The most recent results, oldest first.
+    retained: VecDeque<RetainedResult>,
+    next_change_at: Option<Timestamp>,
 }
 
-/// What is on a node, and the facts by which that is known.
+/// A node's load, with the node and the pods from which it was computed.
 #[derive(Debug)]
-struct Seat {
+struct NodeUsage {
     node: Arc<NodeFacts>,
     pods: Vec<Arc<PodFacts>>,
     load: Load,
-    /// One of the joiner's `sizes`.
+    /// Shared with other nodes through `node_sizes`.
     allocatable: Resources,
 }
 
-/// A look, and what its pods were made of.
-#[derive(Debug)]
-struct Kept {
+/// An earlier result, whose pods may be reused.
+#[derive(Debug, Default)]
+struct RetainedResult {
     cluster: Arc<Cluster>,
-    pods: Vec<Origin>,
+    /// One for each pod of `cluster`, in the same order.
+    sources: Vec<PodSource>,
+    /// The epoch of the [`SpecTable`] in which the spec ids of `sources` are valid.
     epoch: u64,
 }
 
+/// What a [`Pod`] was built from.
 #[derive(Debug)]
-struct Origin {
+struct PodSource {
     facts: Arc<PodFacts>,
-    kind: Kind,
+    spec_id: SpecId,
 }
 
-/// Name, kind of pod, how often.
-type Room = (Arc<str>, Kind, u32);
+struct DaemonSetEntry {
+    name: Arc<str>,
+    spec_id: SpecId,
+}
 
-/// What pods would be made of.
+/// A CapacityBuffer, which requests free room for `count` pods.
+struct HeadroomEntry {
+    name: Arc<str>,
+    spec_id: SpecId,
+    count: u32,
+}
+
+/// Everything that refers to a pod template instead of an existing pod.
 struct Templates {
-    daemons: Vec<(Arc<str>, Kind)>,
-    /// Room that is to be kept free.
-    headroom: Vec<Room>,
+    daemon_sets: Vec<DaemonSetEntry>,
+    headroom: Vec<HeadroomEntry>,
     requests: Vec<provisioning::OpenRequest>,
-    /// What is wrong with the rest of it.
-    odd: Vec<String>,
+    /// Why CapacityBuffers and ProvisioningRequests were skipped.
+    errors: Vec<String>,
 }
 
 impl Joiner {
-    /// One that judges drains by these settings.
+    /// The drain settings determine when a draining node counts as drained.
     pub fn new(drain: Settings) -> Self {
         Self { drain, ..Self::default() }
     }
@@ -90,244 +106,329 @@ impl Joiner {
         self.drain
     }
 
-    /// One look. `idle_since` tells since when nodes have nothing to do, as far as it is known; the version and the
-    /// session are left to the caller.
+    /// Builds the current state. `idle_since` says since when nodes have been idle, as far as that is known. The caller
+    /// must set the state's version and session.
     pub fn join(
         &mut self,
         facts: &Facts,
         idle_since: &BTreeMap<NodeId, Timestamp>,
         now: Timestamp,
     ) -> WorkloadState {
-        let mut skipped = facts.skipped();
-        self.next = None;
+        let mut skipped = facts.parse_errors();
+        self.next_change_at = None;
         self.specs.begin(facts);
-        let (mut origins, mut pods) = self.pods(facts, now);
-        self.await_requests(facts, &mut pods, &origins, now);
-        for (pod, origin) in pods.iter_mut().zip(&origins).filter(|_| !facts.surges.is_empty()) {
-            pod.eviction.surge = facts.surge_of(&origin.facts, Surge::Impossible);
+
+        // Build the pods, and then set the fields that depend on other objects.
+        let (mut sources, mut pods) = self.build_pods(facts, now);
+        self.apply_provisioning_requests(facts, &mut pods, &sources, now);
+        if !facts.surges.is_empty() {
+            for (pod, source) in pods.iter_mut().zip(&sources) {
+                pod.eviction.surge = facts.surge_state(&source.facts, Surge::Impossible);
+            }
         }
-        exempt_from_budgets(facts, &mut pods, &origins);
-        let templates = self.kinds(facts, &mut origins, now);
-        skipped.extend(templates.odd);
-        let (specs, places) = self.specs.list();
-        let place = |kind: Kind| places[kind as usize];
-        pods.iter_mut().zip(&origins).for_each(|(pod, origin)| pod.spec = place(origin.kind));
-        let requests = templates.requests.into_iter().map(|request| request.with_specs(place)).collect();
-        self.seat(facts, &pods, &origins);
-        let (workers, nodes) = self.nodes(facts, idle_since, now);
-        let daemon = |(name, kind)| Daemon { name, spec: place(kind) };
-        let headroom = |(name, kind, count)| Headroom { name, spec: place(kind), count };
-        let namespaces = facts.namespaces.iter();
-        let asked = facts
+        set_budget_exemptions(facts, &mut pods, &sources);
+
+        // List the distinct specs, and replace each spec id with its index in that list.
+        let templates = self.register_specs(facts, &mut sources, now);
+        skipped.extend(templates.errors);
+        let (specs, indices) = self.specs.used_specs();
+        let spec_index = |id: SpecId| indices[id as usize];
+        for (pod, source) in pods.iter_mut().zip(&sources) {
+            pod.spec = spec_index(source.spec_id);
+        }
+        let requests = templates.requests.into_iter().map(|request| request.with_specs(spec_index)).collect();
+        let daemon_sets = templates
+            .daemon_sets
+            .into_iter()
+            .map(|entry| Daemon { name: entry.name, spec: spec_index(entry.spec_id) })
+            .collect();
+        let headroom = templates
+            .headroom
+            .into_iter()
+            .map(|entry| Headroom { name: entry.name, spec: spec_index(entry.spec_id), count: entry.count })
+            .collect();
+
+        // Build the nodes.
+        self.update_node_usage(facts, &pods, &sources);
+        let (workload_nodes, kube_nodes) = self.build_nodes(facts, idle_since, now);
+        let broken_conditions = facts
             .nodes
             .iter()
-            .filter_map(|(_, one)| one.question.as_ref().map(|question| (&one.node.id, question)));
-        let broken = facts
+            .filter_map(|(_, node)| Some((node.node.id.clone(), node.conditions.first()?.clone())));
+        let handover_requests = facts
             .nodes
             .iter()
-            .filter_map(|(_, one)| Some((one.node.id.clone(), one.conditions.first()?.clone())));
+            .filter_map(|(_, node)| node.question.clone().map(|request| (node.node.id.clone(), request)));
+
         let cluster = Arc::new(Cluster {
-            nodes,
+            nodes: kube_nodes,
             specs,
             pods,
-            namespaces: namespaces.map(|((_, name), labels)| (name.clone(), labels.clone())).collect(),
-            daemons: templates.daemons.into_iter().map(daemon).collect(),
+            namespaces: facts
+                .namespaces
+                .iter()
+                .map(|((_, name), labels)| (name.clone(), labels.clone()))
+                .collect(),
+            daemons: daemon_sets,
             budgets: facts.budgets.iter().map(|(_, budget)| budget.clone()).collect(),
-            headroom: templates.headroom.into_iter().map(headroom).collect(),
+            headroom,
             requests,
             groups: facts.groups.iter().map(|(_, group)| group.clone()).collect(),
-            conditions: broken.collect(),
-            device_classes: self.specs.devices.classes(),
+            conditions: broken_conditions.collect(),
+            device_classes: self.specs.devices.extended_resources(),
             withheld_devices: self.specs.devices.withheld(facts),
-            questions: asked.map(|(node, question)| (node.clone(), question.clone())).collect(),
+            questions: handover_requests.collect(),
         });
-        self.kept.push_back(Kept { cluster: cluster.clone(), pods: origins, epoch: self.specs.epoch() });
+        self.retained.push_back(RetainedResult {
+            cluster: cluster.clone(),
+            sources,
+            epoch: self.specs.epoch(),
+        });
         WorkloadState {
-            nodes: workers.into(),
+            nodes: workload_nodes.into(),
             cluster: Some(cluster),
-            skipped: bounded(skipped),
+            skipped: truncate_skipped(skipped),
             ..WorkloadState::default()
         }
     }
 
-    /// When time alone changes the last look; `None`: never.
+    /// When the last state becomes outdated even if no object changes, for example because a scale-up delay ends.
+    /// `None` if it never does.
     pub fn next(&self) -> Option<Timestamp> {
-        self.next
+        self.next_change_at
     }
 
-    fn changes_at(&mut self, at: Timestamp) {
-        self.next = Some(self.next.map_or(at, |next| next.min(at)));
+    /// Records that the state changes at this time.
+    fn schedule_change(&mut self, time: Timestamp) {
+        self.next_change_at = Some(self.next_change_at.map_or(time, |next| next.min(time)));
     }
 
-    /// All pods in the order of their names. Those that are what they were in the oldest look that is kept are moved
-    /// out of it, if nobody has it any more: that touches neither their names nor their facts.
-    fn pods(&mut self, facts: &Facts, now: Timestamp) -> (Vec<Origin>, Vec<Pod>) {
-        let oldest = if self.kept.len() >= KEPT { self.kept.pop_front() } else { None };
-        let (epoch, origins, cluster) =
-            oldest.map_or_else(Default::default, |kept| (kept.epoch, kept.pods, kept.cluster));
-        let pods = Arc::try_unwrap(cluster).map(|cluster| cluster.pods).unwrap_or_default();
-        let mut before = origins.into_iter().zip(pods).peekable();
-        let (mut made, mut all) = (Vec::new(), Vec::new());
-        made.reserve_exact(facts.pods.good.len());
-        all.reserve_exact(facts.pods.good.len());
-        for pod in facts.pods.good.values() {
-            let is = |(origin, _): &(Origin, Pod)| Arc::ptr_eq(&origin.facts, pod);
-            while before.next_if(|one| !is(one) && name(&one.0.facts) <= name(pod)).is_some() {}
-            // What a pod waits for may be over.
-            match before.next_if(is).filter(|(_, pod)| pod.ignored.is_none()) {
-                Some((mut origin, pod)) => {
-                    if epoch != self.specs.epoch() {
-                        origin.kind = self.specs.of_pod(&origin.facts);
+    /// Returns all pods, sorted by namespace and name, and their sources in the same order.
+    ///
+    /// If nobody else holds the oldest retained result, its unchanged pods are moved out of it. That is faster than
+    /// building them, because it reads neither their names nor their facts.
+    fn build_pods(&mut self, facts: &Facts, now: Timestamp) -> (Vec<PodSource>, Vec<Pod>) {
+        let oldest = if self.retained.len() >= RETAINED_RESULTS { self.retained.pop_front() } else { None };
+        let oldest = oldest.unwrap_or_default();
+        let old_pods = Arc::try_unwrap(oldest.cluster).map(|cluster| cluster.pods).unwrap_or_default();
+        let mut old = oldest.sources.into_iter().zip(old_pods).peekable();
+
+        let mut sources = Vec::with_capacity(facts.pods.good.len());
+        let mut pods = Vec::with_capacity(facts.pods.good.len());
+        for pod_facts in facts.pods.good.values() {
+            // Both lists are sorted, so skip the old pods that have been deleted or changed up to this one.
+            let is_unchanged = |source: &PodSource| Arc::ptr_eq(&source.facts, pod_facts);
+            let is_outdated =
+                |source: &PodSource| !is_unchanged(source) && sort_key(&source.facts) <= sort_key(pod_facts);
+            while old.next_if(|(source, _)| is_outdated(source)).is_some() {}
+
+            match old.next_if(|(source, _)| is_unchanged(source)) {
+                // An ignored pod is always rebuilt, because the reason for ignoring it may have ended.
+                Some((mut source, pod)) if pod.ignored.is_none() => {
+                    if oldest.epoch != self.specs.epoch() {
+                        source.spec_id = self.specs.id_for_pod(&source.facts);
                     }
-                    made.push(origin);
-                    all.push(pod);
+                    sources.push(source);
+                    pods.push(pod);
                 }
-                None => {
-                    made.push(Origin { facts: pod.clone(), kind: self.specs.of_pod(pod) });
-                    all.push(described(pod, now));
-                    pod.not_before.filter(|&at| now < at).into_iter().for_each(|at| self.changes_at(at));
+                _ => {
+                    sources.push(PodSource {
+                        facts: pod_facts.clone(),
+                        spec_id: self.specs.id_for_pod(pod_facts),
+                    });
+                    pods.push(build_pod(pod_facts, now));
+                    if let Some(delay_end) = pod_facts.not_before
+                        && now < delay_end
+                    {
+                        self.schedule_change(delay_end);
+                    }
                 }
             }
         }
-        (made, all)
+        (sources, pods)
     }
 
-    /// Holds back the pods of requests that are not provisioned, and notes when bookings end.
-    fn await_requests(&mut self, facts: &Facts, pods: &mut [Pod], origins: &[Origin], now: Timestamp) {
-        for (pod, origin) in
-            pods.iter_mut().zip(origins).filter(|(pod, _)| pod.waits() && pod.ignored.is_none())
-        {
-            pod.ignored = provisioning::awaited(facts, &origin.facts);
+    /// Marks the pending pods of unprovisioned ProvisioningRequests as ignored, and records when bookings expire.
+    fn apply_provisioning_requests(
+        &mut self,
+        facts: &Facts,
+        pods: &mut [Pod],
+        sources: &[PodSource],
+        now: Timestamp,
+    ) {
+        for (pod, source) in pods.iter_mut().zip(sources) {
+            if pod.waits() && pod.ignored.is_none() {
+                pod.ignored = provisioning::hold_reason(facts, &source.facts);
+            }
         }
-        let ends = facts.requests.iter().filter_map(|(_, request)| request.booked_until);
-        ends.filter(|&at| now < at).for_each(|at| self.changes_at(at));
+        for (_, request) in facts.requests.iter() {
+            if let Some(expiry) = request.booked_until
+                && now < expiry
+            {
+                self.schedule_change(expiry);
+            }
+        }
     }
 
-    /// Makes the kinds of all that is to be in the list; those of pods anew if they are others now.
-    fn kinds(&mut self, facts: &Facts, origins: &mut [Origin], now: Timestamp) -> Templates {
+    /// Assigns spec ids to all templates, and marks the specs of all pods and templates as used.
+    ///
+    /// Specs keep only the labels that some selector reads. If that set of labels turns out to have changed, all ids
+    /// are invalid and are assigned again.
+    fn register_specs(&mut self, facts: &Facts, sources: &mut [PodSource], now: Timestamp) -> Templates {
         loop {
-            let (daemons, (headroom, mut odd)) = (self.daemons(facts), self.headroom(facts));
-            let requests = provisioning::open(facts, &mut self.specs, now, &mut odd);
-            let requested = requests.iter().flat_map(|request| &request.pod_sets).map(|set| set.0);
-            let of_templates = daemons.iter().map(|one| one.1).chain(headroom.iter().map(|one| one.1));
-            let kinds = origins.iter().map(|origin| origin.kind).chain(of_templates).chain(requested);
-            kinds.for_each(|kind| self.specs.want(kind));
-            if self.specs.is_whole() {
-                return Templates { daemons, headroom, requests, odd };
+            let mut errors = Vec::new();
+            let daemon_sets = self.daemon_sets(facts);
+            let headroom = self.headroom(facts, &mut errors);
+            let requests = provisioning::open_requests(facts, &mut self.specs, now, &mut errors);
+
+            let pod_ids = sources.iter().map(|source| source.spec_id);
+            let daemon_set_ids = daemon_sets.iter().map(|entry| entry.spec_id);
+            let headroom_ids = headroom.iter().map(|entry| entry.spec_id);
+            let request_ids = requests.iter().flat_map(|request| &request.pod_sets).map(|&(id, _)| id);
+            for id in pod_ids.chain(daemon_set_ids).chain(headroom_ids).chain(request_ids) {
+                self.specs.mark_used(id);
             }
-            origins.iter_mut().for_each(|origin| origin.kind = self.specs.of_pod(&origin.facts));
+
+            let are_ids_invalidated = self.specs.update_selector_keys();
+            if !are_ids_invalidated {
+                return Templates { daemon_sets, headroom, requests, errors };
+            }
+            for source in sources.iter_mut() {
+                source.spec_id = self.specs.id_for_pod(&source.facts);
+            }
         }
     }
 
-    /// Notes what is on each node, where that has changed.
-    fn seat(&mut self, facts: &Facts, pods: &[Pod], origins: &[Origin]) {
-        // As many as there were, as a rule.
-        let room = |node: &NodeId| Vec::with_capacity(self.seats.get(node).map_or(0, |seat| seat.pods.len()));
-        let nodes = facts.nodes.good.values().map(|node| &node.node.id);
-        let mut on: HashMap<&str, Vec<usize>> = nodes.map(|node| (node.as_str(), room(node))).collect();
-        for (n, pod) in pods.iter().enumerate() {
-            if let Some(on) = pod.node.as_ref().and_then(|node| on.get_mut(node.as_str())) {
-                on.push(n);
-            }
-        }
-        self.seats.retain(|node, _| on.contains_key(node.as_str()));
+    /// Recomputes the usage of each node that has changed or whose pods have changed.
+    fn update_node_usage(&mut self, facts: &Facts, pods: &[Pod], sources: &[PodSource]) {
+        // Group the indices of the pods by node. A node usually has as many pods as last time.
+        let mut pods_by_node: HashMap<&str, Vec<usize>> = HashMap::with_capacity(facts.nodes.good.len());
         for node in facts.nodes.good.values() {
-            let pods = || on[node.node.id.as_str()].iter().map(|&n| &origins[n].facts);
-            let is_current = |seat: &Seat| {
-                Arc::ptr_eq(&seat.node, node) && seat.pods.iter().map(Arc::as_ptr).eq(pods().map(Arc::as_ptr))
-            };
-            if !self.seats.get(&node.node.id).is_some_and(is_current) {
-                let pods: Vec<_> = pods().cloned().collect();
-                let allocatable = self.size(&node.node.allocatable);
-                let seat = Seat { node: node.clone(), load: Load::of(node, &pods), pods, allocatable };
-                self.seats.insert(node.node.id.clone(), seat);
+            let last_count = self.node_usage.get(&node.node.id).map_or(0, |usage| usage.pods.len());
+            pods_by_node.insert(node.node.id.as_str(), Vec::with_capacity(last_count));
+        }
+        for (index, pod) in pods.iter().enumerate() {
+            if let Some(indices) = pod.node.as_ref().and_then(|node| pods_by_node.get_mut(node.as_str())) {
+                indices.push(index);
+            }
+        }
+
+        self.node_usage.retain(|node, _| pods_by_node.contains_key(node.as_str()));
+        for node in facts.nodes.good.values() {
+            let node_pods = pods_by_node[node.node.id.as_str()].iter().map(|&index| &sources[index].facts);
+            let is_current = self.node_usage.get(&node.node.id).is_some_and(|usage| {
+                Arc::ptr_eq(&usage.node, node)
+                    && usage.pods.iter().map(Arc::as_ptr).eq(node_pods.clone().map(Arc::as_ptr))
+            });
+            if !is_current {
+                let pods: Vec<_> = node_pods.cloned().collect();
+                let allocatable = self.intern_node_size(&node.node.allocatable);
+                let usage = NodeUsage { node: node.clone(), load: Load::new(node, &pods), pods, allocatable };
+                self.node_usage.insert(node.node.id.clone(), usage);
             }
         }
     }
 
-    fn size(&mut self, allocatable: &Resources) -> Resources {
-        // There are more sizes than nodes only if some belong to nodes that are gone.
-        if self.sizes.len() > self.seats.len() {
-            self.sizes.clear();
+    /// Returns equal resources that share their allocation with the other nodes of this size.
+    fn intern_node_size(&mut self, allocatable: &Resources) -> Resources {
+        // There can be more sizes than nodes only if some sizes belong to deleted nodes.
+        if self.node_sizes.len() > self.node_usage.len() {
+            self.node_sizes.clear();
         }
-        self.sizes.insert(allocatable.clone());
-        self.sizes.get(allocatable).unwrap_or(allocatable).clone()
+        self.node_sizes.insert(allocatable.clone());
+        self.node_sizes.get(allocatable).unwrap_or(allocatable).clone()
     }
 
-    /// All nodes, as they work and as the scheduler sees them.
-    fn nodes(
+    /// Returns two views of all nodes: their status and usage as for any workload, and what the scheduler needs.
+    fn build_nodes(
         &mut self,
         facts: &Facts,
         idle_since: &BTreeMap<NodeId, Timestamp>,
         now: Timestamp,
     ) -> (Vec<Node>, Vec<KubeNode>) {
-        let odd = load::unreadable(facts);
-        let seats = self.seats.values().filter(|seat| seat.node.drain.is_some());
-        let drains = facts.drains(seats.flat_map(|seat| &seat.pods));
-        let drains = survey(&drains, facts, &self.drain, now);
-        let emptied: BTreeMap<_, _> =
-            drains.iter().filter(|node| node.is_empty()).map(|node| (&node.drain.node, node)).collect();
-        let mut ends: Vec<Timestamp> = drains.iter().filter_map(Survey::next_deadline).collect();
+        let unreadable_pods = load::unreadable_pods(facts);
 
-        let (mut workers, mut nodes) = (Vec::new(), Vec::new());
+        // Find the draining nodes that have no pods left to wait for.
+        let draining = self.node_usage.values().filter(|usage| usage.node.drain.is_some());
+        let drains = facts.drains(draining.flat_map(|usage| &usage.pods));
+        let statuses = survey(&drains, facts, &self.drain, now);
+        let emptied: BTreeMap<_, _> = statuses
+            .iter()
+            .filter(|status| status.is_empty())
+            .map(|status| (&status.drain.node, status))
+            .collect();
+        let mut deadlines: Vec<Timestamp> = statuses.iter().filter_map(Survey::next_deadline).collect();
+
+        let mut workload_nodes = Vec::new();
+        let mut kube_nodes = Vec::new();
         for node in facts.nodes.good.values() {
-            let (Seat { pods, load, allocatable, .. }, odd) =
-                (&self.seats[&node.node.id], odd.get(&node.node.id));
-            let mut worker = load::worker(node, load, odd, idle_since, now);
-            if let Some(drain) = emptied.get(&worker.id) {
-                let since = idle_since.get(&worker.id).copied().unwrap_or(now);
-                let until = self.drain.farewell.ends_at(drain, has_volumes(facts, node, pods), since);
-                worker.activity.clear();
-                if now < until {
-                    ends.push(until);
+            let usage = &self.node_usage[&node.node.id];
+            let unreadable_pod = unreadable_pods.get(&node.node.id);
+            let mut workload_node = load::workload_node(node, &usage.load, unreadable_pod, idle_since, now);
+
+            // An empty node counts as drained only after the delays for load balancers and for detaching volumes.
+            if let Some(status) = emptied.get(&workload_node.id) {
+                let empty_since = idle_since.get(&workload_node.id).copied().unwrap_or(now);
+                let has_volumes = has_detaching_volumes(facts, node, &usage.pods);
+                let drained_at = self.drain.farewell.ends_at(status, has_volumes, empty_since);
+                workload_node.activity.clear();
+                if now < drained_at {
+                    deadlines.push(drained_at);
                 } else {
-                    worker.status = NodeStatus::Drained;
+                    workload_node.status = NodeStatus::Drained;
                 }
             }
-            workers.push(worker);
-            let node_as_scheduled =
-                KubeNode { allocatable: allocatable.clone(), ..load::kube_node(facts, node, odd) };
-            nodes.push(self.specs.devices.equip(node_as_scheduled));
+            workload_nodes.push(workload_node);
+
+            let kube_node = KubeNode {
+                allocatable: usage.allocatable.clone(),
+                ..load::kube_node(facts, node, unreadable_pod)
+            };
+            kube_nodes.push(self.specs.devices.add_to_node(kube_node));
         }
-        ends.into_iter().for_each(|at| self.changes_at(at + Millis(1)));
-        (workers, nodes)
+
+        for deadline in deadlines {
+            self.schedule_change(deadline + Millis(1));
+        }
+        (workload_nodes, kube_nodes)
     }
 
-    fn daemons(&mut self, facts: &Facts) -> Vec<(Arc<str>, Kind)> {
-        let of = |(key, daemon): (&Key, &DaemonFacts)| {
-            let spec = with_live_priority(key, daemon, facts);
-            (written(key).into(), self.specs.of_template(&spec, &daemon.claims, &daemon.devices))
-        };
-        facts.daemons.iter().map(of).collect()
+    fn daemon_sets(&mut self, facts: &Facts) -> Vec<DaemonSetEntry> {
+        let mut entries = Vec::new();
+        for (key, daemon_set) in facts.daemons.iter() {
+            let spec = spec_with_live_priority(key, daemon_set, facts);
+            let spec_id = self.specs.id_for_template(&spec, &daemon_set.claims, &daemon_set.devices);
+            entries.push(DaemonSetEntry { name: display_key(key).into(), spec_id });
+        }
+        entries
     }
 
-    /// Room that is to be kept free, and what is wrong with the rest.
-    fn headroom(&mut self, facts: &Facts) -> (Vec<Room>, Vec<String>) {
-        let (mut all, mut odd) = (Vec::new(), Vec::new());
+    /// The headroom that CapacityBuffers request. A message for each invalid buffer is added to `errors`.
+    fn headroom(&mut self, facts: &Facts, errors: &mut Vec<String>) -> Vec<HeadroomEntry> {
+        let mut entries = Vec::new();
         for (key, buffer) in facts.buffers.iter() {
-            match room(key, buffer, facts) {
+            match resolve_buffer(key, buffer, facts) {
                 Ok((_, 0)) => {}
                 Ok((template, count)) => {
-                    let kind = self.specs.of_template(&template.spec, &template.claims, &template.devices);
-                    all.push((written(key).into(), kind, count));
+                    let spec_id =
+                        self.specs.id_for_template(&template.spec, &template.claims, &template.devices);
+                    entries.push(HeadroomEntry { name: display_key(key).into(), spec_id, count });
                 }
-                Err(why) => odd.push(format!("CapacityBuffer {}: {why}", written(key))),
+                Err(error) => errors.push(format!("CapacityBuffer {}: {error}", display_key(key))),
             }
         }
-        (all, odd)
+        entries
     }
 }
 
-/// By what pods are in order.
-fn name(pod: &PodFacts) -> (&str, &str) {
+/// The order of pods in the cache.
+fn sort_key(pod: &PodFacts) -> (&str, &str) {
     (&pod.spec.namespace, &pod.name)
 }
 
-/// A pod, but for the place of its spec and for what its Deployment allows.
-pub(super) fn described(pod: &PodFacts, now: Timestamp) -> Pod {
-    let surge = (pod.surge.is_some() && pod.is_ready).then_some(Surge::Impossible);
-    let delayed = pod.not_before.filter(|&until| now < until);
-    let delayed = delayed.map(|until| format!("its scale-up delay ends in {}", until.since(now)).into());
+/// Converts a pod to the model. The caller must set its spec index. A requested surge is assumed to be impossible.
+pub(super) fn build_pod(pod: &PodFacts, now: Timestamp) -> Pod {
+    let surge = if pod.surge.is_some() && pod.is_ready { Some(Surge::Impossible) } else { None };
     Pod {
         name: pod.name.clone(),
         uid: pod.uid.clone(),
@@ -336,36 +437,62 @@ pub(super) fn described(pod: &PodFacts, now: Timestamp) -> Pod {
         nominated: pod.nominated.clone(),
         created_at: pod.created_at,
         terminating: pod.gone_by.is_some(),
-        ignored: pod.waits.clone().or(delayed).filter(|_| pod.node.is_none()),
+        ignored: reason_to_ignore(pod, now),
         owner: pod.owner.clone(),
         eviction: Eviction { surge, ..pod.eviction.clone() },
     }
 }
 
-/// Priority classes are not watched; the API server has written the number into the pods that are there.
-fn with_live_priority((namespace, name): &Key, daemon: &DaemonFacts, facts: &Facts) -> Arc<PodSpec> {
-    if daemon.says_priority {
-        return daemon.spec.clone();
+/// Why a pending pod must not trigger a scale-up now.
+fn reason_to_ignore(pod: &PodFacts, now: Timestamp) -> Option<Arc<str>> {
+    if pod.node.is_some() {
+        return None;
     }
-    // A pod of it is named after it, which leaves only a part of all pods to look at.
-    let start: Arc<str> = format!("{name}-").chars().take(NAME_KEPT).collect::<String>().into();
-    let near = facts.pods.good.range((namespace.clone(), start.clone())..);
-    let mut near = near.take_while(|((space, name), _)| space == namespace && name.starts_with(&*start));
-    let of_it = |pod: &Arc<PodFacts>| pod.owner.as_ref().is_some_and(|owner| owner.uid == daemon.uid);
-    match near.find(|(_, pod)| of_it(pod)).map(|(_, pod)| pod.spec.priority) {
-        Some(priority) if priority != daemon.spec.priority => {
-            Arc::new(PodSpec { priority, ..PodSpec::clone(&daemon.spec) })
+    if pod.waits.is_some() {
+        return pod.waits.clone();
+    }
+    let delay_end = pod.not_before?;
+    (now < delay_end).then(|| format!("its scale-up delay ends in {}", delay_end.since(now)).into())
+}
+
+/// A DaemonSet's pod spec, with the priority of one of its existing pods. Ostler does not watch PriorityClasses, but
+/// the API server has resolved the class in each pod.
+fn spec_with_live_priority((namespace, name): &Key, daemon_set: &DaemonFacts, facts: &Facts) -> Arc<PodSpec> {
+    if daemon_set.has_priority {
+        return daemon_set.spec.clone();
+    }
+
+    // The pods are named after the DaemonSet, so only a small range of the sorted pods must be searched.
+    let prefix: Arc<str> = format!("{name}-").chars().take(POD_NAME_PREFIX_CHARS).collect::<String>().into();
+    let live_pod = facts
+        .pods
+        .good
+        .range((namespace.clone(), prefix.clone())..)
+        .take_while(|((pod_namespace, pod_name), _)| {
+            pod_namespace == namespace && pod_name.starts_with(&*prefix)
+        })
+        .find(|(_, pod)| pod.owner.as_ref().is_some_and(|owner| owner.uid == daemon_set.uid));
+
+    match live_pod.map(|(_, pod)| pod.spec.priority) {
+        Some(priority) if priority != daemon_set.spec.priority => {
+            Arc::new(PodSpec { priority, ..PodSpec::clone(&daemon_set.spec) })
         }
-        _ => daemon.spec.clone(),
+        _ => daemon_set.spec.clone(),
     }
 }
 
-/// What would have room, and how often.
-fn room<'a>(key: &Key, buffer: &BufferFacts, facts: &'a Facts) -> Result<(&'a TemplateFacts, u32), String> {
+/// Returns a CapacityBuffer's pod template, and for how many such pods it requests room.
+fn resolve_buffer<'a>(
+    key: &Key,
+    buffer: &BufferFacts,
+    facts: &'a Facts,
+) -> Result<(&'a TemplateFacts, u32), String> {
     let (template, replicas) = match (&buffer.scalable, &buffer.template) {
-        (Some(to), _) => {
-            let scalable =
-                facts.scalables.get(to).ok_or_else(|| format!("{} {} cannot be read", to.kind, to.name))?;
+        (Some(reference), _) => {
+            let scalable = facts
+                .scalables
+                .get(reference)
+                .ok_or_else(|| format!("{} {} cannot be read", reference.kind, reference.name))?;
             (&scalable.template, Some(scalable.replicas))
         }
         (None, Some(name)) => {
@@ -374,17 +501,18 @@ fn room<'a>(key: &Key, buffer: &BufferFacts, facts: &'a Facts) -> Result<(&'a Te
         }
         (None, None) => return Err("it refers to neither a PodTemplate nor a scalable workload".to_owned()),
     };
-    Ok((template, buffer.count(&template.spec, replicas)))
+    Ok((template, buffer.pod_count(&template.spec, replicas)))
 }
 
-fn exempt_from_budgets(facts: &Facts, pods: &mut [Pod], origins: &[Origin]) {
+/// Marks the unready pods that a PodDisruptionBudget with `unhealthyPodEvictionPolicy: AlwaysAllow` lets be evicted.
+fn set_budget_exemptions(facts: &Facts, pods: &mut [Pod], sources: &[PodSource]) {
     let budgets = facts.budgets.iter().map(|(_, budget)| budget);
-    let lenient: Vec<_> = budgets.filter(|budget| budget.always_allows_unhealthy).collect();
+    let always_allow: Vec<_> = budgets.filter(|budget| budget.always_allows_unhealthy).collect();
 
-    for (pod, Origin { facts, .. }) in pods.iter_mut().zip(origins) {
-        pod.eviction.is_exempt_from_budget = !lenient.is_empty()
-            && !facts.is_ready
+    for (pod, source) in pods.iter_mut().zip(sources) {
+        pod.eviction.is_exempt_from_budget = !always_allow.is_empty()
+            && !source.facts.is_ready
             && pod.node.is_some()
-            && lenient.iter().any(|budget| budget.covers(&facts.spec));
+            && always_allow.iter().any(|budget| budget.covers(&source.facts.spec));
     }
 }

@@ -1,6 +1,6 @@
-//! Nodes, with what is on them.
+//! Computes each node's free resources and status from its pods, and converts the node to the model's two node types.
 
-use super::facts::{Facts, in_words, written};
+use super::facts::{Facts, display_key, qualified_name};
 use super::node::NodeFacts;
 use super::pod::PodFacts;
 use ostler_model::kube::KubeNode;
@@ -8,39 +8,38 @@ use ostler_model::{Millis, Node, NodeId, NodeStatus, Resources, Timestamp};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// So many of a node's pods are named.
-const ACTIVITY_MAX: usize = 3;
+/// The maximum number of pods that a node's activity lists by name.
+const NAMED_PODS_MAX: usize = 3;
 
-/// Pods on nodes that cannot be read: the name of one for each node.
-pub(super) type Unreadable = BTreeMap<NodeId, String>;
-
-pub(super) fn unreadable(facts: &Facts) -> Unreadable {
-    let mut all = Unreadable::new();
+/// For each node with pods that could not be parsed, the name of the first such pod.
+pub(super) fn unreadable_pods(facts: &Facts) -> BTreeMap<NodeId, String> {
+    let mut by_node = BTreeMap::new();
     for (key, (_, node)) in &facts.pods.bad {
         if let Some(node) = node {
-            all.entry(node.clone()).or_insert_with(|| written(key));
+            by_node.entry(node.clone()).or_insert_with(|| display_key(key));
         }
     }
-    all
+    by_node
 }
 
-/// What is on a node.
+/// A summary of the pods on a node.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Load {
-    /// What the pods leave of the node.
+    /// The allocatable resources minus the requests of all pods.
     available: Resources,
-    /// Pods that do not belong to the node.
-    foreign: usize,
+    /// The number of pods other than DaemonSet pods and mirror pods.
+    workload_pods: usize,
+    /// The names of the first few workload pods.
     names: Vec<String>,
 }
 
 impl Load {
-    pub(super) fn of(node: &NodeFacts, pods: &[Arc<PodFacts>]) -> Self {
+    pub(super) fn new(node: &NodeFacts, pods: &[Arc<PodFacts>]) -> Self {
         let mut load = Self { available: node.node.allocatable.clone(), ..Self::default() };
         let mut requests = Resources::default();
         for pod in pods {
             requests.add(&pod.spec.requests);
-            load.count(pod);
+            load.count_pod(pod);
         }
         for (name, amount) in load.available.0.iter_mut() {
             *amount = amount.saturating_sub(requests.get(name));
@@ -48,72 +47,82 @@ impl Load {
         load
     }
 
-    fn count(&mut self, pod: &PodFacts) {
+    fn count_pod(&mut self, pod: &PodFacts) {
+        // DaemonSet pods and mirror pods do not keep a node busy.
         if pod.owner.as_ref().is_some_and(|owner| matches!(&*owner.kind, "DaemonSet" | "Node")) {
             return;
         }
-        self.foreign += 1;
-        if self.names.len() < ACTIVITY_MAX {
-            self.names.push(in_words(&pod.spec.namespace, &pod.name));
+        self.workload_pods += 1;
+        if self.names.len() < NAMED_PODS_MAX {
+            self.names.push(qualified_name(&pod.spec.namespace, &pod.name));
         }
     }
 
-    fn activity(&self, odd: Option<&String>) -> Vec<String> {
-        let more = self.foreign.saturating_sub(self.names.len());
-        let more = (more > 0).then(|| format!("and {more} more"));
-        let odd = odd.map(|name| format!("{name}, which cannot be read"));
-        self.names.iter().cloned().chain(more).chain(odd).collect()
+    /// Lists for users what keeps the node busy.
+    fn activity(&self, unreadable_pod: Option<&String>) -> Vec<String> {
+        let mut activity = self.names.clone();
+        let more = self.workload_pods.saturating_sub(self.names.len());
+        if more > 0 {
+            activity.push(format!("and {more} more"));
+        }
+        if let Some(name) = unreadable_pod {
+            activity.push(format!("{name}, which cannot be read"));
+        }
+        activity
     }
 }
 
-/// A node as the scheduler sees it.
-pub(super) fn kube_node(facts: &Facts, node: &NodeFacts, odd: Option<&String>) -> KubeNode {
+/// The node as the scheduler sees it. A pod that could not be parsed blocks the node's removal.
+pub(super) fn kube_node(facts: &Facts, node: &NodeFacts, unreadable_pod: Option<&String>) -> KubeNode {
     let limits = facts.csi_nodes.get("", node.node.id.as_str());
-    let odd = odd.map(|name| Arc::from(format!("pod {name} on it cannot be read")));
+    let unreadable_reason = unreadable_pod.map(|name| Arc::from(format!("pod {name} on it cannot be read")));
     KubeNode {
         attach_limits: limits.map(|limits| (**limits).clone()).unwrap_or_default(),
-        held: node.node.held.clone().or(odd),
+        held: node.node.held.clone().or(unreadable_reason),
         ..node.node.clone()
     }
 }
 
-/// A node as it works.
-pub(super) fn worker(
+/// The node's status and usage, in the form that is common to all workloads.
+pub(super) fn workload_node(
     facts: &NodeFacts,
     load: &Load,
-    odd: Option<&String>,
+    unreadable_pod: Option<&String>,
     idle_since: &BTreeMap<NodeId, Timestamp>,
     now: Timestamp,
 ) -> Node {
     let id = &facts.node.id;
-    let status = status(facts, load, odd.is_some());
-    let since = idle_since.get(id).filter(|_| status == NodeStatus::Idle);
+    let status = node_status(facts, load, unreadable_pod.is_some());
+    let idle = match idle_since.get(id) {
+        Some(&since) if status == NodeStatus::Idle => now.since(since),
+        _ => Millis(0),
+    };
     Node {
         id: id.clone(),
         cloud: facts.cloud.clone(),
         pool: facts.pool.clone(),
         head: facts.head,
         status,
-        idle: since.map_or(Millis(0), |&since| now.since(since)),
+        idle,
         total: facts.node.allocatable.clone(),
         available: load.available.clone(),
         labels: facts.node.labels.clone(),
         address: facts.address.to_string(),
         instance_type: facts.instance_type().to_owned(),
-        activity: load.activity(odd),
+        activity: load.activity(unreadable_pod),
         is_stateful: false,
         only_tasks: None,
     }
 }
 
-fn status(facts: &NodeFacts, load: &Load, odd: bool) -> NodeStatus {
-    let in_use = load.foreign > 0 || odd;
+fn node_status(facts: &NodeFacts, load: &Load, has_unreadable_pod: bool) -> NodeStatus {
     if facts.drain.is_some() {
-        return NodeStatus::Draining;
-    }
-    match (facts.node.ready && !facts.starting, in_use) {
-        (false, _) => NodeStatus::NotReady,
-        (true, true) => NodeStatus::Running,
-        (true, false) => NodeStatus::Idle,
+        NodeStatus::Draining
+    } else if !facts.node.ready || facts.starting {
+        NodeStatus::NotReady
+    } else if load.workload_pods > 0 || has_unreadable_pod {
+        NodeStatus::Running
+    } else {
+        NodeStatus::Idle
     }
 }

@@ -1,8 +1,8 @@
-//! Manifests as `kubectl apply` takes them, for the simulator. They pass through the same mapping as the objects of a live
-//! cluster, after what the API server and the controllers would have added.
+//! Converts manifests, as `kubectl apply` takes them, to the input of the simulator. This file adds what the API server
+//! and the controllers would add, and then uses the same parsers as for a live cluster.
 
-use super::device_use::Sharers;
-use super::specs::Specs;
+use super::device_use::SharerCounts;
+use super::specs::SpecTable;
 use super::{Facts, Key, PodFacts, Release};
 use ostler_model::kube::{Budget, PodSpec};
 use serde_json::{Value, json};
@@ -10,15 +10,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 const REPLICAS_MAX: u64 = 100_000;
-/// Each replica with a claim template has a spec of its own.
-const CLAIMANTS_MAX: u64 = 1_000;
+/// The lower limit for a StatefulSet with `volumeClaimTemplates`, because each of its replicas has its own spec.
+const REPLICAS_WITH_CLAIMS_MAX: u64 = 1_000;
 const IS_DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
 
 /// The objects that have been applied, by kind and key.
 #[derive(Debug, Clone, Default)]
 pub struct Manifests(BTreeMap<(String, Key), Value>);
 
-/// What the objects ask of the cluster.
+/// The pods that a set of manifests would create.
 #[derive(Debug, Default)]
 pub struct Demand {
     pub workloads: Vec<Workload>,
@@ -26,30 +26,35 @@ pub struct Demand {
     pub device_classes: ostler_model::kube::DeviceClasses,
 }
 
-/// A controller of pods, or a lone pod.
+/// A pod controller, such as a Deployment, or a bare pod.
 #[derive(Debug)]
 pub struct Workload {
     pub key: Key,
-    /// The kind of its pods' owner.
+    /// The kind of its pods' owner. `None` for a bare pod.
     pub owner: Option<&'static str>,
     pub replicas: usize,
-    /// Its first pod, for all that is not in `specs`.
+    /// The first replica, which stands for all replicas except in its spec.
     pub pod: PodFacts,
-    /// One for all pods, or one for each if they have claims of their own.
+    /// One spec for all replicas, or one for each replica if they have their own volume claims.
     pub specs: Vec<Arc<PodSpec>>,
-    /// What a PodDisruptionBudget demands.
+    /// How many replicas a PodDisruptionBudget requires to stay available, if one covers them.
     pub min_available: Option<usize>,
 }
 
 impl Manifests {
-    /// Adds an object, or replaces the one of the same kind and name.
+    /// Adds an object or the items of a list. An object of the same kind, namespace and name is replaced.
     ///
     /// # Errors
-    /// It has no kind or no name.
+    /// An object has no kind or no name.
     pub fn apply(&mut self, mut object: Value) -> Result<(), String> {
         let kind = object["kind"].as_str().ok_or("an object has no `kind`")?.to_owned();
-        if let Some(items) = object["items"].as_array().filter(|_| kind.ends_with("List")) {
-            return items.iter().try_for_each(|item| self.apply(item.clone()));
+        if kind.ends_with("List")
+            && let Some(items) = object["items"].as_array()
+        {
+            for item in items {
+                self.apply(item.clone())?;
+            }
+            return Ok(());
         }
 
         let name =
@@ -66,36 +71,40 @@ impl Manifests {
         Ok(())
     }
 
-    /// Objects that do not matter to a scheduler, such as Services, are passed over.
+    /// Returns the pods that the objects would create. Objects that do not affect scheduling, such as Services, are
+    /// ignored.
     ///
     /// # Errors
-    /// The first object that cannot be read or played, and why.
+    /// Names the first object that cannot be parsed or simulated, and the reason.
     pub fn demand(&self) -> Result<Demand, String> {
-        let named = |(kind, (_, name)): &(String, Key), why: String| format!("{kind} {name}: {why}");
-        let mut facts = Facts::default();
-        for (id, object) in &self.0 {
-            self.learn(&mut facts, &id.0, id.1.clone(), object.clone()).map_err(|why| named(id, why))?;
-        }
+        let with_context = |kind: &str, (_, name): &Key, error: String| format!("{kind} {name}: {error}");
 
-        let mut specs = Specs::default();
+        // Parse the objects that pods refer to first.
+        let mut facts = Facts::default();
+        for ((kind, key), object) in &self.0 {
+            self.add_to_facts(&mut facts, kind, key.clone(), object.clone())
+                .map_err(|error| with_context(kind, key, error))?;
+        }
+        let mut specs = SpecTable::default();
         specs.begin(&facts);
-        specs.devices.follow(&facts.devices, self.sharers());
-        let mut demand = Demand { device_classes: specs.devices.classes(), ..Demand::default() };
-        for (key, daemon) in facts.daemons.iter() {
-            let spec = specs.with_claims(&daemon.spec, &daemon.claims, &daemon.devices);
+        specs.devices.update(&facts.devices, self.count_sharers());
+
+        let mut demand = Demand { device_classes: specs.devices.extended_resources(), ..Demand::default() };
+        for (key, daemon_set) in facts.daemons.iter() {
+            let spec = specs.resolve_claims(&daemon_set.spec, &daemon_set.claims, &daemon_set.devices);
             demand.daemons.push((key.clone(), Arc::unwrap_or_clone(spec)));
         }
-        for (id, object) in &self.0 {
-            demand
-                .workloads
-                .extend(self.workload(&facts, &specs, &id.1, object).map_err(|why| named(id, why))?);
+        for ((kind, key), object) in &self.0 {
+            let workload =
+                self.workload(&facts, &specs, key, object).map_err(|error| with_context(kind, key, error))?;
+            demand.workloads.extend(workload);
         }
         Ok(demand)
     }
 
-    /// How many pods name each ResourceClaim.
-    fn sharers(&self) -> Sharers {
-        let mut sharers = Sharers::new();
+    /// The number of pods that would share each ResourceClaim.
+    fn count_sharers(&self) -> SharerCounts {
+        let mut sharers = SharerCounts::new();
         for ((_, (namespace, _)), object) in &self.0 {
             let pod = pod_of(object, 0).unwrap_or_default();
             let claims = pod["spec"]["resourceClaims"].as_array().into_iter().flatten();
@@ -111,18 +120,19 @@ impl Manifests {
         self.0.get(&(kind.to_owned(), key))
     }
 
-    fn learn(&self, facts: &mut Facts, kind: &str, key: Key, object: Value) -> Result<(), String> {
+    /// Parses an object that pods may depend on into `facts`. Fails for a kind that the simulator does not support.
+    fn add_to_facts(&self, facts: &mut Facts, kind: &str, key: Key, object: Value) -> Result<(), String> {
         match kind {
             "DaemonSet" => _ = facts.daemons.set(key, Ok(super::daemon(object, Release::NEWEST)?)),
             "DeviceClass" => _ = facts.devices.classes.set(key, Ok(super::device_class(object)?)),
             "PersistentVolume" => _ = facts.volumes.set(key, Ok(Some(super::persistent_volume(object)?))),
-            "PersistentVolumeClaim" => self.learn_claim(facts, key, object)?,
+            "PersistentVolumeClaim" => self.add_volume_claim(facts, key, object)?,
             "PodDisruptionBudget" => _ = facts.budgets.set(key, Ok(Some(super::budget(object)?))),
             "ResourceClaim" => _ = facts.devices.claims.set(key, Ok(super::device_claim(object)?)),
             "ResourceClaimTemplate" => {
                 _ = facts.devices.templates.set(key, Ok(super::claim_template(object)?))
             }
-            "StatefulSet" => self.learn_claims_of(facts, &key, &object)?,
+            "StatefulSet" => self.add_stateful_set_claims(facts, &key, &object)?,
             "StorageClass" => _ = facts.classes.set(key, Ok(Some(super::class(object)?))),
             "CronJob" => {
                 return Err("it cannot be simulated; use the event `pods` with `job` and `every`".to_owned());
@@ -135,26 +145,32 @@ impl Manifests {
         Ok(())
     }
 
-    /// A StatefulSet makes the claims that do not exist yet.
-    fn learn_claims_of(&self, facts: &mut Facts, (namespace, name): &Key, set: &Value) -> Result<(), String> {
+    /// Creates the PersistentVolumeClaims of a StatefulSet that do not exist yet, as its controller would.
+    fn add_stateful_set_claims(
+        &self,
+        facts: &mut Facts,
+        (namespace, name): &Key,
+        set: &Value,
+    ) -> Result<(), String> {
         for template in claim_templates(set) {
             for ordinal in 0..replicas(set)? {
                 let name = format!("{}-{name}-{ordinal}", name_of(template));
                 let claim = json!({ "metadata": { "name": name, "namespace": **namespace }, "spec": template["spec"] });
                 let key = (namespace.clone(), name.into());
                 if !facts.claims.good.contains_key(&key) {
-                    self.learn_claim(facts, key, claim)?;
+                    self.add_volume_claim(facts, key, claim)?;
                 }
             }
         }
         Ok(())
     }
 
-    /// A claim gets the default class if it names none, and is bound if it names a volume.
-    fn learn_claim(&self, facts: &mut Facts, key: Key, mut claim: Value) -> Result<(), String> {
+    /// Adds a PersistentVolumeClaim. It gets the default StorageClass if it names none, and is bound if it names a
+    /// volume.
+    fn add_volume_claim(&self, facts: &mut Facts, key: Key, mut claim: Value) -> Result<(), String> {
         let spec = claim["spec"].as_object_mut().ok_or("a claim has no `spec`")?;
         if let Some(class) =
-            self.0.values().find(|one| one["metadata"]["annotations"][IS_DEFAULT_CLASS] == "true")
+            self.0.values().find(|object| object["metadata"]["annotations"][IS_DEFAULT_CLASS] == "true")
         {
             spec.entry("storageClassName").or_insert_with(|| name_of(class).into());
         }
@@ -167,10 +183,11 @@ impl Manifests {
         Ok(())
     }
 
+    /// Returns `None` if the object creates no pods, or is a DaemonSet.
     fn workload(
         &self,
         facts: &Facts,
-        known: &Specs,
+        spec_table: &SpecTable,
         key: &Key,
         object: &Value,
     ) -> Result<Option<Workload>, String> {
@@ -183,11 +200,11 @@ impl Manifests {
         };
 
         let replicas = replicas(object)?;
-        let distinct = if claim_templates(object).is_empty() { 1 } else { replicas.max(1) };
-        let pods = (0..distinct).map(|ordinal| self.read_pod(pod_of(object, ordinal)?, owner));
+        let distinct_specs = if claim_templates(object).is_empty() { 1 } else { replicas.max(1) };
+        let pods = (0..distinct_specs).map(|ordinal| self.read_pod(pod_of(object, ordinal)?, owner));
         let mut pods = pods.collect::<Result<Vec<_>, _>>()?;
         let specs: Vec<_> =
-            pods.iter().map(|pod| known.with_claims(&pod.spec, &pod.claims, &pod.devices)).collect();
+            pods.iter().map(|pod| spec_table.resolve_claims(&pod.spec, &pod.claims, &pod.devices)).collect();
 
         let budget = facts.budgets.iter().find(|(_, budget)| budget.covers(&specs[0]));
         let min_available = budget.and_then(|(_, budget)| self.min_available(budget, replicas));
@@ -201,6 +218,7 @@ impl Manifests {
         }))
     }
 
+    /// Parses a pod after adding its priority and its owner, which admission and its controller would set.
     fn read_pod(&self, mut pod: Value, owner: Option<&str>) -> Result<PodFacts, String> {
         let class = pod["spec"]["priorityClassName"].as_str().unwrap_or_default();
         if let Some(class) = self.get("PriorityClass", ("".into(), class.into())) {
@@ -212,29 +230,35 @@ impl Manifests {
             pod["metadata"]["ownerReferences"] = json!([owner]);
         }
 
-        // Only the reading of a template adds the defaults of the API server, such as requests from limits.
+        // Take the spec from the template parser, because only that adds the API server's defaults, such as requests
+        // from limits.
         let template =
             super::template(json!({ "metadata": pod["metadata"], "template": pod }), Release::NEWEST)?;
         let pod = super::pod(pod, Release::NEWEST)?.ok_or("it has ended")?;
         Ok(PodFacts { spec: template.spec, ..pod })
     }
 
+    /// Resolves a budget's `minAvailable` or `maxUnavailable` to the number of replicas that must stay available.
     fn min_available(&self, budget: &Budget, replicas: usize) -> Option<usize> {
         let spec = &self.get("PodDisruptionBudget", (budget.namespace.clone(), budget.name.clone()))?["spec"];
-        let pods = |share: &Value| match share.as_str() {
-            Some(text) => {
-                Some((usize::from(text.strip_suffix('%')?.parse::<u8>().ok()?) * replicas).div_ceil(100))
-            }
-            None => usize::try_from(share.as_u64()?).ok(),
-        };
-        pods(&spec["minAvailable"]).or_else(|| Some(replicas.saturating_sub(pods(&spec["maxUnavailable"])?)))
+        if let Some(min_available) = resolve_count(&spec["minAvailable"], replicas) {
+            return Some(min_available);
+        }
+        Some(replicas.saturating_sub(resolve_count(&spec["maxUnavailable"], replicas)?))
     }
 }
 
-/// The pod with this ordinal that a controller would make.
+/// Converts a count or a percentage of `replicas` to a count. A percentage is rounded up: 50% of 3 is 2.
+fn resolve_count(value: &Value, replicas: usize) -> Option<usize> {
+    let Some(text) = value.as_str() else { return usize::try_from(value.as_u64()?).ok() };
+    let percent: u8 = text.strip_suffix('%')?.parse().ok()?;
+    Some((usize::from(percent) * replicas).div_ceil(100))
+}
+
+/// The manifest of the pod with this ordinal that a controller would create.
 ///
 /// # Errors
-/// The object has no template.
+/// The object has no pod spec.
 pub fn pod_of(object: &Value, ordinal: usize) -> Result<Value, String> {
     let template = if object["kind"] == "Pod" { object } else { &object["spec"]["template"] };
     let mut spec = template["spec"].as_object().ok_or("it has no spec for its pods")?.clone();
@@ -265,21 +289,21 @@ fn claim_templates(object: &Value) -> &[Value] {
     object["spec"]["volumeClaimTemplates"].as_array().map_or(&[], Vec::as_slice)
 }
 
+/// The number of pods that an object runs at the same time. The default is 1.
 fn replicas(object: &Value) -> Result<usize, String> {
     let field = if object["kind"] == "Job" { "parallelism" } else { "replicas" };
-    let most = if claim_templates(object).is_empty() { REPLICAS_MAX } else { CLAIMANTS_MAX };
-    match &object["spec"][field] {
-        Value::Null => Ok(1),
-        written => {
-            let count = written.as_u64().filter(|&count| count <= most);
-            count
-                .map(|count| count as usize)
-                .ok_or_else(|| format!("`{field}` must be a number from 0 to {most}"))
-        }
+    let max = if claim_templates(object).is_empty() { REPLICAS_MAX } else { REPLICAS_WITH_CLAIMS_MAX };
+    let value = &object["spec"][field];
+    if value.is_null() {
+        return Ok(1);
+    }
+    match value.as_u64() {
+        Some(count) if count <= max => Ok(count as usize),
+        _ => Err(format!("`{field}` must be a number from 0 to {max}")),
     }
 }
 
-/// The API server takes `cpu: 1` and gives back `cpu: "1"`.
+/// Turns numeric quantities into strings, recursively. The API server accepts `cpu: 1`, but returns `cpu: "1"`.
 fn quote_quantities(value: &mut Value) {
     for field in ["requests", "limits", "overhead", "capacity"] {
         let amounts = value.get_mut(field).and_then(Value::as_object_mut).into_iter().flatten();
@@ -289,8 +313,16 @@ fn quote_quantities(value: &mut Value) {
     }
 
     match value {
-        Value::Object(fields) => fields.values_mut().for_each(quote_quantities),
-        Value::Array(items) => items.iter_mut().for_each(quote_quantities),
+        Value::Object(fields) => {
+            for field in fields.values_mut() {
+                quote_quantities(field);
+            }
+        }
+        Value::Array(items) => {
+            for item in items {
+                quote_quantities(item);
+            }
+        }
         _ => {}
     }
 }

@@ -1,11 +1,13 @@
-//! Between Kubernetes' words and ours. Pure. An object that makes no sense is left out and named; it costs
-//! nobody else.
+//! Converts Kubernetes objects to Ostler's model, without any I/O. An object that cannot be parsed is skipped and
+//! reported, and the others are still used.
 //!
-//! Two steps: each object is read once, when it changes, into the few facts that are needed (`pod`, `node`,
-//! `volume`, `policy`; `facts` holds them); a look joins the facts of all of them (`join`, `specs`, `load`).
+//! The conversion has two stages. Whenever an object changes, a `parse_*` function reduces it to the fields that Ostler
+//! needs (its "facts"), which are stored in [`Facts`]. For each observation, [`StateBuilder`] then joins the facts of
+//! all objects: pods with their volumes and devices, and nodes with their pods.
 
 mod affinity;
 mod attachment;
+mod budget;
 mod capacity;
 mod device_class;
 mod device_use;
@@ -13,47 +15,50 @@ mod devices;
 mod drains;
 mod facts;
 mod group;
+mod interner;
 mod join;
 mod load;
 pub mod manifests;
 mod moves;
 mod names;
+mod namespace;
 mod node;
 mod pod;
-mod policy;
 mod provisioning;
 pub(crate) mod quantity;
 mod release;
 mod requests;
 mod selector;
-mod shared;
 mod specs;
+mod templates;
 mod unstarted;
 mod volume;
 
 pub use attachment::{AttachmentFacts, attachment};
+pub use budget::budget;
 pub use capacity::{CapacityFacts, capacity, csi_driver};
 pub use device_class::{DeviceClassFacts, device_class};
 pub use devices::{
-    DeviceClaim, DeviceClaimFacts, DeviceFacts, SliceFacts, claim_template, device_claim, slice,
+    DeviceClaim, DeviceClaimFacts, DeviceFacts, DeviceRequest, SliceFacts, claim_template, device_claim,
+    slice,
 };
 pub use facts::{Facts, Key, Named, Objects, Odd};
 pub use group::pod_group;
+pub use interner::Shared;
 pub use join::{Joiner, workload_state};
 pub use moves::SurgeFacts;
 pub use names::*;
-pub(crate) use node::is_closing;
-pub(crate) use node::moment;
+pub use namespace::namespace;
+pub(crate) use node::is_closing_taint;
+pub(crate) use node::parse_time;
 pub use node::{NodeFacts, node};
 pub use pod::{Claim, PodFacts, pod};
-pub use policy::{
-    BufferFacts, DaemonFacts, ScalableFacts, ScalableRef, TemplateFacts, budget, buffer, daemon, namespace,
-    scalable, template,
-};
 pub use provisioning::{RequestFacts, request};
 pub use release::Release;
 pub use selector::node_selector;
-pub use shared::Shared;
+pub use templates::{
+    BufferFacts, DaemonFacts, ScalableFacts, ScalableRef, TemplateFacts, buffer, daemon, scalable, template,
+};
 pub use volume::{
     ClaimFacts, ClassFacts, CsiFacts, VolumeFacts, class, csi_node, persistent_volume, volume_claim,
 };
@@ -65,28 +70,28 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Any error text is cut here: names of fields, not whole objects.
-const WHY_MAX: usize = 300;
+/// The maximum length of a deserialization error, which can otherwise quote a whole object.
+const ERROR_BYTES_MAX: usize = 300;
 
-/// An object in its type.
-fn typed<T: DeserializeOwned>(object: Value) -> Result<T, String> {
+fn deserialize<T: DeserializeOwned>(object: Value) -> Result<T, String> {
     serde_json::from_value(object).map_err(|error| {
-        let mut why = error.to_string();
-        let end = (0..=WHY_MAX).rev().find(|&n| why.is_char_boundary(n)).unwrap_or(0);
-        why.truncate(end);
-        why
+        let mut message = error.to_string();
+        let end = (0..=ERROR_BYTES_MAX).rev().find(|&n| message.is_char_boundary(n)).unwrap_or(0);
+        message.truncate(end);
+        message
     })
 }
 
-fn time(time: Option<&Time>) -> Option<Timestamp> {
+fn to_timestamp(time: Option<&Time>) -> Option<Timestamp> {
     time.and_then(|time| u64::try_from(time.0.as_millisecond()).ok()).map(Timestamp)
 }
 
-fn created(meta: &ObjectMeta) -> Timestamp {
-    time(meta.creation_timestamp.as_ref()).unwrap_or_default()
+/// The object's `creationTimestamp`, or the epoch if it has none.
+fn creation_time(meta: &ObjectMeta) -> Timestamp {
+    to_timestamp(meta.creation_timestamp.as_ref()).unwrap_or_default()
 }
 
-fn labels(map: Option<BTreeMap<String, String>>) -> Labels {
+fn to_labels(map: Option<BTreeMap<String, String>>) -> Labels {
     map.into_iter().flatten().map(|(key, value)| (Arc::from(key), Arc::from(value))).collect()
 }
 
@@ -94,17 +99,18 @@ fn name_of(meta: &ObjectMeta) -> Result<Arc<str>, String> {
     meta.name.as_deref().map(Arc::from).ok_or_else(|| "it has no name".to_owned())
 }
 
+/// The object's namespace, which is empty for a cluster-scoped object.
 fn namespace_of(meta: &ObjectMeta) -> Arc<str> {
     meta.namespace.as_deref().unwrap_or_default().into()
 }
 
-/// The first of these annotations that is there, ours before those of others.
+/// The value of the first of these annotations that the object has.
 fn annotation<'a>(meta: &'a ObjectMeta, names: &[&str]) -> Option<&'a str> {
-    let all = meta.annotations.as_ref()?;
-    names.iter().find_map(|&name| all.get(name)).map(String::as_str)
+    let annotations = meta.annotations.as_ref()?;
+    names.iter().find_map(|&name| annotations.get(name)).map(String::as_str)
 }
 
-fn arcs(list: Option<Vec<String>>) -> Vec<Arc<str>> {
+fn to_shared_strings(list: Option<Vec<String>>) -> Vec<Arc<str>> {
     list.into_iter().flatten().map(Arc::from).collect()
 }
 

@@ -1,4 +1,6 @@
-//! What pods say about leaving a node without an eviction: as Ray workers, by a surge, or when their Deployment shrinks.
+//! Reads the pod annotations for the three ways in which a pod can leave its node without an eviction: a Ray worker
+//! drains itself, a single-replica Deployment starts a replacement first (a surge), or a scale-down of its Deployment
+//! deletes the pod because of its deletion cost.
 
 use super::annotation;
 use super::facts::Facts;
@@ -12,87 +14,99 @@ use ostler_model::kube::{AffinityTerm, HOSTNAME, Owner};
 use ostler_workload::PodNews;
 use std::sync::Arc;
 
-/// The Deployment of a pod that asks for a surge.
+/// Identifies the Deployment of a pod that has opted in to surges.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SurgeFacts {
     pub(crate) deployment: String,
-    /// The value of [`MOVED_FROM`] in the template that the pod was made from.
+    /// The value of [`MOVED_FROM`] in the template from which the pod was created.
     pub(crate) moved_from: Option<String>,
 }
 
-pub(super) fn worker(meta: &ObjectMeta) -> Option<Worker> {
+/// The pod's state as a Ray worker. `None` if it does not have the annotation [`WORKER`].
+pub(super) fn ray_worker(meta: &ObjectMeta) -> Option<Worker> {
     let is_busy = annotation(meta, &[WORKER])? == BUSY;
     let is_stateful = is_busy && annotation(meta, &[STATEFUL]) == Some("true");
     Some(Worker { is_busy, is_leaving: annotation(meta, &[LEAVE]).is_some(), is_stateful })
 }
 
-/// Like [`annotation`], but without the marks of a worker's autoscaler. That removes them when the worker is asked to leave.
-pub(super) fn set_by_user<'a>(meta: &'a ObjectMeta, names: &[&str]) -> Option<&'a str> {
-    let own = annotation(meta, &[WORKER]).and(annotation(meta, &[OWN_MARKS])).unwrap_or_default();
-    names.iter().find_map(|name| annotation(meta, &[name]).filter(|value| !is_own_mark(own, name, value)))
+/// Like [`annotation`], but ignores the annotations that a Ray worker's autoscaler has added. That autoscaler removes
+/// them when the worker is requested to leave, so they do not block a drain.
+pub(super) fn user_annotation<'a>(meta: &'a ObjectMeta, names: &[&str]) -> Option<&'a str> {
+    let managed_keys = annotation(meta, &[WORKER]).and(annotation(meta, &[OWN_MARKS])).unwrap_or_default();
+    names
+        .iter()
+        .find_map(|name| annotation(meta, &[name]).filter(|value| !is_own_mark(managed_keys, name, value)))
 }
 
-/// What a pending worker has been told.
-pub(super) fn told(meta: &ObjectMeta) -> Option<PodNews> {
-    let refused = annotation(meta, &[NO_NODE]).map(|_| PodNews::NotTriggerScaleUp);
-    refused.or_else(|| annotation(meta, &[NODE_COMING]).map(|_| PodNews::TriggeredScaleUp))
+/// The scale-up outcome that Ostler has written on a pending Ray worker, if any.
+pub(super) fn scale_up_notice(meta: &ObjectMeta) -> Option<PodNews> {
+    if annotation(meta, &[NO_NODE]).is_some() {
+        Some(PodNews::NotTriggerScaleUp)
+    } else if annotation(meta, &[NODE_COMING]).is_some() {
+        Some(PodNews::TriggeredScaleUp)
+    } else {
+        None
+    }
 }
 
-/// The cost that Ostler has set, or 0. `None` if somebody else has set, changed or removed one.
+/// The deletion cost that Ostler has set, or 0 if there is none. `None` if somebody else has set, changed or removed
+/// it.
 pub(super) fn deletion_cost(meta: &ObjectMeta) -> Option<i32> {
-    let (cost, own) = (annotation(meta, &[DELETION_COST]), annotation(meta, &[OWN_DELETION_COST]));
-    cost.map_or(Some(0), |cost| cost.parse().ok()).filter(|_| cost == own)
+    let cost = annotation(meta, &[DELETION_COST]);
+    if cost != annotation(meta, &[OWN_DELETION_COST]) {
+        return None;
+    }
+    cost.map_or(Some(0), |cost| cost.parse().ok())
 }
 
-/// A Deployment names its ReplicaSets after itself and the hash of their template.
-pub(super) fn surge(meta: &ObjectMeta, owner: Option<&Owner>) -> Option<Arc<SurgeFacts>> {
-    let owner =
-        owner.filter(|owner| &*owner.kind == "ReplicaSet" && annotation(meta, SURGE) == Some("true"))?;
+/// Returns `None` unless the pod belongs to a Deployment and has opted in to surges.
+pub(super) fn surge_facts(meta: &ObjectMeta, owner: Option<&Owner>) -> Option<Arc<SurgeFacts>> {
+    let owner = owner?;
+    if &*owner.kind != "ReplicaSet" || annotation(meta, SURGE) != Some("true") {
+        return None;
+    }
+
+    // A Deployment names its ReplicaSets `NAME-HASH`.
     let hash = meta.labels.as_ref()?.get("pod-template-hash")?;
     let deployment = owner.name.strip_suffix(hash.as_str())?.strip_suffix('-')?.to_owned();
     Some(Arc::new(SurgeFacts { deployment, moved_from: annotation(meta, &[MOVED_FROM]).map(str::to_owned) }))
 }
 
 impl Facts {
-    /// `unknown` stands in until the pod's Deployment has been read. A pod that is not ready has no gap to avoid.
-    pub(crate) fn surge_of(&self, pod: &PodFacts, unknown: Surge) -> Option<Surge> {
-        pod.surge.as_ref().filter(|_| pod.is_ready)?;
-        self.surges.get(&pod.uid).copied().unwrap_or(Some(unknown))
+    /// Whether the pod can be moved by a surge, or `if_unknown` until its Deployment has been read. `None` if the pod
+    /// is evicted normally: it has not opted in, has other replicas, or is not ready and so has no downtime to avoid.
+    pub(crate) fn surge_state(&self, pod: &PodFacts, if_unknown: Surge) -> Option<Surge> {
+        if pod.surge.is_none() || !pod.is_ready {
+            return None;
+        }
+        self.surges.get(&pod.uid).copied().unwrap_or(Some(if_unknown))
     }
 
-    /// Why a second such pod could not run on another node while this one runs.
-    pub(crate) fn blocks_a_second(&self, pod: &PodFacts) -> Option<String> {
+    /// Why a second pod from the same template could not run on another node while this pod is running.
+    pub(crate) fn second_pod_blocker(&self, pod: &PodFacts) -> Option<String> {
         let spec = &pod.spec;
-        let mut claims = pod.claims.iter().filter(|claim| claim.made_with_pod.is_none());
-        let is_shared = |name: &str| {
-            self.claims.get(&spec.namespace, name).is_some_and(|claim| claim.is_for_many_nodes())
-        };
-        if let Some(claim) = claims.find(|claim| !is_shared(&claim.name)) {
-            return Some(format!("its volume {} can be used from only one node", claim.name));
+
+        // A second pod gets its own ephemeral volumes, but must share all others.
+        for claim in pod.claims.iter().filter(|claim| claim.made_with_pod.is_none()) {
+            if !self.claims.get(&spec.namespace, &claim.name).is_some_and(|claim| claim.allows_many_nodes()) {
+                return Some(format!("its volume {} can be used from only one node", claim.name));
+            }
         }
-        let is_about_itself = |term: &&AffinityTerm| {
+
+        let selects_itself = |term: &AffinityTerm| {
             term.selector.as_ref().is_some_and(|selector| selector.matches(&spec.labels))
         };
-        let why = match () {
-            () if pod.devices.iter().any(|claim| claim.is_shared()) => {
-                "its ResourceClaim does not come from a template"
-            }
-            () if spec
-                .anti_affinity
-                .iter()
-                .filter(is_about_itself)
-                .any(|term| &*term.topology != HOSTNAME) =>
-            {
-                "its anti-affinity keeps a second pod out of more than its node"
-            }
-            () if spec.affinity.iter().filter(is_about_itself).any(|term| &*term.topology == HOSTNAME) => {
-                "its affinity ties a second pod to its node"
-            }
-            () if spec.tolerates_a_drain() => {
-                "it tolerates the taint of a drain, so a second pod could start on the same node"
-            }
-            () => return None,
+        let reason = if pod.devices.iter().any(|claim| claim.is_shared()) {
+            "its ResourceClaim does not come from a template"
+        } else if spec.anti_affinity.iter().any(|term| selects_itself(term) && &*term.topology != HOSTNAME) {
+            "its anti-affinity keeps a second pod out of more than its node"
+        } else if spec.affinity.iter().any(|term| selects_itself(term) && &*term.topology == HOSTNAME) {
+            "its affinity ties a second pod to its node"
+        } else if spec.tolerates_a_drain() {
+            "it tolerates the taint of a drain, so a second pod could start on the same node"
+        } else {
+            return None;
         };
-        Some(why.to_owned())
+        Some(reason.to_owned())
     }
 }

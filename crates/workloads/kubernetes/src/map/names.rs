@@ -1,72 +1,82 @@
-//! Names that others rely on: ours, and those of the autoscalers whose annotations we understand.
+//! The annotations, labels and taints that Ostler reads and writes, including those of Cluster Autoscaler and
+//! Karpenter.
+//!
+//! Where a constant lists several annotations, they are synonyms, and the first one that an object has takes
+//! precedence.
 
 pub use ostler_model::kube::DRAIN_TAINT;
 
-/// The [roster](ostler_drain::Roster) of a drain.
+/// Node annotation: the pods that a drain evicts, as a [roster](ostler_drain::Roster).
 pub const DRAIN_PODS: &str = "ostler.dev/drain-pods";
-/// The go-mark: pods are evicted from the node until this time (RFC 3339). Without it, a drain is still
-/// being checked.
+/// Node annotation: the drain's deadline (RFC 3339). Evictions begin only once it is set. A node that has the drain
+/// taint without it is still being checked.
 pub const EVICT_UNTIL: &str = "ostler.dev/evict-until";
-/// The drain only saves money, so it leaves each app a ready replica, and goes on for as long as it makes progress.
+/// Node annotation: the drain only saves money. It keeps a ready replica of each app, and its deadline is extended for
+/// as long as it makes progress.
 pub const DRAIN_SAVING: &str = "ostler.dev/drain-saving";
-/// The same for a node that is too old, outdated or above a maximum. Its value is `true` or [`GOES_FIRST`].
+/// Node annotation: the node is drained because it is expired, outdated or above a maximum. The rules are those of
+/// [`DRAIN_SAVING`]. The value is `true` or [`DRAIN_FIRST`].
 pub const DRAIN_RENEWAL: &str = "ostler.dev/drain-renewal";
-/// The node's pool has `drain_first`.
+/// The value of [`DRAIN_RENEWAL`] if the node's pool has the setting `drain_first`.
 pub const GOES_FIRST: &str = "first";
-/// When Ostler took the node out of load balancers (RFC 3339).
+/// Node annotation: when Ostler excluded the node from load balancers (RFC 3339).
 pub const EXCLUDED_AT: &str = "ostler.dev/excluded-at";
-/// When pods began to be evicted (RFC 3339).
+/// Node annotation: when the drain's evictions were allowed to begin (RFC 3339).
 pub const DRAIN_BEGAN: &str = "ostler.dev/drain-began";
-/// Cloud load balancers send no traffic to a node with this label, whatever its value.
+/// Node label: cloud load balancers send no traffic to the node, whatever the value.
 pub const NO_LOAD_BALANCERS: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
-/// Its value if Ostler has set it.
+/// The value of [`NO_LOAD_BALANCERS`] if Ostler has set the label, and must therefore remove it when a drain is
+/// cancelled.
 pub const OURS: &str = "ostler";
-/// Why the node is drained, for people.
+/// Node annotation: a human-readable reason for the drain.
 pub const DRAIN_REASON: &str = "ostler.dev/drain-reason";
-/// The pool that a node belongs to.
+/// Node label: the offering from which the node's machine was launched.
 pub const POOL_LABEL: &str = "ostler.dev/pool";
 
-/// In a Deployment's pod template: the unique id of the pod whose successor Ostler has started last.
+/// Annotation in a Deployment's pod template: the UID of the last pod for which Ostler has started a replacement.
 pub const MOVED_FROM: &str = "ostler.dev/moved-from";
-/// A ReplicaSet that shrinks deletes the pods with the lowest number here first.
+/// Pod annotation: a ReplicaSet that scales down deletes the pods with the lowest value first.
 pub const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
-/// The value that Ostler has given to [`DELETION_COST`]. Any other value there is somebody else's.
+/// Pod annotation: the value that Ostler has given to [`DELETION_COST`]. If they differ, somebody else has set the
+/// cost.
 pub const OWN_DELETION_COST: &str = "ostler.dev/deletion-cost";
 
-/// `true` in a Deployment's pod template: its only pod moves by starting its successor first.
+/// Pod annotation: if `true`, the only pod of a Deployment is moved by starting its replacement first.
 pub(crate) const SURGE: &[&str] = &["ostler.dev/surge"];
-/// Whether a pod may be evicted: `true`, `false`, `on-completion`.
+/// Pod annotation: whether the pod may be evicted. The value is `true`, `false` or `on-completion`.
 pub(crate) const SAFE_TO_EVICT: &[&str] =
     &["ostler.dev/safe-to-evict", "cluster-autoscaler.kubernetes.io/safe-to-evict"];
-/// `true` on a pod of a DaemonSet: it is evicted before its machine ends.
+/// Pod annotation: if `true`, this DaemonSet pod is evicted before its machine is terminated.
 pub(crate) const EVICT_DAEMON: &[&str] =
     &["ostler.dev/enable-ds-eviction", "cluster-autoscaler.kubernetes.io/enable-ds-eviction"];
-/// Names of volumes, divided by commas, that may be lost.
+/// Pod annotation: the comma-separated names of the local volumes whose data may be lost in an eviction.
 pub(crate) const SAFE_VOLUMES: &[&str] = &[
     "ostler.dev/safe-to-evict-local-volumes",
     "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes",
 ];
-/// `true`, or for a pod a length of time from its start.
+/// Pod or node annotation: `true` forbids voluntary disruption. On a pod, the value can also be a duration from its
+/// start.
 pub(crate) const DO_NOT_DISRUPT: &[&str] = &["ostler.dev/do-not-disrupt", "karpenter.sh/do-not-disrupt"];
-/// The hours at which a pod may be evicted: `sat,sun 22:00-04:00`, in UTC unless a time zone follows.
+/// Pod annotation: when the pod may be evicted, such as `sat,sun 22:00-04:00`. Times are UTC unless a time zone
+/// follows.
 pub(crate) const DISRUPTION_WINDOW: &[&str] = &["ostler.dev/disruption-window"];
-/// For how long a pod that waits brings no node.
+/// Pod annotation: how long after its creation a pending pod may first trigger a scale-up.
 pub(crate) const SCALE_UP_DELAY: &[&str] =
     &["ostler.dev/pod-scale-up-delay", "cluster-autoscaler.kubernetes.io/pod-scale-up-delay"];
-/// Why a pod that waits never brings a node, in the words of whoever says so.
+/// Pod annotation: the pod never triggers a scale-up. The value is a reason to show to users.
 pub(crate) const NO_SCALE_UP: &[&str] = &["ostler.dev/no-scale-up"];
-/// The ProvisioningRequest that asked for the room of a pod.
-pub(crate) const CONSUMES: &[&str] = &[
+/// Pod annotation: the name of the ProvisioningRequest whose capacity the pod consumes.
+pub(crate) const CONSUME_PROVISIONING_REQUEST: &[&str] = &[
     "autoscaling.x-k8s.io/consume-provisioning-request",
     "cluster-autoscaler.kubernetes.io/consume-provisioning-request",
 ];
-/// `true`: the node stays.
+/// Node annotation: if `true`, the node is not scaled down.
 pub const SCALE_DOWN_DISABLED: &[&str] =
     &["ostler.dev/scale-down-disabled", "cluster-autoscaler.kubernetes.io/scale-down-disabled"];
 
-/// Taints by which another autoscaler says that it is removing the node.
+/// The taints with which another autoscaler marks a node that it is removing.
 pub(crate) const REMOVED_BY_OTHERS: &[&str] = &["ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted"];
-/// Taints that every node may start with.
+/// The taints that any node may have while it starts.
 pub(crate) const STARTUP_TAINTS: &[&str] = &[
     "node.kubernetes.io/not-ready",
     "node.kubernetes.io/unreachable",
@@ -74,7 +84,7 @@ pub(crate) const STARTUP_TAINTS: &[&str] = &[
     "node.cloudprovider.kubernetes.io/uninitialized",
     "karpenter.sh/unregistered",
 ];
-/// Taints whose key begins so are such too.
+/// The key prefixes of further startup taints.
 pub(crate) const STARTUP_PREFIXES: &[&str] = &[
     "startup-taint.cluster-autoscaler.kubernetes.io/",
     "ignore-taint.cluster-autoscaler.kubernetes.io/",

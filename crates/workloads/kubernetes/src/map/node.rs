@@ -1,12 +1,13 @@
-//! Nodes.
+//! Parses a Node: what the scheduler needs to know of it, its machine, and the state that Ostler stores in its taints
+//! and annotations.
 
 use super::names::{
     DO_NOT_DISRUPT, DRAIN_BEGAN, DRAIN_PODS, DRAIN_REASON, DRAIN_RENEWAL, DRAIN_SAVING, DRAIN_TAINT,
-    EVICT_UNTIL, EXCLUDED_AT, GOES_FIRST, NO_LOAD_BALANCERS, REMOVED_BY_OTHERS, SCALE_DOWN_DISABLED,
-    STARTUP_PREFIXES, STARTUP_TAINTS,
+    EVICT_UNTIL, EXCLUDED_AT, GOES_FIRST, NO_LOAD_BALANCERS, POOL_LABEL, REMOVED_BY_OTHERS,
+    SCALE_DOWN_DISABLED, STARTUP_PREFIXES, STARTUP_TAINTS,
 };
-use super::quantity::{amounts, counted};
-use super::{annotation, created, labels, name_of, time, typed};
+use super::quantity::{parse_amounts, to_resources};
+use super::{annotation, creation_time, deserialize, name_of, to_labels, to_timestamp};
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff;
@@ -22,69 +23,84 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-const CONTROL_PLANE: [&str; 2] = ["node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"];
+const CONTROL_PLANE_LABELS: [&str; 2] =
+    ["node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"];
 
-/// What is kept of a node.
+/// The fields of a Node that Ostler needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeFacts {
-    /// As the scheduler sees it, its attach limits not looked up yet.
+    /// The node as the scheduler sees it, without Ostler's own taints. Its volume attach limits are added later.
     pub node: KubeNode,
-    /// Its machine: the object that an annotation or a label names, or else `spec.providerID`.
+    /// The provider's id of the node's machine: the value of `ostler.dev/machine`, or else `spec.providerID`.
     pub cloud: Option<CloudId>,
-    /// The pool that its label names.
+    /// The offering that the label `ostler.dev/pool` names.
     pub pool: Option<OfferingId>,
-    /// It runs the control plane.
+    /// Whether the node has a control-plane role label.
     pub head: bool,
-    /// Address, for people.
+    /// The internal IP address, for display. Empty if the node has none.
     pub address: Arc<str>,
-    /// Nothing is heard of its kubelet.
+    /// Whether the `Ready` condition is `Unknown`, because the kubelet has stopped reporting.
     pub silent: bool,
-    /// It has taints that every node may start with.
+    /// Whether the node still has a startup taint, such as `node.kubernetes.io/not-ready`.
     pub starting: bool,
-    /// The marks of its drain, once it has Ostler's taint and the go-mark.
+    /// The state of the node's drain, once it has both the drain taint and an eviction deadline.
     pub drain: Option<Marks>,
-    /// Why it is drained, for people.
+    /// The human-readable reason for the drain.
     pub drain_reason: Option<Arc<str>>,
-    /// Its conditions, as `TYPE=STATUS`. The watch keeps only those that count as broken.
+    /// The node's conditions, as `TYPE=STATUS`. The watch keeps only those that mark a node as broken.
     pub conditions: Vec<Arc<str>>,
-    /// Which of the taints of a closed node it has. They are not among those of `node`.
+    /// The keys of the node's closing taints: the `PreferNoSchedule` taints with which Ostler steers pods away.
     pub closed: Vec<&'static str>,
-    /// What `ostler handover` asks, until it is answered.
+    /// A request from `ostler handover` that has no response yet.
     pub question: Option<HandoverQuestion>,
 }
 
-/// Reads a node. What its pool promises of it is not known here: whose machine it is says its provider's id.
+/// Parses a Node. The planner later matches it with an instance record by its machine's id.
 pub fn node(object: Value) -> Result<NodeFacts, String> {
-    let core::Node { metadata, spec, status } = typed(object)?;
-    let (spec, status) = (spec.unwrap_or_default(), status.unwrap_or_default());
+    let core::Node { metadata, spec, status } = deserialize(object)?;
+    let spec = spec.unwrap_or_default();
+    let status = status.unwrap_or_default();
     let name = name_of(&metadata)?;
-    let labels = labels(metadata.labels.clone());
-    let pool = super::policy::pool(&labels);
+    let labels = to_labels(metadata.labels.clone());
+    let offering =
+        labels.get(POOL_LABEL).filter(|name| !name.is_empty()).map(|name| OfferingId::new(name.clone()));
+
+    // A machine that is itself a Kubernetes object is named by an annotation, or in earlier releases by a label.
     let machine = labels.get(MACHINE).map(|name| &**name).or_else(|| annotation(&metadata, &[MACHINE]));
     let machine = machine.map(CloudId::new);
-    let all = spec.taints.into_iter().flatten().map(taint).collect::<Result<Vec<_>, _>>()?;
-    let drain = all.iter().find(|taint| &*taint.key == DRAIN_TAINT);
-    let draining = drain.is_some();
-    let drain = drain.and_then(|taint| marks(&metadata, taint, labels.contains_key(NO_LOAD_BALANCERS)));
-    let closes = |taint: &Taint| is_closing(&taint.key, taint.effect == TaintEffect::PreferNoSchedule);
-    let keys = CLOSED_TAINTS.into_iter().chain([CORDON_TAINT]);
-    let closed = keys.filter(|key| all.iter().any(|taint| *taint.key == **key && closes(taint))).collect();
-    let is_ours = |taint: &Taint| &*taint.key == DRAIN_TAINT || closes(taint);
-    let mut taints: Vec<Taint> = all.into_iter().filter(|taint| !is_ours(taint)).collect();
+
+    // Read Ostler's own taints into separate fields, and remove them from the list that the planner simulates with.
+    let mut taints = spec.taints.into_iter().flatten().map(parse_taint).collect::<Result<Vec<_>, _>>()?;
+    let drain_taint = taints.iter().find(|taint| &*taint.key == DRAIN_TAINT);
+    let draining = drain_taint.is_some();
+    let drain = drain_taint
+        .and_then(|taint| drain_annotations(&metadata, taint, labels.contains_key(NO_LOAD_BALANCERS)));
+    let drain_reason = if draining { annotation(&metadata, &[DRAIN_REASON]).map(Arc::from) } else { None };
+    let is_closing =
+        |taint: &Taint| is_closing_taint(&taint.key, taint.effect == TaintEffect::PreferNoSchedule);
+    let closing_taints = CLOSED_TAINTS
+        .into_iter()
+        .chain([CORDON_TAINT])
+        .filter(|key| taints.iter().any(|taint| *taint.key == **key && is_closing(taint)))
+        .collect();
+    taints.retain(|taint| &*taint.key != DRAIN_TAINT && !is_closing(taint));
     taints.sort();
-    let allocatable = counted(&amounts(status.allocatable.as_ref())?);
-    let (up, silent, since) = readiness(status.conditions.as_deref().unwrap_or_default());
-    let starting = taints.iter().any(is_of_start);
+
+    let allocatable = to_resources(&parse_amounts(status.allocatable.as_ref())?);
+    let conditions = status.conditions.unwrap_or_default();
+    let ready = conditions.iter().find(|condition| condition.type_ == "Ready");
+    let ready_since = ready.and_then(|ready| to_timestamp(ready.last_transition_time.as_ref()));
     let address = status.addresses.into_iter().flatten().find(|address| address.type_ == "InternalIP");
+
     let node = KubeNode {
         id: NodeId::new(name),
         unschedulable: spec.unschedulable == Some(true),
         attach_limits: BTreeMap::new(),
         features: status.declared_features.into_iter().flatten().map(Arc::from).collect(),
-        ready: up,
-        ready_since: since.unwrap_or_else(|| created(&metadata)),
-        created_at: created(&metadata),
-        held: held(&metadata, &taints, machine.is_some()),
+        ready: ready.is_some_and(|ready| ready.status == "True"),
+        ready_since: ready_since.unwrap_or_else(|| creation_time(&metadata)),
+        created_at: creation_time(&metadata),
+        held: removal_blocker(&metadata, &taints, machine.is_some()),
         draining,
         allocatable,
         labels,
@@ -92,45 +108,48 @@ pub fn node(object: Value) -> Result<NodeFacts, String> {
     };
     Ok(NodeFacts {
         cloud: machine.or_else(|| spec.provider_id.filter(|id| !id.is_empty()).map(CloudId::from)),
-        head: CONTROL_PLANE.iter().any(|label| node.labels.contains_key(*label)),
+        pool: offering,
+        head: CONTROL_PLANE_LABELS.iter().any(|label| node.labels.contains_key(*label)),
         address: address.map(|address| address.address.into()).unwrap_or_default(),
-        question: open_question(&metadata),
-        drain_reason: annotation(&metadata, &[DRAIN_REASON]).filter(|_| draining).map(Arc::from),
-        conditions: status
-            .conditions
-            .iter()
-            .flatten()
-            .map(|one| format!("{}={}", one.type_, one.status).into())
-            .collect(),
+        silent: ready.is_some_and(|ready| ready.status == "Unknown"),
+        starting: node.taints.iter().any(is_startup_taint),
         drain,
-        closed,
-        pool,
-        silent,
-        starting,
+        drain_reason,
+        conditions: conditions
+            .iter()
+            .map(|condition| format!("{}={}", condition.type_, condition.status).into())
+            .collect(),
+        closed: closing_taints,
+        question: pending_handover_request(&metadata),
         node,
     })
 }
 
-/// Whether this is one of the taints of a closed node. A real cordon has the effect `NoSchedule`.
-pub(crate) fn is_closing(key: &str, is_preference: bool) -> bool {
-    CLOSED_TAINTS.contains(&key) || key == CORDON_TAINT && is_preference
+/// Whether Ostler uses this taint to steer pods away from a node. The cordon taint counts only with `PreferNoSchedule`,
+/// because a real cordon has the effect `NoSchedule`.
+pub(crate) fn is_closing_taint(key: &str, is_prefer_no_schedule: bool) -> bool {
+    CLOSED_TAINTS.contains(&key) || key == CORDON_TAINT && is_prefer_no_schedule
 }
 
-fn marks(meta: &ObjectMeta, taint: &Taint, is_excluded: bool) -> Option<Marks> {
-    let time = |name| annotation(meta, &[name]).and_then(moment);
+/// Reads the state of a drain, or returns `None` if it has no deadline yet. `is_excluded` says whether the node has the
+/// label that excludes it from load balancers.
+fn drain_annotations(meta: &ObjectMeta, drain_taint: &Taint, is_excluded: bool) -> Option<Marks> {
+    let time = |name| annotation(meta, &[name]).and_then(parse_time);
+    // The label has no time of its own if an earlier release set it at the start of the drain, or if it was there
+    // before.
+    let excluded_at = if is_excluded { time(EXCLUDED_AT).or(time(DRAIN_BEGAN)) } else { None };
     Some(Marks {
-        motive: motive(meta, taint),
+        motive: drain_motive(meta, drain_taint),
         goes_first: annotation(meta, &[DRAIN_RENEWAL]) == Some(GOES_FIRST),
         began: time(DRAIN_BEGAN),
         until: time(EVICT_UNTIL)?,
-        // Earlier releases set the label when the drain began, and somebody else may have set it before.
-        excluded_at: time(EXCLUDED_AT).or(time(DRAIN_BEGAN)).filter(|_| is_excluded),
+        excluded_at,
         roster: Roster::parse(annotation(meta, &[DRAIN_PODS]).unwrap_or_default()),
     })
 }
 
-fn motive(meta: &ObjectMeta, drain: &Taint) -> Motive {
-    if &*drain.value == DrainCause::Reclaimed.taint_value() {
+fn drain_motive(meta: &ObjectMeta, drain_taint: &Taint) -> Motive {
+    if &*drain_taint.value == DrainCause::Reclaimed.taint_value() {
         Motive::Notice
     } else if annotation(meta, &[DRAIN_SAVING]).is_some() {
         Motive::Saving
@@ -142,55 +161,48 @@ fn motive(meta: &ObjectMeta, drain: &Taint) -> Motive {
 }
 
 impl NodeFacts {
-    /// The machine's type, for people.
+    /// The value of the instance type label, or an empty string.
     pub(super) fn instance_type(&self) -> &str {
         self.node.labels.get(INSTANCE_TYPE).map_or("", |name| name)
     }
 }
 
-fn open_question(meta: &ObjectMeta) -> Option<HandoverQuestion> {
-    let question: HandoverQuestion = serde_json::from_str(annotation(meta, &[HANDOVER_QUESTION])?).ok()?;
-    let answer = annotation(meta, &[HANDOVER_ANSWER]).and_then(|text| serde_json::from_str(text).ok());
-    answer.is_none_or(|answer: HandoverAnswer| answer.id != question.id).then_some(question)
+/// The request that `ostler handover` has written on the node, unless the node also has the response to it.
+fn pending_handover_request(meta: &ObjectMeta) -> Option<HandoverQuestion> {
+    let request: HandoverQuestion = serde_json::from_str(annotation(meta, &[HANDOVER_QUESTION])?).ok()?;
+    let response: Option<HandoverAnswer> =
+        annotation(meta, &[HANDOVER_ANSWER]).and_then(|text| serde_json::from_str(text).ok());
+    response.is_none_or(|response| response.id != request.id).then_some(request)
 }
 
-fn taint(taint: core::Taint) -> Result<Taint, String> {
+fn parse_taint(taint: core::Taint) -> Result<Taint, String> {
     let effect = TaintEffect::parse(&taint.effect)
         .ok_or_else(|| format!("the effect {:?} of its taint {} is not known", taint.effect, taint.key))?;
     Ok(Taint { key: taint.key.into(), value: taint.value.unwrap_or_default().into(), effect })
 }
 
-/// Is it ready, is it silent, and since when?
-fn readiness(conditions: &[core::NodeCondition]) -> (bool, bool, Option<Timestamp>) {
-    let ready = conditions.iter().find(|condition| condition.type_ == "Ready");
-    ready.map_or((false, false, None), |ready| {
-        (ready.status == "True", ready.status == "Unknown", time(ready.last_transition_time.as_ref()))
-    })
-}
-
-/// Does a node lose this taint before it takes pods, whatever its pool?
-fn is_of_start(taint: &Taint) -> bool {
+/// Whether a node of any pool is expected to lose this taint before it accepts pods.
+fn is_startup_taint(taint: &Taint) -> bool {
     STARTUP_TAINTS.contains(&&*taint.key)
         || STARTUP_PREFIXES.iter().any(|prefix| taint.key.starts_with(prefix))
 }
 
-/// Why it is not to be removed, in the words of whoever says so. Nodes that Ostler has from Karpenter have an annotation that keeps Karpenter
-/// away from them.
-fn held(meta: &ObjectMeta, taints: &[Taint], from_karpenter: bool) -> Option<Arc<str>> {
-    let told = |names: &'static [&'static str]| {
-        let for_us = |name: &str| !(from_karpenter && name.starts_with("karpenter.sh/"));
-        let first = names.iter().find(|&&name| for_us(name) && annotation(meta, &[name]) == Some("true"));
-        first.map(|name| Arc::from(format!("annotation {name}")))
-    };
-    let removed = || {
-        let taint = taints.iter().find(|taint| REMOVED_BY_OTHERS.contains(&&*taint.key))?;
-        Some(Arc::from(format!("another autoscaler removes it (taint {})", taint.key)))
-    };
-    told(SCALE_DOWN_DISABLED).or_else(|| told(DO_NOT_DISRUPT)).or_else(removed)
+/// Describes the annotation or taint that forbids removing the node, if there is one.
+fn removal_blocker(meta: &ObjectMeta, taints: &[Taint], is_from_karpenter: bool) -> Option<Arc<str>> {
+    for &name in SCALE_DOWN_DISABLED.iter().chain(DO_NOT_DISRUPT) {
+        // On a node that Ostler has launched through Karpenter, Karpenter's annotation only keeps Karpenter away.
+        let is_for_karpenter = is_from_karpenter && name.starts_with("karpenter.sh/");
+        if !is_for_karpenter && annotation(meta, &[name]) == Some("true") {
+            return Some(format!("annotation {name}").into());
+        }
+    }
+
+    let taint = taints.iter().find(|taint| REMOVED_BY_OTHERS.contains(&&*taint.key))?;
+    Some(format!("another autoscaler removes it (taint {})", taint.key).into())
 }
 
-/// A point in time as RFC 3339 writes it.
-pub(crate) fn moment(text: &str) -> Option<Timestamp> {
-    let moment: jiff::Timestamp = text.parse().ok()?;
-    u64::try_from(moment.as_millisecond()).ok().map(Timestamp)
+/// Parses an RFC 3339 time.
+pub(crate) fn parse_time(text: &str) -> Option<Timestamp> {
+    let time: jiff::Timestamp = text.parse().ok()?;
+    u64::try_from(time.as_millisecond()).ok().map(Timestamp)
 }

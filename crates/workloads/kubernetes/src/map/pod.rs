@@ -1,14 +1,16 @@
-//! Pods.
+//! Parses a Pod: its scheduling constraints, its state, and the annotations that control its eviction and scale-up.
 
-use super::affinity::{affinity, ports, spread, tolerations};
+use super::affinity::{host_ports, set_affinity, spread_constraints, tolerations};
 use super::devices::{DeviceClaim, device_claims};
-use super::moves::{self, SurgeFacts, set_by_user};
+use super::moves::{self, SurgeFacts, user_annotation};
 use super::names::{
-    CONSUMES, DISRUPTION_WINDOW, DO_NOT_DISRUPT, EVICT_DAEMON, NO_SCALE_UP, SAFE_TO_EVICT, SAFE_VOLUMES,
-    SCALE_UP_DELAY,
+    CONSUME_PROVISIONING_REQUEST, DISRUPTION_WINDOW, DO_NOT_DISRUPT, EVICT_DAEMON, NO_SCALE_UP,
+    SAFE_TO_EVICT, SAFE_VOLUMES, SCALE_UP_DELAY,
 };
-use super::requests::effective;
-use super::{Release, annotation, created, name_of, namespace_of, time, typed};
+use super::requests::effective_requests;
+use super::{
+    Release, annotation, creation_time, deserialize, name_of, namespace_of, to_labels, to_timestamp,
+};
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use ostler_model::kube::moves::LEAVE_BY;
@@ -19,155 +21,164 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// How long a pod may take to stop if it says nothing.
-const GRACE: Millis = Millis::secs(30);
+/// Kubernetes' default for `terminationGracePeriodSeconds`.
+const DEFAULT_GRACE_PERIOD: Millis = Millis::secs(30);
 const DEFAULT_SCHEDULER: &str = "default-scheduler";
 
-/// What is kept of a pod that has not ended.
+/// The fields that Ostler needs of a pod that has not finished.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PodFacts {
-    /// Its name; its namespace is in the spec.
+    /// The pod's name. Its namespace is in `spec`.
     pub name: Arc<str>,
-    /// Unique id.
     pub uid: Arc<str>,
-    /// What it asks for, its claims of volumes not looked up yet.
+    /// The pod's requests and constraints, without those that follow from `claims` and `devices`.
     pub spec: Arc<PodSpec>,
-    /// Those claims.
+    /// The PersistentVolumeClaims that the pod uses.
     pub claims: Vec<Claim>,
-    /// Its claims of devices, not looked up either.
+    /// The pod's `resourceClaims`.
     pub devices: Vec<DeviceClaim>,
-    /// The name of the ProvisioningRequest that asked for its room.
+    /// The name of the ProvisioningRequest whose capacity the pod consumes.
     pub consumes: Option<Arc<str>>,
-    /// Where it is bound to.
+    /// The node that the pod is bound to.
     pub node: Option<NodeId>,
-    /// Where the scheduler means to put it.
+    /// The `nominatedNodeName` of a pending pod.
     pub nominated: Option<NodeId>,
-    /// When it was made.
     pub created_at: Timestamp,
-    /// It is being deleted, and was to be gone by then.
+    /// The end of the pod's grace period. `None` if the pod is not being deleted.
     pub gone_by: Option<Timestamp>,
-    /// Its condition `Ready` is true.
+    /// Whether the condition `Ready` is true.
     pub is_ready: bool,
-    /// Why the kubelet has not started its containers, and since when it has tried.
+    /// If no container has started yet: the kubelet's reason, such as `ImagePullBackOff`, and the pod's start time.
     pub unstarted: Option<Box<(Arc<str>, Timestamp)>>,
-    /// It waits, and not for want of room.
+    /// Why the pod triggers no scale-up while it is pending, for example because it has scheduling gates.
     pub waits: Option<Arc<str>>,
-    /// It brings no node before this.
+    /// The end of a pending pod's scale-up delay.
     pub not_before: Option<Timestamp>,
-    /// What controls it.
+    /// The pod's controller. For a mirror pod, this is its node.
     pub owner: Option<Arc<Owner>>,
-    /// What speaks for and against moving it.
+    /// The rules for evicting the pod. Their `surge` and `is_exempt_from_budget` are filled in later.
     pub eviction: Eviction,
-    /// It is of a DaemonSet, and is evicted before its machine ends.
+    /// Whether this is a DaemonSet pod that requests to be evicted before its machine is terminated.
     pub evict_daemon: bool,
-    /// It asks for its successor to start first. Whether that is possible is not in `eviction` yet.
+    /// Set if the pod has opted in to being moved by starting its replacement first.
     pub surge: Option<Arc<SurgeFacts>>,
-    /// It is a Ray worker that has been told when its machine ends.
+    /// Whether this Ray worker has already been annotated with the time at which its machine will be reclaimed.
     pub knows_its_end: bool,
-    /// What Ostler has written on it while it was pending.
+    /// The scale-up outcome that Ostler has written on this Ray worker while it was pending.
     pub told: Option<PodNews>,
-    /// The `pod-deletion-cost` that Ostler has given it, or 0. `None` if that is somebody else's business.
+    /// The `pod-deletion-cost` that Ostler has set, or 0 if there is none. `None` if somebody else manages the cost.
     pub deletion_cost: Option<i32>,
 }
 
-/// A claim of a volume.
+/// A pod's reference to a PersistentVolumeClaim.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Claim {
-    /// The PersistentVolumeClaim's name.
     pub name: Arc<str>,
-    /// It is made with the pod, of this class (`None`: of none), and may not be there yet.
+    /// `Some` for a generic ephemeral volume, whose claim is created with the pod and may not exist yet. The inner
+    /// value is its StorageClass, if it names one.
     pub made_with_pod: Option<Option<Arc<str>>>,
 }
 
-/// Reads a pod as the scheduler of a release does; `None` if it has ended.
+/// Parses a pod by the scheduling rules of a Kubernetes release. Returns `None` if the pod has succeeded or failed.
 pub fn pod(object: Value, release: Release) -> Result<Option<PodFacts>, String> {
-    let core::Pod { metadata, spec, status } = typed(object)?;
-    let phase = status.as_ref().and_then(|status| status.phase.as_deref());
-    if matches!(phase, Some("Succeeded" | "Failed")) {
+    let core::Pod { metadata, spec, status } = deserialize(object)?;
+    let status = status.as_ref();
+    if matches!(status.and_then(|status| status.phase.as_deref()), Some("Succeeded" | "Failed")) {
         return Ok(None);
     }
     let spec = spec.ok_or("it has no spec")?;
     let name = name_of(&metadata)?;
+
     let node = spec.node_name.as_deref().filter(|node| !node.is_empty()).map(NodeId::from);
-    let created_at = created(&metadata);
-    let started = status.as_ref().and_then(|status| time(status.start_time.as_ref()));
-    let nominated = status.as_ref().and_then(|status| status.nominated_node_name.as_deref());
-    let nominated = nominated.filter(|node| !node.is_empty()).map(NodeId::from);
-    let delay = annotation(&metadata, SCALE_UP_DELAY).and_then(duration::millis);
-    let claims = claims(&spec, &name);
     let owner = owner(&metadata, node.as_ref());
+    let is_daemon_set_pod = owner.as_ref().is_some_and(|owner| &*owner.kind == "DaemonSet");
+    let created_at = creation_time(&metadata);
+    let started_at = status.and_then(|status| to_timestamp(status.start_time.as_ref())).unwrap_or(created_at);
     let mut conditions = status.iter().flat_map(|status| status.conditions.iter().flatten());
     let is_ready = conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True");
-    let waiting_reason = status.as_ref().and_then(super::unstarted::waiting_reason);
-    let facts = PodFacts {
+    let waiting_reason = status.and_then(super::unstarted::waiting_reason);
+
+    // A nomination and a scale-up delay matter only for a pending pod, and resizes only for a bound one.
+    let mut nominated = None;
+    let mut delay_end = None;
+    let mut resize_status = None;
+    if node.is_some() {
+        resize_status = status;
+    } else {
+        let nominated_name = status.and_then(|status| status.nominated_node_name.as_deref());
+        nominated = nominated_name.filter(|node| !node.is_empty()).map(NodeId::from);
+        delay_end =
+            annotation(&metadata, SCALE_UP_DELAY).and_then(duration::millis).map(|delay| created_at + delay);
+    }
+
+    Ok(Some(PodFacts {
         uid: metadata.uid.as_deref().unwrap_or_default().into(),
-        devices: device_claims(&spec, status.as_ref()),
-        consumes: annotation(&metadata, CONSUMES).map(Arc::from),
-        waits: waits(&metadata, &spec).or_else(|| held_by_scheduler(status.as_ref()?)),
-        evict_daemon: annotation(&metadata, EVICT_DAEMON) == Some("true")
-            && owner.as_ref().is_some_and(|owner| &*owner.kind == "DaemonSet"),
-        surge: moves::surge(&metadata, owner.as_ref()),
+        claims: volume_claims(&spec, &name),
+        devices: device_claims(&spec, status),
+        consumes: annotation(&metadata, CONSUME_PROVISIONING_REQUEST).map(Arc::from),
+        waits: declared_hold_reason(&metadata, &spec).or_else(|| scheduler_hold_reason(status?)),
+        evict_daemon: annotation(&metadata, EVICT_DAEMON) == Some("true") && is_daemon_set_pod,
+        surge: moves::surge_facts(&metadata, owner.as_ref()),
         knows_its_end: annotation(&metadata, &[LEAVE_BY]).is_some(),
-        told: moves::told(&metadata),
+        told: moves::scale_up_notice(&metadata),
         deletion_cost: moves::deletion_cost(&metadata),
         owner: owner.map(Arc::new),
-        eviction: eviction(&metadata, &spec, started.unwrap_or(created_at)),
+        eviction: eviction_rules(&metadata, &spec, started_at),
         is_ready,
-        unstarted: waiting_reason.map(|reason| Box::new((reason, started.unwrap_or(created_at)))),
-        gone_by: time(metadata.deletion_timestamp.as_ref()),
-        not_before: delay.filter(|_| node.is_none()).map(|delay| created_at + delay),
-        nominated: nominated.filter(|_| node.is_none()),
-        spec: Arc::new(pod_spec(
-            &metadata,
-            spec,
-            status.as_ref().filter(|_| node.is_some()),
-            false,
-            release,
-        )?),
+        unstarted: waiting_reason.map(|reason| Box::new((reason, started_at))),
+        gone_by: to_timestamp(metadata.deletion_timestamp.as_ref()),
+        not_before: delay_end,
+        nominated,
+        spec: Arc::new(pod_spec(&metadata, spec, resize_status, false, release)?),
         name,
-        claims,
         node,
         created_at,
-    };
-    Ok(Some(facts))
+    }))
 }
 
-/// All that the scheduler's filters look at, of a pod or of one that would be made from a template.
+/// Converts everything that affects where a pod is scheduled. `status` is given for a bound pod, whose resources may
+/// have been resized. For a template, the defaults that the API server would apply to its pods are added.
 pub(super) fn pod_spec(
     meta: &ObjectMeta,
     spec: core::PodSpec,
     status: Option<&core::PodStatus>,
-    template: bool,
+    is_template: bool,
     release: Release,
 ) -> Result<PodSpec, String> {
-    let mut odd = unjudged(&spec);
-    let mut read = PodSpec {
+    let mut unsupported = unsupported_volume(&spec);
+    let mut converted = PodSpec {
         namespace: namespace_of(meta),
-        labels: super::labels(meta.labels.clone()),
-        requests: effective(&spec, status, template, release)?,
-        ports: ports(&spec, template),
-        features: if release.declares_features() { features(&spec) } else { BTreeSet::new() },
-        priority: spec.priority.or_else(|| priority(spec.priority_class_name.as_deref())).unwrap_or(0),
+        labels: to_labels(meta.labels.clone()),
+        requests: effective_requests(&spec, status, is_template, release)?,
+        ports: host_ports(&spec, is_template),
+        features: if release.declares_features() { required_node_features(&spec) } else { BTreeSet::new() },
+        priority: spec
+            .priority
+            .or_else(|| built_in_priority(spec.priority_class_name.as_deref()))
+            .unwrap_or(0),
         never_preempts: spec.preemption_policy.as_deref() == Some("Never"),
         scheduler: spec.scheduler_name.as_deref().unwrap_or(DEFAULT_SCHEDULER).into(),
         group: spec.scheduling_group.and_then(|group| group.pod_group_name).map(Arc::from),
-        tolerations: tolerations(spec.tolerations, &mut odd),
-        node_selector: super::labels(spec.node_selector),
+        tolerations: tolerations(spec.tolerations, &mut unsupported),
+        node_selector: to_labels(spec.node_selector),
         ..PodSpec::default()
     };
+
+    // An unsupported `ScheduleAnyway` constraint is ignored, because it cannot keep the pod pending.
     let constraints = spec.topology_spread_constraints.into_iter().flatten();
-    let (strict, soft) = constraints.partition(|rule| rule.when_unsatisfiable == "DoNotSchedule");
-    read.spread = spread(strict, &read.labels, &mut odd);
-    read.soft_spread = spread(soft, &read.labels, &mut None);
-    if let Some(from) = spec.affinity {
-        affinity(from, template, release, &mut read, &mut odd);
+    let (hard, soft) = constraints.partition(|constraint| constraint.when_unsatisfiable == "DoNotSchedule");
+    converted.spread = spread_constraints(hard, &converted.labels, &mut unsupported);
+    converted.soft_spread = spread_constraints(soft, &converted.labels, &mut None);
+
+    if let Some(affinity) = spec.affinity {
+        set_affinity(affinity, is_template, release, &mut converted, &mut unsupported);
     }
-    read.unjudged = odd.map(Arc::from);
-    Ok(read)
+    converted.unjudged = unsupported.map(Arc::from);
+    Ok(converted)
 }
 
-/// Classes that every cluster has; of others the API server writes the number into the pod.
-fn priority(class: Option<&str>) -> Option<i32> {
+/// The values of the PriorityClasses that every cluster has. For others, the API server writes the value into each pod.
+fn built_in_priority(class: Option<&str>) -> Option<i32> {
     match class {
         Some("system-node-critical") => Some(2_000_001_000),
         Some("system-cluster-critical") => Some(2_000_000_000),
@@ -175,139 +186,152 @@ fn priority(class: Option<&str>) -> Option<i32> {
     }
 }
 
-/// What only others can judge.
-fn unjudged(spec: &core::PodSpec) -> Option<String> {
-    let volumes = spec.volumes.iter().flatten();
-    let single = volumes.filter_map(|volume| {
-        let kinds = [
-            (volume.gce_persistent_disk.is_some(), "gcePersistentDisk"),
-            (volume.aws_elastic_block_store.is_some(), "awsElasticBlockStore"),
-            (volume.iscsi.is_some(), "iscsi"),
-            (volume.rbd.is_some(), "rbd"),
-        ];
-        let kind = kinds.into_iter().find_map(|(is, kind)| is.then_some(kind))?;
-        Some(format!("its volume {} refers to a disk directly ({kind})", volume.name))
-    });
-    single.into_iter().next()
+/// Describes the first volume that names a disk inline. Ostler does not simulate the scheduler's rules for those.
+fn unsupported_volume(spec: &core::PodSpec) -> Option<String> {
+    for volume in spec.volumes.iter().flatten() {
+        let source = if volume.gce_persistent_disk.is_some() {
+            "gcePersistentDisk"
+        } else if volume.aws_elastic_block_store.is_some() {
+            "awsElasticBlockStore"
+        } else if volume.iscsi.is_some() {
+            "iscsi"
+        } else if volume.rbd.is_some() {
+            "rbd"
+        } else {
+            continue;
+        };
+        return Some(format!("its volume {} refers to a disk directly ({source})", volume.name));
+    }
+    None
 }
 
-/// What the node must declare that it can do.
-fn features(spec: &core::PodSpec) -> BTreeSet<Arc<str>> {
+/// The features that a node must list in `status.declaredFeatures` to run the pod.
+fn required_node_features(spec: &core::PodSpec) -> BTreeSet<Arc<str>> {
     let containers = || spec.init_containers.iter().flatten().chain(&spec.containers);
+    let mut features = BTreeSet::new();
+
+    let mut restart_rules =
+        containers().flat_map(|container| container.restart_policy_rules.iter().flatten());
+    if restart_rules.any(|rule| rule.action == "RestartAllContainers") {
+        features.insert("RestartAllContainersOnContainerExits".into());
+    }
+    if spec.host_network == Some(true) && spec.host_users == Some(false) {
+        features.insert("UserNamespacesHostNetworkSupport".into());
+    }
     let mut mounts = containers().flat_map(|container| container.volume_mounts.iter().flatten());
-    let mut rules = containers().flat_map(|container| container.restart_policy_rules.iter().flatten());
-    let needed = [
-        ("RestartAllContainersOnContainerExits", rules.any(|rule| rule.action == "RestartAllContainers")),
-        (
-            "UserNamespacesHostNetworkSupport",
-            spec.host_network == Some(true) && spec.host_users == Some(false),
-        ),
-        (
-            "VolumeBindMountOptions",
-            mounts.any(|mount| mount.bind_mount_options.as_ref().is_some_and(|options| !options.is_empty())),
-        ),
-    ];
-    needed.into_iter().filter(|&(_, is)| is).map(|(name, _)| name.into()).collect()
+    if mounts.any(|mount| mount.bind_mount_options.as_ref().is_some_and(|options| !options.is_empty())) {
+        features.insert("VolumeBindMountOptions".into());
+    }
+    features
 }
 
-fn waits(meta: &ObjectMeta, spec: &core::PodSpec) -> Option<Arc<str>> {
+/// Describes the scheduling gates or the annotation because of which the pod must not trigger a scale-up.
+fn declared_hold_reason(meta: &ObjectMeta, spec: &core::PodSpec) -> Option<Arc<str>> {
     let gates: Vec<_> = spec.scheduling_gates.iter().flatten().map(|gate| gate.name.as_str()).collect();
     if !gates.is_empty() {
         return Some(format!("scheduling gates: {}", gates.join(", ")).into());
     }
-    annotation(meta, NO_SCALE_UP).map(|why| if why.is_empty() { NO_SCALE_UP[0].into() } else { why.into() })
+    let reason = annotation(meta, NO_SCALE_UP)?;
+    Some(if reason.is_empty() { NO_SCALE_UP[0].into() } else { reason.into() })
 }
 
-/// Only the reason `Unschedulable` means that a node is missing. YuniKorn, for example, has another one for a used-up quota.
-fn held_by_scheduler(status: &core::PodStatus) -> Option<Arc<str>> {
-    let verdict = status
-        .conditions
-        .as_ref()?
+/// Describes why the scheduler holds the pod back, if a new node would not help. Only the reason `Unschedulable` means
+/// that a node is missing. YuniKorn, for example, reports another one for an exhausted quota.
+fn scheduler_hold_reason(status: &core::PodStatus) -> Option<Arc<str>> {
+    let conditions = status.conditions.as_ref()?;
+    let unscheduled = conditions
         .iter()
-        .find(|one| one.type_ == "PodScheduled" && one.status == "False")?;
+        .find(|condition| condition.type_ == "PodScheduled" && condition.status == "False")?;
 
     // `SchedulingGated` stays for a moment after the last gate is removed.
-    let reason = verdict
-        .reason
-        .as_deref()
-        .filter(|reason| !["", "Unschedulable", "SchedulingGated"].contains(reason))?;
-    Some(format!("its scheduler holds it back with the reason {reason}").into())
+    match unscheduled.reason.as_deref()? {
+        "" | "Unschedulable" | "SchedulingGated" => None,
+        reason => Some(format!("its scheduler holds it back with the reason {reason}").into()),
+    }
 }
 
-/// The controller; for a pod that the kubelet made from a file it is the node.
+/// The pod's controller. A static pod and its mirror pod are owned by their node.
 fn owner(meta: &ObjectMeta, node: Option<&NodeId>) -> Option<Owner> {
     let controller = meta.owner_references.iter().flatten().find(|owner| owner.controller == Some(true));
     let source = annotation(meta, &["kubernetes.io/config.source"]);
-    let mirror = annotation(meta, &["kubernetes.io/config.mirror"]).is_some();
-    if mirror || source.is_some_and(|source| source != "api") {
+    let is_mirror = annotation(meta, &["kubernetes.io/config.mirror"]).is_some();
+    if is_mirror || source.is_some_and(|source| source != "api") {
         let uid = controller.filter(|owner| owner.kind == "Node").map_or("", |owner| &owner.uid);
         let name = node.map_or("", NodeId::as_str);
         return Some(Owner { kind: "Node".into(), name: name.into(), uid: uid.into() });
     }
-    let of = |owner: &k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference| Owner {
-        kind: owner.kind.as_str().into(),
-        name: owner.name.as_str().into(),
-        uid: owner.uid.as_str().into(),
-    };
-    controller.map(of)
+
+    let controller = controller?;
+    Some(Owner {
+        kind: controller.kind.as_str().into(),
+        name: controller.name.as_str().into(),
+        uid: controller.uid.as_str().into(),
+    })
 }
 
-fn eviction(meta: &ObjectMeta, spec: &core::PodSpec, started: Timestamp) -> Eviction {
-    let told = set_by_user(meta, SAFE_TO_EVICT);
-    let keep = set_by_user(meta, DO_NOT_DISRUPT);
-    let safe = match (keep, told) {
+/// Collects what the pod's spec and annotations say about evicting it.
+fn eviction_rules(meta: &ObjectMeta, spec: &core::PodSpec, started_at: Timestamp) -> Eviction {
+    // If the two annotations disagree, the one that forbids the eviction wins.
+    let safe_to_evict = user_annotation(meta, SAFE_TO_EVICT);
+    let do_not_disrupt = user_annotation(meta, DO_NOT_DISRUPT);
+    let safe = match (do_not_disrupt, safe_to_evict) {
         (Some("true"), _) | (_, Some("false")) => Some(false),
         (_, Some("true")) => Some(true),
         _ => None,
     };
-    let grace = spec.termination_grace_period_seconds.and_then(|secs| u64::try_from(secs).ok());
-    let lost = lost_volumes(meta, spec);
+
+    let grace_secs = spec.termination_grace_period_seconds.and_then(|secs| u64::try_from(secs).ok());
+    let local_volumes = protected_local_volumes(meta, spec);
     Eviction {
-        local_storage: !lost.is_empty(),
-        only_empty_dir: !lost.is_empty() && lost.iter().all(|volume| volume.host_path.is_none()),
+        local_storage: !local_volumes.is_empty(),
+        only_empty_dir: !local_volumes.is_empty()
+            && local_volumes.iter().all(|volume| volume.host_path.is_none()),
         is_exempt_from_budget: false,
         safe,
-        not_before: keep.and_then(duration::millis).map(|span| started + span),
+        not_before: do_not_disrupt.and_then(duration::millis).map(|duration| started_at + duration),
         window: annotation(meta, DISRUPTION_WINDOW)
             .map(|text| Arc::new(Window::parse(text).unwrap_or_default())),
-        // Evicting one pod of a group would usually restart all of them.
-        on_completion: told == Some("on-completion") || spec.scheduling_group.is_some() && safe.is_none(),
+        // Evicting one pod of a PodGroup would usually restart all of them.
+        on_completion: safe_to_evict == Some("on-completion")
+            || spec.scheduling_group.is_some() && safe.is_none(),
         runs_once: spec.restart_policy.as_deref().is_some_and(|policy| policy != "Always"),
-        grace: grace.map_or(GRACE, Millis::secs),
-        worker: moves::worker(meta),
+        grace: grace_secs.map_or(DEFAULT_GRACE_PERIOD, Millis::secs),
+        worker: moves::ray_worker(meta),
         surge: None,
     }
 }
 
-/// The volumes that are lost with it, except for those that an annotation gives up.
-fn lost_volumes<'s>(meta: &ObjectMeta, spec: &'s core::PodSpec) -> Vec<&'s core::Volume> {
-    let given_up = annotation(meta, SAFE_VOLUMES).unwrap_or_default();
-    let given_up: BTreeSet<_> = given_up.split(',').map(str::trim).collect();
-    let local = |volume: &&core::Volume| {
-        let on_disk = |dir: &core::EmptyDirVolumeSource| dir.medium.as_deref() != Some("Memory");
-        volume.host_path.is_some() || volume.empty_dir.as_ref().is_some_and(on_disk)
-    };
-    spec.volumes
-        .iter()
-        .flatten()
-        .filter(local)
-        .filter(|volume| !given_up.contains(volume.name.as_str()))
-        .collect()
+/// The `hostPath` and disk-backed `emptyDir` volumes, whose data an eviction would lose, except for those that an
+/// annotation declares safe.
+fn protected_local_volumes<'s>(meta: &ObjectMeta, spec: &'s core::PodSpec) -> Vec<&'s core::Volume> {
+    let safe_names = annotation(meta, SAFE_VOLUMES).unwrap_or_default();
+    let safe_names: BTreeSet<_> = safe_names.split(',').map(str::trim).collect();
+    let volumes = spec.volumes.iter().flatten();
+    volumes.filter(|volume| is_on_local_disk(volume) && !safe_names.contains(volume.name.as_str())).collect()
 }
 
-/// Claims of volumes, each once.
-pub(super) fn claims(spec: &core::PodSpec, pod: &str) -> Vec<Claim> {
-    let of = |volume: &core::Volume| {
-        if let Some(claim) = &volume.persistent_volume_claim {
-            return Some(Claim { name: claim.claim_name.as_str().into(), made_with_pod: None });
-        }
-        let template = volume.ephemeral.as_ref()?.volume_claim_template.as_ref()?;
-        let class = template.spec.storage_class_name.as_deref().filter(|class| !class.is_empty());
-        let name = format!("{pod}-{}", volume.name).into();
-        Some(Claim { name, made_with_pod: Some(class.map(Arc::from)) })
-    };
-    let mut all: Vec<_> = spec.volumes.iter().flatten().filter_map(of).collect();
-    all.sort();
-    all.dedup();
-    all
+fn is_on_local_disk(volume: &core::Volume) -> bool {
+    volume.host_path.is_some()
+        || volume.empty_dir.as_ref().is_some_and(|dir| dir.medium.as_deref() != Some("Memory"))
+}
+
+/// The PersistentVolumeClaims that a pod uses, sorted and deduplicated.
+pub(super) fn volume_claims(spec: &core::PodSpec, pod_name: &str) -> Vec<Claim> {
+    let mut claims: Vec<_> =
+        spec.volumes.iter().flatten().filter_map(|volume| claim_of_volume(volume, pod_name)).collect();
+    claims.sort();
+    claims.dedup();
+    claims
+}
+
+fn claim_of_volume(volume: &core::Volume, pod_name: &str) -> Option<Claim> {
+    if let Some(claim) = &volume.persistent_volume_claim {
+        return Some(Claim { name: claim.claim_name.as_str().into(), made_with_pod: None });
+    }
+
+    // Kubernetes names the claim of an ephemeral volume after the pod and the volume.
+    let template = volume.ephemeral.as_ref()?.volume_claim_template.as_ref()?;
+    let class = template.spec.storage_class_name.as_deref().filter(|class| !class.is_empty());
+    let name = format!("{pod_name}-{}", volume.name).into();
+    Some(Claim { name, made_with_pod: Some(class.map(Arc::from)) })
 }

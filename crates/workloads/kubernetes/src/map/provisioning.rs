@@ -1,10 +1,11 @@
-//! ProvisioningRequests. Their conditions are all that is remembered of them.
+//! Parses ProvisioningRequests, with which tools such as Kueue request capacity for a whole set of pods, and computes
+//! their status updates. A request's conditions are the only state that is stored about it.
 
-use super::facts::{Facts, Key, written};
+use super::facts::{Facts, Key, display_key};
 use super::pod::PodFacts;
-use super::policy::TemplateFacts;
-use super::specs::{Kind, Specs};
-use super::{created, moment, typed};
+use super::specs::{SpecId, SpecTable};
+use super::templates::TemplateFacts;
+use super::{creation_time, deserialize, parse_time};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use ostler_model::kube::{Provisioning, ProvisioningRequest, RequestStage};
 use ostler_model::{Millis, SpecIx, Timestamp};
@@ -13,24 +14,27 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// How long room is kept for the pods of a request, as in Cluster Autoscaler.
-const BOOKING: Millis = Millis::secs(600);
-/// Each request costs a pass over the cluster. Younger ones wait for their turn.
+/// How long the capacity of a provisioned request stays booked for its pods, as in Cluster Autoscaler.
+const BOOKING_DURATION: Millis = Millis::secs(600);
+/// The maximum number of requests that are served at once, since each costs a pass over the cluster. Newer ones wait.
 const REQUESTS_MAX: usize = 200;
-/// Pod sets in a request, and pods in a set: more is taken for a mistake.
-const SETS_MAX: usize = 32;
-const COUNT_MAX: u32 = 16_384;
+/// A request with more pod sets is rejected as a mistake.
+const POD_SETS_MAX: usize = 32;
+/// A request with more pods in one set is rejected as a mistake.
+const PODS_PER_SET_MAX: u32 = 16_384;
 
-/// What is kept of a ProvisioningRequest.
+/// The fields of a ProvisioningRequest that Ostler needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RequestFacts {
     pub(crate) uid: Arc<str>,
-    version: Option<String>,
+    resource_version: Option<String>,
     created_at: Timestamp,
-    /// Until it is provisioned.
-    stage: RequestStage,
+    /// The stage of the request until it is provisioned, which depends on its class.
+    initial_stage: RequestStage,
+    /// When the booking expires. `None` until the request is provisioned.
     pub(super) booked_until: Option<Timestamp>,
     pod_sets: Vec<PodSet>,
+    /// All status conditions as they were read, because a merge patch replaces the whole list.
     conditions: Vec<Value>,
 }
 
@@ -46,73 +50,115 @@ struct Reference {
     name: String,
 }
 
-/// Reads a ProvisioningRequest; `None` if it is finished, or of a class that another controller serves.
+/// A status condition that Ostler sets.
+struct Condition {
+    kind: &'static str,
+    status: &'static str,
+    reason: &'static str,
+    message: &'static str,
+}
+
+const ACCEPTED: Condition =
+    Condition { kind: "Accepted", status: "True", reason: "Accepted", message: "served by Ostler" };
+const LAUNCHING: Condition =
+    Condition { kind: "Provisioned", status: "False", reason: "Provisioning", message: "nodes are starting" };
+const PROVISIONED: Condition = Condition {
+    kind: "Provisioned",
+    status: "True",
+    reason: "CapacityIsFound",
+    message: "all pods fit on ready nodes",
+};
+const NO_CAPACITY: Condition = Condition {
+    kind: "Provisioned",
+    status: "False",
+    reason: "CapacityIsNotFound",
+    message: "not all pods can get a node now",
+};
+const FAILED: Condition = Condition {
+    kind: "Failed",
+    status: "True",
+    reason: "CapacityIsNotFound",
+    message: "its pods would not fit even with every pool at its maximum",
+};
+const BOOKING_EXPIRED: Condition = Condition {
+    kind: "BookingExpired",
+    status: "True",
+    reason: "BookingExpired",
+    message: "the room is no longer kept",
+};
+
+/// Parses a ProvisioningRequest. Returns `None` if it is finished, or has a class that another controller serves.
 pub fn request(object: Value) -> Result<Option<RequestFacts>, String> {
-    let stage = match object["spec"]["provisioningClassName"].as_str() {
+    let initial_stage = match object["spec"]["provisioningClassName"].as_str() {
         Some("check-capacity.autoscaling.x-k8s.io") => RequestStage::CheckCapacity,
         Some("best-effort-atomic-scale-up.autoscaling.x-k8s.io") => RequestStage::ScaleUp,
         _ => return Ok(None),
     };
-    let metadata: ObjectMeta = typed(object["metadata"].clone())?;
+    let metadata: ObjectMeta = deserialize(object["metadata"].clone())?;
+
     let conditions = object["status"]["conditions"].as_array().cloned().unwrap_or_default();
-    let holds = |kind: &str| conditions.iter().find(|one| one["type"] == kind && one["status"] == "True");
-    let finished =
-        ["Failed", "BookingExpired", "CapacityRevoked"].into_iter().any(|kind| holds(kind).is_some());
-    if finished || metadata.deletion_timestamp.is_some() {
+    let true_condition = |kind: &str| {
+        conditions.iter().find(|condition| condition["type"] == kind && condition["status"] == "True")
+    };
+    let is_finished = ["Failed", "BookingExpired", "CapacityRevoked"]
+        .into_iter()
+        .any(|kind| true_condition(kind).is_some());
+    if is_finished || metadata.deletion_timestamp.is_some() {
         return Ok(None);
     }
-    let pod_sets: Vec<PodSet> = typed(object["spec"]["podSets"].clone())?;
-    if pod_sets.len() > SETS_MAX || pod_sets.iter().any(|set| set.count > COUNT_MAX) {
-        return Err(format!("it may have at most {SETS_MAX} pod sets of {COUNT_MAX} pods each"));
+
+    let pod_sets: Vec<PodSet> = deserialize(object["spec"]["podSets"].clone())?;
+    if pod_sets.len() > POD_SETS_MAX || pod_sets.iter().any(|set| set.count > PODS_PER_SET_MAX) {
+        return Err(format!("it may have at most {POD_SETS_MAX} pod sets of {PODS_PER_SET_MAX} pods each"));
     }
-    let since =
-        |condition: &Value| condition["lastTransitionTime"].as_str().and_then(moment).unwrap_or_default();
+
+    let provisioned_at = true_condition("Provisioned")
+        .map(|condition| condition["lastTransitionTime"].as_str().and_then(parse_time).unwrap_or_default());
     Ok(Some(RequestFacts {
-        created_at: created(&metadata),
+        created_at: creation_time(&metadata),
         uid: metadata.uid.unwrap_or_default().into(),
-        version: metadata.resource_version,
-        booked_until: holds("Provisioned").map(|condition| since(condition) + BOOKING),
-        stage,
+        resource_version: metadata.resource_version,
+        booked_until: provisioned_at.map(|time| time + BOOKING_DURATION),
+        initial_stage,
         pod_sets,
         conditions,
     }))
 }
 
 impl RequestFacts {
-    /// The merge patch that puts the answer into the status; `None` if there is nothing to change.
-    pub(crate) fn patch(&self, answer: Provisioning, now: &str) -> Option<Value> {
-        let news = match answer {
-            Provisioning::Expired => {
-                ["BookingExpired", "True", "BookingExpired", "the room is no longer kept"]
-            }
+    /// The merge patch that reports the planner's decision in the status. `None` if the status already shows it. `now`
+    /// is an RFC 3339 time.
+    pub(crate) fn status_patch(&self, decision: Provisioning, now: &str) -> Option<Value> {
+        let updates: &[Condition] = match decision {
+            Provisioning::Expired => &[ACCEPTED, BOOKING_EXPIRED],
+            // A provisioned request stays so until its booking expires.
             _ if self.booked_until.is_some() => return None,
-            Provisioning::Provisioned => {
-                ["Provisioned", "True", "CapacityIsFound", "all pods fit on ready nodes"]
-            }
-            Provisioning::Launching => ["Provisioned", "False", "Provisioning", "nodes are starting"],
-            Provisioning::NoCapacity | Provisioning::Impossible => {
-                ["Provisioned", "False", "CapacityIsNotFound", "not all pods can get a node now"]
-            }
+            Provisioning::Provisioned => &[ACCEPTED, PROVISIONED],
+            Provisioning::Launching => &[ACCEPTED, LAUNCHING],
+            Provisioning::NoCapacity => &[ACCEPTED, NO_CAPACITY],
+            // Kueue releases the quota of a job only on `Failed`.
+            Provisioning::Impossible => &[ACCEPTED, NO_CAPACITY, FAILED],
         };
+
+        // An unchanged condition keeps its transition time.
         let mut conditions = self.conditions.clone();
-        let accepted = ["Accepted", "True", "Accepted", "served by Ostler"];
-        // Kueue releases the quota of a job only on `Failed`.
-        let why = "its pods would not fit even with every pool at its maximum";
-        let failed =
-            (answer == Provisioning::Impossible).then_some(["Failed", "True", "CapacityIsNotFound", why]);
-        for [kind, status, reason, message] in [accepted, news].into_iter().chain(failed) {
-            if !conditions
-                .iter()
-                .any(|one| one["type"] == kind && one["status"] == status && one["reason"] == reason)
-            {
-                conditions.retain(|one| one["type"] != kind);
+        for &Condition { kind, status, reason, message } in updates {
+            let is_set = conditions.iter().any(|condition| {
+                condition["type"] == kind && condition["status"] == status && condition["reason"] == reason
+            });
+            if !is_set {
+                conditions.retain(|condition| condition["type"] != kind);
                 conditions.push(json!({
                     "type": kind, "status": status, "reason": reason, "message": message, "lastTransitionTime": now,
                 }));
             }
         }
-        (conditions != self.conditions).then(
-            || json!({"metadata": {"resourceVersion": self.version}, "status": {"conditions": conditions}}),
+
+        if conditions == self.conditions {
+            return None;
+        }
+        Some(
+            json!({"metadata": {"resourceVersion": self.resource_version}, "status": {"conditions": conditions}}),
         )
     }
 
@@ -120,91 +166,116 @@ impl RequestFacts {
         match self.booked_until {
             Some(until) if now < until => RequestStage::Booked,
             Some(_) => RequestStage::Expired,
-            None => self.stage,
+            None => self.initial_stage,
         }
     }
 }
 
-/// Why a pending pod adds no node by itself: its request gets room for all of its pods or for none.
-pub(super) fn awaited(facts: &Facts, pod: &PodFacts) -> Option<Arc<str>> {
-    let name = pod.consumes.as_ref().filter(|_| pod.node.is_none())?;
+/// Returns a reason if a pending pod belongs to a request that is not provisioned yet. Such a pod must not trigger a
+/// scale-up by itself, because its request gets capacity for all of its pods or for none.
+pub(super) fn hold_reason(facts: &Facts, pod: &PodFacts) -> Option<Arc<str>> {
+    if pod.node.is_some() {
+        return None;
+    }
+    let name = pod.consumes.as_ref()?;
     let request = facts.requests.get(&pod.spec.namespace, name)?;
     request.booked_until.is_none().then(|| format!("it waits for ProvisioningRequest {name}").into())
 }
 
-/// A [`ProvisioningRequest`] before the list of the cluster's specs is complete.
+/// A [`ProvisioningRequest`] whose specs do not have their final indices yet.
 pub(super) struct OpenRequest {
     uid: Arc<str>,
     stage: RequestStage,
-    /// The pods that are still to come, and how many of each kind.
-    pub(super) pod_sets: Vec<(Kind, u32)>,
+    /// The spec and the number of the pods that still need capacity, for each pod set.
+    pub(super) pod_sets: Vec<(SpecId, u32)>,
 }
 
 impl OpenRequest {
-    /// `spec_of` says where a kind of pod is in the list of specs.
-    pub(super) fn with_specs(self, spec_of: impl Fn(Kind) -> SpecIx) -> ProvisioningRequest {
-        let pod_sets = self.pod_sets.into_iter().map(|(kind, count)| (spec_of(kind), count)).collect();
+    /// Converts the request. `spec_index` maps each spec id to its index in the cluster's list of specs.
+    pub(super) fn with_specs(self, spec_index: impl Fn(SpecId) -> SpecIx) -> ProvisioningRequest {
+        let pod_sets = self.pod_sets.into_iter().map(|(id, count)| (spec_index(id), count)).collect();
         ProvisioningRequest { uid: self.uid, stage: self.stage, pod_sets }
     }
 }
 
-/// The requests to serve, booked ones first and then by age, with kinds in place of specs. Broken ones are named in `odd`.
-pub(super) fn open(
+/// The requests to serve: provisioned ones first, and then the oldest. A message for each invalid one is added to
+/// `errors`.
+pub(super) fn open_requests(
     facts: &Facts,
-    specs: &mut Specs,
+    specs: &mut SpecTable,
     now: Timestamp,
-    odd: &mut Vec<String>,
+    errors: &mut Vec<String>,
 ) -> Vec<OpenRequest> {
     let mut requests: Vec<_> = facts.requests.iter().collect();
     if requests.is_empty() {
         return Vec::new();
     }
     requests.sort_by_key(|(_, request)| (request.booked_until.is_none(), request.created_at));
-    let consumers = consumers(facts);
-    let serve = |(key, request): (&Key, &RequestFacts)| {
+    let consumers = consumers_by_request(facts);
+
+    let mut open = Vec::new();
+    for (key, request) in requests {
+        if open.len() == REQUESTS_MAX {
+            break;
+        }
+
+        // An expired request needs no capacity. It is listed only so that its status gets updated.
         let stage = request.stage(now);
-        let sets = if stage == RequestStage::Expired { &[][..] } else { &request.pod_sets };
-        let sets = to_come(facts, &key.0, sets, consumers.get(key).map_or(&[], Vec::as_slice));
-        let sets =
-            sets.map_err(|why| odd.push(format!("ProvisioningRequest {}: {why}", written(key)))).ok()?;
-        let kind = |(like, count): (&TemplateFacts, u32)| {
-            (specs.of_template(&like.spec, &like.claims, &like.devices), count)
+        let pod_sets = if stage == RequestStage::Expired { &[][..] } else { &request.pod_sets };
+        let pods = consumers.get(key).map_or(&[][..], Vec::as_slice);
+        let remaining = match remaining_pod_sets(facts, &key.0, pod_sets, pods) {
+            Ok(remaining) => remaining,
+            Err(error) => {
+                errors.push(format!("ProvisioningRequest {}: {error}", display_key(key)));
+                continue;
+            }
         };
-        Some(OpenRequest { uid: request.uid.clone(), stage, pod_sets: sets.into_iter().map(kind).collect() })
-    };
-    requests.into_iter().filter_map(serve).take(REQUESTS_MAX).collect()
+
+        let mut pod_sets = Vec::with_capacity(remaining.len());
+        for (template, count) in remaining {
+            pod_sets
+                .push((specs.id_for_template(&template.spec, &template.claims, &template.devices), count));
+        }
+        open.push(OpenRequest { uid: request.uid.clone(), stage, pod_sets });
+    }
+    open
 }
 
-/// The pods of each request that take room by themselves.
-fn consumers(facts: &Facts) -> BTreeMap<Key, Vec<&PodFacts>> {
-    let mut all: BTreeMap<Key, Vec<&PodFacts>> = BTreeMap::new();
+/// The pods of each request that the planner already counts by themselves, because they are bound or ready to schedule.
+fn consumers_by_request(facts: &Facts) -> BTreeMap<Key, Vec<&PodFacts>> {
+    let mut consumers: BTreeMap<Key, Vec<&PodFacts>> = BTreeMap::new();
     for ((namespace, _), pod) in facts.pods.iter() {
         let Some(name) = &pod.consumes else { continue };
-        if pod.node.is_some() || pod.waits.is_none() && awaited(facts, pod).is_none() {
-            all.entry((namespace.clone(), name.clone())).or_default().push(pod);
+        if pod.node.is_some() || pod.waits.is_none() && hold_reason(facts, pod).is_none() {
+            consumers.entry((namespace.clone(), name.clone())).or_default().push(pod);
         }
     }
-    all
+    consumers
 }
 
-/// The pod sets without the pods that exist. A pod does not name its set, so one with the same requests is preferred.
-fn to_come<'a>(
+/// Subtracts the existing `pods` from a request's pod sets, and returns the template and count of each set that is
+/// left.
+fn remaining_pod_sets<'a>(
     facts: &'a Facts,
     namespace: &str,
-    sets: &[PodSet],
+    pod_sets: &[PodSet],
     pods: &[&PodFacts],
 ) -> Result<Vec<(&'a TemplateFacts, u32)>, String> {
-    let mut left = Vec::new();
-    for PodSet { pod_template_ref: Reference { name }, count } in sets {
+    let mut remaining = Vec::new();
+    for PodSet { pod_template_ref: Reference { name }, count } in pod_sets {
         let template = facts.templates.get(namespace, name);
-        left.push((&**template.ok_or_else(|| format!("PodTemplate {name} does not exist"))?, *count));
+        remaining.push((&**template.ok_or_else(|| format!("PodTemplate {name} does not exist"))?, *count));
     }
+
+    // A pod does not name its set, so prefer a set with the same resource requests.
     for pod in pods {
-        let open = left.iter_mut().filter(|(_, count)| *count > 0);
-        if let Some((_, count)) = open.min_by_key(|(like, _)| like.spec.requests != pod.spec.requests) {
+        let unfilled = remaining.iter_mut().filter(|(_, count)| *count > 0);
+        if let Some((_, count)) =
+            unfilled.min_by_key(|(template, _)| template.spec.requests != pod.spec.requests)
+        {
             *count -= 1;
         }
     }
-    left.retain(|(_, count)| *count > 0);
-    Ok(left)
+    remaining.retain(|(_, count)| *count > 0);
+    Ok(remaining)
 }

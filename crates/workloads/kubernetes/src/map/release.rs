@@ -1,23 +1,23 @@
-//! What differs between the versions of Kubernetes in how kube-scheduler reads a pod.
+//! The differences between Kubernetes releases in how kube-scheduler interprets a pod.
 
 use std::fmt;
 
-/// The minor version of Kubernetes 1 whose rules count.
+/// A Kubernetes release, as the minor version of `1.x`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Release(u32);
 
 impl Release {
-    /// The newest whose scheduler Ostler was compared with. Its rules count for those after it too, and where nobody says which one
-    /// it is.
+    /// The newest release against whose scheduler Ostler was tested. Its rules also apply to later releases, and if the
+    /// release is unknown.
     pub const NEWEST: Self = Self(37);
 
-    /// Reads a minor version as an API server tells it (`36`, `36+`).
+    /// Parses the minor version that an API server reports, such as `36` or `36+`. Defaults to [`Self::NEWEST`].
     pub fn of(minor: &str) -> Self {
         let digits = minor.split(|c: char| !c.is_ascii_digit()).next();
         digits.and_then(|digits| digits.parse().ok()).map_or(Self::NEWEST, Self)
     }
 
-    /// What a person should know about the rules for this release.
+    /// A warning for users if this release is newer than [`Self::NEWEST`].
     pub fn warning(self) -> Option<String> {
         let newest = Self::NEWEST;
         (self > newest).then(|| {
@@ -28,26 +28,26 @@ impl Release {
         })
     }
 
-    /// Nodes declare what they can do, and the scheduler looks at it (on by default from then on).
+    /// Whether the scheduler checks the `declaredFeatures` of nodes by default.
     pub(super) fn declares_features(self) -> bool {
         self.0 >= 36
     }
 
-    /// The resources of a pod as a whole can be changed while it runs.
-    pub(super) fn resizes_pods(self) -> bool {
+    /// Whether pod-level resources can be resized in place.
+    pub(super) fn resizes_pod_level_resources(self) -> bool {
         self.0 >= 36
     }
 
-    /// A pod that is being resized counts as the most of three sums over its containers; before, as the sum of what is
-    /// the most for each container.
-    pub(super) fn sums_before_most(self) -> bool {
+    /// Whether the scheduler counts a resized pod by first summing its containers' desired, allocated and actual
+    /// resources, and then taking the maximum of the three sums. Earlier releases sum the maximum of each container.
+    pub(super) fn sums_before_max(self) -> bool {
         self.0 >= 37
     }
 
-    /// A term's namespace selector that holds for a namespace without labels (`NotIn`, `DoesNotExist`) means every
-    /// namespace in the terms of the pod that is placed, not in those of the pods that are there already.
-    /// (kubernetes/kubernetes#141526; 1.37 has it right.)
-    pub(super) fn widens_namespaces(self) -> bool {
+    /// Whether the scheduler has the bug kubernetes/kubernetes#141526, which 1.37 fixes: a namespace selector that
+    /// matches a namespace without labels (`NotIn`, `DoesNotExist`) matches every namespace. This affects only the
+    /// affinity terms of the pod that is being scheduled, not those of existing pods.
+    pub(super) fn widens_namespace_selectors(self) -> bool {
         (34..37).contains(&self.0)
     }
 }
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn as_api_servers_tell_it() {
+    fn minor_versions_are_parsed() {
         let cases = [("34", 34), ("36+", 36), ("37", 37), ("41", 41), ("", 37), ("odd", 37)];
         for (minor, release) in cases {
             assert_eq!(Release::of(minor), Release(release), "{minor:?}");
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn newer_clusters_are_told_of() {
+    fn newer_clusters_get_a_warning() {
         let oracle = include_str!("../../../../../tools/kube-oracle/go.mod");
         let compared = format!("k8s.io/kubernetes v{}.", Release::NEWEST);
         assert!(oracle.contains(&compared), "the oracle has another scheduler than {compared}");

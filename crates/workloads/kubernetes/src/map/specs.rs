@@ -1,225 +1,260 @@
-//! What pods ask for, each kind once. Pods of one origin share a spec in memory, so they are told apart by address, and
-//! what was made of a spec is kept from look to look.
+//! Deduplicates pod specs, so that the planner handles each distinct spec once instead of each pod.
+//!
+//! A pod's spec is completed with the constraints of its volumes and devices, and stripped of the labels that no
+//! selector reads. Equal results get the same [`SpecId`]. Replicas share their spec in memory, so the id is cached by
+//! address, from one observation to the next.
 
 use super::capacity::Capacities;
-use super::device_use::{Devices, sharers};
+use super::device_use::{DeviceInventory, count_sharers};
 use super::devices::DeviceClaim;
 use super::facts::{Facts, Named};
 use super::pod::{Claim, PodFacts};
-use super::volume::{ClaimFacts, ClassFacts, VolumeFacts, Volumes};
+use super::volume::{ClaimFacts, ClassFacts, VolumeFacts, VolumeResolver};
 use ostler_model::SpecIx;
 use ostler_model::kube::{LabelSelector, PodSpec};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Weak};
 
-/// What nobody has any more is looked for whenever so many have come; in tests it is done all the time.
+/// The smallest size at which unused entries are dropped. It is small in tests, so that they exercise this.
 const SWEEP_MIN: usize = if cfg!(test) { 8 } else { 1024 };
 
-/// A kind of pod, for as long as the epoch lasts.
-pub(super) type Kind = u32;
+/// Identifies a distinct spec within one [epoch](SpecTable::epoch).
+pub(super) type SpecId = u32;
 
-/// All kinds of pods.
+/// The distinct specs of all pods and pod templates.
+///
+/// An observation calls [`Self::begin`], gets and [marks](Self::mark_used) an id for each pod, calls
+/// [`Self::update_selector_keys`], and finally reads [`Self::used_specs`].
 #[derive(Debug, Default)]
-pub(super) struct Specs {
-    /// Kinds by the address of the spec that they were made of. A weak hold keeps the address from being used again.
-    made: Known<PodSpec>,
-    /// The same of pods with claims, by the address of their facts.
-    claimed: Known<PodFacts>,
-    /// Each kind has one number.
-    kinds: BTreeMap<Arc<PodSpec>, Kind>,
-    /// Whether each kind is in the next list.
-    wanted: Vec<bool>,
-    /// Labels that selectors ask for: others are left out of what is made.
-    asked: BTreeSet<Arc<str>>,
-    /// Those of them that selectors of budgets ask for.
-    by_budgets: BTreeSet<Arc<str>>,
-    /// What claims were looked up in.
+pub(super) struct SpecTable {
+    /// The ids of pods without claims, by the address of their spec.
+    ids_by_spec: IdCache<PodSpec>,
+    /// The ids of pods with volume or device claims, by the address of the pod.
+    ids_by_pod: IdCache<PodFacts>,
+    ids: BTreeMap<Arc<PodSpec>, SpecId>,
+    /// For each id, whether the current observation uses it.
+    is_used: Vec<bool>,
+    /// The label keys that any selector reads. Other labels are removed from specs.
+    selector_keys: BTreeSet<Arc<str>>,
+    /// The label keys that the selectors of PodDisruptionBudgets read.
+    budget_selector_keys: BTreeSet<Arc<str>>,
     storage: Storage,
     capacities: Capacities,
-    pub(super) devices: Devices,
-    /// What was remembered of pods holds for one epoch.
+    pub(super) devices: DeviceInventory,
     epoch: u64,
 }
 
-/// All that decides what a claim means.
-type Storage = (Named<ClaimFacts>, Named<VolumeFacts>, Named<ClassFacts>);
+/// The objects with which volume claims were resolved.
+#[derive(Debug, Default)]
+struct Storage {
+    claims: Named<ClaimFacts>,
+    volumes: Named<VolumeFacts>,
+    classes: Named<ClassFacts>,
+}
 
-/// Kinds by origin.
+/// Caches spec ids by the address of an [`Arc`].
 #[derive(Debug)]
-struct Known<T> {
-    all: HashMap<usize, (Weak<T>, Kind)>,
+struct IdCache<T> {
+    /// The weak reference keeps the address from being reused for another value.
+    entries: HashMap<usize, (Weak<T>, SpecId)>,
+    /// The size at which the entries of dropped values are removed next.
     sweep_at: usize,
 }
 
-impl<T> Default for Known<T> {
+impl<T> Default for IdCache<T> {
     fn default() -> Self {
-        Self { all: HashMap::new(), sweep_at: SWEEP_MIN }
+        Self { entries: HashMap::new(), sweep_at: SWEEP_MIN }
     }
 }
 
-impl<T> Known<T> {
-    fn get(&self, origin: &Arc<T>) -> Option<Kind> {
-        self.all.get(&address(origin)).map(|(_, kind)| *kind)
+impl<T> IdCache<T> {
+    fn get(&self, value: &Arc<T>) -> Option<SpecId> {
+        self.entries.get(&address(value)).map(|(_, id)| *id)
     }
-    fn put(&mut self, origin: &Arc<T>, kind: Kind) {
-        if self.all.len() >= self.sweep_at {
-            self.all.retain(|_, (origin, _)| origin.strong_count() > 0);
-            self.sweep_at = (self.all.len() * 2).max(SWEEP_MIN);
+
+    fn insert(&mut self, value: &Arc<T>, id: SpecId) {
+        if self.entries.len() >= self.sweep_at {
+            self.entries.retain(|_, (value, _)| value.strong_count() > 0);
+            self.sweep_at = (self.entries.len() * 2).max(SWEEP_MIN);
         }
-        self.all.insert(address(origin), (Arc::downgrade(origin), kind));
+        self.entries.insert(address(value), (Arc::downgrade(value), id));
     }
 }
 
-/// Where it lies.
-fn address<T>(of: &Arc<T>) -> usize {
-    Arc::as_ptr(of).addr()
+fn address<T>(value: &Arc<T>) -> usize {
+    Arc::as_ptr(value).addr()
 }
 
-impl Specs {
-    /// Begins a list of these facts.
+impl SpecTable {
+    /// Starts an observation: drops the cached ids that `facts` make outdated, and marks all specs as unused.
     pub(super) fn begin(&mut self, facts: &Facts) {
-        // Each kind that was ever there has a number: once most are gone, the numbers begin anew.
-        let listed = self.wanted.iter().filter(|wanted| **wanted).count();
-        if self.wanted.len() > listed * 2 + SWEEP_MIN {
-            self.forget_kinds();
+        // Ids are never reused, so start over once most of them belong to specs that no longer exist.
+        let used_count = self.is_used.iter().filter(|is_used| **is_used).count();
+        if self.is_used.len() > used_count * 2 + SWEEP_MIN {
+            self.clear_ids();
         }
-        self.by_budgets.clear();
-        let selectors = facts.budgets.iter().filter_map(|(_, budget)| budget.selector.as_ref());
-        selectors.for_each(|selector| add_keys(selector, &mut self.by_budgets));
-        let (claims, volumes, classes) = &self.storage;
+
+        self.budget_selector_keys.clear();
+        for selector in facts.budgets.iter().filter_map(|(_, budget)| budget.selector.as_ref()) {
+            add_selector_keys(selector, &mut self.budget_selector_keys);
+        }
+
+        // Pods with claims must be resolved again if any storage or device object has changed.
+        let Storage { claims, volumes, classes } = &self.storage;
         if *claims != facts.claims || *volumes != facts.volumes || *classes != facts.classes {
-            self.storage = (facts.claims.clone(), facts.volumes.clone(), facts.classes.clone());
-            self.claimed = Known::default();
+            self.storage = Storage {
+                claims: facts.claims.clone(),
+                volumes: facts.volumes.clone(),
+                classes: facts.classes.clone(),
+            };
+            self.ids_by_pod = IdCache::default();
             self.epoch += 1;
         }
-        let capacities = Capacities::of(facts);
-        if self.devices.follow(&facts.devices, sharers(facts)) || capacities != self.capacities {
+        let capacities = Capacities::from_facts(facts);
+        let have_devices_changed = self.devices.update(&facts.devices, count_sharers(facts));
+        if have_devices_changed || capacities != self.capacities {
             self.capacities = capacities;
-            self.claimed = Known::default();
+            self.ids_by_pod = IdCache::default();
             self.epoch += 1;
         }
-        self.wanted.fill(false);
+
+        self.is_used.fill(false);
     }
 
-    fn forget_kinds(&mut self) {
-        (self.made, self.claimed) = (Known::default(), Known::default());
-        self.kinds.clear();
-        self.wanted.clear();
+    fn clear_ids(&mut self) {
+        self.ids_by_spec = IdCache::default();
+        self.ids_by_pod = IdCache::default();
+        self.ids.clear();
+        self.is_used.clear();
         self.epoch += 1;
     }
 
-    /// What was remembered of pods holds for one epoch.
+    /// A counter that rises whenever the id of an unchanged pod may have changed.
     pub(super) fn epoch(&self) -> u64 {
         self.epoch
     }
 
-    /// Were the kinds that are wanted made with just those labels that selectors ask for? If not, they are forgotten,
-    /// to be made anew.
-    pub(super) fn is_whole(&mut self) -> bool {
-        let mut asked = self.by_budgets.clone();
-        for (spec, _) in self.kinds.iter().filter(|(_, kind)| self.wanted[**kind as usize]) {
-            let terms = spec.affinity.iter().chain(&spec.anti_affinity).chain(&spec.avoids);
-            let terms = terms.chain(&spec.soft_affinity).chain(&spec.soft_anti_affinity);
-            let affine = terms.filter_map(|term| term.selector.as_ref());
-            let spread =
-                spec.spread.iter().chain(&spec.soft_spread).filter_map(|spread| spread.selector.as_ref());
-            affine.chain(spread).for_each(|selector| add_keys(selector, &mut asked));
+    /// Recomputes which label keys are read by the selectors of budgets and used specs. Returns true if these have
+    /// changed. All ids are then invalid, because their specs were stripped of the wrong labels.
+    pub(super) fn update_selector_keys(&mut self) -> bool {
+        let mut keys = self.budget_selector_keys.clone();
+        for (spec, _) in self.ids.iter().filter(|(_, id)| self.is_used[**id as usize]) {
+            for selector in pod_selectors(spec) {
+                add_selector_keys(selector, &mut keys);
+            }
         }
-        let whole = asked == self.asked;
-        if !whole {
-            self.asked = asked;
-            self.forget_kinds();
+
+        if keys == self.selector_keys {
+            return false;
         }
-        whole
+        self.selector_keys = keys;
+        self.clear_ids();
+        true
     }
 
-    /// The kind of a pod.
-    pub(super) fn of_pod(&mut self, pod: &Arc<PodFacts>) -> Kind {
+    pub(super) fn id_for_pod(&mut self, pod: &Arc<PodFacts>) -> SpecId {
         if pod.claims.is_empty() && pod.devices.is_empty() {
-            return self.of_spec(&pod.spec);
+            return self.id_for_spec(&pod.spec);
         }
-        self.claimed.get(pod).unwrap_or_else(|| {
-            let kind = self.kind(self.with_claims(&pod.spec, &pod.claims, &pod.devices));
-            self.claimed.put(pod, kind);
-            kind
-        })
+        if let Some(id) = self.ids_by_pod.get(pod) {
+            return id;
+        }
+        let id = self.intern(self.resolve_claims(&pod.spec, &pod.claims, &pod.devices));
+        self.ids_by_pod.insert(pod, id);
+        id
     }
 
-    fn of_spec(&mut self, spec: &Arc<PodSpec>) -> Kind {
-        self.made.get(spec).unwrap_or_else(|| {
-            let kind = self.kind(spec.clone());
-            self.made.put(spec, kind);
-            kind
-        })
+    fn id_for_spec(&mut self, spec: &Arc<PodSpec>) -> SpecId {
+        if let Some(id) = self.ids_by_spec.get(spec) {
+            return id;
+        }
+        let id = self.intern(spec.clone());
+        self.ids_by_spec.insert(spec, id);
+        id
     }
 
-    /// The kind of pods of a template.
-    pub(super) fn of_template(
+    /// The id of the pods that a template would create. This is not cached.
+    pub(super) fn id_for_template(
         &mut self,
         spec: &Arc<PodSpec>,
         claims: &[Claim],
         devices: &[DeviceClaim],
-    ) -> Kind {
-        let plain = claims.is_empty() && devices.is_empty();
-        let spec = if plain { spec.clone() } else { self.with_claims(spec, claims, devices) };
-        self.kind(spec)
+    ) -> SpecId {
+        let has_no_claims = claims.is_empty() && devices.is_empty();
+        let spec = if has_no_claims { spec.clone() } else { self.resolve_claims(spec, claims, devices) };
+        self.intern(spec)
     }
 
-    pub(super) fn with_claims(
+    /// Returns the spec with the constraints and requests that follow from its volume claims and device claims.
+    pub(super) fn resolve_claims(
         &self,
         spec: &PodSpec,
         claims: &[Claim],
         devices: &[DeviceClaim],
     ) -> Arc<PodSpec> {
-        let (claimed, volumes, classes) = &self.storage;
-        let volumes = Volumes { claims: claimed, volumes, classes, capacities: &self.capacities };
-        let mut full = spec.clone();
+        let resolver = VolumeResolver {
+            claims: &self.storage.claims,
+            volumes: &self.storage.volumes,
+            classes: &self.storage.classes,
+            capacities: &self.capacities,
+        };
+
+        let mut resolved = spec.clone();
         for claim in claims {
-            let (need, odd) = volumes.need(&full.namespace, claim);
-            full.volumes.push(need);
-            full.volumes.extend(volumes.beside(&full.namespace, claim));
-            full.unjudged = full.unjudged.or(odd);
+            resolved.volumes.push(resolver.constraint(&resolved.namespace, claim, &mut resolved.unjudged));
+            resolved.volumes.extend(resolver.additional_constraint(&resolved.namespace, claim));
         }
-        full.volumes.sort();
-        self.devices.request(devices, &mut full);
-        Arc::new(full)
+        resolved.volumes.sort();
+        self.devices.add_claims(devices, &mut resolved);
+        Arc::new(resolved)
     }
 
-    /// Labels that no selector asks for are left out: pods that differ in nothing else (their names, say) are equal to
-    /// the scheduler.
-    fn kind(&mut self, mut spec: Arc<PodSpec>) -> Kind {
-        if !spec.labels.keys().all(|key| self.asked.contains(key)) {
-            Arc::make_mut(&mut spec).labels.retain(|key, _| self.asked.contains(key));
+    /// Returns the id of a spec, or assigns a new one. Labels that no selector reads are removed first, because pods
+    /// that differ only in those, such as the pod name label of a StatefulSet, are equivalent to the scheduler.
+    fn intern(&mut self, mut spec: Arc<PodSpec>) -> SpecId {
+        if !spec.labels.keys().all(|key| self.selector_keys.contains(key)) {
+            Arc::make_mut(&mut spec).labels.retain(|key, _| self.selector_keys.contains(key));
         }
-        let next = Kind::try_from(self.wanted.len()).unwrap_or(Kind::MAX);
-        let kind = *self.kinds.entry(spec).or_insert(next);
-        if kind == next {
-            self.wanted.push(false);
+
+        let next_id = SpecId::try_from(self.is_used.len()).unwrap_or(SpecId::MAX);
+        let id = *self.ids.entry(spec).or_insert(next_id);
+        if id == next_id {
+            self.is_used.push(false);
         }
-        kind
+        id
     }
 
-    /// The kind is to be in the list.
-    pub(super) fn want(&mut self, kind: Kind) {
-        self.wanted[kind as usize] = true;
+    /// Includes a spec in [`Self::used_specs`].
+    pub(super) fn mark_used(&mut self, id: SpecId) {
+        self.is_used[id as usize] = true;
     }
 
-    /// The list in its order, and the place of each kind that is wanted.
-    pub(super) fn list(&self) -> (Vec<PodSpec>, Vec<SpecIx>) {
-        let mut places = vec![SpecIx::default(); self.wanted.len()];
-        let mut list = Vec::new();
-        for (spec, &kind) in self.kinds.iter().filter(|(_, kind)| self.wanted[**kind as usize]) {
-            places[kind as usize] = SpecIx::from(list.len());
-            list.push(PodSpec::clone(spec));
+    /// Returns the used specs in sorted order, and for each used id its index in that list.
+    pub(super) fn used_specs(&self) -> (Vec<PodSpec>, Vec<SpecIx>) {
+        let mut indices = vec![SpecIx::default(); self.is_used.len()];
+        let mut specs = Vec::new();
+        for (spec, &id) in self.ids.iter().filter(|(_, id)| self.is_used[**id as usize]) {
+            indices[id as usize] = SpecIx::from(specs.len());
+            specs.push(PodSpec::clone(spec));
         }
-        (list, places)
+        (specs, indices)
     }
 }
 
-/// Adds the labels that a selector asks for.
-fn add_keys(selector: &LabelSelector, keys: &mut BTreeSet<Arc<str>>) {
-    let all = selector.labels.keys().chain(selector.requirements.iter().map(|requirement| &requirement.key));
-    for key in all {
+/// The label selectors of all affinity terms and topology spread constraints of a spec, required or preferred.
+fn pod_selectors(spec: &PodSpec) -> impl Iterator<Item = &LabelSelector> {
+    let required_terms = spec.affinity.iter().chain(&spec.anti_affinity).chain(&spec.avoids);
+    let terms = required_terms.chain(&spec.soft_affinity).chain(&spec.soft_anti_affinity);
+    let constraints = spec.spread.iter().chain(&spec.soft_spread);
+    terms
+        .filter_map(|term| term.selector.as_ref())
+        .chain(constraints.filter_map(|constraint| constraint.selector.as_ref()))
+}
+
+/// Adds the label keys that a selector reads to `keys`.
+fn add_selector_keys(selector: &LabelSelector, keys: &mut BTreeSet<Arc<str>>) {
+    let requirement_keys = selector.requirements.iter().map(|requirement| &requirement.key);
+    for key in selector.labels.keys().chain(requirement_keys) {
         if !keys.contains(key) {
             keys.insert(key.clone());
         }

@@ -1,5 +1,6 @@
-//! Objects as they are in clusters, in; what is made of them, out.
+//! Tests of the conversion from Kubernetes objects, written as YAML, to the workload state. This file has the helpers.
 
+mod budgets_and_templates;
 mod capacities;
 mod devices;
 mod joins;
@@ -7,7 +8,6 @@ mod moves;
 mod nodes;
 mod pods;
 mod provisioning;
-mod things;
 mod volumes;
 
 use super::*;
@@ -17,8 +17,8 @@ use ostler_model::{NodeId, WorkloadState};
 /// 2026-01-01T00:10:00Z.
 const NOW: Timestamp = Timestamp(1_767_226_200_000);
 
-/// What is made of the objects in a text of YAML documents.
-fn look(yaml: &str) -> WorkloadState {
+/// Builds the state from YAML documents, and checks that their order does not matter.
+fn observe(yaml: &str) -> WorkloadState {
     let documents = yaml.split("\n---\n").filter(|text| !text.trim().is_empty());
     let objects: Vec<Value> = documents.map(|text| serde_saphyr::from_str(text).expect("YAML")).collect();
     let mut backwards = objects.clone();
@@ -41,29 +41,29 @@ impl Facts {
         let text =
             |pointer: &str| object.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned();
         let key: Key = (text("/metadata/namespace").into(), text("/metadata/name").into());
-        let on = Some(text("/spec/nodeName")).filter(|name| !name.is_empty()).map(NodeId::from);
+        let bound_to = Some(text("/spec/nodeName")).filter(|name| !name.is_empty()).map(NodeId::from);
         match text("/kind").as_str() {
-            "Pod" => keep(&mut self.pods, key, pod(object, Release::NEWEST), on),
-            "Node" => keep(&mut self.nodes, key, node(object).map(Some), None),
-            "CSINode" => keep(&mut self.csi_nodes, key, csi_node(object).map(Some), None),
-            "PodDisruptionBudget" => keep(&mut self.budgets, key, budget(object).map(Some), None),
-            "PersistentVolumeClaim" => keep(&mut self.claims, key, volume_claim(object).map(Some), None),
-            "PersistentVolume" => keep(&mut self.volumes, key, persistent_volume(object).map(Some), None),
-            "StorageClass" => keep(&mut self.classes, key, class(object).map(Some), None),
-            "VolumeAttachment" => keep(&mut self.attachments, key, attachment(object).map(Some), None),
-            "DaemonSet" => keep(&mut self.daemons, key, daemon(object, Release::NEWEST), None),
-            "Namespace" => keep(&mut self.namespaces, key, namespace(object).map(Some), None),
-            "CapacityBuffer" => keep(&mut self.buffers, key, buffer(object), None),
+            "Pod" => store(&mut self.pods, key, pod(object, Release::NEWEST), bound_to),
+            "Node" => store(&mut self.nodes, key, node(object).map(Some), None),
+            "CSINode" => store(&mut self.csi_nodes, key, csi_node(object).map(Some), None),
+            "PodDisruptionBudget" => store(&mut self.budgets, key, budget(object).map(Some), None),
+            "PersistentVolumeClaim" => store(&mut self.claims, key, volume_claim(object).map(Some), None),
+            "PersistentVolume" => store(&mut self.volumes, key, persistent_volume(object).map(Some), None),
+            "StorageClass" => store(&mut self.classes, key, class(object).map(Some), None),
+            "VolumeAttachment" => store(&mut self.attachments, key, attachment(object).map(Some), None),
+            "DaemonSet" => store(&mut self.daemons, key, daemon(object, Release::NEWEST), None),
+            "Namespace" => store(&mut self.namespaces, key, namespace(object).map(Some), None),
+            "CapacityBuffer" => store(&mut self.buffers, key, buffer(object), None),
             "PodTemplate" => {
-                keep(&mut self.templates, key, template(object, Release::NEWEST).map(Some), None)
+                store(&mut self.templates, key, template(object, Release::NEWEST).map(Some), None)
             }
-            "CSIDriver" => keep(&mut self.drivers, key, csi_driver(object), None),
-            "CSIStorageCapacity" => keep(&mut self.capacities, key, capacity(object), None),
-            "ProvisioningRequest" => keep(&mut self.requests, key, request(object), None),
-            "DeviceClass" => keep(&mut self.devices.classes, key, device_class(object), None),
-            "ResourceSlice" => keep(&mut self.devices.slices, key, slice(object), None),
-            "ResourceClaim" => keep(&mut self.devices.claims, key, device_claim(object), None),
-            "ResourceClaimTemplate" => keep(&mut self.devices.templates, key, claim_template(object), None),
+            "CSIDriver" => store(&mut self.drivers, key, csi_driver(object), None),
+            "CSIStorageCapacity" => store(&mut self.capacities, key, capacity(object), None),
+            "ProvisioningRequest" => store(&mut self.requests, key, request(object), None),
+            "DeviceClass" => store(&mut self.devices.classes, key, device_class(object), None),
+            "ResourceSlice" => store(&mut self.devices.slices, key, slice(object), None),
+            "ResourceClaim" => store(&mut self.devices.claims, key, device_claim(object), None),
+            "ResourceClaimTemplate" => store(&mut self.devices.templates, key, claim_template(object), None),
             "Deployment" => {
                 let (namespace, name) = key;
                 let at = ScalableRef { group: "apps".into(), kind: "Deployment".into(), namespace, name };
@@ -75,27 +75,32 @@ impl Facts {
 
     fn remove(&mut self, kind: &str, key: Key) {
         match kind {
-            "Pod" => keep(&mut self.pods, key, Ok(None), None),
-            "Node" => keep(&mut self.nodes, key, Ok(None), None),
-            "CSINode" => keep(&mut self.csi_nodes, key, Ok(None), None),
-            "PodDisruptionBudget" => keep(&mut self.budgets, key, Ok(None), None),
-            "PersistentVolumeClaim" => keep(&mut self.claims, key, Ok(None), None),
-            "PersistentVolume" => keep(&mut self.volumes, key, Ok(None), None),
-            "StorageClass" => keep(&mut self.classes, key, Ok(None), None),
-            "DaemonSet" => keep(&mut self.daemons, key, Ok(None), None),
-            "Namespace" => keep(&mut self.namespaces, key, Ok(None), None),
-            "CapacityBuffer" => keep(&mut self.buffers, key, Ok(None), None),
-            "PodTemplate" => keep(&mut self.templates, key, Ok(None), None),
+            "Pod" => store(&mut self.pods, key, Ok(None), None),
+            "Node" => store(&mut self.nodes, key, Ok(None), None),
+            "CSINode" => store(&mut self.csi_nodes, key, Ok(None), None),
+            "PodDisruptionBudget" => store(&mut self.budgets, key, Ok(None), None),
+            "PersistentVolumeClaim" => store(&mut self.claims, key, Ok(None), None),
+            "PersistentVolume" => store(&mut self.volumes, key, Ok(None), None),
+            "StorageClass" => store(&mut self.classes, key, Ok(None), None),
+            "DaemonSet" => store(&mut self.daemons, key, Ok(None), None),
+            "Namespace" => store(&mut self.namespaces, key, Ok(None), None),
+            "CapacityBuffer" => store(&mut self.buffers, key, Ok(None), None),
+            "PodTemplate" => store(&mut self.templates, key, Ok(None), None),
             other => panic!("no kind {other:?}"),
         }
     }
 }
 
-fn keep<T: PartialEq>(named: &mut Named<T>, key: Key, read: Result<Option<T>, String>, on: Option<NodeId>) {
-    named.set(key, read.map_err(|why| (why.into(), on)));
+fn store<T: PartialEq>(
+    named: &mut Named<T>,
+    key: Key,
+    read: Result<Option<T>, String>,
+    node: Option<NodeId>,
+) {
+    named.set(key, read.map_err(|why| (why.into(), node)));
 }
 
-/// Everything that is not nothing, a line for each thing.
+/// Formats a state with one line for each object, without its empty fields.
 fn shown(state: &WorkloadState) -> String {
     let mut lines = Vec::new();
     let mut line =
@@ -130,7 +135,7 @@ fn brief(value: Value) -> Option<String> {
         Value::Array(list) if list.is_empty() => return None,
         Value::Array(list) => {
             let list: Vec<_> =
-                list.into_iter().map(|one| brief(one).unwrap_or_else(|| "-".to_owned())).collect();
+                list.into_iter().map(|item| brief(item).unwrap_or_else(|| "-".to_owned())).collect();
             format!("[{}]", list.join(", "))
         }
         Value::Object(fields) => {
@@ -146,5 +151,5 @@ fn brief(value: Value) -> Option<String> {
 }
 
 fn check(yaml: &str, expect: &Expect) {
-    expect.assert_eq(&shown(&look(yaml)));
+    expect.assert_eq(&shown(&observe(yaml)));
 }

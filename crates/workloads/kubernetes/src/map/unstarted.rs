@@ -1,19 +1,20 @@
-//! Pods that run to completion, and whose containers do not start. They keep their node, but may never finish.
+//! Warns about run-to-completion pods, such as those of Jobs, whose containers do not start. Ostler waits for such a
+//! pod to finish before it removes the node, but the pod may never finish.
 
-use super::join::described;
+use super::join::build_pod;
 use super::{Facts, PodFacts};
-use crate::nodes::written;
+use crate::nodes::format_time;
 use k8s_openapi::api::core::v1::PodStatus;
 use ostler_model::{Millis, Timestamp};
 use std::sync::Arc;
 
-/// The kubelet gives these reasons on every start, and also while a volume cannot be mounted.
-const USUAL_REASONS: [&str; 2] = ["ContainerCreating", "PodInitializing"];
-/// This leaves time to pull a large image.
-const USUAL_WAIT: Millis = Millis::secs(600);
-const NAMED_MAX: usize = 5;
+/// The kubelet reports these reasons during every start, but also while a volume cannot be mounted.
+const NORMAL_REASONS: [&str; 2] = ["ContainerCreating", "PodInitializing"];
+/// How long one of the [`NORMAL_REASONS`] causes no warning. This leaves time to pull a large image.
+const NORMAL_STARTUP_TIME: Millis = Millis::secs(600);
+const WARNINGS_MAX: usize = 5;
 
-/// Why the first waiting container waits, if none is running.
+/// The reason of the first waiting container, if the pod is pending and no container is running.
 pub(super) fn waiting_reason(status: &PodStatus) -> Option<Arc<str>> {
     let containers = status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
     let mut states = containers.filter_map(|container| container.state.as_ref());
@@ -21,7 +22,7 @@ pub(super) fn waiting_reason(status: &PodStatus) -> Option<Arc<str>> {
         return None;
     }
 
-    // The kubelet alternates between these two.
+    // The kubelet alternates between these two reasons. Report one, so that the warning stays the same.
     match states.find_map(|state| state.waiting.as_ref()?.reason.as_deref())? {
         "ErrImagePull" => Some("ImagePullBackOff".into()),
         reason => Some(reason.into()),
@@ -29,15 +30,16 @@ pub(super) fn waiting_reason(status: &PodStatus) -> Option<Arc<str>> {
 }
 
 impl Facts {
-    pub(crate) fn warnings_of_unstarted_pods(&self, now: Timestamp) -> Vec<String> {
-        self.pods.good.values().filter_map(|pod| warning(pod, now)).take(NAMED_MAX).collect()
+    /// Warnings for `ostler status` about the first few stuck pods.
+    pub(crate) fn unstarted_pod_warnings(&self, now: Timestamp) -> Vec<String> {
+        self.pods.good.values().filter_map(|pod| warning(pod, now)).take(WARNINGS_MAX).collect()
     }
 }
 
 fn warning(pod: &PodFacts, now: Timestamp) -> Option<String> {
     let (reason, since) = pod.unstarted.as_deref()?;
-    let is_usual = USUAL_REASONS.contains(&&**reason) && now.since(*since) < USUAL_WAIT;
-    if is_usual || pod.gone_by.is_some() || !described(pod, now).runs_to_completion() {
+    let is_starting_normally = NORMAL_REASONS.contains(&&**reason) && now.since(*since) < NORMAL_STARTUP_TIME;
+    if is_starting_normally || pod.gone_by.is_some() || !build_pod(pod, now).runs_to_completion() {
         return None;
     }
 
@@ -45,7 +47,7 @@ fn warning(pod: &PodFacts, now: Timestamp) -> Option<String> {
         "pod {}/{} has not started since {} ({reason}), and may keep node {} until you correct or delete it",
         pod.spec.namespace,
         pod.name,
-        written(*since),
+        format_time(*since),
         pod.node.as_ref()?
     ))
 }

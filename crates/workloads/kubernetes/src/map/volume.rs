@@ -1,155 +1,177 @@
-//! Volumes: claims, volumes, their classes, and what each node can attach. What a claim means for the place
-//! of a pod is worked out when the facts are joined.
+//! Parses PersistentVolumeClaims, PersistentVolumes, StorageClasses and CSINodes, and derives from them on which nodes
+//! a pod with a claim can run.
 
 use super::capacity::Capacities;
 use super::pod::Claim;
-use super::quantity::{amounts, nanos};
+use super::quantity::{nanos, parse_amounts};
 use super::selector::{label_selector, node_selector};
-use super::{Named, labels, name_of, typed};
+use super::{Named, annotation, creation_time, deserialize, name_of, to_labels};
 use k8s_openapi::api::{core::v1 as core, storage::v1 as storage};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use ostler_model::kube::{
-    Field, LabelSelector, NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm, VolumeNeed,
+    Field, LabelSelector, NodeOperator, NodeRequirement, NodeSelector, NodeSelectorTerm, VolumeNeed, ZONE,
 };
 use ostler_model::{Labels, Timestamp};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The provisioner of classes whose volumes are made by hand.
-const BY_HAND: &str = "kubernetes.io/no-provisioner";
-/// The access mode of a volume for one pod alone.
-const ALONE: &str = "ReadWriteOncePod";
-const CLASS_BEFORE: &str = "volume.beta.kubernetes.io/storage-class";
-const ZONE_BEFORE: &str = "failure-domain.beta.kubernetes.io/zone";
-const REGION_BEFORE: &str = "failure-domain.beta.kubernetes.io/region";
+/// The provisioner of a StorageClass whose volumes are created manually.
+const NO_PROVISIONER: &str = "kubernetes.io/no-provisioner";
+/// The access mode of a volume that only one pod may use.
+const READ_WRITE_ONCE_POD: &str = "ReadWriteOncePod";
+const LEGACY_CLASS_ANNOTATION: &str = "volume.beta.kubernetes.io/storage-class";
+const LEGACY_ZONE: &str = "failure-domain.beta.kubernetes.io/zone";
+const LEGACY_REGION: &str = "failure-domain.beta.kubernetes.io/region";
 const REGION: &str = "topology.kubernetes.io/region";
-use ostler_model::kube::ZONE;
+const TOPOLOGY_LABELS: [&str; 4] = [LEGACY_ZONE, LEGACY_REGION, ZONE, REGION];
 
-/// What is kept of a PersistentVolumeClaim.
+/// The fields of a PersistentVolumeClaim that Ostler needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClaimFacts {
-    /// The volume that it names.
+    /// The claim's `volumeName`.
     pub(super) volume: Option<Arc<str>>,
-    /// That volume is bound to it in both directions.
-    bound: bool,
-    /// It is being deleted, or its volume is lost.
-    going: bool,
+    /// Whether the binding to that volume is complete.
+    is_bound: bool,
+    /// Whether the claim is being deleted, or its volume is lost.
+    is_unusable: bool,
     pub(super) created_at: Timestamp,
     pub(super) class: Arc<str>,
-    /// Where the scheduler has decided to have its volume made.
-    pub(super) node: Option<Arc<str>>,
-    modes: BTreeSet<Arc<str>>,
-    block: bool,
+    /// The node for which the scheduler has requested the volume to be provisioned.
+    pub(super) selected_node: Option<Arc<str>>,
+    access_modes: BTreeSet<Arc<str>>,
+    /// Whether the `volumeMode` is `Block`.
+    is_block: bool,
+    /// The requested size, in billionths of a byte.
     pub(super) size: i128,
     selector: Option<LabelSelector>,
 }
 
 impl ClaimFacts {
-    pub(super) fn is_for_many_nodes(&self) -> bool {
-        self.modes.contains("ReadWriteMany") || self.modes.contains("ReadOnlyMany")
+    /// Whether pods on different nodes can use the claim at the same time.
+    pub(super) fn allows_many_nodes(&self) -> bool {
+        self.access_modes.contains("ReadWriteMany") || self.access_modes.contains("ReadOnlyMany")
+    }
+
+    /// Whether only one pod may use the claim.
+    fn is_exclusive(&self) -> bool {
+        self.access_modes.contains(READ_WRITE_ONCE_POD)
     }
 }
 
-/// What is kept of a PersistentVolume.
+/// The fields of a PersistentVolume that Ostler needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VolumeFacts {
-    /// What it counts as on a node.
-    unique: Arc<str>,
+    /// Identifies the underlying disk, which counts once toward a node's attach limit.
+    attachment_id: Arc<str>,
+    /// The CSI driver that attaches the volume. Empty if it needs no attachment.
     driver: Arc<str>,
+    /// The volume's node affinity. `None` means all nodes.
     nodes: Option<NodeSelector>,
-    /// Where its labels say that it is.
+    /// The nodes that match the volume's zone and region labels. `None` if it has no such label.
     zones: Option<NodeSelector>,
-    odd: Option<Arc<str>>,
+    /// What Ostler does not understand in the node affinity.
+    unsupported: Option<Arc<str>>,
     class: Arc<str>,
-    /// Nobody has it.
-    free: bool,
-    /// Kept for this claim (`namespace/name`).
-    kept_for: Option<Arc<str>>,
-    modes: BTreeSet<Arc<str>>,
-    block: bool,
+    /// Whether any claim may bind to the volume.
+    is_available: bool,
+    /// The volume's `claimRef`, as `namespace/name`.
+    reserved_for: Option<Arc<str>>,
+    access_modes: BTreeSet<Arc<str>>,
+    is_block: bool,
+    /// The capacity, in billionths of a byte.
     size: i128,
     labels: Labels,
 }
 
-/// What is kept of a StorageClass.
+/// The fields of a StorageClass that Ostler needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClassFacts {
     pub(super) driver: Arc<str>,
-    by_hand: bool,
-    /// Volumes are made where the first pod is placed.
-    waits: bool,
+    /// Whether the class has no provisioner, so that its volumes must be created manually.
+    is_static: bool,
+    /// Whether the `volumeBindingMode` is `WaitForFirstConsumer`.
+    waits_for_consumer: bool,
+    /// The class's `allowedTopologies`. `None` means all nodes.
     nodes: Option<NodeSelector>,
 }
 
-/// What is kept of a CSINode: volumes that can be attached, by driver.
+/// The attach limits of a CSINode: the maximum number of volumes, by driver.
 pub type CsiFacts = BTreeMap<Arc<str>, u32>;
 
-fn modes(list: Option<Vec<String>>) -> BTreeSet<Arc<str>> {
+fn access_modes(list: Option<Vec<String>>) -> BTreeSet<Arc<str>> {
     list.into_iter().flatten().map(Arc::from).collect()
 }
 
-fn class_of(meta: &ObjectMeta, told: Option<String>) -> Arc<str> {
-    super::annotation(meta, &[CLASS_BEFORE]).map(Arc::from).or(told.map(Arc::from)).unwrap_or_default()
+/// The StorageClass of a claim or volume, or an empty string. The legacy annotation takes precedence over the spec.
+fn storage_class_name(meta: &ObjectMeta, from_spec: Option<String>) -> Arc<str> {
+    annotation(meta, &[LEGACY_CLASS_ANNOTATION])
+        .map(Arc::from)
+        .or(from_spec.map(Arc::from))
+        .unwrap_or_default()
 }
 
-/// Reads a PersistentVolumeClaim.
+/// Parses a PersistentVolumeClaim.
 pub fn volume_claim(object: Value) -> Result<ClaimFacts, String> {
-    let core::PersistentVolumeClaim { metadata, spec, status } = typed(object)?;
+    let core::PersistentVolumeClaim { metadata, spec, status } = deserialize(object)?;
     let spec = spec.unwrap_or_default();
     let volume = spec.volume_name.filter(|name| !name.is_empty()).map(Arc::from);
     let phase = status.and_then(|status| status.phase);
     let requests = spec.resources.and_then(|resources| resources.requests);
     Ok(ClaimFacts {
-        bound: volume.is_some()
-            && super::annotation(&metadata, &["pv.kubernetes.io/bind-completed"]).is_some(),
-        going: metadata.deletion_timestamp.is_some() || phase.as_deref() == Some("Lost"),
-        created_at: super::created(&metadata),
-        class: class_of(&metadata, spec.storage_class_name),
-        node: super::annotation(&metadata, &["volume.kubernetes.io/selected-node"]).map(Arc::from),
-        modes: modes(spec.access_modes),
-        block: spec.volume_mode.as_deref() == Some("Block"),
-        size: amounts(requests.as_ref())?.get("storage").copied().unwrap_or(0),
+        is_bound: volume.is_some() && annotation(&metadata, &["pv.kubernetes.io/bind-completed"]).is_some(),
+        is_unusable: metadata.deletion_timestamp.is_some() || phase.as_deref() == Some("Lost"),
+        created_at: creation_time(&metadata),
+        class: storage_class_name(&metadata, spec.storage_class_name),
+        selected_node: annotation(&metadata, &["volume.kubernetes.io/selected-node"]).map(Arc::from),
+        access_modes: access_modes(spec.access_modes),
+        is_block: spec.volume_mode.as_deref() == Some("Block"),
+        size: parse_amounts(requests.as_ref())?.get("storage").copied().unwrap_or(0),
         selector: spec.selector.map(label_selector).transpose()?,
         volume,
     })
 }
 
-/// Reads a PersistentVolume.
+/// Parses a PersistentVolume.
 pub fn persistent_volume(object: Value) -> Result<VolumeFacts, String> {
-    let core::PersistentVolume { metadata, spec, status } = typed(object)?;
-    let (name, spec) = (name_of(&metadata)?, spec.ok_or("it has no spec")?);
-    let mut odd = None;
+    let core::PersistentVolume { metadata, spec, status } = deserialize(object)?;
+    let name = name_of(&metadata)?;
+    let spec = spec.ok_or("it has no spec")?;
     let phase = status.and_then(|status| status.phase);
-    let (driver, unique) = attached(&spec, &name);
-    let required = spec.node_affinity.and_then(|affinity| affinity.required);
-    let nodes = required.map(|required| node_selector(required, &mut odd));
+
+    let (driver, attachment_id) = match &spec.csi {
+        Some(csi) => (csi.driver.as_str().into(), format!("{}^{}", csi.driver, csi.volume_handle).into()),
+        None => {
+            (in_tree_plugin(&spec).map(|plugin| csi_driver_name(plugin).into()).unwrap_or_default(), name)
+        }
+    };
+
+    let mut unsupported = None;
+    let required_nodes = spec.node_affinity.and_then(|affinity| affinity.required);
+    let nodes = required_nodes.map(|required| node_selector(required, &mut unsupported));
     let size = spec.capacity.as_ref().and_then(|capacity| capacity.get("storage"));
-    let kept_for = spec.claim_ref.map(|claim| {
+    let reserved_for = spec.claim_ref.map(|claim| {
         format!("{}/{}", claim.namespace.unwrap_or_default(), claim.name.unwrap_or_default()).into()
     });
     Ok(VolumeFacts {
-        unique,
+        attachment_id,
         driver,
         nodes,
-        zones: zones(&metadata),
-        odd: odd.map(Arc::from),
-        class: class_of(&metadata, spec.storage_class_name),
-        free: kept_for.is_none() && phase.as_deref() == Some("Available"),
-        kept_for,
-        modes: modes(spec.access_modes),
-        block: spec.volume_mode.as_deref() == Some("Block"),
+        zones: zone_selector(&metadata),
+        unsupported: unsupported.map(Arc::from),
+        class: storage_class_name(&metadata, spec.storage_class_name),
+        is_available: reserved_for.is_none() && phase.as_deref() == Some("Available"),
+        reserved_for,
+        access_modes: access_modes(spec.access_modes),
+        is_block: spec.volume_mode.as_deref() == Some("Block"),
         size: size.map_or(Ok(0), |size| nanos(&size.0))?,
-        labels: labels(metadata.labels),
+        labels: to_labels(metadata.labels),
     })
 }
 
-/// The driver that attaches it, empty if none does, and what it counts as.
-fn attached(spec: &core::PersistentVolumeSpec, name: &Arc<str>) -> (Arc<str>, Arc<str>) {
-    if let Some(csi) = &spec.csi {
-        return (csi.driver.as_str().into(), format!("{}^{}", csi.driver, csi.volume_handle).into());
-    }
-    let kinds = [
+/// The name of the volume's in-tree plugin, if that has been migrated to a CSI driver.
+fn in_tree_plugin(spec: &core::PersistentVolumeSpec) -> Option<&'static str> {
+    let plugins = [
         (spec.aws_elastic_block_store.is_some(), "kubernetes.io/aws-ebs"),
         (spec.gce_persistent_disk.is_some(), "kubernetes.io/gce-pd"),
         (spec.azure_disk.is_some(), "kubernetes.io/azure-disk"),
@@ -158,12 +180,11 @@ fn attached(spec: &core::PersistentVolumeSpec, name: &Arc<str>) -> (Arc<str>, Ar
         (spec.vsphere_volume.is_some(), "kubernetes.io/vsphere-volume"),
         (spec.portworx_volume.is_some(), "kubernetes.io/portworx-volume"),
     ];
-    let kind = kinds.into_iter().find_map(|(is, kind)| is.then_some(kind));
-    (kind.map(|kind| driver(kind).into()).unwrap_or_default(), name.clone())
+    plugins.into_iter().find(|&(is_used, _)| is_used).map(|(_, plugin)| plugin)
 }
 
-/// The driver behind a provisioner: those that were once part of Kubernetes have moved out.
-fn driver(provisioner: &str) -> &str {
+/// The CSI driver to which an in-tree provisioner has been migrated. Other names are returned unchanged.
+fn csi_driver_name(provisioner: &str) -> &str {
     match provisioner {
         "kubernetes.io/aws-ebs" => "ebs.csi.aws.com",
         "kubernetes.io/gce-pd" => "pd.csi.storage.gke.io",
@@ -176,85 +197,31 @@ fn driver(provisioner: &str) -> &str {
     }
 }
 
-// ---- where a volume can be reached ----
-
-pub(super) fn requirement(label: &str, operator: NodeOperator, values: &[Arc<str>]) -> NodeRequirement {
-    NodeRequirement { field: Field::Label(label.into()), operator, values: values.to_vec() }
-}
-
-/// Labels of a volume that name its zone and region (several are divided by `__`): the node must have the
-/// same, or no such label at all, as in a cluster of one zone.
-fn zones(meta: &ObjectMeta) -> Option<NodeSelector> {
-    let labels = meta.labels.as_ref()?;
-    let mut terms = vec![Vec::new()];
-    let mut told = false;
-    for label in [ZONE_BEFORE, REGION_BEFORE, ZONE, REGION] {
-        let Some(value) = labels.get(label) else { continue };
-        told = true;
-        let values: Vec<Arc<str>> = value.split("__").map(Arc::from).collect();
-        let now = match label {
-            ZONE_BEFORE => ZONE,
-            REGION_BEFORE => REGION,
-            other => other,
-        };
-        let mut either = vec![vec![requirement(label, NodeOperator::In, &values)]];
-        if now != label {
-            let moved = requirement(now, NodeOperator::In, &values);
-            either.push(vec![requirement(label, NodeOperator::DoesNotExist, &[]), moved]);
-        }
-        terms = crossed(&terms, &either);
-    }
-    let bare = [ZONE_BEFORE, REGION_BEFORE, ZONE, REGION];
-    terms.push(bare.iter().map(|label| requirement(label, NodeOperator::DoesNotExist, &[])).collect());
-    let terms = terms.into_iter().map(|requirements| NodeSelectorTerm { requirements });
-    told.then(|| NodeSelector(terms.collect()))
-}
-
-fn crossed(left: &[Vec<NodeRequirement>], right: &[Vec<NodeRequirement>]) -> Vec<Vec<NodeRequirement>> {
-    let pair = |a: &Vec<NodeRequirement>, b: &Vec<NodeRequirement>| a.iter().chain(b).cloned().collect();
-    left.iter().flat_map(|a| right.iter().map(move |b| pair(a, b))).collect()
-}
-
-/// Both must hold. A term without requirements holds nowhere, and stays so.
-fn both(left: Option<NodeSelector>, right: Option<NodeSelector>) -> Option<NodeSelector> {
-    let (Some(left), Some(right)) = (&left, &right) else { return left.or(right) };
-    let terms = |selector: &NodeSelector| -> Vec<Vec<NodeRequirement>> {
-        let full = selector.0.iter().filter(|term| !term.requirements.is_empty());
-        full.map(|term| term.requirements.clone()).collect()
-    };
-    let terms = crossed(&terms(left), &terms(right));
-    Some(NodeSelector(terms.into_iter().map(|requirements| NodeSelectorTerm { requirements }).collect()))
-}
-
-/// Either will do; `None` is everywhere.
-fn either(left: Option<NodeSelector>, right: Option<NodeSelector>) -> Option<NodeSelector> {
-    let (mut left, right) = (left?, right?);
-    left.0.extend(right.0.into_iter().filter(|term| !left.0.contains(term)).collect::<Vec<_>>());
-    Some(left)
-}
-
-/// Reads a StorageClass.
+/// Parses a StorageClass.
 pub fn class(object: Value) -> Result<ClassFacts, String> {
-    let class: storage::StorageClass = typed(object)?;
-    let terms = class.allowed_topologies.into_iter().flatten().map(|term| {
-        let requirements = term.match_label_expressions.into_iter().flatten().map(|expression| {
+    let class: storage::StorageClass = deserialize(object)?;
+
+    let mut terms = Vec::new();
+    for topology in class.allowed_topologies.unwrap_or_default() {
+        let mut requirements = Vec::new();
+        for expression in topology.match_label_expressions.unwrap_or_default() {
             let values: Vec<Arc<str>> = expression.values.into_iter().map(Arc::from).collect();
-            requirement(&expression.key, NodeOperator::In, &values)
-        });
-        NodeSelectorTerm { requirements: requirements.collect() }
-    });
-    let terms: Vec<_> = terms.collect();
+            requirements.push(label_requirement(&expression.key, NodeOperator::In, &values));
+        }
+        terms.push(NodeSelectorTerm { requirements });
+    }
+
     Ok(ClassFacts {
-        driver: driver(&class.provisioner).into(),
-        by_hand: class.provisioner == BY_HAND,
-        waits: class.volume_binding_mode.as_deref() == Some("WaitForFirstConsumer"),
-        nodes: (!terms.is_empty()).then_some(NodeSelector(terms)),
+        driver: csi_driver_name(&class.provisioner).into(),
+        is_static: class.provisioner == NO_PROVISIONER,
+        waits_for_consumer: class.volume_binding_mode.as_deref() == Some("WaitForFirstConsumer"),
+        nodes: if terms.is_empty() { None } else { Some(NodeSelector(terms)) },
     })
 }
 
-/// Reads a CSINode.
+/// Parses a CSINode. A driver without an attach limit is left out.
 pub fn csi_node(object: Value) -> Result<CsiFacts, String> {
-    let node: storage::CSINode = typed(object)?;
+    let node: storage::CSINode = deserialize(object)?;
     let limit = |driver: storage::CSINodeDriver| {
         let count = driver.allocatable?.count?;
         Some((driver.name.into(), u32::try_from(count).unwrap_or(0)))
@@ -262,116 +229,200 @@ pub fn csi_node(object: Value) -> Result<CsiFacts, String> {
     Ok(node.spec.drivers.into_iter().filter_map(limit).collect())
 }
 
-// ---- what a claim means for a pod ----
+pub(super) fn label_requirement(label: &str, operator: NodeOperator, values: &[Arc<str>]) -> NodeRequirement {
+    NodeRequirement { field: Field::Label(label.into()), operator, values: values.to_vec() }
+}
 
-/// All that is known of volumes.
+/// The nodes that the scheduler's VolumeZone filter accepts for a volume with these labels. `None` if the volume has no
+/// zone or region label.
+fn zone_selector(meta: &ObjectMeta) -> Option<NodeSelector> {
+    let labels = meta.labels.as_ref()?;
+    if !TOPOLOGY_LABELS.iter().any(|label| labels.contains_key(*label)) {
+        return None;
+    }
+
+    // The node must match each of the volume's labels. A value can list several zones, separated by `__`.
+    let mut terms = vec![Vec::new()];
+    for label in TOPOLOGY_LABELS {
+        let Some(value) = labels.get(label) else { continue };
+        let values: Vec<Arc<str>> = value.split("__").map(Arc::from).collect();
+        let mut alternatives = vec![vec![label_requirement(label, NodeOperator::In, &values)]];
+
+        // A node without a legacy label is matched by the label that has replaced it.
+        let current_label = match label {
+            LEGACY_ZONE => ZONE,
+            LEGACY_REGION => REGION,
+            other => other,
+        };
+        if current_label != label {
+            alternatives.push(vec![
+                label_requirement(label, NodeOperator::DoesNotExist, &[]),
+                label_requirement(current_label, NodeOperator::In, &values),
+            ]);
+        }
+        terms = cross_product(&terms, &alternatives);
+    }
+
+    // A node without any topology label is accepted too, as in a single-zone cluster.
+    terms.push(
+        TOPOLOGY_LABELS
+            .iter()
+            .map(|label| label_requirement(label, NodeOperator::DoesNotExist, &[]))
+            .collect(),
+    );
+    Some(NodeSelector(terms.into_iter().map(|requirements| NodeSelectorTerm { requirements }).collect()))
+}
+
+/// Combines each term of `left` with each term of `right`: `(a or b) and c` becomes `(a and c) or (b and c)`.
+fn cross_product(left: &[Vec<NodeRequirement>], right: &[Vec<NodeRequirement>]) -> Vec<Vec<NodeRequirement>> {
+    let mut terms = Vec::new();
+    for left_term in left {
+        for right_term in right {
+            terms.push(left_term.iter().chain(right_term).cloned().collect());
+        }
+    }
+    terms
+}
+
+/// Selects the nodes that match both selectors. `None` means all nodes.
+fn intersection(left: Option<NodeSelector>, right: Option<NodeSelector>) -> Option<NodeSelector> {
+    let (Some(left), Some(right)) = (&left, &right) else { return left.or(right) };
+
+    // An empty term matches no node, so it must not be combined with another.
+    let non_empty_terms = |selector: &NodeSelector| -> Vec<Vec<NodeRequirement>> {
+        let terms = selector.0.iter().filter(|term| !term.requirements.is_empty());
+        terms.map(|term| term.requirements.clone()).collect()
+    };
+    let terms = cross_product(&non_empty_terms(left), &non_empty_terms(right));
+    Some(NodeSelector(terms.into_iter().map(|requirements| NodeSelectorTerm { requirements }).collect()))
+}
+
+/// Selects the nodes that match either selector. `None` means all nodes.
+fn union(left: Option<NodeSelector>, right: Option<NodeSelector>) -> Option<NodeSelector> {
+    let mut left = left?;
+    let new_terms: Vec<_> = right?.0.into_iter().filter(|term| !left.0.contains(term)).collect();
+    left.0.extend(new_terms);
+    Some(left)
+}
+
+/// Turns a pod's volume claims into scheduling constraints.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Volumes<'a> {
+pub(super) struct VolumeResolver<'a> {
     pub(super) claims: &'a Named<ClaimFacts>,
     pub(super) volumes: &'a Named<VolumeFacts>,
     pub(super) classes: &'a Named<ClassFacts>,
     pub(super) capacities: &'a Capacities,
 }
 
-impl Volumes<'_> {
-    /// What a claim asks of the node, and what in it nobody can judge.
-    pub(super) fn need(&self, namespace: &str, claim: &Claim) -> (VolumeNeed, Option<Arc<str>>) {
+impl VolumeResolver<'_> {
+    /// The constraint that a claim puts on the pod's node. If Ostler does not understand the volume's node affinity,
+    /// that is described in `unsupported`, unless that is already set.
+    pub(super) fn constraint(
+        &self,
+        namespace: &str,
+        claim: &Claim,
+        unsupported: &mut Option<Arc<str>>,
+    ) -> VolumeNeed {
         let name: Arc<str> = format!("{namespace}/{}", claim.name).into();
-        let missing =
-            |why: String| (VolumeNeed::Missing { what: format!("claim {name} {why}").into() }, None);
+        let missing = |reason: &str| VolumeNeed::Missing { what: format!("claim {name} {reason}").into() };
+
+        // The claim of an ephemeral volume may not exist yet, but its class already says where it can be provisioned.
         let Some(facts) = self.claims.get(namespace, &claim.name) else {
-            return match &claim.made_with_pod {
-                Some(Some(class)) => match self.classes.get("", class) {
-                    Some(class) if class.waits => {
-                        (Self::unbound(name, class, class.nodes.clone(), false), None)
-                    }
-                    Some(_) => missing("does not exist yet".to_owned()),
-                    None => missing(format!("needs StorageClass {class}, which does not exist")),
-                },
-                _ => missing("does not exist".to_owned()),
+            let Some(Some(class_name)) = &claim.made_with_pod else { return missing("does not exist") };
+            return match self.classes.get("", class_name) {
+                Some(class) if class.waits_for_consumer => unbound(name, class, class.nodes.clone(), false),
+                Some(_) => missing("does not exist yet"),
+                None => missing(&format!("needs StorageClass {class_name}, which does not exist")),
             };
         };
-        if facts.going {
-            return missing("is being deleted, or its volume is lost".to_owned());
+        if facts.is_unusable {
+            return missing("is being deleted, or its volume is lost");
         }
-        match &facts.volume {
-            Some(volume) if facts.bound => match self.volumes.get("", volume) {
-                Some(volume) => (
-                    VolumeNeed::Bound {
-                        volume: volume.unique.clone(),
-                        driver: volume.driver.clone(),
-                        nodes: volume.nodes.clone(),
-                        exclusive: facts.modes.contains(ALONE),
-                    },
-                    volume.odd.clone(),
-                ),
-                None => missing(format!("is bound to volume {volume}, which does not exist")),
-            },
-            Some(volume) => missing(format!("is not bound to its volume {volume} yet")),
-            None => match self.classes.get("", &facts.class) {
-                Some(class) if class.waits => self.waiting(name, facts, class),
-                _ => missing("is not bound yet".to_owned()),
-            },
+
+        // With immediate binding, the pod cannot be scheduled until its claim is bound.
+        let Some(volume_name) = &facts.volume else {
+            return match self.classes.get("", &facts.class) {
+                Some(class) if class.waits_for_consumer => {
+                    self.delayed_binding_constraint(name, facts, class)
+                }
+                _ => missing("is not bound yet"),
+            };
+        };
+        if !facts.is_bound {
+            return missing(&format!("is not bound to its volume {volume_name} yet"));
+        }
+        let Some(volume) = self.volumes.get("", volume_name) else {
+            return missing(&format!("is bound to volume {volume_name}, which does not exist"));
+        };
+
+        if unsupported.is_none() {
+            unsupported.clone_from(&volume.unsupported);
+        }
+        VolumeNeed::Bound {
+            volume: volume.attachment_id.clone(),
+            driver: volume.driver.clone(),
+            nodes: volume.nodes.clone(),
+            exclusive: facts.is_exclusive(),
         }
     }
 
-    /// What a claim is beside its need: where the labels of its volume say that it is; and if it is one that nobody
-    /// can begin to use, the place that it takes all the same on the node of a pod that uses it already.
-    pub(super) fn beside(&self, namespace: &str, claim: &Claim) -> Option<VolumeNeed> {
+    /// A second constraint for the claim, if it has one. For a usable volume, this is the zone in its labels. A claim
+    /// that no new pod can use still counts toward the attach limit of a node on which a pod already uses it.
+    pub(super) fn additional_constraint(&self, namespace: &str, claim: &Claim) -> Option<VolumeNeed> {
         let facts = self.claims.get(namespace, &claim.name)?;
         let volume = facts.volume.as_ref().and_then(|name| self.volumes.get("", name));
-        let exclusive = facts.modes.contains(ALONE);
+        let exclusive = facts.is_exclusive();
         match volume {
-            Some(volume) if facts.bound && !facts.going => {
+            Some(volume) if facts.is_bound && !facts.is_unusable => {
                 let nodes = volume.zones.clone()?;
-                Some(VolumeNeed::Zone { volume: volume.unique.clone(), nodes })
+                Some(VolumeNeed::Zone { volume: volume.attachment_id.clone(), nodes })
             }
             Some(volume) => Some(VolumeNeed::Bound {
-                volume: volume.unique.clone(),
+                volume: volume.attachment_id.clone(),
                 driver: volume.driver.clone(),
                 nodes: None,
                 exclusive,
             }),
             None => {
+                // `constraint` has already counted a claim that is only waiting for its first consumer.
                 let class = self.classes.get("", &facts.class)?;
-                let waits = class.waits && !facts.going && facts.volume.is_none();
-                let name = format!("{namespace}/{}", claim.name).into();
-                (!waits).then(|| Self::unbound(name, class, None, exclusive))
+                if class.waits_for_consumer && !facts.is_unusable && facts.volume.is_none() {
+                    return None;
+                }
+                Some(unbound(format!("{namespace}/{}", claim.name).into(), class, None, exclusive))
             }
         }
     }
 
-    fn unbound(
-        claim: Arc<str>,
-        class: &ClassFacts,
-        nodes: Option<NodeSelector>,
-        exclusive: bool,
-    ) -> VolumeNeed {
-        let driver = if class.by_hand { Arc::default() } else { class.driver.clone() };
-        VolumeNeed::Unbound { claim, driver, nodes, exclusive }
-    }
-
-    /// A claim that waits for its pod: one of the free volumes that would do, or one that the class makes.
-    fn waiting(
+    /// The constraint of an unbound `WaitForFirstConsumer` claim: the node must be able to reach a matching existing
+    /// volume, or to have one provisioned.
+    fn delayed_binding_constraint(
         &self,
         name: Arc<str>,
-        facts: &ClaimFacts,
+        claim: &ClaimFacts,
         class: &ClassFacts,
-    ) -> (VolumeNeed, Option<Arc<str>>) {
-        let nowhere = Some(NodeSelector::default());
-        let free = self.volumes.iter().filter(|(_, volume)| would_do(volume, facts, &name));
-        // Once a node is chosen, a volume is made there.
-        let free = free.filter(|_| facts.node.is_none());
-        let free = free.fold(nowhere.clone(), |sum, (_, volume)| either(sum, volume.nodes.clone()));
-        let made = if class.by_hand { nowhere.clone() } else { class.nodes.clone() };
-        let nodes = either(free, both(made, self.capacities.room_for(facts)));
-        if nodes == nowhere {
+    ) -> VolumeNeed {
+        let no_nodes = Some(NodeSelector::default());
+
+        // Once the scheduler has selected a node, a new volume is provisioned there, and existing ones do not count.
+        let mut with_existing_volume = no_nodes.clone();
+        if claim.selected_node.is_none() {
+            for (_, volume) in self.volumes.iter().filter(|(_, volume)| can_bind(volume, claim, &name)) {
+                with_existing_volume = union(with_existing_volume, volume.nodes.clone());
+            }
+        }
+
+        let provisionable = if class.is_static { no_nodes.clone() } else { class.nodes.clone() };
+        let provisionable = intersection(provisionable, self.capacities.nodes_with_capacity(claim));
+        let nodes = union(with_existing_volume, provisionable);
+        if nodes == no_nodes {
             let what =
                 format!("no volume matches claim {name}, and its StorageClass does not create volumes")
                     .into();
-            return (VolumeNeed::Missing { what }, None);
+            return VolumeNeed::Missing { what };
         }
-        let chosen = facts.node.as_ref().map(|node| {
+
+        let selected_node = claim.selected_node.as_ref().map(|node| {
             let requirement = NodeRequirement {
                 field: Field::Name,
                 operator: NodeOperator::In,
@@ -379,16 +430,23 @@ impl Volumes<'_> {
             };
             NodeSelector(vec![NodeSelectorTerm { requirements: vec![requirement] }])
         });
-        let exclusive = facts.modes.contains(ALONE);
-        (Self::unbound(name, class, both(nodes, chosen), exclusive), None)
+        unbound(name, class, intersection(nodes, selected_node), claim.is_exclusive())
     }
 }
 
-fn would_do(volume: &VolumeFacts, claim: &ClaimFacts, name: &Arc<str>) -> bool {
-    (volume.free || volume.kept_for.as_ref() == Some(name))
+/// The constraint of a claim that has no volume yet. A class without a provisioner has no driver, and so no attach
+/// limit.
+fn unbound(claim: Arc<str>, class: &ClassFacts, nodes: Option<NodeSelector>, exclusive: bool) -> VolumeNeed {
+    let driver = if class.is_static { Arc::default() } else { class.driver.clone() };
+    VolumeNeed::Unbound { claim, driver, nodes, exclusive }
+}
+
+/// Whether a claim could be bound to an existing volume. `claim_name` is `namespace/name`.
+fn can_bind(volume: &VolumeFacts, claim: &ClaimFacts, claim_name: &Arc<str>) -> bool {
+    (volume.is_available || volume.reserved_for.as_ref() == Some(claim_name))
         && volume.class == claim.class
-        && volume.block == claim.block
+        && volume.is_block == claim.is_block
         && volume.size >= claim.size
-        && claim.modes.is_subset(&volume.modes)
+        && claim.access_modes.is_subset(&volume.access_modes)
         && claim.selector.as_ref().is_none_or(|selector| selector.matches(&volume.labels))
 }

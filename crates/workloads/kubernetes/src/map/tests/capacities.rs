@@ -1,6 +1,6 @@
-//! Free storage.
+//! Tests of how CSIStorageCapacity limits the nodes for a new volume.
 
-use super::look;
+use super::observe;
 use ostler_model::kube::VolumeNeed;
 
 const CLUSTER: &str = r#"
@@ -41,7 +41,7 @@ spec: {containers: [{name: c}], volumes: [{name: v, persistentVolumeClaim: {clai
 "#;
 
 fn ruled_out(yaml: &str) -> String {
-    let cluster = look(yaml).cluster.expect("a cluster");
+    let cluster = observe(yaml).cluster.expect("a cluster");
     let [VolumeNeed::Unbound { nodes, .. }] = &cluster.specs[0].volumes[..] else { panic!("{cluster:?}") };
     let requirements = nodes.iter().flat_map(|nodes| &nodes.0).flat_map(|term| &term.requirements);
     requirements.flat_map(|one| one.values.clone()).collect::<Vec<_>>().join(" ")

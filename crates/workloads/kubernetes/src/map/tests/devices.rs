@@ -1,6 +1,6 @@
-//! Device claims.
+//! Tests of how DRA claims and ResourceSlices become resources.
 
-use super::look;
+use super::observe;
 use ostler_model::Quantity;
 
 const GPU: &str = "deviceclass.resource.kubernetes.io/gpu";
@@ -43,14 +43,14 @@ spec: {containers: [{name: c}], resourceClaims: [{name: card, resourceClaimTempl
 
 #[test]
 fn devices_of_a_class_are_a_resource() {
-    let cluster = look(CLUSTER).cluster.expect("a cluster");
+    let cluster = observe(CLUSTER).cluster.expect("a cluster");
     assert_eq!(cluster.nodes[0].allocatable.get(GPU), Quantity::units(2));
     assert_eq!((cluster.specs[0].requests.get(GPU), &cluster.specs[0].unjudged), (Quantity::ONE, &None));
 }
 
 #[test]
 fn a_device_that_a_shared_claim_holds_is_not_on_offer() {
-    let cluster = look(&CLUSTER.replace("pod-claim-name", "other")).cluster.expect("a cluster");
+    let cluster = observe(&CLUSTER.replace("pod-claim-name", "other")).cluster.expect("a cluster");
     assert_eq!(cluster.nodes[0].allocatable.get(GPU), Quantity::ONE);
 }
 
@@ -68,7 +68,7 @@ fn other_claims_cannot_be_judged() {
         ("name: b,", "name: b, allowMultipleAllocations: true,", "shared or partitioned"),
         ("nodeName: n1", "allNodes: true", "shared or partitioned"),
     ] {
-        let cluster = look(&CLUSTER.replace(from, to)).cluster.expect("a cluster");
+        let cluster = observe(&CLUSTER.replace(from, to)).cluster.expect("a cluster");
         let said = cluster.specs[0].unjudged.as_deref().unwrap_or_default();
         assert!(said.contains(why), "{to}: {said}");
     }
@@ -78,7 +78,7 @@ fn other_claims_cannot_be_judged() {
 fn devices_of_a_class_are_also_its_extended_resource() {
     let named = CLUSTER.replace("spec: {selectors:", "spec: {extendedResourceName: x.io/gpu, selectors:");
     let counts = |text: &str| {
-        let allocatable = look(text).cluster.expect("a cluster").nodes[0].allocatable.clone();
+        let allocatable = observe(text).cluster.expect("a cluster").nodes[0].allocatable.clone();
         [GPU, "x.io/gpu"].map(|name| allocatable.get(name))
     };
     assert_eq!(counts(&named), [2, 1].map(Quantity::units), "a claim holds one of two");
@@ -92,7 +92,8 @@ fn devices_of_a_class_are_also_its_extended_resource() {
 fn a_class_may_compare_an_attribute_with_a_number() {
     let text =
         CLUSTER.replace(".type == 'gpu'", ".id == 0").replace("x.io/type: {string: gpu}", "id: {int: 0}");
-    let cluster = look(&text.replace("type: {string: nic}", "id: {string: '0'}")).cluster.expect("a cluster");
+    let cluster =
+        observe(&text.replace("type: {string: nic}", "id: {string: '0'}")).cluster.expect("a cluster");
     assert_eq!((cluster.nodes[0].allocatable.get(GPU), &cluster.specs[0].unjudged), (Quantity::ONE, &None));
 }
 
@@ -101,7 +102,7 @@ fn a_pod_follows_an_allocated_claim_to_its_node() {
     let shared = CLUSTER
         .replace("pod-claim-name", "other")
         .replace("resourceClaimTemplateName: one", "resourceClaimName: other");
-    let cluster = look(&shared).cluster.expect("a cluster");
+    let cluster = observe(&shared).cluster.expect("a cluster");
     let spec = &cluster.specs[0];
 
     assert_eq!((spec.requests.get(GPU), &spec.unjudged), (Quantity::ZERO, &None));

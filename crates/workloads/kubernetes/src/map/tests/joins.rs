@@ -1,4 +1,4 @@
-//! What is kept from look to look changes nothing: each look is the same as one that knows nothing of the others.
+//! Checks that building states incrementally gives the same results as building each from scratch.
 
 use super::{Facts, NOW};
 use crate::map::{Joiner, Key, PodFacts, Shared, workload_state};
@@ -173,21 +173,21 @@ fn look_at_a_world(seed: u64, steps: usize) {
     for step in 0..steps {
         (0..random.below(4)).for_each(|_| world.change(&mut random));
         now = now + Millis(random.below(3) * 4_000);
-        let look = joiner.join(&world.facts, &idle_since, now);
-        assert_eq!(look, workload_state(&world.facts, &idle_since, now), "seed {seed}, step {step}");
+        let state = joiner.join(&world.facts, &idle_since, now);
+        assert_eq!(state, workload_state(&world.facts, &idle_since, now), "seed {seed}, step {step}");
         let next = joiner.next().unwrap_or(now + Millis::secs(3_600));
         let until_then = workload_state(&world.facts, &idle_since, Timestamp(next.0 - 1));
         assert_eq!(
-            timeless(&look),
+            timeless(&state),
             timeless(&until_then),
             "seed {seed}, step {step}: time alone changes it sooner"
         );
-        let idle = look.nodes.iter().filter(|node| node.status == NodeStatus::Idle);
+        let idle = state.nodes.iter().filter(|node| node.status == NodeStatus::Idle);
         let since = |id: &NodeId| idle_since.get(id).copied().unwrap_or(now);
         idle_since = idle.map(|node| (node.id.clone(), since(&node.id))).collect();
         // Others have some looks for longer than the next one.
         if random.below(3) == 0 {
-            held.push(look);
+            held.push(state);
         }
         if random.below(2) == 0 {
             held.clear();
@@ -196,12 +196,12 @@ fn look_at_a_world(seed: u64, steps: usize) {
 }
 
 /// A look without what counts time.
-fn timeless(look: &WorkloadState) -> WorkloadState {
-    let mut look = look.clone();
-    Arc::make_mut(&mut look.nodes).iter_mut().for_each(|node| node.idle = Millis(0));
-    let pods = &mut Arc::make_mut(look.cluster.as_mut().expect("a cluster")).pods;
+fn timeless(state: &WorkloadState) -> WorkloadState {
+    let mut state = state.clone();
+    Arc::make_mut(&mut state.nodes).iter_mut().for_each(|node| node.idle = Millis(0));
+    let pods = &mut Arc::make_mut(state.cluster.as_mut().expect("a cluster")).pods;
     pods.iter_mut().for_each(|pod| pod.ignored = pod.ignored.as_ref().map(|_| "for some reason".into()));
-    look
+    state
 }
 
 #[test]
@@ -232,7 +232,7 @@ fn a_pod_needs_a_node_only_if_its_scheduler_says_so() {
         );
 
         assert_eq!(
-            super::look(&pod).cluster.expect("a cluster").pods[0].ignored.is_some(),
+            super::observe(&pod).cluster.expect("a cluster").pods[0].ignored.is_some(),
             is_ignored,
             "{reason}"
         );

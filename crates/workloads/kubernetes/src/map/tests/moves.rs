@@ -1,4 +1,4 @@
-//! Ray workers, and pods that ask for a surge.
+//! Tests of the annotations of Ray workers and of pods that request a surge.
 
 use super::*;
 use ostler_model::Motive;
@@ -109,7 +109,7 @@ fn volumes_and_affinity_can_block_a_second_pod() {
         (json!({"tolerations": [{"operator": "Exists", "effect": "NoExecute"}]}), false),
     ] {
         let pod = pod(object(json!({}), spec.clone()), Release::NEWEST).expect("a pod").expect("it runs");
-        assert_eq!(facts.blocks_a_second(&pod).is_some(), blocks, "{spec}");
+        assert_eq!(facts.second_pod_blocker(&pod).is_some(), blocks, "{spec}");
     }
 }
 
@@ -119,7 +119,7 @@ fn a_job_that_does_not_start_is_named() {
         let mut pod = object(json!({}), json!({"nodeName": "n1", "restartPolicy": restart_policy}));
         let container = json!({"name": "c", "state": {"waiting": {"reason": reason}}});
         pod["status"] = json!({"phase": "Pending", "startTime": "1970-01-01T00:00:00Z", "containerStatuses": [container]});
-        facts(vec![pod]).warnings_of_unstarted_pods(Timestamp(waited * 1000)).concat()
+        facts(vec![pod]).unstarted_pod_warnings(Timestamp(waited * 1000)).concat()
     };
 
     assert!(

@@ -1,6 +1,6 @@
-//! Nodes.
+//! Tests of the conversion of Nodes.
 
-use super::{NOW, check, facts, look};
+use super::{NOW, check, facts, observe};
 use crate::map::{Facts, Joiner, workload_state};
 use expect_test::expect;
 use ostler_drain::{Farewell, Settings};
@@ -60,7 +60,7 @@ spec: {nodeName: ip-10-0-1-7.eu-central-1.compute.internal, containers: [{name: 
 fn statuses(nodes: &[(&str, &str)]) -> Vec<(String, NodeStatus, Option<String>)> {
     let yaml: Vec<_> =
         nodes.iter().map(|(name, rest)| format!("kind: Node\nmetadata: {{name: {name}, {rest}\n")).collect();
-    let state = look(&yaml.join("\n---\n"));
+    let state = observe(&yaml.join("\n---\n"));
     let cluster = state.cluster.unwrap();
     let held = |n: usize| cluster.nodes[n].held.as_ref().map(ToString::to_string);
     state.nodes.iter().enumerate().map(|(n, node)| (node.id.to_string(), node.status, held(n))).collect()
@@ -117,7 +117,7 @@ fn when_a_node_counts_as_up() {
 #[test]
 fn a_taint_of_the_start_is_no_silence() {
     let taint = "spec: {taints: [{key: node.kubernetes.io/network-unavailable, effect: NoSchedule}]}";
-    let state = look(&format!("kind: Node\nmetadata: {{name: a}}\n{taint}\nstatus: {{{READY}}}"));
+    let state = observe(&format!("kind: Node\nmetadata: {{name: a}}\n{taint}\nstatus: {{{READY}}}"));
     assert_eq!(state.nodes[0].status, NodeStatus::NotReady);
     assert!(state.cluster.unwrap().nodes[0].ready);
 }
@@ -258,7 +258,8 @@ fn idle_for_as_long_as_is_known() {
     assert_eq!(idle(&[("b", 90)]), Millis(0));
 }
 
-/// Whether the machine of an emptied node may end, so long after it left the load balancers. The last pod left after 5 s.
+/// Whether the machine of an emptied node may end, so long after it left the load balancers. The last pod left after 5
+/// s.
 fn may_end(ready: &str, more: Vec<Value>, after: Millis) -> bool {
     let node = json!({"kind": "Node", "metadata": {"name": "n",
         "labels": {"node.kubernetes.io/exclude-from-external-load-balancers": "ostler"}, "annotations": {

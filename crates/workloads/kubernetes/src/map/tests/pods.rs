@@ -1,4 +1,4 @@
-//! Pods.
+//! Tests of the conversion of Pods.
 
 use super::{Release, check, pod};
 use expect_test::expect;

@@ -1,6 +1,6 @@
-//! ProvisioningRequests.
+//! Tests of the conversion of ProvisioningRequests.
 
-use super::look;
+use super::observe;
 use ostler_model::kube::RequestStage;
 
 const CLUSTER: &str = "
@@ -21,7 +21,7 @@ spec:
 fn with_condition(kind: &str, time: &str) -> (Option<(RequestStage, u32)>, bool) {
     let condition = format!("{{type: {kind}, status: 'True', lastTransitionTime: '2026-01-01T{time}Z'}}");
     let cluster =
-        look(&format!("{CLUSTER}status: {{conditions: [{condition}]}}")).cluster.expect("a cluster");
+        observe(&format!("{CLUSTER}status: {{conditions: [{condition}]}}")).cluster.expect("a cluster");
     let request = cluster.requests.first().map(|one| (one.stage, one.pod_sets.iter().map(|set| set.1).sum()));
     (request, cluster.pods[0].ignored.is_some())
 }
@@ -45,7 +45,7 @@ fn broken_requests_are_named_and_those_of_others_are_left_alone() {
         ),
         ("best-effort", "other", ""),
     ] {
-        let state = look(&CLUSTER.replace(from, to));
+        let state = observe(&CLUSTER.replace(from, to));
         assert_eq!(state.skipped.concat(), why);
         assert_eq!(state.cluster.expect("a cluster").requests, []);
     }

@@ -1,6 +1,6 @@
-//! Volumes.
+//! Tests of how volume claims become scheduling constraints.
 
-use super::{look, shown};
+use super::{observe, shown};
 use expect_test::{Expect, expect};
 
 const THINGS: &str = r#"
@@ -77,7 +77,7 @@ fn check(metadata: &str, spec: &str, expect: &Expect) {
     let claim = format!(
         "kind: PersistentVolumeClaim\nmetadata: {{name: c, namespace: default, {metadata}}}\nspec: {{{spec}}}"
     );
-    let state = look(&format!("{THINGS}\n---\n{pod}\n---\n{claim}"));
+    let state = observe(&format!("{THINGS}\n---\n{pod}\n---\n{claim}"));
     expect.assert_eq(&shown(&state));
 }
 
@@ -238,7 +238,7 @@ fn a_claim_that_is_made_with_its_pod() {
             "kind: Pod\nmetadata: {{name: p, namespace: default}}\n\
              spec: {{containers: [{{name: c}}], volumes: [{volume}]}}"
         );
-        shown(&look(&format!("{THINGS}\n---\n{pod}")))
+        shown(&observe(&format!("{THINGS}\n---\n{pod}")))
     };
     expect![[r#"
         spec 0 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, volumes: [{unbound: {claim: default/p-scratch, driver: ebs.csi.aws.com, nodes: [{requirements: [{field: {label: topology.kubernetes.io/zone}, operator: in, values: [a, b]}]}]}}]}
@@ -261,5 +261,5 @@ fn a_claim_that_is_not_there() {
     expect![[r#"
         spec 0 {namespace: default, requests: {pods: 1}, scheduler: default-scheduler, volumes: [{missing: {what: claim default/c does not exist}}]}
         pod {eviction: {grace: 30000}, name: p}
-    "#]].assert_eq(&shown(&look(pod)));
+    "#]].assert_eq(&shown(&observe(pod)));
 }

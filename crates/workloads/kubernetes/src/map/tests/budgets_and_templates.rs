@@ -1,4 +1,4 @@
-//! Budgets, daemons, namespaces, buffers.
+//! Tests of the conversion of PodDisruptionBudgets, DaemonSets, Namespaces and CapacityBuffers.
 
 use super::check;
 use expect_test::expect;
