@@ -1,20 +1,22 @@
-//! `ostler adopt`: an operator vouches for machines that nothing else ties to the cluster.
+//! `ostler adopt`: makes Ostler manage machines that it leaves alone because it has no proof that they belong to this
+//! cluster, for example after the store was lost.
 
 use crate::api::Api;
 use crate::args::{ApiArgs, Format};
-use crate::configuration::{ConfigurationArgs, Files};
-use crate::exit::{Exit, Trouble};
-use crate::leadership::{take_store, with_leases};
-use crate::out::Out;
+use crate::configuration::{ConfigurationArgs, FileLoader};
+use crate::exit::{CliError, Exit};
+use crate::leadership::{acquire_store, with_leases};
+use crate::logging::init_logging;
+use crate::output::Output;
 use crate::owner::Claimant;
-use crate::run::{runtime, start_log, trouble};
+use crate::runtime::build_runtime;
 use clap::{ArgGroup, Args};
 use ostler_config::{Configuration, Overrides};
 use ostler_daemon::{Connections, Inventory, RealOutside};
 use ostler_model::{CloudId, OfferingId, WorkloadId};
 use ostler_planner::{Action, HeldMachine};
 use ostler_store::{Store, Term};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// Arguments of `ostler adopt`.
@@ -37,95 +39,120 @@ pub(crate) struct AdoptArgs {
     machines: Vec<String>,
 }
 
-/// Writes to the store if Ostler is stopped, and otherwise asks the running Ostler.
-pub(crate) fn adopt(args: &AdoptArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    start_log(Format::Text, "error");
+/// A machine that Ostler leaves alone until an operator adopts it.
+struct AdoptableMachine {
+    workload: WorkloadId,
+    id: CloudId,
+    offering: OfferingId,
+}
+
+/// Runs `ostler adopt`. Writes to the store directly if Ostler is stopped, and uses the admin API if it is running.
+pub(crate) fn adopt(args: &AdoptArgs, out: &mut Output) -> Result<Exit, CliError> {
+    init_logging(Format::Text, "error");
     let overrides = Overrides { listen: args.listen, ..Overrides::default() };
     let configuration =
-        Files::new(args.configuration.clone(), overrides).read().map_err(Trouble::Configuration)?;
+        FileLoader::new(args.configuration.clone(), overrides).read().map_err(CliError::Configuration)?;
     let claimant = Claimant::new(&args.configuration, &configuration);
     claimant.check(&configuration.store)?;
-    let stopped = runtime()?.block_on(with_leases(&configuration, async |held, _| {
-        let (mut store, term) = take_store(&configuration, &claimant, held).await?;
-        let exit = in_store(args, &configuration, &mut *store, term, out).await;
-        store.release(term).map_err(trouble)?;
+
+    // Taking the Leases and the store fails with `StillRunning` if a running Ostler holds them.
+    let result = build_runtime()?.block_on(with_leases(&configuration, async |leases, _| {
+        let (mut store, term) = acquire_store(&configuration, &claimant, leases).await?;
+        let exit = adopt_in_store(args, &configuration, &mut *store, term, out).await;
+        store.release(term).map_err(CliError::daemon)?;
         exit
     }));
-    match stopped {
-        Err(Trouble::StillRunning { .. }) => through_api(args, &configuration, &claimant, out),
+    match result {
+        Err(CliError::StillRunning { .. }) => adopt_through_api(args, &configuration, &claimant, out),
         exit => exit,
     }
 }
 
-async fn in_store(
+/// Lists the providers' machines, and writes a record for each adopted one. The caller holds the store under `term`.
+async fn adopt_in_store(
     args: &AdoptArgs,
     configuration: &Configuration,
     store: &mut dyn Store,
     term: Term,
-    out: &mut Out,
-) -> Result<Exit, Trouble> {
-    let connections =
-        Connections::new(Arc::new(RealOutside::default()), configuration.clone()).map_err(trouble)?;
-    let mut inventory = Inventory::take(store, &connections).await.map_err(trouble)?;
-    let unowned = inventory.unowned().into_iter().map(|(workload, one)| (workload, one.cloud, one.pool));
-    adopt_each(args, unowned.chain(inventory.held()).collect(), out, |workload, machine| {
-        inventory.adopt(store, term, &connections, (workload, machine)).map_err(trouble)
+    out: &mut Output,
+) -> Result<Exit, CliError> {
+    let connections = Connections::new(Arc::new(RealOutside::default()), configuration.clone())
+        .map_err(CliError::daemon)?;
+    let mut inventory = Inventory::take(store, &connections).await.map_err(CliError::daemon)?;
+
+    let mut candidates = Vec::new();
+    for (workload, machine) in inventory.unowned() {
+        candidates.push(AdoptableMachine { workload, id: machine.cloud, offering: machine.pool });
+    }
+    for (workload, id, offering) in inventory.held() {
+        candidates.push(AdoptableMachine { workload, id, offering });
+    }
+    adopt_selected(args, candidates, out, |workload, machine| {
+        inventory.adopt(store, term, &connections, (workload, machine)).map_err(CliError::daemon)
     })
 }
 
-fn through_api(
+/// Finds the adoptable machines in the running Ostler's status, and submits an action for each adopted one.
+fn adopt_through_api(
     args: &AdoptArgs,
     configuration: &Configuration,
     claimant: &Claimant,
-    out: &mut Out,
-) -> Result<Exit, Trouble> {
-    let token_file = configuration.api.admin_token_file.clone().ok_or(Trouble::NoAdminToken)?;
-    let mut address = configuration.api.listen;
-    if address.ip().is_unspecified() {
-        address.set_ip(Ipv4Addr::LOCALHOST.into());
-    }
+    out: &mut Output,
+) -> Result<Exit, CliError> {
+    let token_file = configuration.api.admin_token_file.clone().ok_or(CliError::NoAdminToken)?;
+    let address = crate::local_config::api_address(configuration);
     let api = Api::new(&ApiArgs { api: format!("http://{address}"), token_file: Some(token_file) })?;
     let (status, leader) = api.status_and_leader()?;
-    // A standby answers with the status of its leader, which may have another copy of the file.
+    // Check that this Ostler runs with the given file. A standby forwards its leader's status, and the leader may have
+    // another copy of the file, so the check is skipped then.
     if !claimant.is_exempt() && args.configuration.ray().is_none() && leader.is_none() {
-        claimant.file.check_answer(&status)?;
+        claimant.file.check_running_file(&status)?;
     }
 
-    let mut waiting = Vec::new();
+    let mut candidates = Vec::new();
     for status in status.workloads {
         let Some(report) = status.report else { continue };
-        let unowned = report.unowned.into_iter().map(|one| (one.cloud, one.pool));
-        let held = report.held.into_iter().filter(HeldMachine::is_adoptable).map(|one| (one.cloud, one.pool));
-        waiting.extend(unowned.chain(held).map(|(machine, pool)| (status.workload.clone(), machine, pool)));
+        let candidate = |id, offering| AdoptableMachine { workload: status.workload.clone(), id, offering };
+        for machine in report.unowned {
+            candidates.push(candidate(machine.cloud, machine.pool));
+        }
+        for machine in report.held.into_iter().filter(HeldMachine::is_adoptable) {
+            candidates.push(candidate(machine.cloud, machine.pool));
+        }
     }
-    adopt_each(args, waiting, out, |workload, machine| api.act(workload, &Action::Adopt(machine.clone())))
+    adopt_selected(args, candidates, out, |workload, machine| {
+        api.submit_action(workload, &Action::Adopt(machine.clone()))
+    })
 }
 
-/// Adopts nothing if one of the named machines is not among those that are left alone: the ids may be meant for another cluster.
-fn adopt_each(
+/// Calls `adopt` for each candidate that `args` selects.
+fn adopt_selected(
     args: &AdoptArgs,
-    mut waiting: Vec<(WorkloadId, CloudId, OfferingId)>,
-    out: &mut Out,
-    mut adopt: impl FnMut(&WorkloadId, &CloudId) -> Result<(), Trouble>,
-) -> Result<Exit, Trouble> {
-    waiting.retain(|(workload, machine, _)| {
-        args.workload.as_deref().is_none_or(|name| name == workload.as_str())
-            && (args.all || args.machines.iter().any(|id| id == machine.as_str()))
+    mut candidates: Vec<AdoptableMachine>,
+    out: &mut Output,
+    mut adopt: impl FnMut(&WorkloadId, &CloudId) -> Result<(), CliError>,
+) -> Result<Exit, CliError> {
+    candidates.retain(|machine| {
+        args.workload.as_deref().is_none_or(|name| name == machine.workload.as_str())
+            && (args.all || args.machines.iter().any(|id| id == machine.id.as_str()))
     });
-    let is_unknown = |id: &&String| waiting.iter().all(|(_, machine, _)| machine.as_str() != *id);
+
+    // If one id is not a candidate, adopt nothing: the ids may have been meant for another cluster.
+    let is_unknown = |id: &&String| candidates.iter().all(|machine| machine.id.as_str() != *id);
     if let Some(id) = args.machines.iter().find(is_unknown) {
         out.line(&format!(
             "nothing adopted: {id} is managed already, or no provider lists it for this configuration"
         ))?;
-        return Ok(Exit::No);
+        return Ok(Exit::Negative);
     }
-    if waiting.is_empty() {
+    if candidates.is_empty() {
         out.line("nothing adopted: no machine lacks proof of ownership")?;
-        return Ok(Exit::No);
+        return Ok(Exit::Negative);
     }
-    for (workload, machine, pool) in &waiting {
-        adopt(workload, machine)?;
-        out.line(&format!("adopted {machine} into pool {pool} of workload {workload}"))?;
+
+    for AdoptableMachine { workload, id, offering } in &candidates {
+        adopt(workload, id)?;
+        out.line(&format!("adopted {id} into pool {offering} of workload {workload}"))?;
     }
-    Ok(Exit::Done)
+    Ok(Exit::Success)
 }

@@ -1,14 +1,17 @@
-//! The client of a running Ostler's API.
+//! The client for a running Ostler's HTTP API, used by `ostler status`, `explain`, `journal` and the actions.
+//!
+//! Requests go either directly to an address ([`direct`]), or through the API server of the Kubernetes cluster in which
+//! Ostler runs ([`cluster`]).
 
 mod cluster;
 mod direct;
 mod discovery;
 
 use crate::args::{ApiArgs, TargetArgs};
-use crate::exit::{Trouble, say};
-use crate::nearby;
-use cluster::InCluster;
-use direct::Direct;
+use crate::exit::{CliError, print_stderr};
+use crate::local_config;
+use cluster::ClusterClient;
+use direct::DirectClient;
 use http::{Response, StatusCode};
 use ostler_console::explain::Past;
 use ostler_console::{EntryQuery, LEADER_HEADER, WARNING_HEADER};
@@ -21,98 +24,103 @@ use serde::de::DeserializeOwned;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// For the whole call.
-const DEADLINE: Duration = Duration::from_secs(10);
-/// Ostler gives an action 20 s to reach the store, and its answer says whether it did.
-const ACTION_DEADLINE: Duration = Duration::from_secs(30);
-/// A replica that has just taken over needs a moment to read the cluster.
-const FIRST_PLAN_WITHIN: Duration = Duration::from_secs(15);
-const POLL: Duration = Duration::from_millis(250);
+/// The timeout of a read request, from connecting to the end of the response.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeout of an action. It exceeds the 20 s for which Ostler tries to store an action before it responds.
+const ACTION_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long to wait for the first plan of a replica that has just become the leader.
+const FIRST_PLAN_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Asks a running Ostler again and again.
+/// A blocking client for one running Ostler.
 #[derive(Debug)]
 pub(crate) struct Api(Route);
 
+/// How requests reach Ostler.
 #[derive(Debug)]
 enum Route {
-    Direct(Direct),
-    /// Through the API server of the cluster in which it runs.
-    Cluster(Box<InCluster>),
+    Direct(DirectClient),
+    /// Through the pod proxy of the Kubernetes API server.
+    Cluster(Box<ClusterClient>),
 }
 
-/// One request. With a body, it is an action.
 #[derive(Debug, Clone, Copy)]
-struct Call<'a> {
+struct ApiCall<'a> {
+    /// The path, including the query string.
     path: &'a str,
+    /// The JSON of an action, which is sent with POST. `None` for a GET request.
     body: Option<&'a str>,
 }
 
-impl Call<'_> {
-    const fn deadline(self) -> Duration {
-        if self.body.is_some() { ACTION_DEADLINE } else { DEADLINE }
+impl ApiCall<'_> {
+    const fn timeout(self) -> Duration {
+        if self.body.is_some() { ACTION_TIMEOUT } else { READ_TIMEOUT }
     }
 }
 
-type Answer = Response<Vec<u8>>;
+type ApiResponse = Response<Vec<u8>>;
 
 impl Api {
-    pub(crate) fn new(args: &ApiArgs) -> Result<Self, Trouble> {
-        Direct::new(args).map(|direct| Self(Route::Direct(direct)))
+    /// A client that connects directly to the address in `args`.
+    pub(crate) fn new(args: &ApiArgs) -> Result<Self, CliError> {
+        DirectClient::new(args).map(|direct| Self(Route::Direct(direct)))
     }
 
-    /// For a command that only reads. Without options, it tries `./ostler.yaml`, the usual address, and the kubeconfig.
-    pub(crate) fn to_read(args: &TargetArgs, configuration: Option<&Path>) -> Result<Self, Trouble> {
+    /// A client for a command that only reads. `configuration` is the file of `-f`. Without any option, this tries the
+    /// address in `./ostler.yaml`, then the default address, and then the kubeconfig's current context.
+    pub(crate) fn for_reading(args: &TargetArgs, configuration: Option<&Path>) -> Result<Self, CliError> {
         if let Some(path) = configuration {
-            return Self::new(&nearby::api_to_read(path, &args.api)?);
+            return Self::new(&local_config::api_args_for_reading(path, &args.api)?);
         }
         if args.cluster.is_given() {
             return Self::in_cluster(args, cluster::Purpose::Read);
         }
 
-        let is_untold = args.api.api == ApiArgs::DEFAULT_URL && args.api.token_file.is_none();
-        if is_untold && let Some(nearby) = nearby::api() {
-            return Self::new(&nearby);
+        let has_no_options = args.api.api == ApiArgs::DEFAULT_URL && args.api.token_file.is_none();
+        if has_no_options && let Some(local) = local_config::default_api_args() {
+            return Self::new(&local);
         }
-        if is_untold
+        if has_no_options
             && direct::nothing_listens_by_default()
-            && let Some(found) = InCluster::in_current_context(&args.cluster)?
+            && let Some(found) = ClusterClient::in_current_context(&args.cluster)?
         {
-            say(&format!("Asking {found}"));
+            print_stderr(&format!("Asking {found}"));
             return Ok(Self(Route::Cluster(Box::new(found))));
         }
         Self::new(&args.api)
     }
 
-    /// A shadow's: at the address that is given, or else on this host, or else in the cluster that the command works on.
-    pub(crate) fn of_shadow(args: &TargetArgs) -> Result<Self, Trouble> {
+    /// A client for an Ostler in shadow mode: at the given address, or else on this host, or else in the cluster.
+    pub(crate) fn for_shadow(args: &TargetArgs) -> Result<Self, CliError> {
         if args.api.api == ApiArgs::DEFAULT_URL && direct::nothing_listens_by_default() {
             return Self::in_cluster(args, cluster::Purpose::Read);
         }
         Self::new(&args.api)
     }
 
-    /// For an action, which must never reach a cluster only because its context happens to be the current one.
-    pub(crate) fn to_act(args: &TargetArgs) -> Result<Self, Trouble> {
-        if args.cluster.names_a_place() {
+    /// A client for an action. An action must never reach a cluster only because its context is the current one.
+    pub(crate) fn for_actions(args: &TargetArgs) -> Result<Self, CliError> {
+        if args.cluster.has_context_or_namespace() {
             return Self::in_cluster(args, cluster::Purpose::Act);
         }
         if args.cluster.is_given() {
-            return Err(Trouble::Usage("an action in a cluster needs --context or -n".to_owned()));
+            return Err(CliError::Usage("an action in a cluster needs --context or -n".to_owned()));
         }
         Self::new(&args.api)
     }
 
-    fn in_cluster(args: &TargetArgs, purpose: cluster::Purpose) -> Result<Self, Trouble> {
-        // Variables may be left over from work with another Ostler, and give way to flags.
+    fn in_cluster(args: &TargetArgs, purpose: cluster::Purpose) -> Result<Self, CliError> {
+        // `OSTLER_API` and `OSTLER_TOKEN_FILE` may be left over from work with another Ostler, so only flags count.
         if args.api.has_address_flag() {
-            return Err(Trouble::Usage("use either --api, or the options for a cluster".to_owned()));
+            return Err(CliError::Usage("use either --api, or the options for a cluster".to_owned()));
         }
 
-        let found = InCluster::open(&args.cluster, purpose, direct::token_in(args.api.token_file_flag())?)?;
+        let found =
+            ClusterClient::open(&args.cluster, purpose, direct::read_token(args.api.token_file_flag())?)?;
         Ok(Self(Route::Cluster(Box::new(found))))
     }
 
-    /// The Ostler and its cluster, if it is reached through a kubeconfig.
+    /// The names of the Helm release and its cluster, for messages. `None` for a direct connection.
     pub(crate) fn cluster(&self) -> Option<String> {
         match &self.0 {
             Route::Direct(_) => None,
@@ -120,120 +128,132 @@ impl Api {
         }
     }
 
-    /// Everything about it, as it is now.
-    pub(crate) fn status(&self) -> Result<Status, Trouble> {
-        let begun = Instant::now();
+    /// Fetches the status. In a cluster, the leader may have just taken over, so this waits up to
+    /// [`FIRST_PLAN_TIMEOUT`] until every workload has a plan or a failure.
+    pub(crate) fn status(&self) -> Result<Status, CliError> {
+        let started = Instant::now();
         loop {
             let (status, _) = self.status_and_leader()?;
-            let is_unread = |one: &WorkloadStatus| one.report.is_none() && one.failure.is_none();
-            let is_starting = status.workloads.is_empty() || status.workloads.iter().any(is_unread);
-            if !is_starting || matches!(self.0, Route::Direct(_)) || begun.elapsed() > FIRST_PLAN_WITHIN {
+            let is_unobserved =
+                |workload: &WorkloadStatus| workload.report.is_none() && workload.failure.is_none();
+            let is_starting = status.workloads.is_empty() || status.workloads.iter().any(is_unobserved);
+            if !is_starting || matches!(self.0, Route::Direct(_)) || started.elapsed() > FIRST_PLAN_TIMEOUT {
                 return Ok(status);
             }
-            std::thread::sleep(POLL);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
-    /// The status at once, with the name of the leader if a standby has passed the request on.
-    pub(crate) fn status_and_leader(&self) -> Result<(Status, Option<String>), Trouble> {
-        let answer = self.fetch("/api/v1/status")?;
-        let status = read(&String::from_utf8_lossy(answer.body())).map_err(|why| self.not_ostler(why))?;
-        Ok((status, header(&answer, LEADER_HEADER).map(str::to_owned)))
+    /// Fetches the status without waiting. The name of the leader is returned if a standby forwarded the request.
+    pub(crate) fn status_and_leader(&self) -> Result<(Status, Option<String>), CliError> {
+        let response = self.fetch("/api/v1/status")?;
+        let status = parse_status(&String::from_utf8_lossy(response.body()))
+            .map_err(|reason| self.not_ostler(reason))?;
+        Ok((status, header(&response, LEADER_HEADER).map(str::to_owned)))
     }
 
+    /// Queries the journal. With `archived`, the result includes older entries from the archive of disruptions.
     pub(crate) fn journal(
         &self,
         query: &JournalQuery,
         archived: bool,
-    ) -> Result<Vec<JournalRecord>, Trouble> {
+    ) -> Result<Vec<JournalRecord>, CliError> {
         let mut query = EntryQuery::from(query);
         query.archived = archived;
         self.get("/api/v1/entries", &query)
     }
 
-    /// The disruptions that a name may mean. An older Ostler keeps none.
-    pub(crate) fn past(&self, what: &str, workload: Option<&str>) -> Result<Option<Past>, Trouble> {
-        match self.get("/api/v1/disruptions", &[("what", Some(what)), ("workload", workload)]) {
-            Err(Trouble::NotOstler { .. }) => Ok(None),
+    /// Fetches the past disruptions that match a name. `None` for an older Ostler, which does not record them.
+    pub(crate) fn past_disruptions(
+        &self,
+        name: &str,
+        workload: Option<&str>,
+    ) -> Result<Option<Past>, CliError> {
+        match self.get("/api/v1/disruptions", &[("what", Some(name)), ("workload", workload)]) {
+            Err(CliError::NotOstler { .. }) => Ok(None),
             past => past.map(Some),
         }
     }
 
-    /// A shadow's latest answer to `ostler handover`.
-    pub(crate) fn handover_answer(&self) -> Result<serde_json::Value, Trouble> {
+    /// Fetches a shadow's latest response to `ostler handover`. A body that is not JSON becomes `null`.
+    pub(crate) fn handover_response(&self) -> Result<serde_json::Value, CliError> {
         Ok(serde_json::from_slice(self.fetch("/api/v1/handover")?.body()).unwrap_or_default())
     }
 
-    /// Returns once the action is in the store. Needs the admin token.
-    pub(crate) fn act(&self, workload: &WorkloadId, action: &Action) -> Result<(), Trouble> {
+    /// Submits an action, and returns once Ostler has stored it. Needs the admin token.
+    pub(crate) fn submit_action(&self, workload: &WorkloadId, action: &Action) -> Result<(), CliError> {
         let body = serde_json::json!({"workload": workload, "action": action}).to_string();
-        let answer = self.send(Call { path: "/api/v1/admin/actions", body: Some(&body) })?;
-        if answer.status().is_success() {
-            if let Some(warning) = header(&answer, WARNING_HEADER) {
-                say(&format!("warning: {warning}"));
+        let response = self.send(ApiCall { path: "/api/v1/admin/actions", body: Some(&body) })?;
+        if response.status().is_success() {
+            if let Some(warning) = header(&response, WARNING_HEADER) {
+                print_stderr(&format!("warning: {warning}"));
             }
             return Ok(());
         }
 
-        let reason = detail(&answer).unwrap_or_else(|| answer.status().to_string());
-        // Only an Ostler that has an admin token asks for it.
+        let reason = problem_detail(&response).unwrap_or_else(|| response.status().to_string());
+        // This reason comes only from an Ostler that has an admin token, so passing the token would help.
         let hint = if reason.contains("needs the token") && matches!(self.0, Route::Direct(_)) {
             " Pass it with --token-file, or -f OSTLER.YAML"
         } else {
             ""
         };
-        Err(Trouble::ActionRefused { reason: reason + hint })
+        Err(CliError::ActionRefused { reason: reason + hint })
     }
 
-    fn get<T: DeserializeOwned>(&self, path: &str, query: &impl Serialize) -> Result<T, Trouble> {
-        let query = serde_urlencoded::to_string(query).map_err(|error| Trouble::Usage(error.to_string()))?;
-        let answer = self.fetch(&format!("{path}?{query}"))?;
-        serde_json::from_slice(answer.body()).map_err(|error| self.not_ostler(error.to_string()))
+    /// Sends a GET request with a query string, and parses the JSON response.
+    fn get<T: DeserializeOwned>(&self, path: &str, query: &impl Serialize) -> Result<T, CliError> {
+        let query = serde_urlencoded::to_string(query).map_err(|error| CliError::Usage(error.to_string()))?;
+        let response = self.fetch(&format!("{path}?{query}"))?;
+        serde_json::from_slice(response.body()).map_err(|error| self.not_ostler(error.to_string()))
     }
 
-    fn fetch(&self, path: &str) -> Result<Answer, Trouble> {
-        let answer = self.send(Call { path, body: None })?;
-        match (answer.status(), detail(&answer)) {
-            (StatusCode::OK, _) => Ok(answer),
-            (StatusCode::UNAUTHORIZED, _) => Err(Trouble::Refused { url: self.place() }),
-            (StatusCode::SERVICE_UNAVAILABLE, Some(why)) => Err(Trouble::DoesNotKnow { why }),
+    /// Sends a GET request. Any status other than 200 is an error.
+    fn fetch(&self, path: &str) -> Result<ApiResponse, CliError> {
+        let response = self.send(ApiCall { path, body: None })?;
+        match (response.status(), problem_detail(&response)) {
+            (StatusCode::OK, _) => Ok(response),
+            (StatusCode::UNAUTHORIZED, _) => Err(CliError::Unauthorized { url: self.location() }),
+            (StatusCode::SERVICE_UNAVAILABLE, Some(why)) => Err(CliError::Unavailable { why }),
             (status, _) => Err(self.not_ostler(format!("HTTP status {}", status.as_u16()))),
         }
     }
 
-    fn send(&self, call: Call<'_>) -> Result<Answer, Trouble> {
+    fn send(&self, call: ApiCall<'_>) -> Result<ApiResponse, CliError> {
         match &self.0 {
             Route::Direct(direct) => direct.send(call),
             Route::Cluster(cluster) => cluster.send(call),
         }
     }
 
-    fn place(&self) -> String {
+    /// The URL, or the release and its cluster, for error messages.
+    fn location(&self) -> String {
         match &self.0 {
             Route::Direct(direct) => direct.url.clone(),
             Route::Cluster(cluster) => cluster.to_string(),
         }
     }
 
-    fn not_ostler(&self, reason: String) -> Trouble {
-        Trouble::NotOstler { url: self.place(), reason }
+    fn not_ostler(&self, reason: String) -> CliError {
+        CliError::NotOstler { url: self.location(), reason }
     }
 }
 
-fn header<'a>(answer: &'a Answer, name: &str) -> Option<&'a str> {
-    answer.headers().get(name)?.to_str().ok()
+fn header<'a>(response: &'a ApiResponse, name: &str) -> Option<&'a str> {
+    response.headers().get(name)?.to_str().ok()
 }
 
-/// What a problem document says.
-fn detail(answer: &Answer) -> Option<String> {
-    if answer.status().is_success() {
+/// The `problem_detail` field of an error response in the format of RFC 9457.
+fn problem_detail(response: &ApiResponse) -> Option<String> {
+    if response.status().is_success() {
         return None;
     }
-    let problem: serde_json::Value = serde_json::from_slice(answer.body()).ok()?;
+    let problem: serde_json::Value = serde_json::from_slice(response.body()).ok()?;
     problem["detail"].as_str().map(str::to_owned)
 }
 
-fn read(text: &str) -> Result<Status, String> {
+/// Parses a status document, and rejects one whose format version differs from this binary's.
+fn parse_status(text: &str) -> Result<Status, String> {
     let value: serde_json::Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
     match value.get("format").and_then(serde_json::Value::as_u64) {
         Some(format) if format == u64::from(Status::FORMAT) => {
@@ -253,12 +273,12 @@ mod tests {
     use ostler_config::{Overrides, load_ray};
     use std::path::Path;
 
-    /// What `run` listens on and what the other commands ask must be the same, untold.
+    /// By default, the client must connect to the address on which `ostler run` listens.
     #[test]
     fn the_usual_address_is_the_one_that_is_listened_on() {
         let text = "{cluster_name: a, provider: {type: ostler-process, command: x}, available_node_types: {h: {resources: {CPU: 1}, node_config: {}}}}";
         let loaded = load_ray(text, Path::new("a.yaml"), &|_| None, &Overrides::default());
-        let listen = loaded.unwrap_or_else(|mistakes| panic!("{mistakes}")).configuration.api.listen;
+        let listen = loaded.unwrap_or_else(|diagnostics| panic!("{diagnostics}")).configuration.api.listen;
         let Command::Status(status) = Cli::parse_from(["ostler", "status"]).command else { panic!("status") };
         assert_eq!(status.api_address(), format!("http://{listen}"));
     }

@@ -1,6 +1,8 @@
-//! What can be called, and the arguments that several commands share.
+//! The subcommands of `ostler`, and the arguments that several of them share.
+//!
+//! clap prints the doc comments of variants and fields as the help text.
 
-use crate::act::{CapArgs, DrainArgs, NodeArgs, PauseArgs, PoolArgs, WorkloadArgs};
+use crate::actions::{CapArgs, DrainArgs, NodeArgs, PauseArgs, PoolArgs, WorkloadArgs};
 use crate::adopt::AdoptArgs;
 use crate::check::CheckArgs;
 use crate::configuration::ConfigurationArgs;
@@ -21,7 +23,7 @@ use crate::snapshot::SnapshotArgs;
 use crate::start::StopArgs;
 use crate::starter::InitOrStarterArgs;
 use crate::status::StatusArgs;
-use crate::{examples, nearby, overview, terminal};
+use crate::{examples, local_config, overview, terminal};
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use ostler_daemon::AdminSecret;
 use ostler_model::Scoring;
@@ -43,7 +45,7 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
-/// In the order of the reference: set up, observe, act, experiment.
+/// The subcommands, in the order of `docs/reference/cli.md`: set up, observe, act, experiment.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Write a first configuration, or convert that of your autoscaler
@@ -109,11 +111,12 @@ pub(crate) enum Command {
     Version,
 }
 
-/// The whole command line, with its examples.
+/// Builds the complete clap command, with the examples of each subcommand and the grouped overview.
 pub(crate) fn command() -> clap::Command {
-    overview::grouped(Cli::command().mut_subcommands(examples::added))
+    overview::group_commands(Cli::command().mut_subcommands(examples::add_examples))
 }
 
+/// Parses the arguments of this process.
 pub(crate) fn parse() -> Result<Cli, clap::Error> {
     Cli::from_arg_matches(&command().try_get_matches()?)
 }
@@ -133,11 +136,11 @@ impl Deref for FileArg {
     type Target = Path;
 
     fn deref(&self) -> &Path {
-        self.path.as_deref().or(self.file.as_deref()).unwrap_or(Path::new(nearby::FILE))
+        self.path.as_deref().or(self.file.as_deref()).unwrap_or(Path::new(local_config::DEFAULT_FILE))
     }
 }
 
-/// How a running Ostler is reached.
+/// The address and token of a running Ostler's HTTP API.
 #[derive(Debug, Args)]
 pub(crate) struct ApiArgs {
     /// Address of the API
@@ -156,16 +159,18 @@ impl ApiArgs {
         self.api != Self::DEFAULT_URL && is_from_flag(self.api.as_ref(), "OSTLER_API")
     }
 
+    /// The value of `--token-file`, or `None` if it is absent or comes from `OSTLER_TOKEN_FILE`.
     pub(crate) fn token_file_flag(&self) -> Option<&Path> {
         self.token_file.as_deref().filter(|path| is_from_flag(path.as_os_str(), "OSTLER_TOKEN_FILE"))
     }
 }
 
+/// Whether `value` was given as a flag, judged by whether it differs from the flag's environment variable.
 fn is_from_flag(value: &OsStr, variable: &str) -> bool {
     std::env::var_os(variable).is_none_or(|set| set != value)
 }
 
-/// Which running Ostler is meant: one at an address, or one in a Kubernetes cluster.
+/// Selects a running Ostler, either by the address of its API or through a Kubernetes cluster.
 #[derive(Debug, Args)]
 pub(crate) struct TargetArgs {
     #[command(flatten)]
@@ -174,14 +179,14 @@ pub(crate) struct TargetArgs {
     pub(crate) cluster: ClusterArgs,
 }
 
-/// How an Ostler in a Kubernetes cluster is found.
+/// Selects an Ostler that runs in a Kubernetes cluster.
 #[derive(Debug, Args)]
 pub(crate) struct ClusterArgs {
     /// Use the Ostler in the cluster of this kubeconfig context
     #[arg(long, value_name = "NAME")]
     pub(crate) context: Option<String>,
     /// Use the Ostler that runs in this Kubernetes namespace
-    #[arg(short, long, value_name = "NAME", value_parser = namespace)]
+    #[arg(short, long, value_name = "NAME", value_parser = parse_namespace)]
     pub(crate) namespace: Option<String>,
     /// The Helm release, if there are several
     #[arg(long, value_name = "NAME")]
@@ -192,18 +197,19 @@ pub(crate) struct ClusterArgs {
 }
 
 impl ClusterArgs {
-    /// Whether the user has said where the Ostler is, as an action requires.
-    pub(crate) const fn names_a_place(&self) -> bool {
+    /// Whether `--context` or `-n` is given. Actions require one of them.
+    pub(crate) const fn has_context_or_namespace(&self) -> bool {
         self.context.is_some() || self.namespace.is_some()
     }
 
+    /// Whether any of the cluster options is given.
     pub(crate) const fn is_given(&self) -> bool {
-        self.names_a_place() || self.release.is_some() || self.kubeconfig.is_some()
+        self.has_context_or_namespace() || self.release.is_some() || self.kubeconfig.is_some()
     }
 }
 
-/// The name becomes part of a URL.
-fn namespace(text: &str) -> Result<String, String> {
+/// Validates a namespace name, because it becomes part of a URL.
+fn parse_namespace(text: &str) -> Result<String, String> {
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     if text.is_empty() || !text.chars().all(is_allowed) {
         return Err("the name of a namespace has only lowercase letters, digits and `-`".to_owned());
@@ -211,7 +217,7 @@ fn namespace(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-/// Where the store is.
+/// Selects the store that a command reads.
 #[derive(Debug, Args)]
 pub(crate) struct StoreArgs {
     /// Path of the store, or `kubernetes:NAMESPACE/NAME` for one in a cluster [default: that of ./ostler.yaml, else
@@ -220,7 +226,7 @@ pub(crate) struct StoreArgs {
     pub(crate) store: Option<PathBuf>,
 }
 
-/// In which form the result is written.
+/// The options that choose between text and JSON output.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct FormatArgs {
     /// Output format
@@ -260,7 +266,7 @@ pub(crate) struct RunArgs {
     pub(crate) log_format: Format,
 }
 
-/// A scoring policy by name.
+/// The values of `--policy`: how node types are scored for a Ray cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum PolicyName {
     /// Ray's documented scoring, with bug fixes
@@ -278,7 +284,7 @@ impl From<PolicyName> for Scoring {
     }
 }
 
-/// For people or for programs.
+/// The format of a command's output or log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub(crate) enum Format {
     /// For people; may change between versions

@@ -1,13 +1,14 @@
-//! `ostler check`: all errors of a configuration at once, and on request whether everything that it names can be used.
+//! `ostler check`: reports all errors of a configuration at once. With `--live`, it also connects to every provider and
+//! workload to check that they can be used.
 
 mod kuberay;
 
 use crate::args::{FileArg, Format, FormatArgs};
-use crate::exit::{Exit, Trouble};
+use crate::exit::{CliError, Exit};
 use crate::files;
-use crate::out::Out;
+use crate::output::Output;
 use crate::owner::ConfigurationFile;
-use crate::run::{runtime, trouble};
+use crate::runtime::build_runtime;
 use clap::Args;
 use ostler_config::{Configuration, Diagnostic, Diagnostics, Overrides, Severity, load, load_ray};
 use ostler_daemon::{LiveProblem, LiveReport};
@@ -36,23 +37,26 @@ pub(crate) struct CheckArgs {
     format: FormatArgs,
 }
 
-/// The result for programs.
+/// The JSON output of `ostler check`.
 #[derive(Debug, Serialize)]
-struct Verdict<'m> {
+struct CheckOutput<'m> {
     ok: bool,
-    mistakes: Vec<Found<'m>>,
-    /// How many more there are.
-    left_off: usize,
-    /// What cannot be used; only with `--live`.
+    #[serde(rename = "mistakes")]
+    diagnostics: Vec<JsonDiagnostic<'m>>,
+    /// The number of further diagnostics that are not listed.
+    #[serde(rename = "left_off")]
+    omitted: usize,
+    /// The providers, workloads and stores that cannot be used. `None` without `--live`.
     #[serde(skip_serializing_if = "Option::is_none")]
     problems: Option<Vec<LiveProblem>>,
-    /// What can be used, with a restriction; only with `--live`.
+    /// Findings of `--live` that do not prevent Ostler from running.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<LiveProblem>,
 }
 
+/// An error or warning about the file, in the JSON output.
 #[derive(Debug, Serialize)]
-struct Found<'m> {
+struct JsonDiagnostic<'m> {
     severity: &'static str,
     code: &'static str,
     file: &'m str,
@@ -62,109 +66,137 @@ struct Found<'m> {
     hint: &'m str,
 }
 
-/// Succeeds if there are only warnings.
-pub(crate) fn check(args: &CheckArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let text = files::config(&args.file)?;
+/// Runs `ostler check`. Warnings alone do not make it fail.
+pub(crate) fn check(args: &CheckArgs, out: &mut Output) -> Result<Exit, CliError> {
+    let text = files::read_config(&args.file)?;
     let env = |name: &str| std::env::var(name).ok();
     let read = crate::configuration::read_file;
     let overrides = Overrides { check_only: true, ..Overrides::default() };
-    let loaded = if args.ray {
+    let mut loaded = if args.ray {
         load_ray(&text, &args.file, &env, &overrides)
     } else {
         load(&text, &args.file, &env, &read, &overrides)
     };
-    let manifests = || ostler_config::load_kuberay_manifests(&text, &args.file, &overrides);
-    let loaded = match loaded.is_err().then(manifests).flatten() {
-        Some(Ok(clusters)) => return kuberay::report(args, &clusters, out),
-        Some(Err(mistakes)) => Err(mistakes),
-        None => loaded,
-    };
 
-    let (configuration, mistakes) = match loaded {
+    // A file that is not a valid configuration may be a KubeRay manifest instead.
+    if loaded.is_err()
+        && let Some(manifests) = ostler_config::load_kuberay_manifests(&text, &args.file, &overrides)
+    {
+        match manifests {
+            Ok(clusters) => return kuberay::report(args, &clusters, out),
+            Err(diagnostics) => loaded = Err(diagnostics),
+        }
+    }
+
+    let (configuration, diagnostics) = match loaded {
         Ok(loaded) => (Some(loaded.configuration), Diagnostics { all: loaded.warnings, left_off: 0 }),
-        Err(mistakes) => (None, mistakes),
+        Err(diagnostics) => (None, diagnostics),
     };
     let (problems, warnings) = match &configuration {
         Some(configuration) if args.live => {
-            let LiveReport { problems, mut warnings } = live(configuration, args.launch)?;
-            warnings.extend(other_owner(args, configuration));
+            let LiveReport { problems, mut warnings } = check_live(configuration, args.launch)?;
+            warnings.extend(check_store_owner(args, configuration));
             (Some(problems), warnings)
         }
         _ => (None, Vec::new()),
     };
-    let ok = configuration.is_some() && problems.iter().flatten().next().is_none();
+    let ok = configuration.is_some() && problems.as_ref().is_none_or(Vec::is_empty);
+
     match args.format.format {
         Format::Json => {
-            let found = mistakes.all.iter().map(found).collect();
-            out.json(&Verdict { ok, mistakes: found, left_off: mistakes.left_off, problems, warnings })?;
+            let listed = diagnostics.all.iter().map(to_json_diagnostic).collect();
+            out.json(&CheckOutput {
+                ok,
+                diagnostics: listed,
+                omitted: diagnostics.left_off,
+                problems,
+                warnings,
+            })?;
         }
         Format::Text => {
-            if !mistakes.all.is_empty() {
-                out.lines(mistakes.to_string().lines())?;
+            if !diagnostics.all.is_empty() {
+                out.lines(diagnostics.to_string().lines())?;
             }
-            out.lines(warnings.iter().map(|warning| format!("warning: {}", sentence(warning))))?;
-            say(args, problems.as_deref(), ok && mistakes.all.is_empty(), out)?;
+            out.lines(warnings.iter().map(|warning| format!("warning: {}", format_problem(warning))))?;
+            print_result(args, problems.as_deref(), ok && diagnostics.all.is_empty(), out)?;
         }
     }
-    Ok(if ok { Exit::Done } else { Exit::No })
+    Ok(if ok { Exit::Success } else { Exit::Negative })
 }
 
-fn say(args: &CheckArgs, problems: Option<&[LiveProblem]>, well: bool, out: &mut Out) -> std::io::Result<()> {
+/// Prints the closing line, or the live problems. `problems` is `None` if no live check ran, and `is_clean` means that
+/// the file has neither errors nor warnings.
+fn print_result(
+    args: &CheckArgs,
+    problems: Option<&[LiveProblem]>,
+    is_clean: bool,
+    out: &mut Output,
+) -> std::io::Result<()> {
     let file = args.file.display();
     match problems {
-        None if well => out.line(&format!("{file} is valid")),
+        None if is_clean => out.line(&format!("{file} is valid")),
         None => Ok(()),
         Some([]) if args.launch => out.line(&format!(
             "{file}: every provider and workload can be used, and machines can be launched and terminated"
         )),
         Some([]) => out.line(&format!("{file}: every provider and workload can be used")),
-        Some(problems) => out.lines(problems.iter().map(sentence)),
+        Some(problems) => out.lines(problems.iter().map(format_problem)),
     }
 }
 
-fn sentence(problem: &LiveProblem) -> String {
+fn format_problem(problem: &LiveProblem) -> String {
     let LiveProblem { kind, name, pool, message } = problem;
     let pool = pool.as_ref().map(|pool| format!(", pool {pool}")).unwrap_or_default();
     format!("{kind} {name}{pool}: {message}")
 }
 
-/// Launches only if everything can be used.
-fn live(configuration: &Configuration, launch: bool) -> Result<LiveReport, Trouble> {
-    runtime()?.block_on(async {
-        // A store that does not exist yet has no machines to lose.
-        let path = configuration.store.kubernetes.is_none().then_some(&configuration.store.path);
-        let store = path.and_then(|path| SqliteStore::open_to_read(path).ok());
+/// Connects to every provider and workload. With `launch`, also tries a launch, unless a provider has a problem.
+fn check_live(configuration: &Configuration, launch: bool) -> Result<LiveReport, CliError> {
+    build_runtime()?.block_on(async {
+        // A store that cannot be opened, usually because it does not exist yet, is left out of the checks.
+        let store = match configuration.store.kubernetes {
+            None => SqliteStore::open_to_read(&configuration.store.path).ok(),
+            Some(_) => None,
+        };
         let store = store.as_ref().map(|store| store as &dyn Store);
-        let followed = ostler_daemon::with_node_pools(configuration.clone()).await;
-        let configuration = followed.as_ref().unwrap_or(configuration);
+
+        // A configuration that follows Karpenter's NodePools gets its pools from the cluster.
+        let with_node_pools = ostler_daemon::with_node_pools(configuration.clone()).await;
+        let configuration = with_node_pools.as_ref().unwrap_or(configuration);
 
         let mut report = ostler_daemon::check(configuration, store).await;
         if let Some(following) = &configuration.following {
-            let about = |message| LiveProblem {
+            let workload_problem = |message| LiveProblem {
                 kind: "workload",
                 name: following.workload.to_string(),
                 pool: None,
                 message,
             };
-            report.problems.extend(followed.as_ref().err().map(|error| about(error.to_string())));
-            report.warnings.extend(configuration.warnings.iter().cloned().map(about));
+            if let Err(error) = &with_node_pools {
+                report.problems.push(workload_problem(error.to_string()));
+            }
+            report.warnings.extend(configuration.warnings.iter().cloned().map(workload_problem));
         }
-        report.problems.extend(store.and_then(|store| lost_machines(store, configuration)));
+        if let Some(store) = store {
+            report.problems.extend(check_for_orphaned_machines(store, configuration));
+        }
+
         if launch && report.problems.iter().all(|problem| problem.kind != "provider") {
-            let scratch = Scratch::new().map_err(trouble)?;
+            let scratch = ScratchDir::new().map_err(CliError::daemon)?;
             report.problems.extend(ostler_daemon::try_launches(configuration, &scratch.0).await);
         }
         Ok(report)
     })
 }
 
-/// This is only a warning, because `ostler run` may be given another store with `--store`.
-fn other_owner(args: &CheckArgs, configuration: &Configuration) -> Option<LiveProblem> {
+/// Returns a warning if the store belongs to another configuration file. It is not an error, because `ostler run` may
+/// be given another store with `--store`.
+fn check_store_owner(args: &CheckArgs, configuration: &Configuration) -> Option<LiveProblem> {
     if configuration.store.kubernetes.is_some() {
         return None;
     }
     let store = configuration.store_to_run().path;
-    let given = ConfigurationFile::loaded(&args.file, args.ray, configuration);
+    let given = ConfigurationFile::from_loaded(&args.file, args.ray, configuration);
     let owner = given.other_owner_of(&store)?;
     Some(LiveProblem {
         kind: "store",
@@ -177,7 +209,8 @@ fn other_owner(args: &CheckArgs, configuration: &Configuration) -> Option<LivePr
     })
 }
 
-fn lost_machines(store: &dyn Store, configuration: &Configuration) -> Option<LiveProblem> {
+/// Returns a problem if the store has machines that the configured providers would no longer find.
+fn check_for_orphaned_machines(store: &dyn Store, configuration: &Configuration) -> Option<LiveProblem> {
     let error = ostler_daemon::check_sites(store, configuration).err()?;
     Some(LiveProblem {
         kind: "store",
@@ -187,27 +220,27 @@ fn lost_machines(store: &dyn Store, configuration: &Configuration) -> Option<Liv
     })
 }
 
-/// A directory that is removed at the end.
-struct Scratch(PathBuf);
+/// A temporary directory for the trial launches, which is removed on drop.
+struct ScratchDir(PathBuf);
 
-impl Scratch {
+impl ScratchDir {
     fn new() -> Result<Self, String> {
         let dir = std::env::temp_dir().join(format!("ostler-check-{}", std::process::id()));
-        // Only for this user: a command may write secrets to its log.
+        // Only this user may read it, because a provider's command may write secrets to its log.
         let created = std::fs::DirBuilder::new().mode(0o700).create(&dir);
         created.map_err(|error| format!("cannot create {}: {error} [OSTLER-U009]", dir.display()))?;
         Ok(Self(dir))
     }
 }
 
-impl Drop for Scratch {
+impl Drop for ScratchDir {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.0); // the system cleans its temporary directory
     }
 }
 
-fn found(diagnostic: &Diagnostic) -> Found<'_> {
-    Found {
+fn to_json_diagnostic(diagnostic: &Diagnostic) -> JsonDiagnostic<'_> {
+    JsonDiagnostic {
         severity: if diagnostic.severity == Severity::Error { "error" } else { "warning" },
         code: diagnostic.code.text(),
         file: &diagnostic.file,

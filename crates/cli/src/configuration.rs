@@ -1,6 +1,8 @@
-//! Which configuration is meant, and reading it: `ostler run`, `down` and `adopt` are given the same one.
+//! Selects and loads the configuration: an `ostler.yaml`, or a Ray cluster file.
+//!
+//! `ostler run`, `start`, `stop`, `down` and `adopt` share [`ConfigurationArgs`], so that they find the same store.
 
-use crate::exit::Trouble;
+use crate::exit::CliError;
 use clap::{ArgGroup, Args};
 use ostler_config::{Configuration, Loaded, Overrides};
 use ostler_console::shell_word;
@@ -8,7 +10,7 @@ use ostler_daemon::Loader;
 use parking_lot::Mutex;
 use std::path::{Path, PathBuf};
 
-/// A configuration, and where its workload and its store are.
+/// The configuration file, with overrides for the Ray address and the store's path.
 #[derive(Debug, Clone, Args)]
 #[command(group(ArgGroup::new("configuration").required(true).args(["file", "ray"])))]
 pub(crate) struct ConfigurationArgs {
@@ -27,6 +29,7 @@ pub(crate) struct ConfigurationArgs {
 }
 
 impl ConfigurationArgs {
+    /// The path of `-f` or of `--ray`.
     pub(crate) fn path(&self) -> &Path {
         let given = self.file.as_deref().or(self.ray.as_deref());
         given.expect("the arguments require one of the two")
@@ -54,29 +57,34 @@ impl ConfigurationArgs {
             ("--address", self.address.clone()),
             ("--store", path(&self.store)),
         ];
-        let word = |(flag, value): (&str, Option<String>)| Some(format!("{flag} {}", shell_word(&value?)));
-        given.into_iter().filter_map(word).collect::<Vec<_>>().join(" ")
+        let mut options = Vec::new();
+        for (flag, value) in given {
+            if let Some(value) = value {
+                options.push(format!("{flag} {}", shell_word(&value)));
+            }
+        }
+        options.join(" ")
     }
 }
 
-/// The configuration's files.
+/// Loads a configuration from its files, at the start and again for each reload.
 #[derive(Debug)]
-pub(crate) struct Files {
+pub(crate) struct FileLoader {
     args: ConfigurationArgs,
     overrides: Overrides,
-    /// Files that the newest configuration named, beside the one of the command line.
-    named: Mutex<Vec<PathBuf>>,
+    /// The files to which the most recently read configuration refers, such as price lists.
+    referenced_files: Mutex<Vec<PathBuf>>,
 }
 
-impl Files {
-    /// `overrides` are those that only one of the commands has.
+impl FileLoader {
+    /// `overrides` holds the command's own overrides. Those of `args` are added to them.
     pub(crate) fn new(args: ConfigurationArgs, overrides: Overrides) -> Self {
         let overrides =
             Overrides { address: args.address.clone(), store_path: args.store.clone(), ..overrides };
-        Self { args, overrides, named: Mutex::default() }
+        Self { args, overrides, referenced_files: Mutex::default() }
     }
 
-    /// Reads everything; warnings go to the log.
+    /// Reads and validates the configuration, and logs its warnings. The error is the rendered diagnostics.
     pub(crate) fn read(&self) -> Result<Configuration, String> {
         let path = self.args.path();
         let text = read_file(path).map_err(|reason| format!("error: {reason}"))?;
@@ -84,35 +92,38 @@ impl Files {
         let loaded = if self.args.ray.is_some() {
             ostler_config::load_ray(&text, path, &env, &self.overrides)
         } else {
-            let mut named = Mutex::new(Vec::new());
+            // Remember every file that the loader reads, so that a change to any of them triggers a reload.
+            let mut referenced_files = Mutex::new(Vec::new());
             let read = |path: &Path| {
-                named.lock().push(path.to_owned());
+                referenced_files.lock().push(path.to_owned());
                 read_file(path)
             };
             let loaded = ostler_config::load(&text, path, &env, &read, &self.overrides);
-            let named = std::mem::take(named.get_mut());
-            *self.named.lock() = named;
+            let referenced_files = std::mem::take(referenced_files.get_mut());
+            *self.referenced_files.lock() = referenced_files;
             loaded
         };
-        let Loaded { configuration, warnings } = loaded.map_err(|mistakes| mistakes.to_string())?;
+        let Loaded { configuration, warnings } = loaded.map_err(|diagnostics| diagnostics.to_string())?;
         for warning in warnings {
-            crate::run::warn_in_lines(&warning.to_string());
+            crate::logging::log_multiline_warning(&warning.to_string());
         }
         Ok(configuration)
     }
 }
 
-/// Where a command that runs once gets its configuration from.
+/// The source of the configuration for a command that never reloads it.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Source<'a> {
+    /// An `ostler.yaml`.
     File(&'a Path),
     /// A Ray cluster file.
     Ray(&'a Path),
-    /// The text of a configuration.
+    /// YAML that is compiled into the binary.
     BuiltIn(&'static str),
 }
 
 impl Source<'_> {
+    /// The path to show in diagnostics.
     pub(crate) fn path(&self) -> &Path {
         match self {
             Self::File(path) | Self::Ray(path) => path,
@@ -121,27 +132,32 @@ impl Source<'_> {
     }
 }
 
-/// Reads a configuration, and passes over its warnings.
-pub(crate) fn load(source: Source<'_>, overrides: &Overrides) -> Result<Configuration, Trouble> {
+/// Reads and validates a configuration, and ignores its warnings.
+pub(crate) fn load(source: Source<'_>, overrides: &Overrides) -> Result<Configuration, CliError> {
     let env = |name: &str| std::env::var(name).ok();
     let loaded = match source {
         Source::File(path) => {
-            ostler_config::load(&crate::files::config(path)?, path, &env, &read_file, overrides)
+            ostler_config::load(&crate::files::read_config(path)?, path, &env, &read_file, overrides)
         }
-        Source::Ray(path) => ostler_config::load_ray(&crate::files::config(path)?, path, &env, overrides),
+        Source::Ray(path) => {
+            ostler_config::load_ray(&crate::files::read_config(path)?, path, &env, overrides)
+        }
         Source::BuiltIn(text) => ostler_config::load(text, source.path(), &env, &read_file, overrides),
     };
-    loaded.map(|loaded| loaded.configuration).map_err(|mistakes| Trouble::Configuration(mistakes.to_string()))
+    loaded
+        .map(|loaded| loaded.configuration)
+        .map_err(|diagnostics| CliError::Configuration(diagnostics.to_string()))
 }
 
+/// The callback with which the configuration loader reads a file.
 pub(crate) fn read_file(path: &Path) -> Result<String, String> {
-    crate::files::named(path).map_err(|trouble| trouble.to_string())
+    crate::files::read_referenced(path).map_err(|error| error.to_string())
 }
 
-impl Loader for Files {
+impl Loader for FileLoader {
     fn files(&self) -> Vec<PathBuf> {
-        let named = self.named.lock();
-        [self.args.path()].into_iter().map(Path::to_owned).chain(named.iter().cloned()).collect()
+        let referenced_files = self.referenced_files.lock();
+        [self.args.path()].into_iter().map(Path::to_owned).chain(referenced_files.iter().cloned()).collect()
     }
 
     fn load(&self) -> Result<Configuration, String> {

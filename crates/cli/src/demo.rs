@@ -1,8 +1,8 @@
-//! `ostler demo`: simulated clusters to play with, in the browser.
+//! `ostler demo`: serves the web console for an interactive, simulated cluster, and opens it in a browser.
 
-use crate::exit::{Exit, Trouble};
-use crate::out::Out;
-use crate::run::{runtime, signalled, trouble};
+use crate::exit::{CliError, Exit};
+use crate::output::Output;
+use crate::runtime::{build_runtime, shutdown_signal};
 use clap::Args;
 use ostler_console::Tokens;
 use ostler_demo::Demo;
@@ -22,31 +22,34 @@ pub(crate) struct DemoArgs {
     no_browser: bool,
 }
 
-/// Serves the demo to this host only, until it is stopped.
-pub(crate) fn demo(args: &DemoArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let wanted = SocketAddr::from((Ipv4Addr::LOCALHOST, args.port));
-    runtime()?.block_on(async {
-        let stopped = signalled()?;
-        let listener = TcpListener::bind(wanted).await.map_err(|error| {
-            trouble(ostler_daemon::DaemonError::Listen { address: wanted, reason: error.to_string() })
+/// Serves the demo on the loopback address until SIGINT or SIGTERM.
+pub(crate) fn demo(args: &DemoArgs, out: &mut Output) -> Result<Exit, CliError> {
+    let listen_address = SocketAddr::from((Ipv4Addr::LOCALHOST, args.port));
+    build_runtime()?.block_on(async {
+        let shutdown = shutdown_signal()?;
+        let listener = TcpListener::bind(listen_address).await.map_err(|error| {
+            CliError::daemon(ostler_daemon::DaemonError::Listen {
+                address: listen_address,
+                reason: error.to_string(),
+            })
         })?;
-        let page = format!("http://{}/", listener.local_addr().unwrap_or(wanted));
-        out.line(&format!("The demo runs at {page} until you press Ctrl-C."))?;
+        let url = format!("http://{}/", listener.local_addr().unwrap_or(listen_address));
+        out.line(&format!("The demo runs at {url} until you press Ctrl-C."))?;
         out.line("Its clock is paused. Add a few pods, and then press Run.")?;
         out.flush()?;
         if !args.no_browser {
-            open(&page);
+            open_browser(&url);
         }
-        ostler_console::serve(listener, Arc::new(Demo::default()), Tokens::default(), stopped).await;
-        Ok(Exit::Done)
+        ostler_console::serve(listener, Arc::new(Demo::default()), Tokens::default(), shutdown).await;
+        Ok(Exit::Success)
     })
 }
 
-/// Without a desktop there is nothing to open, and `xdg-open` would start a browser in the terminal.
-fn open(page: &str) {
+/// Opens `url` if there is a graphical session. Without one, `xdg-open_browser` would start a browser in the terminal.
+fn open_browser(url: &str) {
     let has_desktop = ["DISPLAY", "WAYLAND_DISPLAY"].iter().any(|name| std::env::var_os(name).is_some());
     if has_desktop {
         let mut browser = Command::new("xdg-open");
-        let _ = browser.arg(page).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+        let _ = browser.arg(url).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
     }
 }

@@ -1,17 +1,19 @@
-//! `ostler down`: ends every machine that Ostler launched.
+//! `ostler down`: drains and terminates every machine that Ostler launched.
 //!
-//! It is an `ostler run` that launches nothing and stops once the last machine is gone: the same records, drains and
-//! checks. So it can be killed and repeated like `ostler run`, and goes on where it was.
+//! After its safety checks and the user's confirmation, the command runs the same main loop as `ostler run`, with a
+//! policy that launches nothing, until the last machine is gone. Since it uses the same records, drains and checks, it
+//! can be killed and repeated, and continues where it stopped.
 
 mod watch;
 
 use crate::args::Format;
-use crate::configuration::{ConfigurationArgs, Files};
-use crate::exit::{Exit, Trouble, say};
-use crate::leadership::{take_store, with_leases};
-use crate::out::Out;
+use crate::configuration::{ConfigurationArgs, FileLoader};
+use crate::exit::{CliError, Exit, print_stderr};
+use crate::leadership::{acquire_store, with_leases};
+use crate::logging::init_logging;
+use crate::output::Output;
 use crate::owner::{self, Claimant};
-use crate::run::{runtime, signalled, start_log, trouble};
+use crate::runtime::{block_on_daemon, build_runtime, shutdown_signal};
 use clap::Args;
 use ostler_config::{Configuration, Overrides};
 use ostler_console::unowned_notice;
@@ -26,10 +28,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal};
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
-use watch::{Outcome, Watch};
+use watch::{ShutdownOutcome, ShutdownWatch};
 
-/// Machines that an unfinished shutdown names one by one.
-const NAMED_MAX: usize = 10;
+/// How many of the remaining machines are listed after an unfinished shutdown.
+const LISTED_MAX: usize = 10;
 
 /// Arguments of `ostler down`.
 #[derive(Debug, Clone, Args)]
@@ -48,160 +50,187 @@ pub(crate) struct DownArgs {
 }
 
 impl DownArgs {
-    /// Refuses, unless the operator has already answered the objection.
-    fn heed(&self, objection: Option<Objection>) -> Result<(), Trouble> {
+    /// Turns a failed safety check into an error, unless `--cluster-gone` overrides it.
+    fn fail_on(&self, objection: Option<Objection>) -> Result<(), CliError> {
         match objection {
-            Some(Objection::OtherOstler(holder)) => Err(Trouble::StillRunning { holder }),
+            Some(Objection::OtherOstler(holder)) => Err(CliError::StillRunning { holder }),
             Some(Objection::OtherCluster(why) | Objection::NodesElsewhere(why)) if !self.cluster_gone => {
-                Err(Trouble::OtherCluster { why, options: self.configuration.to_shell() })
+                Err(CliError::OtherCluster { why, options: self.configuration.to_shell() })
             }
             Some(Objection::Unchecked(why)) if !self.cluster_gone => {
-                Err(Trouble::Unchecked { why, options: self.configuration.to_shell() })
+                Err(CliError::Unchecked { why, options: self.configuration.to_shell() })
             }
             _ => Ok(()),
         }
     }
 }
 
-/// Asks, ends the machines, and says what is left.
-pub(crate) fn down(args: &DownArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    start_log(Format::Text, "error");
-    let files = Files::new(args.configuration.clone(), Overrides::default());
+/// Runs `ostler down`: makes the safety checks, stops a running Ostler, takes its Leases, and terminates the machines.
+pub(crate) fn down(args: &DownArgs, out: &mut Output) -> Result<Exit, CliError> {
+    init_logging(Format::Text, "error");
+    let files = FileLoader::new(args.configuration.clone(), Overrides::default());
     let can_confirm = args.yes || io::stdin().is_terminal();
     let mut configuration = match files.read() {
         Ok(configuration) => configuration,
-        Err(_) if !can_confirm => return Err(Trouble::Unconfirmed),
-        Err(mistakes) => return Err(Trouble::Configuration(mistakes)),
+        Err(_) if !can_confirm => return Err(CliError::Unconfirmed),
+        Err(diagnostics) => return Err(CliError::Configuration(diagnostics)),
     };
-    // Another file is refused first, so that nobody is told to repeat that command with `--yes`.
+    // Check the store's owner first, so that a user with the wrong file is not told to repeat the command with `--yes`.
     let claimant = Claimant::new(&args.configuration, &configuration);
     claimant.check(&configuration.store)?;
     if !can_confirm {
-        return Err(Trouble::Unconfirmed);
+        return Err(CliError::Unconfirmed);
     }
 
-    match runtime()?.block_on(ostler_daemon::with_node_pools(configuration.clone())) {
-        Ok(followed) => configuration = followed,
+    match build_runtime()?.block_on(ostler_daemon::with_node_pools(configuration.clone())) {
+        Ok(with_node_pools) => configuration = with_node_pools,
         Err(_) if args.cluster_gone => {}
-        Err(error) => return Err(trouble(error)),
+        Err(error) => return Err(CliError::daemon(error)),
     }
-    // A shadow has launched nothing.
+    // A workload in shadow mode has launched nothing.
     configuration.workloads.retain(|workload| !workload.policy.is_shadow());
     let mut args = args.clone();
 
-    // Nothing is stopped or written before these checks. The store is checked again once it is ours alone.
-    let targets = runtime()?.block_on(Targets::find(&configuration));
-    targets.names().for_each(|name| say(&name));
-    args.heed(targets.unidentified())?;
+    // Nothing is stopped or written before these checks. The store is checked again once this process holds it.
+    let targets = build_runtime()?.block_on(Targets::find(&configuration));
+    for description in targets.names() {
+        print_stderr(&description);
+    }
+    args.fail_on(targets.unidentified())?;
     if args.cluster_gone {
         targets.drop_unreachable_leases(&mut configuration);
     }
     if configuration.store.kubernetes.is_none()
         && let Ok(store) = SqliteStore::open_to_read(&configuration.store.path)
     {
-        args.heed(targets.against_store(&store))?;
+        args.fail_on(targets.against_store(&store))?;
     }
 
-    // It would launch the machines again.
+    // A running Ostler would launch the machines again, so stop it. Ask first, while nothing has been changed.
     if let Some(ostler) = claimant.running_ostler(&configuration.store)? {
         if !args.yes {
             let store = SqliteStore::open_to_read(&configuration.store.path)?;
-            say(&format!("This stops the Ostler that is running (process {}).", ostler.0));
-            if !Expected::on_record(&store, &configuration)?.confirmed(grace(&configuration, &args))? {
-                return Ok(Exit::No);
+            print_stderr(&format!("This stops the Ostler that is running (process {}).", ostler.0));
+            if !ExpectedMachines::from_store(&store, &configuration)?
+                .confirm(drain_grace(&configuration, &args))?
+            {
+                return Ok(Exit::Negative);
             }
             args.yes = true;
         }
         owner::stop_ostler(ostler, &configuration.store)?;
-        say(&format!("stopped Ostler (process {})", ostler.0));
+        print_stderr(&format!("stopped Ostler (process {})", ostler.0));
     }
 
-    let runtime = runtime()?;
-    args.heed(runtime.block_on(targets.against_leases()).map_err(trouble)?)?;
-    let work = async |held: &[Held], heartbeat| {
-        end(configuration.clone(), &claimant, &targets, held, heartbeat, &args, out).await
+    let runtime = build_runtime()?;
+    args.fail_on(runtime.block_on(targets.against_leases()).map_err(CliError::daemon)?)?;
+    let work = async |leases: &[Held], heartbeat| {
+        terminate_machines(configuration.clone(), &claimant, &targets, leases, heartbeat, &args, out).await
     };
-    crate::run::block_on_daemon(runtime, with_leases(&configuration, work))
+    block_on_daemon(runtime, with_leases(&configuration, work))
 }
 
-async fn end(
+/// Acquires the store, runs the main loop until no machine is left or the user interrupts it, and prints a summary.
+async fn terminate_machines(
     configuration: Configuration,
     claimant: &Claimant,
     targets: &Targets,
-    held: &[Held],
+    leases: &[Held],
     heartbeat: Heartbeat,
     args: &DownArgs,
-    out: &mut Out,
-) -> Result<Exit, Trouble> {
-    let stopped = signalled()?;
-    let path = configuration.store.path.clone();
-    let (mut store, term) = take_store(&configuration, claimant, held).await?;
-    let lease = ostler_daemon::lease(&configuration.store, held);
-    let elsewhere = elsewhere(&*store, &configuration)?;
+    out: &mut Output,
+) -> Result<Exit, CliError> {
+    let interrupted = shutdown_signal()?;
+    let store_path = configuration.store.path.clone();
+    let (mut store, term) = acquire_store(&configuration, claimant, leases).await?;
+    let lease = ostler_daemon::lease(&configuration.store, leases);
+
+    // Find out what exists, from the records and from the providers.
+    let unconfigured = unconfigured_workloads(&*store, &configuration)?;
     let workloads = configuration.workloads.iter().map(|workload| workload.id.clone()).collect();
-    let grace = grace(&configuration, args);
-    let on_record = Expected::on_record(&*store, &configuration)?;
-    let connections =
-        Arc::new(Connections::new(Arc::new(RealOutside::default()), configuration).map_err(trouble)?);
-    let inventory = Inventory::take(&*store, &connections).await.map_err(trouble)?;
-    let mut expected = Expected::of(&inventory);
+    let grace = drain_grace(&configuration, args);
+    let on_record = ExpectedMachines::from_store(&*store, &configuration)?;
+    let connections = Arc::new(
+        Connections::new(Arc::new(RealOutside::default()), configuration).map_err(CliError::daemon)?,
+    );
+    let inventory = Inventory::take(&*store, &connections).await.map_err(CliError::daemon)?;
+    let mut expected = ExpectedMachines::from_inventory(&inventory);
 
     let objection = targets.against_machines(&inventory, &connections).await;
     if matches!(objection, Some(Objection::OtherCluster(_))) {
-        // The listed machines may be those of the cluster that answers.
+        // The listed machines may belong to the other cluster, so count only those on record.
         expected = on_record;
     }
-    if let Err(refusal) = args.heed(objection) {
-        store.release(term).map_err(trouble)?;
-        return Err(refusal);
+    if let Err(error) = args.fail_on(objection) {
+        store.release(term).map_err(CliError::daemon)?;
+        return Err(error);
     }
-    if !expected.is_empty() && !args.yes && !expected.confirmed(grace)? {
-        store.release(term).map_err(trouble)?;
-        return Ok(Exit::No);
+    if !expected.is_empty() && !args.yes && !expected.confirm(grace)? {
+        store.release(term).map_err(CliError::daemon)?;
+        return Ok(Exit::Negative);
     }
+
+    // Switch to the policy that launches nothing and removes every machine. A launch that was in progress when Ostler
+    // stopped may still produce a machine, so the watch then waits for that.
     connections.shut_down(!args.now);
     let is_launching = inventory.records().any(|(_, record)| record.attempt() > 0 && is_open_launch(record));
     let appears_within = if is_launching { connections.appears_within() } else { Millis(0) };
     let must_drain = !args.now && !args.cluster_gone;
-    let watch = Watch { connections: connections.clone(), workloads, grace, must_drain, appears_within };
+    let watch =
+        ShutdownWatch { connections: connections.clone(), workloads, grace, must_drain, appears_within };
     let options = Options {
         connections,
         store,
         term,
         lease,
-        claims: Claims::of(held),
+        claims: Claims::of(leases),
         heartbeat,
         record: None,
-        rescue: path.with_extension("rescue"),
-        reloads: mpsc::channel(1).1, // a shutdown keeps the configuration that it began with
+        rescue: store_path.with_extension("rescue"),
+        reloads: mpsc::channel(1).1, // A shutdown never reloads its configuration.
     };
-    let (sender, status) = oneshot::channel::<Arc<StatusStore>>();
-    let mut outcome = Outcome::default();
-    let ending = async {
-        let Ok(status) = status.await else { return };
+
+    // The main loop runs until the watch returns or a signal arrives.
+    let (sender, receiver) = oneshot::channel::<Arc<StatusStore>>();
+    let mut outcome = ShutdownOutcome::default();
+    let stop_condition = async {
+        let Ok(status) = receiver.await else { return };
         tokio::select! {
-            () = watch.follow(&status, &mut outcome) => {}
-            () = stopped => {}
+            () = watch.run(&status, &mut outcome) => {}
+            () = interrupted => {}
         }
     };
     let on_status = |status| drop(sender.send(status));
-    ostler_daemon::run(options, on_status, ending).await.map_err(trouble)?;
-    outcome.terminated = outcome.terminated.saturating_sub(expected.gone);
-    summary(expected.owned(), &outcome, &elsewhere, args, out)
+    ostler_daemon::run(options, on_status, stop_condition).await.map_err(CliError::daemon)?;
+
+    outcome.terminated = outcome.terminated.saturating_sub(expected.already_terminated);
+    print_summary(expected.owned_count(), &outcome, &unconfigured, args, out)
 }
 
-/// How long running work may take.
-fn grace(configuration: &Configuration, args: &DownArgs) -> Millis {
-    let grace = configuration.workloads.iter().map(|workload| workload.policy.drain_grace).max();
-    grace.filter(|_| !args.now).unwrap_or_default()
+/// How long running work gets to finish: the longest `drain_grace` of any workload, or zero with `--now`.
+fn drain_grace(configuration: &Configuration, args: &DownArgs) -> Millis {
+    if args.now {
+        return Millis(0);
+    }
+    configuration.workloads.iter().map(|workload| workload.policy.drain_grace).max().unwrap_or_default()
 }
 
+/// Whether the record is of a launch for which no machine has appeared yet.
 fn is_open_launch(record: &Instance) -> bool {
     matches!(record.state().name(), StateName::Queued | StateName::Requested)
 }
 
-/// Machines of workloads that the configuration does not have. Only their own configuration can end them.
-fn elsewhere(store: &dyn Store, configuration: &Configuration) -> Result<Vec<(String, usize)>, StoreError> {
+/// A workload that has machines in the store, but is not in the configuration. Only a configuration that has the
+/// workload can terminate them.
+struct UnconfiguredWorkload {
+    name: String,
+    machines: usize,
+}
+
+fn unconfigured_workloads(
+    store: &dyn Store,
+    configuration: &Configuration,
+) -> Result<Vec<UnconfiguredWorkload>, StoreError> {
     let mut found = Vec::new();
     for workload in store.workloads()? {
         if configuration.workloads.iter().any(|configured| configured.id == workload) {
@@ -209,52 +238,61 @@ fn elsewhere(store: &dyn Store, configuration: &Configuration) -> Result<Vec<(St
         }
         let records = store.load(&workload)?.instances;
         let records = records.iter().filter_map(|(_, text)| record_from_text(text).ok());
-        let count = records.filter(|record| !record.state().name().is_final()).count();
-        found.push((workload.to_string(), count));
+        let machines = records.filter(|record| !record.state().name().is_final()).count();
+        if machines > 0 {
+            found.push(UnconfiguredWorkload { name: workload.to_string(), machines });
+        }
     }
-    found.retain(|(_, count)| *count > 0);
     Ok(found)
 }
 
-/// The machines that are listed or on record at the start.
-struct Expected {
-    /// By `WORKLOAD/POOL`.
+/// The machines that exist when the shutdown begins, for the confirmation prompt and the summary.
+struct ExpectedMachines {
+    /// The machines that will be terminated, keyed by `WORKLOAD/POOL`.
     owned: BTreeMap<String, BTreeSet<CloudId>>,
-    /// Machines that only a node in the cluster can prove to be ours.
+    /// The number of machines that have Ostler's tags, but are terminated only if their nodes are in this cluster.
     unproven: usize,
-    /// Machines that an earlier run has terminated. This one only closes their records.
-    gone: usize,
+    /// The number of machines that an earlier run has terminated. This run only closes their records.
+    already_terminated: usize,
 }
 
-impl Expected {
-    fn of(inventory: &Inventory) -> Self {
+impl ExpectedMachines {
+    /// Combines the providers' listings with the records, since either may have a machine that the other lacks.
+    fn from_inventory(inventory: &Inventory) -> Self {
         let unowned: BTreeSet<_> =
-            inventory.unowned().into_iter().map(|(workload, one)| (workload, one.cloud)).collect();
-        let listed = inventory.launched().map(|machine| (&machine.workload, &machine.pool, &machine.id));
-        let ids: BTreeSet<_> = inventory.launched().map(|machine| &machine.id).collect();
-        let is_gone = |record: &Instance| matches!(record.state(), State::Terminating { cloud, .. } if !ids.contains(cloud));
-        let launched =
-            inventory.records().filter(|(_, record)| record.launched_for().is_some() && !is_gone(record));
-        let recorded = launched
-            .filter_map(|(workload, record)| Some((workload, record.offering(), record.state().cloud()?)));
-        let mut owned: BTreeMap<String, BTreeSet<CloudId>> = BTreeMap::new();
-        for (workload, pool, id) in listed.chain(recorded) {
-            if !unowned.contains(&(workload.clone(), id.clone())) {
-                owned.entry(format!("{workload}/{pool}")).or_default().insert(id.clone());
+            inventory.unowned().into_iter().map(|(workload, machine)| (workload, machine.cloud)).collect();
+        let listed_ids: BTreeSet<_> = inventory.launched().map(|machine| &machine.id).collect();
+
+        let mut machines: Vec<_> =
+            inventory.launched().map(|machine| (&machine.workload, &machine.pool, &machine.id)).collect();
+        let mut already_terminated = 0;
+        for (workload, record) in inventory.records() {
+            if matches!(record.state(), State::Terminating { cloud, .. } if !listed_ids.contains(cloud)) {
+                already_terminated += 1;
+            } else if record.launched_for().is_some()
+                && let Some(id) = record.state().cloud()
+            {
+                machines.push((workload, record.offering(), id));
             }
         }
-        let gone = inventory.records().filter(|(_, record)| is_gone(record)).count();
-        Self { owned, unproven: unowned.len(), gone }
+
+        let mut owned: BTreeMap<String, BTreeSet<CloudId>> = BTreeMap::new();
+        for (workload, offering, id) in machines {
+            if !unowned.contains(&(workload.clone(), id.clone())) {
+                owned.entry(format!("{workload}/{offering}")).or_default().insert(id.clone());
+            }
+        }
+        Self { owned, unproven: unowned.len(), already_terminated }
     }
 
-    /// From the records alone, which a running Ostler keeps current.
-    fn on_record(store: &dyn Store, configuration: &Configuration) -> Result<Self, StoreError> {
+    /// Uses only the records, which a running Ostler keeps up to date.
+    fn from_store(store: &dyn Store, configuration: &Configuration) -> Result<Self, StoreError> {
         let mut owned: BTreeMap<String, BTreeSet<CloudId>> = BTreeMap::new();
         for workload in &configuration.workloads {
             let records = store.load(&workload.id)?.instances;
             for record in records.iter().filter_map(|(_, text)| record_from_text(text).ok()) {
                 let is_launched = record.launched_for().is_some() || record.name() != record.id();
-                if let Some(cloud) = record.state().cloud().filter(|_| is_launched) {
+                if is_launched && let Some(cloud) = record.state().cloud() {
                     owned
                         .entry(format!("{}/{}", workload.id, record.offering()))
                         .or_default()
@@ -262,10 +300,10 @@ impl Expected {
                 }
             }
         }
-        Ok(Self { owned, unproven: 0, gone: 0 })
+        Ok(Self { owned, unproven: 0, already_terminated: 0 })
     }
 
-    fn owned(&self) -> usize {
+    fn owned_count(&self) -> usize {
         self.owned.values().map(BTreeSet::len).sum()
     }
 
@@ -273,79 +311,88 @@ impl Expected {
         self.owned.is_empty() && self.unproven == 0
     }
 
-    fn confirmed(&self, grace: Millis) -> io::Result<bool> {
-        say(&format!("This terminates {}:", count_of(self.owned())));
-        self.owned.iter().for_each(|(pool, machines)| say(&format!("  {} in {pool}", machines.len())));
+    /// Prints what will be terminated, and returns whether the user confirms it on stdin.
+    fn confirm(&self, grace: Millis) -> io::Result<bool> {
+        print_stderr(&format!("This terminates {}:", machine_count(self.owned_count())));
+        for (pool, machines) in &self.owned {
+            print_stderr(&format!("  {} in {pool}", machines.len()));
+        }
         if self.unproven > 0 {
-            say(&format!(
+            print_stderr(&format!(
                 "  up to {} more with the same tags, if their nodes are in this cluster",
                 self.unproven
             ));
         }
-        say(&match grace {
+        print_stderr(&match grace {
             Millis(0) => "Running work is stopped at once.".to_owned(),
             grace => format!("Running work has {grace} to finish."),
         });
-        say("Continue? [y/N]");
+        print_stderr("Continue? [y/N]");
         let mut answer = String::new();
         io::stdin().read_line(&mut answer)?;
         Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
     }
 }
 
-/// `expected`: how many machines of ours there were at the start.
-fn summary(
+/// Prints what was terminated and what is left. `expected` is the number of owned machines at the start. The result is
+/// negative if the shutdown is unfinished, or if there is a warning about machines that were left alone.
+fn print_summary(
     expected: usize,
-    outcome: &Outcome,
-    elsewhere: &[(String, usize)],
+    outcome: &ShutdownOutcome,
+    unconfigured: &[UnconfiguredWorkload],
     args: &DownArgs,
-    out: &mut Out,
-) -> Result<Exit, Trouble> {
+    out: &mut Output,
+) -> Result<Exit, CliError> {
     let options = args.configuration.to_shell();
-    let unowned = outcome
-        .unowned
-        .iter()
-        .filter_map(|(workload, report)| unowned_notice(workload, report, &options, false));
-    let unreadable =
-        outcome.unreadable.iter().map(|why| format!("a machine with Ostler's tags was left alone: {why}"));
-    let elsewhere = elsewhere.iter().map(|(workload, count)| {
-        format!(
-            "workload {workload} has {}, but is not in this configuration. Run `ostler down` again with the file that configures it",
-            count_of(*count)
-        )
-    });
-    let doubts: Vec<String> = unowned.chain(unreadable).chain(elsewhere).collect();
+    let mut warnings = Vec::new();
+    for (workload, report) in &outcome.unowned {
+        warnings.extend(unowned_notice(workload, report, &options, false));
+    }
+    for reason in &outcome.unreadable {
+        warnings.push(format!("a machine with Ostler's tags was left alone: {reason}"));
+    }
+    for UnconfiguredWorkload { name, machines } in unconfigured {
+        warnings.push(format!(
+            "workload {name} has {}, but is not in this configuration. Run `ostler down` again with the file that configures it",
+            machine_count(*machines)
+        ));
+    }
+
     if outcome.is_complete {
         let vanished = expected.saturating_sub(outcome.terminated);
         if outcome.terminated > 0 {
-            out.line(&format!("{} terminated", count_of(outcome.terminated)))?;
+            out.line(&format!("{} terminated", machine_count(outcome.terminated)))?;
         }
         if vanished > 0 {
             out.line(&format!(
                 "{} no longer listed, without being terminated by Ostler",
-                count_of(vanished)
+                machine_count(vanished)
             ))?;
         }
         if !outcome.kept.is_empty() {
-            out.line(&format!("{} left running, which Ostler did not launch", count_of(outcome.kept.len())))?;
-        } else if expected + outcome.terminated == 0 && doubts.is_empty() {
+            out.line(&format!(
+                "{} left running, which Ostler did not launch",
+                machine_count(outcome.kept.len())
+            ))?;
+        } else if expected + outcome.terminated == 0 && warnings.is_empty() {
             out.line("no machines are running")?;
         }
     } else {
-        for record in outcome.left.iter().take(NAMED_MAX) {
+        for record in outcome.remaining.iter().take(LISTED_MAX) {
             let why = record.why.as_ref().map(|why| format!(": {}", why.text)).unwrap_or_default();
             out.line(&format!("{} in {} is still {}{why}", record.instance, record.pool, record.state))?;
         }
-        if outcome.left.len() > NAMED_MAX {
-            out.line(&format!("and {} more", outcome.left.len() - NAMED_MAX))?;
+        if outcome.remaining.len() > LISTED_MAX {
+            out.line(&format!("and {} more", outcome.remaining.len() - LISTED_MAX))?;
         }
         out.line(&format!("to continue: ostler down {options}"))?;
     }
-    let done = outcome.is_complete && doubts.is_empty();
-    out.lines(doubts)?;
-    Ok(if done { Exit::Done } else { Exit::No })
+    let done = outcome.is_complete && warnings.is_empty();
+    out.lines(warnings)?;
+    Ok(if done { Exit::Success } else { Exit::Negative })
 }
 
-fn count_of(machines: usize) -> String {
+/// Formats a count, such as "1 machine" or "3 machines".
+fn machine_count(machines: usize) -> String {
     counted(machines, "machine")
 }

@@ -2,7 +2,7 @@
 
 use crate::terminal::HELP;
 
-/// By command. A test checks that every command has some, and that each of them parses.
+/// Each subcommand's name and its examples. A test checks that every subcommand has examples, and that they parse.
 const EXAMPLES: &[(&str, &str)] = &[
     (
         "init",
@@ -157,8 +157,8 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("version", "ostler version"),
 ];
 
-/// Adds its examples to a command.
-pub(crate) fn added(command: clap::Command) -> clap::Command {
+/// Appends a subcommand's examples to its help.
+pub(crate) fn add_examples(command: clap::Command) -> clap::Command {
     let Some((_, examples)) = EXAMPLES.iter().find(|(name, _)| *name == command.get_name()) else {
         return command;
     };
@@ -174,8 +174,8 @@ mod tests {
 
     #[test]
     fn every_command_has_examples_that_parse() {
-        for one in command().get_subcommands() {
-            assert!(one.get_after_help().is_some(), "add an example of `{one}` to examples.rs");
+        for subcommand in command().get_subcommands() {
+            assert!(subcommand.get_after_help().is_some(), "add an example of `{subcommand}` to examples.rs");
         }
         let lines = EXAMPLES.iter().flat_map(|(_, examples)| examples.lines()).map(str::trim);
         for line in lines.filter(|line| !line.starts_with('#')) {

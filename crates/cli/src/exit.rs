@@ -1,6 +1,6 @@
-//! How a command ends: the exit codes, and the errors with their codes.
+//! The exit codes and the error type of the `ostler` command, and the functions that print to stderr.
 
-use crate::out::Out;
+use crate::output::Output;
 use crate::{progress, terminal};
 use clap::error::ErrorKind;
 use ostler_console::shell_word;
@@ -14,14 +14,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// How a command ended. The numbers are part of the interface.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Exit {
-    /// It was done.
-    Done = 0,
-    /// It was done, and the answer is no: mistakes, differences, nothing found.
-    No = 1,
-    /// It was called wrongly.
+    Success = 0,
+    /// The command ran, but its result is negative: a file has errors, plans differ, or nothing was found.
+    Negative = 1,
+    /// The command line is invalid.
     Usage = 2,
-    /// It could not be done.
-    Trouble = 3,
+    /// An error kept the command from doing its work.
+    Failure = 3,
 }
 
 impl From<Exit> for ExitCode {
@@ -32,9 +31,11 @@ impl From<Exit> for ExitCode {
 
 /// Why a command could not do its work.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Trouble {
+pub(crate) enum CliError {
+    /// The rendered diagnostics of an invalid file, each with its own severity and code.
     #[error("{0}")]
     Configuration(String),
+    /// An error from the daemon or another library, whose message is printed unchanged.
     #[error("{0}")]
     Daemon(String),
     #[error("{0} [OSTLER-U030]")]
@@ -65,16 +66,17 @@ pub(crate) enum Trouble {
     )]
     OtherOwner { store: PathBuf, owner: String, given: String },
     #[error(
-        "nothing was changed: the Ostler that answers runs with {theirs}, not with {given}. If you meant the first \
+        "nothing was changed: the Ostler that answers runs with {running}, not with {given}. If you meant the first \
          file, repeat the command with it. Otherwise give the second an `api.listen` of its own, and check that \
          OSTLER_API is not set to another address [OSTLER-U043]"
     )]
-    OtherOstler { theirs: String, given: String },
+    OtherOstler { running: String, given: String },
     #[error(
         "cannot reach Ostler at {url}: {reason}. Is `ostler run` running? `--api` sets another address, \
          and `--context` or `-n` finds an Ostler in a Kubernetes cluster [OSTLER-U002]"
     )]
-    NoAnswer { url: String, reason: String },
+    Unreachable { url: String, reason: String },
+    /// The leader of an Ostler in a Kubernetes cluster could not be found or reached.
     #[error("{0} [OSTLER-U019]")]
     NoLeader(String),
     #[error(
@@ -82,18 +84,19 @@ pub(crate) enum Trouble {
          the permissions to read and to act [OSTLER-U020]"
     )]
     Forbidden { permission: String, cluster: String },
+    /// The API responded with 503, because the replica is a standby or has just started.
     #[error("Ostler cannot answer now. {} [OSTLER-U021]", why.trim_end_matches('.'))]
-    DoesNotKnow { why: String },
+    Unavailable { why: String },
     #[error("Ostler at {url} requires a valid token. Pass it with --token-file [OSTLER-U003]")]
-    Refused { url: String },
+    Unauthorized { url: String },
     #[error(
         "the server at {url} is not Ostler, or another version of it: {reason}. Check --api [OSTLER-U004]"
     )]
     NotOstler { url: String, reason: String },
     #[error("{url} is not a valid API address: --api expects `http://HOST:PORT` [OSTLER-U011]")]
-    NoUrl { url: String },
-    #[error("no store found in {}. Pass its path with --store [OSTLER-U005]", place.display())]
-    NoStore { place: PathBuf },
+    InvalidUrl { url: String },
+    #[error("no store found in {}. Pass its path with --store [OSTLER-U005]", directory.display())]
+    NoStore { directory: PathBuf },
     #[error("found several stores. Choose one with --store: {} [OSTLER-U006]", names.join(", "))]
     ManyStores { names: Vec<String> },
     #[error(
@@ -120,11 +123,13 @@ pub(crate) enum Trouble {
     NoAdminToken,
     #[error("Ostler did not accept the action: {reason} [OSTLER-U016]")]
     ActionRefused { reason: String },
+    /// `ostler down` reaches another cluster than the one that the machines joined.
     #[error(
         "nothing was terminated: {why}. If the machines' own cluster no longer exists, run `ostler down {options} --now \
          --cluster-gone` [OSTLER-U017]"
     )]
     OtherCluster { why: String, options: String },
+    /// `ostler down` could not make its safety checks in the cluster.
     #[error(
         "nothing was terminated: {why}. Repeat the command once that is resolved. If the machines' own \
          cluster no longer exists, run `ostler down {options} --now --cluster-gone` [OSTLER-U018]"
@@ -143,57 +148,64 @@ pub(crate) enum Trouble {
     Output(#[from] io::Error),
 }
 
-impl Trouble {
-    /// Whether a restart or a failover of Ostler may be the cause, so that a command which keeps watching should try again.
-    pub(crate) const fn may_pass(&self) -> bool {
-        matches!(self, Self::NoAnswer { .. } | Self::NoLeader(_) | Self::DoesNotKnow { .. })
+impl CliError {
+    /// Wraps an error that has a complete message of its own.
+    pub(crate) fn daemon(error: impl std::fmt::Display) -> Self {
+        Self::Daemon(error.to_string())
+    }
+
+    /// Whether a restart or a failover of Ostler may be the cause, so that a command that polls should retry.
+    pub(crate) const fn is_transient(&self) -> bool {
+        matches!(self, Self::Unreachable { .. } | Self::NoLeader(_) | Self::Unavailable { .. })
     }
 }
 
-/// Set once an error has been printed, so that the command cannot end with 0.
+/// Set once an error has been printed, so that the process cannot exit with 0.
 static HAS_FAILED: AtomicBool = AtomicBool::new(false);
 
-/// Prints an error. A command may go on afterwards, as with one of many files.
-pub(crate) fn report(trouble: &Trouble) {
+/// Prints an error to stderr. The command may continue, for example with the next of many files.
+pub(crate) fn report_error(error: &CliError) {
     HAS_FAILED.store(true, Ordering::Relaxed);
-    match trouble {
-        // Each of its mistakes says itself whether it is an error.
-        Trouble::Configuration(mistakes) => say(mistakes),
-        trouble => say(&format!("error: {trouble}")),
+    match error {
+        // Each diagnostic already begins with `error` or `warning`.
+        CliError::Configuration(diagnostics) => print_stderr(diagnostics),
+        error => print_stderr(&format!("error: {error}")),
     }
 }
 
-/// How a command with this result ends.
-pub(crate) fn of(result: Result<Exit, Trouble>) -> Exit {
-    match result.inspect_err(report) {
-        Ok(Exit::Done) if HAS_FAILED.load(Ordering::Relaxed) => Exit::Trouble,
+/// Prints the command's error, if there is one, and chooses the exit code.
+pub(crate) fn finish(result: Result<Exit, CliError>) -> Exit {
+    match result.inspect_err(report_error) {
+        Ok(Exit::Success) if HAS_FAILED.load(Ordering::Relaxed) => Exit::Failure,
         Ok(exit) => exit,
-        Err(Trouble::NotFound { .. }) => Exit::No,
-        Err(Trouble::Usage(_)) => Exit::Usage,
-        Err(_) => Exit::Trouble,
+        Err(CliError::NotFound { .. }) => Exit::Negative,
+        Err(CliError::Usage(_)) => Exit::Usage,
+        Err(_) => Exit::Failure,
     }
 }
 
-/// Help and version go to stdout and are no errors; everything else is one, with a code like all others.
-pub(crate) fn usage(refusal: &clap::Error, out: &mut Out) -> Result<Exit, Trouble> {
-    let text = refusal.render();
-    let text = |colour| if colour { text.ansi().to_string() } else { text.to_string() };
-    if !refusal.use_stderr() {
-        out.verbatim(&text(terminal::has_colour(&io::stdout())))?;
-        return Ok(Exit::Done);
+/// Prints what clap returned instead of arguments. `--help` and `--version` go to stdout and succeed. A usage error
+/// goes to stderr, and ends with an error code like every other error.
+pub(crate) fn print_clap_error(error: &clap::Error, out: &mut Output) -> Result<Exit, CliError> {
+    let message = error.render();
+    let render = |colour| if colour { message.ansi().to_string() } else { message.to_string() };
+    if !error.use_stderr() {
+        out.verbatim(&render(terminal::has_colour(&io::stdout())))?;
+        return Ok(Exit::Success);
     }
-    // Help in place of an error may end with an example, which must stay fit to be copied.
-    let is_help = refusal.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand;
+
+    // The help may end with an example. Put the code on its own line then, so that the example can be copied.
+    let is_help = error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand;
     let gap = if is_help { "\n\n" } else { " " };
-    let text = text(terminal::has_colour(&io::stderr()));
+    let text = render(terminal::has_colour(&io::stderr()));
     let _ = writeln!(io::stderr(), "{}{gap}[OSTLER-U000]", text.trim_end());
     Ok(Exit::Usage)
 }
 
-/// Lines for people, on stderr. If stderr is closed there is nobody to tell.
-pub(crate) fn say(text: &str) {
+/// Prints a message to stderr, with control characters replaced. A write error is ignored, as it cannot be reported.
+pub(crate) fn print_stderr(text: &str) {
     let colour = terminal::has_colour(&io::stderr());
     let text = text.replace("\r\n", "\n").replace('\t', " ");
     let lines: Vec<String> = text.split('\n').map(|line| terminal::printable(line, colour)).collect();
-    let _ = progress::above(|| writeln!(io::stderr(), "{}", lines.join("\n")));
+    let _ = progress::suspend(|| writeln!(io::stderr(), "{}", lines.join("\n")));
 }

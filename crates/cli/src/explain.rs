@@ -1,17 +1,20 @@
-//! `ostler explain`: why something waits, stays, goes, or was refused.
+//! `ostler explain`: shows why a node, pod, pool or request is pending, kept, removed or refused.
+//!
+//! The name is looked up in the running Ostler's status and in its past disruptions. If nothing current matches,
+//! [`terminated`] searches the journal for nodes that no longer exist.
 
-mod gone;
+mod terminated;
 
 use crate::api::Api;
 use crate::args::{Format, FormatArgs, StoreArgs, TargetArgs};
-use crate::exit::{Exit, Trouble, say};
-use crate::journal::Source;
-use crate::nearby;
-use crate::out::Out;
+use crate::exit::{CliError, Exit, print_stderr};
+use crate::journal::JournalSource;
+use crate::local_config;
+use crate::output::Output;
 use crate::store;
 use crate::table::columns;
 use clap::Args;
-use ostler_console::explain::{self, Because, Explanation, Found, LogEnd, Past, SHOWN_MAX, Wanted};
+use ostler_console::explain::{self, Explanation, Found, LogEnd, Past, SHOWN_MAX, Wanted};
 use ostler_console::{JournalLine, journal_line, utc};
 use ostler_model::WorkloadId;
 use ostler_store::{JournalQuery, Store, Subject};
@@ -19,7 +22,7 @@ use ostler_wire::Status;
 use std::io;
 use std::path::PathBuf;
 
-/// Entries of the journal that are shown of each.
+/// How many journal entries are shown for each match.
 const JOURNAL_LINES: u32 = 5;
 
 /// Arguments of `ostler explain`.
@@ -46,89 +49,108 @@ pub(crate) struct ExplainArgs {
 }
 
 impl ExplainArgs {
-    fn what(&self) -> Result<String, Trouble> {
+    /// The search term. Two arguments are joined, so that `pod web-0` becomes `pod/web-0`.
+    fn search_term(&self) -> Result<String, CliError> {
         let Some(name) = &self.name else { return Ok(self.what.clone()) };
-        let forms = ['/', ':'].map(|separator| format!("{}{separator}{name}", self.what));
-        let is_known = |what: &String| explain::kind_and_name(what).is_some_and(|(_, rest)| rest == name);
-        let usage = || Trouble::Usage(format!("`{}` is not a kind, such as `pod` or `node`", self.what));
-        forms.into_iter().find(is_known).ok_or_else(usage)
+
+        // Some kinds are written as `KIND/NAME`, and others only as `KIND:NAME`.
+        for separator in ['/', ':'] {
+            let term = format!("{}{separator}{name}", self.what);
+            if explain::kind_and_name(&term).is_some_and(|(_, rest)| rest == name) {
+                return Ok(term);
+            }
+        }
+        Err(CliError::Usage(format!("`{}` is not a kind, such as `pod` or `node`", self.what)))
     }
 }
 
-/// Explains everything that the words may mean.
-pub(crate) fn explain(args: &ExplainArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let what = args.what()?;
-    let wanted = Wanted::new(&what, args.workload.as_deref());
-    let api = Api::to_read(&args.target, args.file.as_deref())?;
+/// Runs `ostler explain`, for up to [`SHOWN_MAX`] matches. The result is negative if nothing matches.
+pub(crate) fn explain(args: &ExplainArgs, out: &mut Output) -> Result<Exit, CliError> {
+    let term = args.search_term()?;
+    let wanted = Wanted::new(&term, args.workload.as_deref());
+    let api = Api::for_reading(&args.target, args.file.as_deref())?;
     let status = api.status()?;
-    nearby::warn_of_other_ostler(&api, &status, &args.target.api, args.file.as_deref());
+    local_config::warn_of_other_ostler(&api, &status, &args.target.api, args.file.as_deref());
     let store = store_to_read(args, &api)?;
-    let journal = store.as_deref().map_or(Source::Api(&api), Source::Store);
+    let journal = store.as_deref().map_or(JournalSource::Api(&api), JournalSource::Store);
 
+    // Only Kubernetes workloads have a history of disruptions.
     let has_pods = status.workloads.iter().any(|workload| workload.kind == "kubernetes");
-    let past = if has_pods && Past::may_have(&wanted) { api.past(&what, wanted.workload())? } else { None };
+    let past = if has_pods && Past::may_have(&wanted) {
+        api.past_disruptions(&term, wanted.workload())?
+    } else {
+        None
+    };
     let (found, disruptions) = explain::find_with_past(&status, past.as_ref(), &wanted);
+
     let mut explanations = Vec::new();
-    for one in found.iter().take(SHOWN_MAX) {
-        let explanation = explain::explanation(one, &status);
-        let log = explanation.details.as_deref().and_then(log_of);
-        explanations.push(Explanation { log, journal: lately(&journal, one)?, ..explanation });
+    for item in found.iter().take(SHOWN_MAX) {
+        let explanation = explain::explanation(item, &status);
+        let log = explanation.details.as_deref().and_then(read_log_tail);
+        explanations.push(Explanation { log, journal: recent_entries(&journal, item)?, ..explanation });
     }
     if found.is_empty() && !past.as_ref().is_some_and(|past| past.has_a_pod(&wanted)) {
-        explanations = gone::explanations(&journal, &wanted, &status)?;
+        explanations = terminated::explain_from_journal(&journal, &wanted, &status)?;
     }
     explanations.extend(disruptions);
     if explanations.is_empty() {
-        return nothing_found(&what, &wanted, &status, past.as_ref());
+        return report_no_match(&term, &wanted, &status, past.as_ref());
     }
 
-    // The paths in a cluster's answers are not those of this host.
+    // An Ostler in a cluster reports paths in its pod, so a file with the same path on this host is not that log.
     if api.cluster().is_some() {
-        explanations.iter_mut().for_each(|explanation| explanation.log = None);
+        for explanation in &mut explanations {
+            explanation.log = None;
+        }
     }
     match args.format.format {
         Format::Json => out.json(&explanations)?,
-        Format::Text => text(&explanations, out)?,
+        Format::Text => print_explanations(&explanations, out)?,
     }
     if found.len() > SHOWN_MAX {
-        say(&format!("{} more matches: use a longer name", found.len() - SHOWN_MAX));
+        print_stderr(&format!("{} more matches: use a longer name", found.len() - SHOWN_MAX));
     }
-    Ok(Exit::Done)
+    Ok(Exit::Success)
 }
 
-fn nothing_found(
-    what: &str,
+/// Prints that nothing matches, with the most similar name, and with a warning if Ostler's view is incomplete.
+fn report_no_match(
+    term: &str,
     wanted: &Wanted<'_>,
     status: &Status,
     past: Option<&Past>,
-) -> Result<Exit, Trouble> {
+) -> Result<Exit, CliError> {
     match wanted.blind_spot(status) {
-        Some(why) if status.workloads.is_empty() => return Err(Trouble::DoesNotKnow { why }),
-        Some(why) => say(&format!("warning: it may exist without Ostler knowing. {why}")),
+        Some(why) if status.workloads.is_empty() => return Err(CliError::Unavailable { why }),
+        Some(why) => print_stderr(&format!("warning: it may exist without Ostler knowing. {why}")),
         None => {}
     }
 
-    let near = explain::nearest(status, wanted);
-    let near = near.map_or_else(String::new, |name| format!(" Did you mean `{name}`?"));
-    let when =
+    let nearest = explain::nearest(status, wanted);
+    let suggestion = nearest.map_or_else(String::new, |name| format!(" Did you mean `{name}`?"));
+    let period =
         past.map(|past| format!(": not now, and not in {}", past.reach(status.at))).unwrap_or_default();
-    say(&format!("nothing found for `{what}`{when}.{near} `ostler status -v` lists all names [OSTLER-U010]"));
-    Ok(Exit::No)
+    print_stderr(&format!(
+        "nothing found for `{term}`{period}.{suggestion} `ostler status -v` lists all names [OSTLER-U010]"
+    ));
+    Ok(Exit::Negative)
 }
 
-/// A store that is named must be there. Without one on this host, the running Ostler is asked for its journal.
-fn store_to_read(args: &ExplainArgs, api: &Api) -> Result<Option<Box<dyn Store>>, Trouble> {
+/// Opens the store for its journal. `None` means that the journal is to be read through the API instead. Failing to
+/// open the store is an error only if the user has named it.
+fn store_to_read(args: &ExplainArgs, api: &Api) -> Result<Option<Box<dyn Store>>, CliError> {
     if api.cluster().is_some() || args.file.is_some() && args.store.store.is_none() {
         return Ok(None);
     }
     match store::open(&args.store) {
         Ok(store) => Ok(Some(store)),
-        Err(trouble) if args.store.store.is_some() => Err(trouble),
+        Err(error) if args.store.store.is_some() => Err(error),
         Err(_) => Ok(None),
     }
 }
 
-fn lately(journal: &Source<'_>, found: &Found<'_>) -> Result<Vec<JournalLine>, Trouble> {
+/// The newest journal entries about a match, newest first.
+fn recent_entries(journal: &JournalSource<'_>, found: &Found<'_>) -> Result<Vec<JournalLine>, CliError> {
     let mut lines = Vec::new();
     for (kind, id) in found.subjects() {
         let query = JournalQuery {
@@ -146,48 +168,58 @@ fn lately(journal: &Source<'_>, found: &Found<'_>) -> Result<Vec<JournalLine>, T
     Ok(lines)
 }
 
-fn text(explanations: &[Explanation], out: &mut Out) -> io::Result<()> {
-    for (n, one) in explanations.iter().enumerate() {
-        if n > 0 {
+fn print_explanations(explanations: &[Explanation], out: &mut Output) -> io::Result<()> {
+    for (index, explanation) in explanations.iter().enumerate() {
+        if index > 0 {
             out.line("")?;
         }
-        let of = one.workload.as_ref().map_or_else(String::new, |workload| format!(" of {workload}"));
-        out.heading(&format!("{} {}{of}", one.term, one.name))?;
-        out.line(&format!("  {}", one.summary))?;
-        for because in &one.reasons {
-            because_text(because, out)?;
-        }
-        let facts: Vec<Vec<String>> =
-            one.facts.iter().map(|fact| vec![fact.title().to_owned(), fact.value.clone()]).collect();
-        if !facts.is_empty() {
-            out.line("")?;
-        }
-        out.lines(columns(2, &facts))?;
-        if !one.journal.is_empty() {
-            out.line("")?;
-        }
-        let line = |line: &JournalLine| vec![utc(line.at), line.code.clone(), line.message.clone()];
-        out.lines(columns(2, &one.journal.iter().map(line).collect::<Vec<_>>()))?;
-        if let Some(LogEnd { path, lines }) = &one.log {
-            out.line("")?;
-            out.line(&format!("  The log ends with ({}):", path.display()))?;
-            out.lines(lines.iter().map(|line| format!("    {line}")))?;
-        }
+        print_explanation(explanation, out)?;
     }
     Ok(())
 }
 
-/// The end of the log that the details of a machine name, as in `exit code 1, log /tmp/m-1.log`. Only who may read the
-/// file sees it: logs may hold secrets.
-fn log_of(details: &str) -> Option<LogEnd> {
+/// Prints the summary and the reasons, and then the facts, journal entries and log lines, if there are any.
+fn print_explanation(explanation: &Explanation, out: &mut Output) -> io::Result<()> {
+    let workload =
+        explanation.workload.as_ref().map_or_else(String::new, |workload| format!(" of {workload}"));
+    out.heading(&format!("{} {}{workload}", explanation.term, explanation.name))?;
+    out.line(&format!("  {}", explanation.summary))?;
+    for reason in &explanation.reasons {
+        out.line(&format!("  Reason: {} [{}]", reason.why.text, reason.why.code))?;
+        if !reason.advice.is_empty() {
+            out.line(&format!("    {}", reason.advice))?;
+        }
+    }
+
+    if !explanation.facts.is_empty() {
+        let rows: Vec<_> =
+            explanation.facts.iter().map(|fact| vec![fact.title().to_owned(), fact.value.clone()]).collect();
+        out.line("")?;
+        out.lines(columns(2, &rows))?;
+    }
+    if !explanation.journal.is_empty() {
+        let rows: Vec<_> = explanation
+            .journal
+            .iter()
+            .map(|line| vec![utc(line.at), line.code.clone(), line.message.clone()])
+            .collect();
+        out.line("")?;
+        out.lines(columns(2, &rows))?;
+    }
+    if let Some(LogEnd { path, lines }) = &explanation.log {
+        out.line("")?;
+        out.line(&format!("  The log ends with ({}):", path.display()))?;
+        out.lines(lines.iter().map(|line| format!("    {line}")))?;
+    }
+    Ok(())
+}
+
+/// Reads the end of the log file that a machine's details name, as in `exit code 1, log /tmp/m-1.log`. Logs may hold
+/// secrets, so the file is read here with the user's own permissions, and not through the API.
+fn read_log_tail(details: &str) -> Option<LogEnd> {
     let path = PathBuf::from(details.rsplit_once("log ")?.1.trim_end_matches(')'));
-    path.is_absolute().then_some(path).and_then(LogEnd::read)
-}
-
-fn because_text(because: &Because, out: &mut Out) -> io::Result<()> {
-    out.line(&format!("  Reason: {} [{}]", because.why.text, because.why.code))?;
-    if !because.advice.is_empty() {
-        out.line(&format!("    {}", because.advice))?;
+    if !path.is_absolute() {
+        return None;
     }
-    Ok(())
+    LogEnd::read(path)
 }

@@ -1,11 +1,14 @@
-//! `ostler handover`: from Karpenter or Cluster Autoscaler to Ostler, or back.
+//! `ostler handover`: moves a cluster from Karpenter or Cluster Autoscaler to Ostler, or back.
+//!
+//! The running nodes are either handed over in place, or drained and replaced. This file has the options and the
+//! output, and `ostler-migrate` does the work.
 
 use crate::api::Api;
 use crate::args::{ApiArgs, ClusterArgs, TargetArgs};
-use crate::exit::{Exit, Trouble, say};
+use crate::exit::{CliError, Exit, print_stderr};
 use crate::init::ConnectionArgs;
-use crate::out::Out;
-use crate::run::{runtime, signalled, trouble};
+use crate::output::Output;
+use crate::runtime::{build_runtime, shutdown_signal};
 use clap::{ArgGroup, Args};
 use ostler_kube_client::Connection;
 use ostler_migrate::common::handover::{Halt, Ostler, Shadow, section};
@@ -53,7 +56,7 @@ pub(crate) struct HandoverArgs {
     #[arg(long, value_name = "NODES", default_value = "1", value_parser = clap::value_parser!(u16).range(1..))]
     parallel: u16,
     /// How long the pods of a node may take to run elsewhere, before it is put back into service. With --in-place, how long to wait for starting nodes
-    #[arg(long, value_name = "DURATION", default_value = "15min", value_parser = crate::savings::duration)]
+    #[arg(long, value_name = "DURATION", default_value = "15min", value_parser = crate::savings::parse_duration)]
     timeout: Duration,
     #[command(flatten)]
     connection: ConnectionArgs,
@@ -67,7 +70,7 @@ impl HandoverArgs {
         Connection { kubeconfig: kubeconfig.clone(), context: context.clone(), access: Access::ReadWrite }
     }
 
-    fn names(&self) -> Names {
+    fn node_pool_names(&self) -> Names {
         self.node_pools.iter().cloned().collect()
     }
 
@@ -83,45 +86,51 @@ impl HandoverArgs {
         }
     }
 
-    fn shadow(&self) -> Shadow {
+    /// A callback that fetches a shadow's response to a dry run from its API.
+    fn shadow_client(&self) -> Shadow {
         let api = ApiArgs { api: self.api.api.clone(), token_file: self.api.token_file.clone() };
         let Connection { kubeconfig, context, .. } = self.connection();
         let cluster = ClusterArgs { context, kubeconfig, namespace: None, release: None };
 
         let args = TargetArgs { api, cluster };
         Arc::new(move || {
-            let answer = Api::of_shadow(&args).and_then(|api| api.handover_answer());
-            answer.map(|json| serde_json::from_value(json).ok()).map_err(|trouble| trouble.to_string())
+            let response = Api::for_shadow(&args).and_then(|api| api.handover_response());
+            response.map(|json| serde_json::from_value(json).ok()).map_err(|error| error.to_string())
         })
     }
 }
 
-/// The answer is no if anything is left without exactly one autoscaler.
-pub(crate) fn handover(args: HandoverArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    if !(args.in_place || args.from_cluster_autoscaler || args.to_cluster_autoscaler) {
-        return replace_nodes(&args, out);
+/// Runs `ostler handover`. The result is negative if any NodePool, group or node is left without exactly one autoscaler.
+pub(crate) fn handover(args: HandoverArgs, out: &mut Output) -> Result<Exit, CliError> {
+    if args.in_place || args.from_cluster_autoscaler || args.to_cluster_autoscaler {
+        hand_over_in_place(&args, out)
+    } else {
+        replace_nodes(&args, out)
     }
+}
 
-    runtime()?.block_on(async {
-        let prepared = match prepare(&args).await {
+/// Hands the running nodes over without evicting any pod. Prints a preview first, and stops there with `--dry-run`.
+fn hand_over_in_place(args: &HandoverArgs, out: &mut Output) -> Result<Exit, CliError> {
+    build_runtime()?.block_on(async {
+        let prepared = match prepare(args).await {
             Ok(prepared) => prepared,
-            Err(halt) => return halted(halt, "Nothing was changed", out),
+            Err(halt) => return report_halt(halt, "Nothing was changed", out),
         };
         out.lines(prepared.preview().await)?;
         if args.dry_run {
             out.line("This was a dry run. Nothing was changed.")?;
-            return Ok(Exit::Done);
+            return Ok(Exit::Success);
         }
 
         out.line("")?;
         out.flush()?;
         let (outcome, released) = match prepared.carry_out(args.timeout).await {
             Ok(result) => result,
-            Err(halt) => return halted(halt, "Repeat the command to continue, or reverse it", out),
+            Err(halt) => return report_halt(halt, "Repeat the command to continue, or reverse it", out),
         };
 
         out.line(&outcome.summary)?;
-        out.lines(problems("These do not have exactly one autoscaler", &outcome.problems))?;
+        out.lines(problem_lines("These do not have exactly one autoscaler", &outcome.problems))?;
         if !outcome.problems.is_empty() {
             out.line("Correct the cause, and repeat the command.")?;
         }
@@ -129,60 +138,65 @@ pub(crate) fn handover(args: HandoverArgs, out: &mut Out) -> Result<Exit, Troubl
         out.flush()?;
 
         if let Some(released) = released {
-            remove_leftovers(&args.connection(), &released, &say).await;
+            remove_leftovers(&args.connection(), &released, &print_stderr).await;
         }
-        Ok(if outcome.problems.is_empty() { Exit::Done } else { Exit::No })
+        Ok(if outcome.problems.is_empty() { Exit::Success } else { Exit::Negative })
     })
 }
 
+/// Reads the cluster and checks that the handover can be made. Changes nothing.
 async fn prepare(args: &HandoverArgs) -> Result<Prepared, Halt> {
     let mut ostler = Ostler::of(&args.connection().client()?, args.timeout);
     if args.dry_run && (args.from_karpenter || args.from_cluster_autoscaler) {
-        ostler = ostler.or_shadow(Some(args.shadow()));
+        ostler = ostler.or_shadow(Some(args.shadow_client()));
     }
 
     let request = Request {
         direction: args.direction(),
-        node_pools: args.names(),
+        node_pools: args.node_pool_names(),
         is_dry_run: args.dry_run,
         timeout: args.timeout,
     };
-    Prepared::new(&request, ostler, &say).await
+    Prepared::new(&request, ostler, &print_stderr).await
 }
 
-fn problems(title: &str, problems: &BTreeMap<String, String>) -> Vec<String> {
-    section(title, problems.iter().map(|(what, why)| format!("{what}: {why}")))
+fn problem_lines(title: &str, problems: &BTreeMap<String, String>) -> Vec<String> {
+    section(title, problems.iter().map(|(object, reason)| format!("{object}: {reason}")))
 }
 
-fn halted(halt: Halt, advice: &str, out: &mut Out) -> Result<Exit, Trouble> {
+/// Reports why the handover stopped, followed by `advice`. A refusal is a negative result, and a failure an error.
+fn report_halt(halt: Halt, advice: &str, out: &mut Output) -> Result<Exit, CliError> {
     match halt {
         Halt::Refused(why) => {
             out.line(&format!("Stopped: {why}. {advice}."))?;
-            Ok(Exit::No)
+            Ok(Exit::Negative)
         }
-        Halt::Failed(why) => Err(trouble(format!("{why}. {advice} [OSTLER-P622]"))),
+        Halt::Failed(why) => Err(CliError::daemon(format!("{why}. {advice} [OSTLER-P622]"))),
     }
 }
 
-fn replace_nodes(args: &HandoverArgs, out: &mut Out) -> Result<Exit, Trouble> {
+/// Hands NodePools over by draining the previous autoscaler's nodes, so that the new autoscaler replaces them.
+fn replace_nodes(args: &HandoverArgs, out: &mut Output) -> Result<Exit, CliError> {
     let &HandoverArgs { to_karpenter, keep_nodes, all, parallel, timeout, .. } = args;
     let handover = Handover { is_back: to_karpenter, keep_nodes, all, parallel: parallel.into(), timeout };
-    let outcome = runtime()?.block_on(async {
+    let outcome = build_runtime()?.block_on(async {
         let connection = args.connection();
-        let outcome = handover.run(&connection, &args.names(), &say, signalled()?).await;
-        let outcome = outcome.map_err(|error| trouble(format!("{error} [OSTLER-P622]")))?;
+        let outcome =
+            handover.run(&connection, &args.node_pool_names(), &print_stderr, shutdown_signal()?).await;
+        let outcome = outcome.map_err(|error| CliError::daemon(format!("{error} [OSTLER-P622]")))?;
 
+        // Ostler's leftovers can be removed only once all NodePools are back with Karpenter.
         if to_karpenter && !keep_nodes && !outcome.is_partial && outcome.stopped.is_none() {
-            remove_leftovers(&connection, &Released::All, &say).await;
+            remove_leftovers(&connection, &Released::All, &print_stderr).await;
         }
-        Ok::<_, Trouble>(outcome)
+        Ok::<_, CliError>(outcome)
     })?;
 
-    let whose = if to_karpenter { "Ostler's" } else { "Karpenter's" };
-    out.line(&format!("{whose} nodes: {} retired, {} left", outcome.retired, outcome.left.len()))?;
+    let previous_owner = if to_karpenter { "Ostler's" } else { "Karpenter's" };
+    out.line(&format!("{previous_owner} nodes: {} retired, {} left", outcome.retired, outcome.left.len()))?;
     out.lines(outcome.left.iter().map(|(claim, why)| format!("  nodeclaim/{claim}: {why}")))?;
     let title = if keep_nodes { "Warning: these" } else { "These" };
-    out.lines(problems(&format!("{title} do not have exactly one autoscaler"), &outcome.problems))?;
+    out.lines(problem_lines(&format!("{title} do not have exactly one autoscaler"), &outcome.problems))?;
     out.lines(outcome.advice)?;
 
     if let Some(why) = &outcome.stopped {
@@ -197,5 +211,5 @@ fn replace_nodes(args: &HandoverArgs, out: &mut Out) -> Result<Exit, Trouble> {
     if outcome.has_stopped_pools && (!is_done || keep_nodes) {
         out.line(&format!("{WAY_BACK}."))?;
     }
-    Ok(if is_done { Exit::Done } else { Exit::No })
+    Ok(if is_done { Exit::Success } else { Exit::Negative })
 }

@@ -1,6 +1,10 @@
-//! Reads a directory of recordings, or one file, into the history of each workload.
+//! Reads recordings into one [`History`] for each workload, for `ostler savings --from`, `sim --from` and
+//! `replay --with`.
+//!
+//! A directory may hold two kinds of files: change files, with a frame for each change of the cluster, and the plan
+//! snapshots (`*.json`) of `ostler run --record`.
 
-use crate::exit::{Trouble, report, say};
+use crate::exit::{CliError, print_stderr, report_error};
 use crate::{files, progress};
 use ostler_model::WorkloadId;
 use ostler_planner::Snapshot;
@@ -10,57 +14,63 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-/// Whether recorded passes are read beside recorded changes. Without changes they always are.
+/// When to read plan snapshots in addition to change files. Without change files, they are always read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Passes {
-    /// They show what went wrong, such as refused launches.
+pub(crate) enum ReadSnapshots {
+    /// Always, because only snapshots show what went wrong, such as refused launches.
     Always,
+    /// Only if no change file is usable.
     AsLastResort,
 }
 
+/// The contents of a directory of recordings.
 #[derive(Debug)]
 pub(crate) struct Recorded {
     pub(crate) histories: Vec<History>,
-    /// What is wrong with the files, a sentence each.
-    pub(crate) flaws: Vec<String>,
+    /// One sentence for each problem with the files, such as a truncated one.
+    pub(crate) warnings: Vec<String>,
+    /// The cluster in which each workload was recorded.
     pub(crate) clusters: BTreeMap<WorkloadId, Identity>,
 }
 
-/// A file that cannot be read costs only itself.
-pub(crate) fn read(path: &Path, passes: Passes) -> Result<Recorded, Trouble> {
+/// Reads a directory, or a single file. Unreadable files are reported and skipped, but no usable file is an error.
+pub(crate) fn read(path: &Path, snapshots: ReadSnapshots) -> Result<Recorded, CliError> {
     let change_files = files::with_extension(path, EXTENSION)?;
-    let mut flaws = Vec::new();
-    let clusters = read_headers(&change_files, &mut flaws)?;
-    let mut histories = read_changes(&change_files, &mut flaws);
+    let mut warnings = Vec::new();
+    let clusters = read_headers(&change_files, &mut warnings)?;
+    let mut histories = read_changes(&change_files, &mut warnings);
 
-    if change_files.is_empty() || path.is_dir() && (passes == Passes::Always || histories.is_empty()) {
-        let paths = if change_files.is_empty() {
-            files::recordings(path)?
-        } else {
-            files::with_extension(path, "json")?
-        };
-        add_passes(&mut histories, &read_passes(&paths));
+    if change_files.is_empty() {
+        add_snapshots(&mut histories, &read_snapshots(&files::find_recordings(path)?));
+    } else if path.is_dir() && (snapshots == ReadSnapshots::Always || histories.is_empty()) {
+        add_snapshots(&mut histories, &read_snapshots(&files::with_extension(path, "json")?));
     }
+
     if histories.is_empty() {
-        flaws.iter().for_each(|flaw| say(&format!("warning: {flaw}")));
-        return Err(Trouble::NoRecordings { path: path.to_owned() });
+        for warning in &warnings {
+            print_stderr(&format!("warning: {warning}"));
+        }
+        return Err(CliError::NoRecordings { path: path.to_owned() });
     }
-    Ok(Recorded { histories: histories.into_values().collect(), flaws, clusters })
+    Ok(Recorded { histories: histories.into_values().collect(), warnings, clusters })
 }
 
-/// Returns the cluster of each workload, and refuses files of several.
+/// Returns the cluster of each workload. Fails if the files of one workload were recorded in different clusters.
 fn read_headers(
     paths: &[PathBuf],
-    flaws: &mut Vec<String>,
-) -> Result<BTreeMap<WorkloadId, Identity>, Trouble> {
+    warnings: &mut Vec<String>,
+) -> Result<BTreeMap<WorkloadId, Identity>, CliError> {
     let mut clusters: BTreeMap<WorkloadId, Identity> = BTreeMap::new();
-    let mut lacking = BTreeSet::new();
-    for (path, header) in paths.iter().filter_map(|path| Some((path, open(path).ok()?.header))) {
-        lacking.extend(header.lacks());
+    let mut missing_data = BTreeSet::new();
+    for path in paths {
+        // A file that cannot be opened is reported later, by `read_changes`.
+        let Ok(reader) = open(path) else { continue };
+        let header = reader.header;
+        missing_data.extend(header.lacks());
 
         let known = clusters.entry(header.workload).or_default();
         if known.differs_from(&header.cluster, header.kind) {
-            return Err(Trouble::BadInput(format!(
+            return Err(CliError::BadInput(format!(
                 "{} is of the cluster {}, but the files before it are of another cluster, {known}. Give each its own directory",
                 path.display(),
                 header.cluster
@@ -71,33 +81,39 @@ fn read_headers(
         }
     }
 
-    flaws.extend(lacking.into_iter().map(|what| format!("Files recorded by Ostler 0.4 cannot show {what}")));
+    warnings.extend(
+        missing_data.into_iter().map(|data| format!("Files recorded by Ostler 0.4 cannot show {data}")),
+    );
     Ok(clusters)
 }
 
-/// The names of a workload's files end with the time at which each began, so they are in order.
-fn read_changes(paths: &[PathBuf], flaws: &mut Vec<String>) -> BTreeMap<WorkloadId, History> {
+/// Reads change files into histories. `paths` must be sorted by name: a workload's file names end with their start
+/// time, so they are then in chronological order.
+fn read_changes(paths: &[PathBuf], warnings: &mut Vec<String>) -> BTreeMap<WorkloadId, History> {
     let mut readings = BTreeMap::new();
-    for (n, path) in paths.iter().enumerate() {
-        progress::bar("Reading", (n * 100 / paths.len()) as u64);
+    for (index, path) in paths.iter().enumerate() {
+        progress::set_bar("Reading", (index * 100 / paths.len()) as u64);
         match open(path) {
             Ok(reader) => {
-                flaws.extend(append(reader, &mut readings).map(|flaw| format!("{} {flaw}", name(path))))
+                if let Some(warning) = append(reader, &mut readings) {
+                    warnings.push(format!("{} {warning}", file_name(path)));
+                }
             }
-            Err(trouble) => flaws.push(format!("A file is not used: {trouble}")),
+            Err(error) => warnings.push(format!("A file is not used: {error}")),
         }
     }
     readings.into_iter().filter_map(|(id, reading)| Some((id, reading.finish()?))).collect()
 }
 
-fn open(path: &Path) -> Result<Reader<File>, Trouble> {
+fn open(path: &Path) -> Result<Reader<File>, CliError> {
     let unreadable =
-        |error: std::io::Error| Trouble::Unreadable { path: path.to_owned(), reason: error.to_string() };
+        |error: std::io::Error| CliError::Unreadable { path: path.to_owned(), reason: error.to_string() };
     Reader::new(File::open(path).map_err(unreadable)?)
-        .map_err(|error| Trouble::BadRecording { path: path.to_owned(), error })
+        .map_err(|error| CliError::BadRecording { path: path.to_owned(), error })
 }
 
-/// Returns what is wrong with the file.
+/// Appends the frames of one file to its workload's history. If something is wrong with the file, returns the rest of a
+/// sentence that begins with the file's name.
 fn append(mut reader: Reader<File>, readings: &mut BTreeMap<WorkloadId, Reading>) -> Option<&'static str> {
     let header = reader.header.clone();
     let new = || Reading::new(header.workload.clone(), header.kind);
@@ -105,11 +121,14 @@ fn append(mut reader: Reader<File>, readings: &mut BTreeMap<WorkloadId, Reading>
     if reading.kind() != header.kind {
         return Some("is of another kind of workload than the files before it, and is not used");
     }
+
+    // A file begins with the cluster's complete state. It follows a gap unless it continues exactly the previous file.
     let Some(mut first) = reader.next().filter(|first| first.is_whole) else {
         return Some("ends before its first state, and is not used");
     };
     first.after_gap = header.follows.is_none() || header.follows != reading.last_at();
 
+    // If the file overlaps the previous one, fold the overlapping frames into its first state.
     let mut frames = reader.by_ref().peekable();
     if let Some(last) = reading.last_at().filter(|&last| first.at < last) {
         while let Some(frame) = frames.next_if(|frame| frame.at <= last) {
@@ -127,33 +146,37 @@ fn append(mut reader: Reader<File>, readings: &mut BTreeMap<WorkloadId, Reading>
     reader.is_cut_off().then_some("is cut off or still being written, and is used as far as it is whole")
 }
 
-fn name(path: &Path) -> std::ffi::os_str::Display<'_> {
+fn file_name(path: &Path) -> std::ffi::os_str::Display<'_> {
     path.file_name().unwrap_or_default().display()
 }
 
-fn read_passes(paths: &[PathBuf]) -> Vec<Snapshot> {
-    let mut passes = Vec::new();
-    for (n, path) in paths.iter().enumerate() {
-        progress::bar("Reading", (n * 100 / paths.len()) as u64);
-        match files::recording(path) {
-            Ok(recording) => passes.push(recording.snapshot),
-            Err(trouble) => report(&trouble),
+/// Reads plan snapshots, sorted by time. An unreadable one is reported as an error and skipped.
+fn read_snapshots(paths: &[PathBuf]) -> Vec<Snapshot> {
+    let mut snapshots = Vec::new();
+    for (index, path) in paths.iter().enumerate() {
+        progress::set_bar("Reading", (index * 100 / paths.len()) as u64);
+        match files::read_recording(path) {
+            Ok(recording) => snapshots.push(recording.snapshot),
+            Err(error) => report_error(&error),
         }
     }
-    passes.sort_by_key(|pass| pass.now);
-    passes
+    snapshots.sort_by_key(|snapshot| snapshot.now);
+    snapshots
 }
 
-fn add_passes(histories: &mut BTreeMap<WorkloadId, History>, passes: &[Snapshot]) {
+/// Adds what the snapshots show to each workload's history. A workload without one gets a history from them alone.
+fn add_snapshots(histories: &mut BTreeMap<WorkloadId, History>, snapshots: &[Snapshot]) {
     let mut by_workload: BTreeMap<&WorkloadId, Vec<&Snapshot>> = BTreeMap::new();
-    for pass in passes {
-        by_workload.entry(&pass.workload).or_default().push(pass);
+    for snapshot in snapshots {
+        by_workload.entry(&snapshot.workload).or_default().push(snapshot);
     }
 
-    for (workload, passes) in by_workload {
+    for (workload, snapshots) in by_workload {
         match histories.get_mut(workload) {
-            Some(history) => history.learn_from(&passes),
-            None => histories.extend(History::of_passes(&passes).map(|history| (workload.clone(), history))),
+            Some(history) => history.learn_from(&snapshots),
+            None => {
+                histories.extend(History::of_passes(&snapshots).map(|history| (workload.clone(), history)))
+            }
         }
     }
 }

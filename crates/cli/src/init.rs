@@ -1,10 +1,11 @@
-//! `ostler init`: a configuration for what is already installed.
+//! `ostler init --from-…`: converts the configuration of Karpenter, Cluster Autoscaler or Cluster API to an
+//! `ostler.yaml`. The objects are read from the cluster or from manifest files, and `ostler-migrate` converts them.
 
 use crate::configuration::read_file;
-use crate::exit::{Exit, Trouble, say};
+use crate::exit::{CliError, Exit, print_stderr};
 use crate::files;
-use crate::out::Out;
-use crate::run::{runtime, trouble};
+use crate::output::Output;
+use crate::runtime::build_runtime;
 use clap::Args;
 use ostler_config::{ClusterApiConfig, KubeConnection};
 use ostler_config::{Manifest, Overrides, load_manifests};
@@ -19,9 +20,10 @@ use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Karpenter's metrics for all machines of a cloud have some megabytes.
-const BYTES_MAX: u64 = 64 * 1024 * 1024;
-const TIMEOUT: Duration = Duration::from_secs(60);
+/// The size limit of a price source. Karpenter's metrics for all instance types of a cloud have several megabytes.
+const PRICES_BYTES_MAX: u64 = 64 * 1024 * 1024;
+/// The timeout for downloading a price source.
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(60);
 const MANIFESTS_MAX: usize = 10_000;
 
 /// How to reach a Kubernetes cluster.
@@ -36,30 +38,30 @@ pub(crate) struct ConnectionArgs {
 }
 
 impl ConnectionArgs {
-    /// What is given takes the place of what the configuration of a Kubernetes workload says.
+    /// Overrides the connection of a Kubernetes workload with the flags that are given.
     pub(crate) fn apply_to(&self, workload: &mut ostler_config::WorkloadConfig) {
         if let ostler_config::WorkloadKind::Kubernetes(cluster) = &mut workload.kind {
-            self.take_place_of(&mut cluster.connection);
+            self.override_connection(&mut cluster.connection);
         }
     }
 
-    /// Followed NodePools are in the cluster of their workload, so the flags name that too.
+    /// Overrides the connection of the provider whose NodePools are followed, since they are in the workload's cluster.
     pub(crate) fn apply_to_node_pools(&self, file: &mut ostler_config::Configuration) {
         let provider =
             file.following.as_ref().and_then(|following| file.providers.get_mut(&following.provider));
         if let Some(ostler_config::ProviderConfig::NodeClaims(karpenter)) = provider {
-            self.take_place_of(&mut karpenter.connection);
+            self.override_connection(&mut karpenter.connection);
         }
     }
 
-    fn take_place_of(&self, own: &mut ostler_config::KubeConnection) {
-        own.kubeconfig = self.kubeconfig.clone().or(own.kubeconfig.take());
-        own.context = self.context.clone().or(own.context.take());
+    fn override_connection(&self, connection: &mut ostler_config::KubeConnection) {
+        connection.kubeconfig = self.kubeconfig.clone().or(connection.kubeconfig.take());
+        connection.context = self.context.clone().or(connection.context.take());
     }
 }
 
-/// The read-only connection of a Kubernetes workload.
-pub(crate) fn connection_of(workload: &ostler_config::WorkloadConfig) -> Option<Connection> {
+/// A read-only connection to the cluster of a Kubernetes workload. `None` for other kinds of workloads.
+pub(crate) fn read_only_connection(workload: &ostler_config::WorkloadConfig) -> Option<Connection> {
     let ostler_config::WorkloadKind::Kubernetes(cluster) = &workload.kind else { return None };
     Some(Connection::new(&cluster.connection, Access::ReadOnly))
 }
@@ -111,8 +113,8 @@ pub(crate) struct InitArgs {
     api_group: String,
 }
 
-/// Writes the configuration to stdout, and what it lacks also to stderr.
-pub(crate) fn init(args: InitArgs, out: &mut Out) -> Result<Exit, Trouble> {
+/// Writes the converted configuration to stdout, and notes about what could not be converted to stderr.
+pub(crate) fn init(args: InitArgs, out: &mut Output) -> Result<Exit, CliError> {
     let manifests = Manifests::read(&args.files)?;
     let Converted { text, notes } = if args.from_cluster_api {
         from_cluster_api(args, &manifests)?
@@ -121,58 +123,64 @@ pub(crate) fn init(args: InitArgs, out: &mut Out) -> Result<Exit, Trouble> {
     } else {
         from_karpenter(args, &manifests)?
     };
-    if let Err(mistakes) =
+
+    // Never print a configuration that Ostler itself would reject.
+    if let Err(diagnostics) =
         ostler_config::load(&text, Path::new("ostler.yaml"), &|_| None, &read_file, &Overrides::default())
     {
-        return Err(Trouble::BadInput(format!(
-            "the result is not a valid configuration:\n{mistakes}\nCorrect its source"
+        return Err(CliError::BadInput(format!(
+            "the result is not a valid configuration:\n{diagnostics}\nCorrect its source"
         )));
     }
     out.verbatim(&text)?;
-    notes.iter().for_each(|note| say(&format!("note: {note}")));
-    Ok(Exit::Done)
+    for note in &notes {
+        print_stderr(&format!("note: {note}"));
+    }
+    Ok(Exit::Success)
 }
 
-/// The objects of the files that `-f` names, each with its file. `None` without such files.
+/// The objects in the files of `-f`, each with the path of its file. `None` without `-f`, when the cluster is read.
 struct Manifests(Option<Vec<(PathBuf, Manifest)>>);
 
 impl Manifests {
-    fn read(paths: &[PathBuf]) -> Result<Self, Trouble> {
-        let mut all = Vec::new();
+    fn read(paths: &[PathBuf]) -> Result<Self, CliError> {
+        let mut objects = Vec::new();
         for path in paths {
-            let found = files::scenarios(std::slice::from_ref(path)).map_err(|trouble| match trouble {
-                Trouble::NoScenarios { path } => {
-                    Trouble::BadInput(format!("no manifests (*.yaml) in {}", path.display()))
+            let found = files::find_yaml_files(std::slice::from_ref(path)).map_err(|error| match error {
+                CliError::NoScenarios { path } => {
+                    CliError::BadInput(format!("no manifests (*.yaml) in {}", path.display()))
                 }
-                trouble => trouble,
+                error => error,
             });
             for file in found? {
-                let manifests = load_manifests(&files::config(&file)?, &file);
-                let manifests = manifests.map_err(|mistakes| Trouble::Configuration(mistakes.to_string()))?;
-                all.extend(manifests.into_iter().map(|manifest| (file.clone(), manifest)));
-                if all.len() > MANIFESTS_MAX {
-                    return Err(Trouble::BadInput(format!(
+                let manifests = load_manifests(&files::read_config(&file)?, &file);
+                let manifests =
+                    manifests.map_err(|diagnostics| CliError::Configuration(diagnostics.to_string()))?;
+                objects.extend(manifests.into_iter().map(|manifest| (file.clone(), manifest)));
+                if objects.len() > MANIFESTS_MAX {
+                    return Err(CliError::BadInput(format!(
                         "the files have more than {MANIFESTS_MAX} objects"
                     )));
                 }
             }
         }
-        Ok(Self((!paths.is_empty()).then_some(all)))
+        if paths.is_empty() { Ok(Self(None)) } else { Ok(Self(Some(objects))) }
     }
 
     fn objects(&self) -> Option<Vec<Value>> {
         Some(self.0.as_ref()?.iter().map(|(_, manifest)| manifest.object.clone()).collect())
     }
 
-    fn refusal(&self, invalid: &Invalid) -> Trouble {
-        let source = self.0.as_ref().and_then(|all| all.get(invalid.object));
-        let place =
+    /// The error for an invalid object, with its file and line if it came from a file.
+    fn input_error(&self, invalid: &Invalid) -> CliError {
+        let source = self.0.as_ref().and_then(|objects| objects.get(invalid.object));
+        let location =
             source.map(|(file, manifest)| format!("{}:{}: ", file.display(), manifest.line(&invalid.field)));
-        Trouble::BadInput(place.unwrap_or_default() + &invalid.message.replace(char::is_control, " "))
+        CliError::BadInput(location.unwrap_or_default() + &invalid.message.replace(char::is_control, " "))
     }
 }
 
-fn from_cluster_api(args: InitArgs, manifests: &Manifests) -> Result<Converted, Trouble> {
+fn from_cluster_api(args: InitArgs, manifests: &Manifests) -> Result<Converted, CliError> {
     let config = ClusterApiConfig {
         site: String::new(), // nothing is launched
         connection: KubeConnection {
@@ -185,75 +193,84 @@ fn from_cluster_api(args: InitArgs, manifests: &Manifests) -> Result<Converted, 
     };
     let objects = match manifests.objects() {
         Some(objects) => objects,
-        None => runtime()?.block_on(cluster_api::objects(&config, &args.selector)).map_err(trouble)?,
+        None => build_runtime()?
+            .block_on(cluster_api::objects(&config, &args.selector))
+            .map_err(CliError::daemon)?,
     };
     let converted =
-        cluster_api::configuration(&config, &objects).map_err(|invalid| manifests.refusal(&invalid))?;
+        cluster_api::configuration(&config, &objects).map_err(|invalid| manifests.input_error(&invalid))?;
     let message = "no MachineDeployment or MachineSet there has the annotations of Cluster Autoscaler for its minimum and maximum";
-    converted.ok_or_else(|| trouble(format!("{message} [OSTLER-P641]")))
+    converted.ok_or_else(|| CliError::daemon(format!("{message} [OSTLER-P641]")))
 }
 
-fn from_cluster_autoscaler(args: InitArgs, manifests: &Manifests) -> Result<Converted, Trouble> {
-    runtime()?.block_on(async {
+fn from_cluster_autoscaler(args: InitArgs, manifests: &Manifests) -> Result<Converted, CliError> {
+    build_runtime()?.block_on(async {
         let connection = Connection::from(args.connection);
         let (objects, pods) = match manifests.objects() {
             Some(objects) => (objects, Survey::default()),
             None => {
-                let client = connection.client().map_err(trouble)?;
-                (cluster_autoscaler::objects(&client).await.map_err(trouble)?, Survey::of(&connection).await)
+                let client = connection.client().map_err(CliError::daemon)?;
+                (
+                    cluster_autoscaler::objects(&client).await.map_err(CliError::daemon)?,
+                    Survey::of(&connection).await,
+                )
             }
         };
 
         let converted = cluster_autoscaler::configuration(&objects, &pods).await;
-        converted.map_err(|why| Trouble::NotConverted(why.replace(char::is_control, " ")))
+        converted.map_err(|why| CliError::NotConverted(why.replace(char::is_control, " ")))
     })
 }
 
-fn from_karpenter(args: InitArgs, manifests: &Manifests) -> Result<Converted, Trouble> {
-    let read = |source: String| {
-        // The converted file may name it, and may be saved in another directory.
-        let path = std::path::absolute(&source).ok().filter(|_| !source.contains("://"));
-        let origin = path.map_or_else(|| source.clone(), |path| path.display().to_string());
-        let types = read_prices(&source, |text| InstanceTypes::read(&origin, text))?;
-        warn(&source, types.warnings());
-        Ok::<_, Trouble>(types)
-    };
-    let types = args.instance_types.map(read).transpose()?;
+fn from_karpenter(args: InitArgs, manifests: &Manifests) -> Result<Converted, CliError> {
+    let types = args.instance_types.as_deref().map(read_instance_types).transpose()?;
     let (objects, pods) = match manifests.objects() {
         Some(objects) => (objects, Survey::default()),
         None => {
-            let runtime = runtime()?;
+            let runtime = build_runtime()?;
             let connection = args.connection.into();
             let pools = runtime.block_on(objects(&connection));
-            let pools = pools.map_err(|error| trouble(format!("{error} [OSTLER-P622]")))?;
+            let pools = pools.map_err(|error| CliError::daemon(format!("{error} [OSTLER-P622]")))?;
             (pools, runtime.block_on(Survey::of(&connection)))
         }
     };
     let converted =
-        configuration(&objects, types.as_ref(), &pods).map_err(|invalid| manifests.refusal(&invalid))?;
+        configuration(&objects, types.as_ref(), &pods).map_err(|invalid| manifests.input_error(&invalid))?;
     converted
-        .ok_or_else(|| Trouble::BadInput("there is no NodePool of karpenter.sh/v1 to convert".to_owned()))
+        .ok_or_else(|| CliError::BadInput("there is no NodePool of karpenter.sh/v1 to convert".to_owned()))
 }
 
-/// Says what is doubtful in a table of prices.
-pub(crate) fn warn(source: &str, warnings: &[String]) {
+/// Reads the URL or file of `--instance-types`, and prints its warnings.
+fn read_instance_types(source: &str) -> Result<InstanceTypes, CliError> {
+    // The converted configuration may refer to the file and be saved in another directory, so make the path absolute.
+    let origin = match std::path::absolute(source) {
+        Ok(path) if !source.contains("://") => path.display().to_string(),
+        _ => source.to_owned(),
+    };
+    let types = read_prices(source, |text| InstanceTypes::read(&origin, text))?;
+    print_price_warnings(source, types.warnings());
+    Ok(types)
+}
+
+/// Prints the warnings about the price table from `source`.
+pub(crate) fn print_price_warnings(source: &str, warnings: &[String]) {
     for warning in warnings {
-        say(&format!("warning: {source}: {}", warning.replace(char::is_control, " ")));
+        print_stderr(&format!("warning: {source}: {}", warning.replace(char::is_control, " ")));
     }
 }
 
-/// Reads types and prices from a URL or a file.
-pub(crate) fn read_prices<T>(source: &str, read: impl Fn(&str) -> Result<T, String>) -> Result<T, Trouble> {
-    let refusal =
-        |why: String| Trouble::BadInput(format!("{source}: {}", why.replace(char::is_control, " ")));
+/// Fetches the text of a URL or a file with instance types and prices, and parses it with `parse`.
+pub(crate) fn read_prices<T>(source: &str, parse: impl Fn(&str) -> Result<T, String>) -> Result<T, CliError> {
+    let input_error =
+        |why: String| CliError::BadInput(format!("{source}: {}", why.replace(char::is_control, " ")));
     let text = if source.contains("://") {
-        let request = ureq::get(source).config().timeout_global(Some(TIMEOUT)).build();
-        let answer = request
-            .call()
-            .and_then(|mut answer| answer.body_mut().with_config().limit(BYTES_MAX).read_to_string());
-        answer.map_err(|error| refusal(format!("cannot fetch it: {error}")))?
+        let request = ureq::get(source).config().timeout_global(Some(DOWNLOAD_TIMEOUT)).build();
+        let response = request.call().and_then(|mut response| {
+            response.body_mut().with_config().limit(PRICES_BYTES_MAX).read_to_string()
+        });
+        response.map_err(|error| input_error(format!("cannot fetch it: {error}")))?
     } else {
-        files::prices(Path::new(source), BYTES_MAX)?
+        files::read_prices(Path::new(source), PRICES_BYTES_MAX)?
     };
-    read(&text).map_err(refusal)
+    parse(&text).map_err(input_error)
 }

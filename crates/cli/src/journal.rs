@@ -1,14 +1,14 @@
-//! `ostler journal`: what was decided and why.
+//! `ostler journal`: prints past decisions and their reasons, from a store or through a running Ostler's API.
 
 mod source;
 
-pub(crate) use source::Source;
+pub(crate) use source::JournalSource;
 
 use crate::api::Api;
 use crate::args::{Format, FormatArgs, StoreArgs, TargetArgs};
-use crate::exit::{Exit, Trouble};
-use crate::out::Out;
-use crate::{nearby, store};
+use crate::exit::{CliError, Exit};
+use crate::output::Output;
+use crate::{local_config, store};
 use clap::Args;
 use ostler_console::explain::kind_and_name;
 use ostler_console::{JournalLine, journal_line, utc};
@@ -17,8 +17,8 @@ use ostler_store::{JournalQuery, MAX_QUERY_LIMIT, Order, Subject};
 use std::thread::sleep;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Between two looks with `--follow`.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+/// How often `--follow` checks for new entries.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Arguments of `ostler journal`.
 #[derive(Debug, Args)]
@@ -31,10 +31,10 @@ pub(crate) struct JournalArgs {
     #[arg(long, value_name = "NAME")]
     workload: Option<String>,
     /// Show one subject only: `pod/NAME`, `node/NAME`, `instance:i-1`, `pool:cpu`, `provider:…`, `demand:…`, `workload`
-    #[arg(long, value_name = "KIND:ID", value_parser = subject)]
+    #[arg(long, value_name = "KIND:ID", value_parser = parse_subject)]
     subject: Option<Subject>,
     /// Show entries since a time (`2026-11-01T10:00:00Z`) or for the last `90s`, `10m`, `2h` or `1d`
-    #[arg(long, value_name = "WHEN", value_parser = since)]
+    #[arg(long, value_name = "WHEN", value_parser = parse_since)]
     since: Option<Timestamp>,
     /// Show at most this many entries, the newest ones
     #[arg(long, value_name = "N", default_value = "100", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_QUERY_LIMIT)))]
@@ -46,34 +46,36 @@ pub(crate) struct JournalArgs {
     format: FormatArgs,
 }
 
-/// Shows the newest entries, oldest first, one on a line.
-pub(crate) fn journal(args: &JournalArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    // A variable that is set for other commands does not replace a store, which can be read while Ostler is stopped.
+/// Runs `ostler journal`. It reads a local store if there is one and no flag selects a running Ostler.
+pub(crate) fn journal(args: &JournalArgs, out: &mut Output) -> Result<Exit, CliError> {
+    // `OSTLER_API` alone does not select the API. It may be set for other commands, and a store can be read while Ostler
+    // is stopped.
     if args.target.api.has_address_flag() || args.target.cluster.is_given() {
-        return list(&Source::Api(&Api::to_read(&args.target, None)?), args, out);
+        return print_journal(&JournalSource::Api(&Api::for_reading(&args.target, None)?), args, out);
     }
 
     match store::open(&args.store) {
-        Err(no_store @ Trouble::NoStore { .. }) => match ask_nearby_ostler(args, out) {
-            Err(Trouble::NoAnswer { .. }) => Err(no_store),
+        Err(no_store @ CliError::NoStore { .. }) => match print_from_default_api(args, out) {
+            Err(CliError::Unreachable { .. }) => Err(no_store),
             listed => listed,
         },
-        store => list(&Source::Store(&*store?), args, out),
+        store => print_journal(&JournalSource::Store(&*store?), args, out),
     }
 }
 
-/// Lists the journal of an Ostler that the user has not named, so it may be that of another configuration.
-fn ask_nearby_ostler(args: &JournalArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let api = Api::to_read(&args.target, None)?;
+/// Prints the journal of an Ostler that the user has not named, with a warning if it runs with another configuration.
+fn print_from_default_api(args: &JournalArgs, out: &mut Output) -> Result<Exit, CliError> {
+    let api = Api::for_reading(&args.target, None)?;
     if api.cluster().is_none()
         && let Ok(status) = api.status()
     {
-        nearby::warn_of_other_ostler(&api, &status, &args.target.api, None);
+        local_config::warn_of_other_ostler(&api, &status, &args.target.api, None);
     }
-    list(&Source::Api(&api), args, out)
+    print_journal(&JournalSource::Api(&api), args, out)
 }
 
-fn list(source: &Source<'_>, args: &JournalArgs, out: &mut Out) -> Result<Exit, Trouble> {
+/// Prints the newest `--limit` entries, oldest first. With `--follow`, it then polls for later entries.
+fn print_journal(source: &JournalSource<'_>, args: &JournalArgs, out: &mut Output) -> Result<Exit, CliError> {
     let mut query = JournalQuery {
         workload: args.workload.as_deref().map(WorkloadId::from),
         subject: args.subject.clone(),
@@ -81,40 +83,42 @@ fn list(source: &Source<'_>, args: &JournalArgs, out: &mut Out) -> Result<Exit, 
         limit: args.limit,
         ..JournalQuery::default()
     };
-    let mut newest = source.read(&query)?;
-    newest.reverse();
+    let mut records = source.read(&query)?;
+    records.reverse();
+
     query = JournalQuery { limit: MAX_QUERY_LIMIT, order: Order::OldestFirst, ..query };
     loop {
-        query.after_seq = newest.last().map_or(query.after_seq, |record| record.seq);
-        for record in newest {
-            show(&journal_line(record), args.format.format, out)?;
+        query.after_seq = records.last().map_or(query.after_seq, |record| record.seq);
+        for record in records {
+            print_entry(&journal_line(record), args.format.format, out)?;
         }
         out.flush()?;
         if !args.follow || out.is_closed() {
-            return Ok(Exit::Done);
+            return Ok(Exit::Success);
         }
-        sleep(LOOK_INTERVAL);
-        newest = match source.read(&query) {
-            Err(trouble) if trouble.may_pass() => Vec::new(),
+        sleep(POLL_INTERVAL);
+        records = match source.read(&query) {
+            Err(error) if error.is_transient() => Vec::new(),
             read => read?,
         };
     }
 }
 
-fn show(line: &JournalLine, format: Format, out: &mut Out) -> std::io::Result<()> {
+fn print_entry(line: &JournalLine, format: Format, out: &mut Output) -> std::io::Result<()> {
     match format {
         Format::Json => out.json_line(line),
-        Format::Text => out.line(&text(line)),
+        Format::Text => out.line(&format_entry(line)),
     }
 }
 
-/// One line; the message comes last, since it has no bound that a column could have.
-fn text(line: &JournalLine) -> String {
+/// Formats an entry as one line. The message comes last, because its length is unbounded.
+fn format_entry(line: &JournalLine) -> String {
     let JournalLine { at, workload, subject, code, message, .. } = line;
     format!("{}  {workload}  {subject}  {code}  {message}", utc(*at))
 }
 
-fn subject(text: &str) -> Result<Subject, String> {
+/// Parses `--subject`: `KIND/NAME`, `KIND:ID` or `workload`.
+fn parse_subject(text: &str) -> Result<Subject, String> {
     let (kind, id) = kind_and_name(text).or(text.split_once(':')).unwrap_or((text, ""));
     if kind.is_empty() || (id.is_empty() && kind != "workload") {
         return Err("write KIND:ID, such as `pool:cpu`".to_owned());
@@ -122,7 +126,9 @@ fn subject(text: &str) -> Result<Subject, String> {
     Ok(Subject { kind: kind.to_owned(), id: id.to_owned() })
 }
 
-fn since(text: &str) -> Result<Timestamp, String> {
+/// Parses `--since`: an RFC 3339 time, or a duration before now.
+fn parse_since(text: &str) -> Result<Timestamp, String> {
+    // humantime reads `10M` as ten months, but the user probably means minutes.
     if let Some(number) = text.strip_suffix('M').filter(|number| number.trim().parse::<u64>().is_ok()) {
         return Err(format!("write `{number}min` for minutes, or `{number}months`"));
     }

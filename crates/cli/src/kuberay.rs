@@ -1,8 +1,13 @@
-//! `ostler kuberay-autoscaler`: takes the place of `ray kuberay-autoscaler` in the head pod of a RayCluster.
+//! `ostler kuberay-autoscaler`: replaces `ray kuberay-autoscaler` in the head pod of a RayCluster.
+//!
+//! The process that KubeRay starts is only a supervisor. It runs the same command in a child process, which builds its
+//! configuration from the RayCluster and runs the daemon.
 
 use crate::args::{Format, PolicyName};
-use crate::exit::{Exit, Trouble};
-use crate::run::{Daemon, daemon, runtime, signalled, start_log, trouble};
+use crate::exit::{CliError, Exit};
+use crate::logging::init_logging;
+use crate::run::{DaemonInputs, run_daemon};
+use crate::runtime::{block_on_daemon, build_runtime, shutdown_signal};
 use clap::Args;
 use ostler_config::{
     Configuration, KubeConnection, KubeRayOptions, OrNever, Overrides, WorkloadKind, shadow_store,
@@ -17,11 +22,12 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Set for the process that does the work.
-const CHILD: &str = "OSTLER_KUBERAY_CHILD";
-const START_AGAIN: Duration = Duration::from_secs(1);
-/// Between two attempts to reach the head, which starts at the same time as Ostler.
-const HEAD_AGAIN: Duration = Duration::from_millis(200);
+/// The environment variable that tells the child process from the supervisor.
+const CHILD_VARIABLE: &str = "OSTLER_KUBERAY_CHILD";
+/// The pause before the supervisor restarts a child that has failed.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
+/// The pause between attempts to reach the Ray head, which starts at the same time as Ostler.
+const HEAD_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Arguments of `ostler kuberay-autoscaler`. KubeRay sets the first two.
 #[derive(Debug, Args)]
@@ -65,65 +71,73 @@ pub(crate) struct KubeRayArgs {
     log_format: Format,
 }
 
-pub(crate) fn run(args: KubeRayArgs) -> Result<Exit, Trouble> {
-    start_log(args.log_format, "info");
-    if std::env::var_os(CHILD).is_none() {
-        return runtime()?.block_on(supervise());
+/// Runs the supervisor, or the daemon if this process is the child.
+pub(crate) fn run(args: KubeRayArgs) -> Result<Exit, CliError> {
+    init_logging(args.log_format, "info");
+    if std::env::var_os(CHILD_VARIABLE).is_none() {
+        return build_runtime()?.block_on(supervise());
     }
-    // If the parent is killed, nobody would start this process again.
-    set_parent_process_death_signal(Some(Signal::KILL)).map_err(trouble)?;
-    crate::run::block_on_daemon(runtime()?, async {
-        let stopped = signalled()?;
+
+    // Exit together with the supervisor, so that the daemon never runs unsupervised.
+    set_parent_process_death_signal(Some(Signal::KILL)).map_err(CliError::daemon)?;
+    block_on_daemon(build_runtime()?, async {
+        let shutdown = shutdown_signal()?;
         let _hangups = ignore_hangups()?;
         let prepared = tokio::select! {
             prepared = prepare(args) => prepared?,
-            () = stopped => return Ok(Exit::Done),
+            () = shutdown => return Ok(Exit::Success),
         };
-        daemon(prepared).await
+        run_daemon(prepared).await
     })
 }
 
-/// The RayCluster is read again all the time, so SIGHUP has nothing to reload.
-fn ignore_hangups() -> Result<tokio::signal::unix::Signal, Trouble> {
-    signal(SignalKind::hangup()).map_err(trouble)
+/// Keeps SIGHUP from terminating the process. The RayCluster is watched continuously, so there is nothing to reload.
+fn ignore_hangups() -> Result<tokio::signal::unix::Signal, CliError> {
+    signal(SignalKind::hangup()).map_err(CliError::daemon)
 }
 
-/// Kubernetes does not restart the containers of a head pod, so Ostler runs in a child process, and is started again if it ends
-/// unexpectedly.
-async fn supervise() -> Result<Exit, Trouble> {
-    let stopped = signalled()?;
+/// Runs the daemon in a child process, restarts it if it fails, and stops it on SIGTERM or SIGINT. This is needed because
+/// Kubernetes does not restart the containers of a head pod.
+async fn supervise() -> Result<Exit, CliError> {
+    let shutdown = shutdown_signal()?;
     let _hangups = ignore_hangups()?;
-    let mut stopped = std::pin::pin!(stopped);
-    let program = std::env::current_exe().map_err(trouble)?;
+    let mut shutdown = std::pin::pin!(shutdown);
+    let program = std::env::current_exe().map_err(CliError::daemon)?;
     loop {
         let mut command = Command::new(&program);
-        let mut child = command.args(std::env::args_os().skip(1)).env(CHILD, "1").spawn().map_err(trouble)?;
+        let mut child = command
+            .args(std::env::args_os().skip(1))
+            .env(CHILD_VARIABLE, "1")
+            .spawn()
+            .map_err(CliError::daemon)?;
         let pid = child.id().and_then(|pid| Pid::from_raw(pid.cast_signed()));
         tokio::select! {
             status = child.wait() => {
-                let status = status.map_err(trouble)?;
+                let status = status.map_err(CliError::daemon)?;
                 if status.success() {
-                    return Ok(Exit::Done);
+                    return Ok(Exit::Success);
                 }
                 tracing::error!("Ostler exited unexpectedly ({status}); restarting it");
             }
-            () = &mut stopped => {
-                let _ = pid.map(|pid| kill_process(pid, Signal::TERM)); // it may have ended just now
-                child.wait().await.map_err(trouble)?;
-                return Ok(Exit::Done);
+            () = &mut shutdown => {
+                if let Some(pid) = pid {
+                    let _ = kill_process(pid, Signal::TERM); // The child may have exited just now.
+                }
+                child.wait().await.map_err(CliError::daemon)?;
+                return Ok(Exit::Success);
             }
         }
         tokio::select! {
-            () = tokio::time::sleep(START_AGAIN) => {}
-            () = &mut stopped => return Ok(Exit::Done),
+            () = tokio::time::sleep(RESTART_DELAY) => {}
+            () = &mut shutdown => return Ok(Exit::Success),
         }
     }
 }
 
-/// Waits until there is a RayCluster to read and a head to talk to.
-async fn prepare(args: KubeRayArgs) -> Result<Daemon, Trouble> {
+/// Builds the daemon's inputs. Waits until the RayCluster can be read and the head's GCS accepts connections.
+async fn prepare(args: KubeRayArgs) -> Result<DaemonInputs, CliError> {
     let store = if args.shadow { shadow_store(&args.store) } else { args.store.clone() };
-    let kubeconfig = certificates(&store).map_err(trouble)?;
+    let kubeconfig = write_certificate_kubeconfig(&store).map_err(CliError::daemon)?;
     let connection = KubeConnection { kubeconfig, context: None };
     let KubeRayArgs { give_up_after, mark_busy, unmark_after, .. } = args;
     let options = KubeRayOptions { give_up_after, mark_busy, unmark_after, connection };
@@ -131,68 +145,72 @@ async fn prepare(args: KubeRayArgs) -> Result<Daemon, Trouble> {
         address: args.address,
         store_path: Some(args.store),
         listen: Some(args.listen),
-        // Beside a shadow, Ray's own autoscaler needs the port.
-        metrics_port: Some(args.metrics_port).filter(|&port| port != 0 && !args.shadow),
+        // Ray's own autoscaler runs beside a shadow, and needs the metrics port itself.
+        metrics_port: if args.metrics_port == 0 || args.shadow { None } else { Some(args.metrics_port) },
         shadow: args.shadow,
         scoring: args.policy.map(Into::into),
         ..Overrides::default()
     };
+
     let source = RayClusterSource::open(&args.cluster_namespace, &args.cluster_name, options, overrides);
-    let source = source.map_err(trouble)?;
+    let source = source.map_err(CliError::daemon)?;
     let configuration = source.first().await;
     wait_for_head(&configuration).await;
     let reloads = source.watch(configuration.clone());
-    Ok(Daemon {
+    Ok(DaemonInputs {
         configuration,
         claimant: None,
         reloads,
-        record: None,
-        down: None,
+        record_dir: None,
+        down_command: None,
         adopt_options: String::new(),
         take_over: false,
     })
 }
 
-/// Listens on all addresses of the pod, as Ray's autoscaler does. Ostler also scales if that fails.
+/// Binds the metrics port on all addresses of the pod, as Ray's autoscaler does. Returns `None` if no port is configured,
+/// or if binding fails, which is only a warning.
 pub(crate) async fn metrics_listener(configuration: &Configuration) -> Option<TcpListener> {
     let WorkloadKind::Ray(ray) = &configuration.workloads.first()?.kind else { return None };
     let port = ray.metrics_port?;
 
-    // The first also takes IPv4, and fails in a pod without IPv6.
+    // The IPv6 wildcard also accepts IPv4. In a pod without IPv6 it cannot be bound, and the second address is used.
     let addresses: [SocketAddr; 2] =
         [(Ipv6Addr::UNSPECIFIED, port).into(), (Ipv4Addr::UNSPECIFIED, port).into()];
     let listener = TcpListener::bind(&addresses[..]).await;
     listener.inspect_err(|error| tracing::warn!("cannot serve the metrics on port {port}: {error}")).ok()
 }
 
-/// Until the head listens, there is nothing to scale, and nothing to warn about.
+/// Waits until the GCS accepts connections. Before that there is nothing to scale, and warnings would only be noise.
 async fn wait_for_head(configuration: &Configuration) {
     let Some(WorkloadKind::Ray(ray)) = configuration.workloads.first().map(|workload| &workload.kind) else {
         return;
     };
     tracing::info!(address = ray.address, "waiting for the Ray head");
     while TcpStream::connect(&ray.address).await.is_err() {
-        tokio::time::sleep(HEAD_AGAIN).await;
+        tokio::time::sleep(HEAD_RETRY_INTERVAL).await;
     }
 }
 
-/// Ray's variables for clusters whose API server wants a client certificate, as a kubeconfig beside the store. It contains paths, no keys.
-fn certificates(store: &Path) -> std::io::Result<Option<PathBuf>> {
-    const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+/// Translates Ray's `RAY_KUBERAY_*_PATH` variables, for API servers that require a client certificate, into a kubeconfig
+/// beside the store. The file holds only paths, not keys. Returns its path, or `None` if no such variable is set.
+fn write_certificate_kubeconfig(store: &Path) -> std::io::Result<Option<PathBuf>> {
+    const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-    let (certificate, key) =
-        (variable("RAY_KUBERAY_CLIENT_CERT_PATH"), variable("RAY_KUBERAY_CLIENT_KEY_PATH"));
+    let certificate = variable("RAY_KUBERAY_CLIENT_CERT_PATH");
+    let key = variable("RAY_KUBERAY_CLIENT_KEY_PATH");
     let authority = variable("RAY_KUBERAY_CA_CERT_PATH");
     if certificate.is_none() && key.is_none() && authority.is_none() {
         return Ok(None);
     }
+
     let host = variable("KUBERNETES_SERVICE_HOST").unwrap_or_else(|| "kubernetes.default".to_owned());
     let port = variable("KUBERNETES_SERVICE_PORT_HTTPS").unwrap_or_else(|| "443".to_owned());
     let host = if host.contains(':') { format!("[{host}]") } else { host };
-    let token = Some(format!("{ACCOUNT}/token")).filter(|path| Path::new(path).exists());
+    let token = Some(format!("{SERVICE_ACCOUNT_DIR}/token")).filter(|path| Path::new(path).exists());
     let cluster = json!({
         "server": format!("https://{host}:{port}"),
-        "certificate-authority": authority.unwrap_or_else(|| format!("{ACCOUNT}/ca.crt")),
+        "certificate-authority": authority.unwrap_or_else(|| format!("{SERVICE_ACCOUNT_DIR}/ca.crt")),
     });
     let kubeconfig = json!({
         "apiVersion": "v1",
@@ -202,8 +220,11 @@ fn certificates(store: &Path) -> std::io::Result<Option<PathBuf>> {
         "contexts": [{"name": "head", "context": {"cluster": "head", "user": "head"}}],
         "current-context": "head",
     });
+
     let path = store.with_extension("kubeconfig");
-    path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+    if let Some(directory) = path.parent() {
+        std::fs::create_dir_all(directory)?;
+    }
     std::fs::write(&path, kubeconfig.to_string())?;
     Ok(Some(path))
 }

@@ -1,79 +1,81 @@
-//! Takes the place of a stopped Ostler, for commands that change its store.
+//! Acquires the Leases and the store in place of a stopped Ostler, for `ostler down` and `ostler adopt`.
 
-use crate::exit::Trouble;
+use crate::exit::CliError;
 use crate::owner::Claimant;
-use crate::run::trouble;
 use ostler_config::{Configuration, StoreConfig, WorkloadKind};
 use ostler_daemon::{Heartbeat, Held, Standby};
 use ostler_store::{LeaderError, Store, Term};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Runs `work` while this process holds the Leases of the configuration. It waits for them only as long as an Ostler
-/// that has died may hold them.
+/// Runs `work` while this process holds the configuration's Leases. It waits for them for twice the longest Lease
+/// duration, which is enough for the Leases of a crashed Ostler to expire.
 pub(crate) async fn with_leases<T>(
     configuration: &Configuration,
-    work: impl AsyncFnOnce(&[Held], Heartbeat) -> Result<T, Trouble>,
-) -> Result<T, Trouble> {
+    work: impl AsyncFnOnce(&[Held], Heartbeat) -> Result<T, CliError>,
+) -> Result<T, CliError> {
     let duration = |kind: &WorkloadKind| match kind {
         WorkloadKind::Kubernetes(kind) => kind.lease.as_ref().map(|lease| lease.duration.0),
         _ => None,
     };
     let longest = configuration.workloads.iter().filter_map(|workload| duration(&workload.kind)).max();
-    let wait = Duration::from_millis(2 * longest.unwrap_or_default());
-    let (heartbeat, standby) = (Heartbeat::default(), Arc::new(Standby::default()));
-    let held =
-        match tokio::time::timeout(wait, ostler_daemon::lead(configuration, &heartbeat, &standby)).await {
-            Ok(held) => held.map_err(trouble)?,
-            Err(_) => return Err(why_not_leading(&standby)),
+    let timeout = Duration::from_millis(2 * longest.unwrap_or_default());
+
+    let heartbeat = Heartbeat::default();
+    let standby = Arc::new(Standby::default());
+    let leases =
+        match tokio::time::timeout(timeout, ostler_daemon::lead(configuration, &heartbeat, &standby)).await {
+            Ok(leases) => leases.map_err(CliError::daemon)?,
+            Err(_) => return Err(lease_timeout_error(&standby)),
         };
-    let result = work(&held, heartbeat).await;
-    for lease in held {
+    let result = work(&leases, heartbeat).await;
+    for lease in leases {
         lease.release().await;
     }
     result
 }
 
-fn why_not_leading(standby: &Standby) -> Trouble {
+/// The error for Leases that were not acquired in time: either the request failed, or another Ostler holds them.
+fn lease_timeout_error(standby: &Standby) -> CliError {
     match standby.failure() {
-        Some(failure) => Trouble::NoLease { failure },
-        None => Trouble::StillRunning { holder: "it holds the Lease".to_owned() },
+        Some(failure) => CliError::NoLease { failure },
+        None => CliError::StillRunning { holder: "it holds the Lease".to_owned() },
     }
 }
 
-/// Opens the store and becomes its only writer.
-pub(crate) async fn take_store(
+/// Opens the store and becomes its only writer. Returns the store and the fencing token for its commits.
+pub(crate) async fn acquire_store(
     configuration: &Configuration,
     claimant: &Claimant,
-    held: &[Held],
-) -> Result<(Box<dyn Store>, Term), Trouble> {
+    leases: &[Held],
+) -> Result<(Box<dyn Store>, Term), CliError> {
     let mut store = ostler_daemon::open_store(&configuration.store).await?;
-    let lease = ostler_daemon::lease(&configuration.store, held);
+    let lease = ostler_daemon::lease(&configuration.store, leases);
     let term = ostler_daemon::acquire(&mut *store, lease).await.map_err(|error| match error {
-        LeaderError::HeldBy { holder, .. } => Trouble::StillRunning { holder },
-        error => trouble(error),
+        LeaderError::HeldBy { holder, .. } => CliError::StillRunning { holder },
+        error => CliError::daemon(error),
     })?;
-    keep_if_usable(store, term, &configuration.store, configuration, Some(claimant))
+    validate_or_release(store, term, &configuration.store, configuration, Some(claimant))
 }
 
-/// Gives the store up again if the configuration would lose its machines, or if another configuration has become its
-/// owner while this process waited.
-pub(crate) fn keep_if_usable(
+/// Validates a store that was just acquired. Releases it and fails if another configuration file became its owner while
+/// this process waited, or if the configured providers would no longer find its machines.
+pub(crate) fn validate_or_release(
     mut store: Box<dyn Store>,
     term: Term,
     store_config: &StoreConfig,
     configuration: &Configuration,
     claimant: Option<&Claimant>,
-) -> Result<(Box<dyn Store>, Term), Trouble> {
+) -> Result<(Box<dyn Store>, Term), CliError> {
     let check = || {
         if let Some(claimant) = claimant {
             claimant.check_as_holder(store_config)?;
         }
-        ostler_daemon::check_sites(&*store, configuration).map_err(trouble)
+        ostler_daemon::check_sites(&*store, configuration).map_err(CliError::daemon)
     };
-    if let Err(refusal) = check() {
-        store.release(term).map_err(trouble)?;
-        return Err(refusal);
+    if let Err(error) = check() {
+        store.release(term).map_err(CliError::daemon)?;
+        return Err(error);
     }
     Ok((store, term))
 }

@@ -1,8 +1,8 @@
-//! `ostler completions`, `man` and `version`: what the command says about itself.
+//! `ostler completions`, `ostler man` and `ostler version`, whose output is generated from the clap definitions.
 
 use crate::args;
-use crate::exit::{Exit, Trouble};
-use crate::out::Out;
+use crate::exit::{CliError, Exit};
+use crate::output::Output;
 use clap::{Args, Command};
 use clap_complete::Shell;
 use clap_mangen::Man;
@@ -27,46 +27,54 @@ pub(crate) struct ManArgs {
     dir: Option<PathBuf>,
 }
 
-pub(crate) fn completions(args: &CompletionsArgs, out: &mut Out) -> Result<Exit, Trouble> {
+/// Prints the completion script for a shell.
+pub(crate) fn completions(args: &CompletionsArgs, out: &mut Output) -> Result<Exit, CliError> {
     // The generator panics if it cannot write, so it writes to memory.
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut args::command(), "ostler", &mut script);
     out.verbatim(&String::from_utf8_lossy(&script))?;
-    Ok(Exit::Done)
+    Ok(Exit::Success)
 }
 
-pub(crate) fn man(args: &ManArgs, out: &mut Out) -> Result<Exit, Trouble> {
+/// Prints one man page, or with `--dir` writes all of them to a directory.
+pub(crate) fn man(args: &ManArgs, out: &mut Output) -> Result<Exit, CliError> {
     let mut root = args::command().disable_help_subcommand(true);
     root.build();
     if let Some(dir) = &args.dir {
         let written = std::fs::create_dir_all(dir).and_then(|()| write_pages(&root, dir));
-        written.map_err(|error| Trouble::Unwritable { path: dir.clone(), error })?;
-        return Ok(Exit::Done);
+        written.map_err(|error| CliError::Unwritable { path: dir.clone(), error })?;
+        return Ok(Exit::Success);
     }
     let command = match &args.name {
         Some(name) => root
             .find_subcommand(name)
-            .ok_or_else(|| Trouble::Usage(format!("there is no command `{name}`")))?,
+            .ok_or_else(|| CliError::Usage(format!("there is no command `{name}`")))?,
         None => &root,
     };
-    out.verbatim(&page(command)?)?;
-    Ok(Exit::Done)
+    out.verbatim(&render_page(command)?)?;
+    Ok(Exit::Success)
 }
 
+/// Writes the man pages of a command and of all its subcommands.
 fn write_pages(command: &Command, dir: &Path) -> io::Result<()> {
-    std::fs::write(dir.join(Man::new(command.clone()).get_filename()), page(command)?)?;
-    command.get_subcommands().try_for_each(|below| write_pages(below, dir))
+    std::fs::write(dir.join(Man::new(command.clone()).get_filename()), render_page(command)?)?;
+    for subcommand in command.get_subcommands() {
+        write_pages(subcommand, dir)?;
+    }
+    Ok(())
 }
 
-fn page(command: &Command) -> io::Result<String> {
+/// Renders the man page of one command as roff.
+fn render_page(command: &Command) -> io::Result<String> {
     let mut roff = Vec::new();
     Man::new(command.clone()).source(concat!("Ostler ", env!("CARGO_PKG_VERSION"))).render(&mut roff)?;
-    // The generator has one heading for whatever follows the options, and would fill it as a paragraph.
+    // clap_mangen puts all text after the options under the heading EXTRA, and would reflow it. Rename the heading, and
+    // keep the line breaks of examples with `.nf`.
     let roff = String::from_utf8_lossy(&roff).replace(".SH EXTRA\nExamples:", ".SH EXAMPLES\n.nf");
     Ok(roff.replace(".SH EXTRA", ".SH NOTES"))
 }
 
-pub(crate) fn version(out: &mut Out) -> Result<Exit, Trouble> {
+pub(crate) fn version(out: &mut Output) -> Result<Exit, CliError> {
     out.verbatim(&args::command().render_version())?;
-    Ok(Exit::Done)
+    Ok(Exit::Success)
 }

@@ -1,15 +1,16 @@
-//! `ostler offerings`: the machines that pools with `requirements` may launch, and where their prices are from.
+//! `ostler offerings`: lists the offerings to which the `requirements` of pools expand, with the source of each price.
+//! An offering is one kind of machine that a pool can launch: an instance type, a capacity type and a zone.
 
 use crate::args::{FileArg, Format, FormatArgs};
 use crate::configuration::read_file;
-use crate::exit::{Exit, Trouble, say};
+use crate::exit::{CliError, Exit, print_stderr};
 use crate::files;
-use crate::out::Out;
-use crate::run::{runtime, trouble};
+use crate::output::Output;
+use crate::runtime::build_runtime;
 use crate::table::table;
 use clap::Args;
 use ostler_catalogue::{PricedType, Source};
-use ostler_config::{Overrides, WorkloadConfig};
+use ostler_config::{Configuration, Overrides};
 use ostler_model::{Labels, Millis, Offering, Resources, Timestamp};
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -34,81 +35,115 @@ pub(crate) struct OfferingsArgs {
     format: FormatArgs,
 }
 
-/// One offering, for programs.
+/// One offering in the JSON output.
 #[derive(Debug, Serialize)]
-struct Listed<'c> {
+struct JsonOffering<'c> {
     workload: &'c str,
     pool: &'c str,
-    /// As `ostler status` calls it.
+    /// The offering's id, as `ostler status` shows it.
     priced_type: &'c str,
     instance_type: &'c str,
     capacity_type: &'static str,
+    /// `None` if the offering is not tied to a zone.
     zone: Option<&'c str>,
     resources: &'c Resources,
-    /// What work can select.
+    /// The node labels that pods and tasks can select.
     labels: Labels,
+    /// The price per hour.
     price: f64,
-    /// In percent.
+    /// The discount, in percent.
     discount: u32,
+    /// Where the price is from.
     source: &'static str,
     /// When a live source last confirmed the price.
     priced_at: Option<Timestamp>,
 }
 
-/// The answer is no if there is nothing to list.
-pub(crate) fn offerings(args: &OfferingsArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let (text, env) = (files::config(&args.file)?, |name: &str| std::env::var(name).ok());
-    let overrides = Overrides { check_only: true, ..Overrides::default() };
-    let loaded = ostler_config::load(&text, &args.file, &env, &read_file, &overrides);
-    let loaded = loaded.map_err(|mistakes| Trouble::Configuration(mistakes.to_string()))?;
-    loaded.warnings.iter().for_each(|warning| say(&warning.to_string()));
-    let mut config =
-        runtime()?.block_on(ostler_daemon::with_node_pools(loaded.configuration)).map_err(trouble)?;
-    config.warnings.iter().for_each(|warning| say(&format!("warning: {warning}")));
-    if args.live {
-        let (priced, problems) = runtime()?.block_on(ostler_daemon::at_live_prices(&config));
-        problems
-            .iter()
-            .for_each(|(provider, problem)| say(&format!("warning: provider {provider}: {problem}")));
-        config = priced;
-    }
-    let problems = config.workloads.iter().flat_map(|workload| &workload.expansion.problems);
-    problems.for_each(|problem| say(&format!("warning: {problem}")));
-    let is_meant = |(offering, _): &(&Offering, &PricedType)| {
-        args.pool.as_deref().is_none_or(|name| offering.pool.name.as_str() == name)
-    };
-    let all: Vec<_> = config.workloads.iter().flat_map(of_workload).filter(is_meant).collect();
-    match args.format.format {
-        Format::Json => out.json(&all.iter().copied().map(listed).collect::<Vec<_>>())?,
-        Format::Text if all.is_empty() => out.line("There is no offering of a pool with `requirements`.")?,
-        Format::Text => {
-            let heads = [
-                "POOL", "TYPE", "CAPACITY", "ZONE", "CPU", "GiB", "GPU", "PODS", "PER HOUR", "SOURCE", "AGE",
-            ];
-            // The variants of an offering differ in nothing that the table shows.
-            let mut rows = all.clone();
-            rows.dedup_by_key(|(offering, priced_type)| {
-                (&offering.pool.workload, offering.pool.name.as_str(), &priced_type.identity)
-            });
-            out.lines(table(0, &heads, &rows.into_iter().map(row).collect::<Vec<_>>()))?;
-            let sources: BTreeSet<Source> =
-                all.iter().map(|(_, priced_type)| priced_type.priced.source).collect();
-            out.line("")?;
-            out.lines(sources.into_iter().map(|source| format!("{}: {}", source.name(), source.meaning())))?;
+/// An offering, with the catalogue entry from which it was expanded.
+#[derive(Clone, Copy)]
+struct PricedOffering<'c> {
+    offering: &'c Offering,
+    priced_type: &'c PricedType,
+}
+
+/// Runs `ostler offerings`. The result is negative if there is no offering to list.
+pub(crate) fn offerings(args: &OfferingsArgs, out: &mut Output) -> Result<Exit, CliError> {
+    let config = load_configuration(args)?;
+
+    let mut offerings = Vec::new();
+    for workload in &config.workloads {
+        for configured in &workload.offerings {
+            // Only the offerings of pools with `requirements` have a catalogue entry.
+            let offering = &configured.offering;
+            let Some(priced_type) = workload.expansion.offerings.get(&offering.id) else { continue };
+            if args.pool.as_deref().is_none_or(|name| offering.pool.name.as_str() == name) {
+                offerings.push(PricedOffering { offering, priced_type });
+            }
         }
     }
-    Ok(if all.is_empty() { Exit::No } else { Exit::Done })
+
+    match args.format.format {
+        Format::Json => out.json(&offerings.iter().copied().map(to_json).collect::<Vec<_>>())?,
+        Format::Text if offerings.is_empty() => {
+            out.line("There is no offering of a pool with `requirements`.")?
+        }
+        Format::Text => print_table(&offerings, out)?,
+    }
+    Ok(if offerings.is_empty() { Exit::Negative } else { Exit::Success })
 }
 
-fn of_workload(workload: &WorkloadConfig) -> impl Iterator<Item = (&Offering, &PricedType)> {
-    workload
-        .offerings
-        .iter()
-        .filter_map(|one| Some((&one.offering, workload.expansion.offerings.get(&one.offering.id)?)))
+/// Loads the configuration with the NodePools that it follows and, with `--live`, the providers' current prices. Prints
+/// all warnings.
+fn load_configuration(args: &OfferingsArgs) -> Result<Configuration, CliError> {
+    let text = files::read_config(&args.file)?;
+    let env = |name: &str| std::env::var(name).ok();
+    let overrides = Overrides { check_only: true, ..Overrides::default() };
+    let loaded = ostler_config::load(&text, &args.file, &env, &read_file, &overrides);
+    let loaded = loaded.map_err(|diagnostics| CliError::Configuration(diagnostics.to_string()))?;
+    for warning in &loaded.warnings {
+        print_stderr(&warning.to_string());
+    }
+
+    let mut config = build_runtime()?
+        .block_on(ostler_daemon::with_node_pools(loaded.configuration))
+        .map_err(CliError::daemon)?;
+    for warning in &config.warnings {
+        print_stderr(&format!("warning: {warning}"));
+    }
+
+    if args.live {
+        let (priced, problems) = build_runtime()?.block_on(ostler_daemon::at_live_prices(&config));
+        for (provider, problem) in &problems {
+            print_stderr(&format!("warning: provider {provider}: {problem}"));
+        }
+        config = priced;
+    }
+    for problem in config.workloads.iter().flat_map(|workload| &workload.expansion.problems) {
+        print_stderr(&format!("warning: {problem}"));
+    }
+    Ok(config)
 }
 
-fn listed<'c>((offering, priced_type): (&'c Offering, &'c PricedType)) -> Listed<'c> {
-    Listed {
+/// Prints the table of offerings, and below it the meaning of each price source that occurs.
+fn print_table(offerings: &[PricedOffering<'_>], out: &mut Output) -> std::io::Result<()> {
+    let headers =
+        ["POOL", "TYPE", "CAPACITY", "ZONE", "CPU", "GiB", "GPU", "PODS", "PER HOUR", "SOURCE", "AGE"];
+
+    // The variants of an offering differ in nothing that the table shows, so they share one row.
+    let mut distinct = offerings.to_vec();
+    distinct.dedup_by_key(|&mut PricedOffering { offering, priced_type }| {
+        (&offering.pool.workload, offering.pool.name.as_str(), &priced_type.identity)
+    });
+    out.lines(table(0, &headers, &distinct.into_iter().map(table_row).collect::<Vec<_>>()))?;
+
+    let sources: BTreeSet<Source> =
+        offerings.iter().map(|offering| offering.priced_type.priced.source).collect();
+    out.line("")?;
+    out.lines(sources.into_iter().map(|source| format!("{}: {}", source.name(), source.meaning())))
+}
+
+fn to_json(PricedOffering { offering, priced_type }: PricedOffering<'_>) -> JsonOffering<'_> {
+    JsonOffering {
         workload: offering.pool.workload.as_str(),
         pool: offering.pool.name.as_str(),
         priced_type: offering.id.as_str(),
@@ -129,12 +164,9 @@ fn listed<'c>((offering, priced_type): (&'c Offering, &'c PricedType)) -> Listed
     }
 }
 
-fn row((offering, priced_type): (&Offering, &PricedType)) -> Vec<String> {
-    let sum = |is_it: fn(&str) -> bool| -> f64 {
-        offering.resources.iter().filter(|(name, _)| is_it(name)).map(|(_, amount)| amount.to_f64()).sum()
-    };
-    let or_dash = |amount: f64| if amount > 0.0 { amount.to_string() } else { "-".to_owned() };
-    let (priced, zone) = (priced_type.priced, &priced_type.identity.zone);
+fn table_row(PricedOffering { offering, priced_type }: PricedOffering<'_>) -> Vec<String> {
+    let priced = priced_type.priced;
+    let zone = &priced_type.identity.zone;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let age = priced.at.map(|at| Millis::secs(now.saturating_sub(at.0 / 1000)).to_string());
     let discount = if priced.discount > 0 { format!(", {}% off", priced.discount) } else { String::new() };
@@ -143,12 +175,22 @@ fn row((offering, priced_type): (&Offering, &PricedType)) -> Vec<String> {
         offering.instance_type.clone(),
         priced_type.identity.capacity.to_string(),
         if zone.is_empty() { "any".to_owned() } else { zone.clone() },
-        or_dash(sum(|name| name.eq_ignore_ascii_case("cpu"))),
-        format!("{:.1}", sum(|name| name == "memory") / GIB),
-        or_dash(sum(|name| name == "GPU" || name.ends_with("/gpu"))),
-        or_dash(sum(|name| name == "pods")),
+        // Ray and Kubernetes name their resources differently: `CPU` and `cpu`, `GPU` and `nvidia.com/gpu`.
+        amount_or_dash(sum_resources(offering, |name| name.eq_ignore_ascii_case("cpu"))),
+        format!("{:.1}", sum_resources(offering, |name| name == "memory") / GIB),
+        amount_or_dash(sum_resources(offering, |name| name == "GPU" || name.ends_with("/gpu"))),
+        amount_or_dash(sum_resources(offering, |name| name == "pods")),
         offering.price.to_string(),
         format!("{}{discount}", priced.source.name()),
         age.unwrap_or_else(|| "-".to_owned()),
     ]
+}
+
+/// The total amount of the offering's resources whose name matches.
+fn sum_resources(offering: &Offering, matches: fn(&str) -> bool) -> f64 {
+    offering.resources.iter().filter(|(name, _)| matches(name)).map(|(_, amount)| amount.to_f64()).sum()
+}
+
+fn amount_or_dash(amount: f64) -> String {
+    if amount > 0.0 { amount.to_string() } else { "-".to_owned() }
 }

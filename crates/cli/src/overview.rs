@@ -1,9 +1,10 @@
-//! `ostler --help`: the commands that a newcomer needs, in groups, and all others by name.
+//! The command list of `ostler --help`: the most important subcommands in titled groups, and the others by name only.
 
 use crate::terminal::HELP;
 use clap::Command;
 use std::fmt::Write;
 
+/// The title and the subcommands of each group.
 const GROUPS: [(&str, &[&str]); 3] = [
     ("Try", &["demo", "savings"]),
     ("Set up", &["init", "check", "run", "handover"]),
@@ -11,9 +12,10 @@ const GROUPS: [(&str, &[&str]); 3] = [
 ];
 const NAMES_PER_LINE: usize = 10;
 
-/// Replaces the list of commands in the help. Completions and man pages still have all of them.
-pub(crate) fn grouped(root: Command) -> Command {
-    let (header, literal) = (HELP.get_header(), HELP.get_literal());
+/// Replaces clap's flat list of subcommands in the help. Completions and man pages are not affected.
+pub(crate) fn group_commands(root: Command) -> Command {
+    let header = HELP.get_header();
+    let literal = HELP.get_literal();
     let mut list = String::new();
     for (title, names) in GROUPS {
         let _ = writeln!(list, "{header}{title}:{header:#}");

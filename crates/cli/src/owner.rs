@@ -1,49 +1,50 @@
-//! A store belongs to one configuration file, its owner.
+//! Ties each store to one configuration file, its owner, and refuses commands that use it with another file.
 //!
 //! The default store is named after the file, so `prod/ostler.yaml` and `staging/ostler.yaml` lead to the same one.
-//! They may also have the same API address. These checks keep a command with one file away from the other's Ostler.
+//! They may also have the same API address. Without these checks, `ostler down` for staging could terminate the
+//! machines of production.
 
 mod path;
 mod record;
 
 use crate::args::{Cli, Command};
 use crate::configuration::ConfigurationArgs;
-use crate::exit::{Trouble, say};
+use crate::exit::{CliError, print_stderr};
 use crate::processes::{Process, lock_holder};
 use clap::Parser;
 use ostler_config::{Configuration, ProviderConfig, StoreConfig};
 use ostler_wire::Status;
-use record::Record;
+use record::OwnerRecord;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Once;
 
-/// What identifies a configuration.
+/// The identity of a configuration file.
 #[derive(Debug, Clone)]
 pub(crate) struct ConfigurationFile {
-    /// Absolute, but possibly through symbolic links.
+    /// The absolute path, in which symbolic links are not resolved.
     path: PathBuf,
     /// The cluster's name, for a Ray cluster file. `ray up` copies that file, so its path does not identify it.
     ray_cluster: Option<String>,
 }
 
 impl ConfigurationFile {
-    /// An `ostler.yaml` that the user has named.
-    pub(crate) fn at(file: &Path) -> Self {
+    /// The identity of the `ostler.yaml` at `file`.
+    pub(crate) fn from_path(file: &Path) -> Self {
         Self { path: path::absolute(file, &path::current_dir()), ray_cluster: None }
     }
 
-    /// A file that the user has named, and what was read from it.
-    pub(crate) fn loaded(file: &Path, is_ray: bool, configuration: &Configuration) -> Self {
-        let mut this = Self::at(file);
+    /// The identity of a file from which `configuration` was loaded. `is_ray` is true for a Ray cluster file.
+    pub(crate) fn from_loaded(file: &Path, is_ray: bool, configuration: &Configuration) -> Self {
+        let mut identity = Self::from_path(file);
         if is_ray {
-            this.ray_cluster = ray_cluster_name(configuration);
+            identity.ray_cluster = ray_cluster_name(configuration);
         }
-        this
+        identity
     }
 
     /// The file on the command line of an `ostler run` process that holds `store`.
-    fn of_process(process: Process, store: &Path) -> Option<Self> {
+    fn from_process(process: Process, store: &Path) -> Option<Self> {
         let Command::Run(run) = Cli::try_parse_from(process.arguments()).ok()?.command else { return None };
         let current_dir = std::fs::read_link(process.path("cwd")).ok()?;
 
@@ -63,8 +64,8 @@ impl ConfigurationFile {
             && !path::is_same_file(&self.path, &other.path)
     }
 
-    /// Whether `other` was at another path, and has been moved or deleted.
-    fn succeeds(&self, other: &Self) -> bool {
+    /// Whether this file replaces `other`, which was at another path and has been moved or deleted.
+    fn replaces(&self, other: &Self) -> bool {
         !self.is_same_ray_cluster(other) && self.path != other.path && !path::exists(&other.path)
     }
 
@@ -74,25 +75,27 @@ impl ConfigurationFile {
 
     /// The owner of the store in the file `store`, if it conflicts with this configuration.
     pub(crate) fn other_owner_of(&self, store: &Path) -> Option<Self> {
-        owner(store, lock_holder(store)).filter(|owner| self.conflicts_with(owner))
+        find_owner(store, lock_holder(store)).filter(|owner| self.conflicts_with(owner))
     }
 
     /// The file of the Ostler that sent this status, if it conflicts with this configuration.
     pub(crate) fn other_file_in(&self, status: &Status) -> Option<Self> {
-        let theirs = Self { path: path::from_text(status.configuration.as_ref()?), ray_cluster: None };
-        self.conflicts_with(&theirs).then_some(theirs)
+        let running = Self { path: path::from_text(status.configuration.as_ref()?), ray_cluster: None };
+        self.conflicts_with(&running).then_some(running)
     }
 
-    /// Refuses to act on the Ostler that sent this status, if it runs with another configuration.
-    pub(crate) fn check_answer(&self, status: &Status) -> Result<(), Trouble> {
+    /// Fails if the Ostler that sent `status` runs with another configuration.
+    pub(crate) fn check_running_file(&self, status: &Status) -> Result<(), CliError> {
         match self.other_file_in(status) {
-            Some(theirs) => Err(Trouble::OtherOstler { theirs: theirs.to_string(), given: self.to_string() }),
+            Some(running) => {
+                Err(CliError::OtherOstler { running: running.to_string(), given: self.to_string() })
+            }
             None => Ok(()),
         }
     }
 }
 
-/// `cluster_name` as a Ray cluster file has it. The workload's name is not enough: it is `a-b` for `a b` and for `a/b`.
+/// The `cluster_name` of a Ray cluster file. The workload's name would be ambiguous: it is `a-b` for both `a b` and `a/b`.
 fn ray_cluster_name(configuration: &Configuration) -> Option<String> {
     match configuration.providers.values().next() {
         Some(ProviderConfig::Ray(nodes)) => Some(nodes.cluster_name.clone()),
@@ -107,54 +110,55 @@ impl fmt::Display for ConfigurationFile {
     }
 }
 
-/// The configuration of a command that writes to a store or stops its Ostler.
+/// A configuration file that claims a store, on behalf of a command that writes to the store or stops its Ostler.
 #[derive(Debug, Clone)]
 pub(crate) struct Claimant {
     pub(crate) file: ConfigurationFile,
-    /// With `--store`, the user has chosen the store, whoever owns it.
+    /// Whether `--store` was given. The user has then chosen the store, whichever file owns it.
     has_store_flag: bool,
-    /// Replicas and administrators share a store in Kubernetes, each with their own copy of the file.
+    /// Whether the store is in Kubernetes. Replicas and administrators share it, each with their own copy of the file.
     has_store_in_kubernetes: bool,
 }
 
 impl Claimant {
     pub(crate) fn new(args: &ConfigurationArgs, configuration: &Configuration) -> Self {
         Self {
-            file: ConfigurationFile::loaded(args.path(), args.ray().is_some(), configuration),
+            file: ConfigurationFile::from_loaded(args.path(), args.ray().is_some(), configuration),
             has_store_flag: args.has_store(),
             has_store_in_kubernetes: configuration.store.kubernetes.is_some(),
         }
     }
 
-    /// Whether this command is never refused because of another file.
+    /// Whether the ownership checks are skipped for this command.
     pub(crate) const fn is_exempt(&self) -> bool {
         self.has_store_flag || self.has_store_in_kubernetes
     }
 
-    /// Refuses a store that belongs to another configuration. It writes nothing.
-    pub(crate) fn check(&self, store: &StoreConfig) -> Result<(), Trouble> {
+    /// Fails if the store belongs to another configuration. Writes nothing.
+    pub(crate) fn check(&self, store: &StoreConfig) -> Result<(), CliError> {
         self.check_held_by(store, lock_holder(&store.path))
     }
 
     /// The same as [`Self::check`], once this process holds the store and the owner can no longer change.
-    pub(crate) fn check_as_holder(&self, store: &StoreConfig) -> Result<(), Trouble> {
+    pub(crate) fn check_as_holder(&self, store: &StoreConfig) -> Result<(), CliError> {
         self.check_held_by(store, None)
     }
 
-    fn check_held_by(&self, store: &StoreConfig, holder: Option<Process>) -> Result<(), Trouble> {
+    /// `holder` is the `ostler run` process that has the store's lock, if there is one.
+    fn check_held_by(&self, store: &StoreConfig, holder: Option<Process>) -> Result<(), CliError> {
         if self.is_exempt() {
             return Ok(());
         }
-        match owner(&store.path, holder) {
-            Some(owner) if self.file.conflicts_with(&owner) => Err(Trouble::OtherOwner {
+        match find_owner(&store.path, holder) {
+            Some(owner) if self.file.conflicts_with(&owner) => Err(CliError::OtherOwner {
                 store: store.path.clone(),
                 owner: owner.to_string(),
                 given: self.file.to_string(),
             }),
-            Some(owner) if self.file.succeeds(&owner) => {
+            Some(owner) if self.file.replaces(&owner) => {
                 static WARNED: Once = Once::new();
                 WARNED.call_once(|| {
-                    say(&format!(
+                    print_stderr(&format!(
                         "warning: the store {} was last used with {owner}, which no longer exists. {} now controls its machines",
                         store.path.display(),
                         self.file
@@ -178,7 +182,7 @@ impl Claimant {
     ///
     /// # Errors
     /// The store belongs to another configuration, or the process is a service.
-    pub(crate) fn running_ostler(&self, store: &StoreConfig) -> Result<Option<Process>, Trouble> {
+    pub(crate) fn running_ostler(&self, store: &StoreConfig) -> Result<Option<Process>, CliError> {
         if store.kubernetes.is_some() {
             return Ok(None);
         }
@@ -190,13 +194,13 @@ impl Claimant {
         Ok(holder)
     }
 
-    /// Makes this configuration the owner of a store that this process holds.
-    pub(crate) fn record(&self, store: &StoreConfig) {
+    /// Makes this configuration the owner of a store that this process holds. A failure is only logged.
+    pub(crate) fn record_ownership(&self, store: &StoreConfig) {
         if store.kubernetes.is_some() {
             return;
         }
         let this_process = Process(std::process::id().cast_signed());
-        if let Err(error) = Record::write(&store.path, &self.file, this_process) {
+        if let Err(error) = OwnerRecord::write(&store.path, &self.file, this_process) {
             let location = record::location(&store.path);
             tracing::warn!(
                 "cannot write {}, so another configuration could take this store: {error}",
@@ -206,32 +210,34 @@ impl Claimant {
     }
 }
 
-/// Stops the Ostler that holds the store. One of release 0.6.0 has not recorded its file, so that is done here.
-pub(crate) fn stop_ostler(process: Process, store: &StoreConfig) -> Result<(), Trouble> {
-    let record = Record::read(&store.path).ok().flatten();
+/// Stops the Ostler that holds the store. Release 0.6.0 writes no owner record, so one is written for it first.
+pub(crate) fn stop_ostler(process: Process, store: &StoreConfig) -> Result<(), CliError> {
+    let record = OwnerRecord::read(&store.path).ok().flatten();
     if let Some(file) = unrecorded_file(process, &store.path, record.as_ref()) {
-        let _ = Record::write(&store.path, &file, process); // A full disk must not prevent the stop.
+        let _ = OwnerRecord::write(&store.path, &file, process); // A full disk must not prevent the stop.
     }
     process.stop("Ostler")
 }
 
 /// The configuration that the store belongs to. `holder` is the process that has the store's lock.
-fn owner(store: &Path, holder: Option<Process>) -> Option<ConfigurationFile> {
+fn find_owner(store: &Path, holder: Option<Process>) -> Option<ConfigurationFile> {
     // A damaged record must not keep the owner itself from starting. The next start replaces it.
-    let record = Record::read(store).unwrap_or_else(|error| {
+    let record = OwnerRecord::read(store).unwrap_or_else(|error| {
         static WARNED: Once = Once::new();
-        WARNED
-            .call_once(|| say(&format!("warning: ignoring {}: {error}", record::location(store).display())));
+        WARNED.call_once(|| {
+            print_stderr(&format!("warning: ignoring {}: {error}", record::location(store).display()))
+        });
         None
     });
     let unrecorded = holder.and_then(|process| unrecorded_file(process, store, record.as_ref()));
     unrecorded.or_else(|| record.map(|record| record.file()))
 }
 
-/// The file of a holder that did not write the record, because it is of release 0.6.0 or is just starting.
-fn unrecorded_file(holder: Process, store: &Path, record: Option<&Record>) -> Option<ConfigurationFile> {
+/// The configuration on the command line of `holder`, unless that process wrote the record. It has not written one if
+/// it is of release 0.6.0 or is still starting.
+fn unrecorded_file(holder: Process, store: &Path, record: Option<&OwnerRecord>) -> Option<ConfigurationFile> {
     if record.is_some_and(|record| record.process() == holder) {
         return None;
     }
-    ConfigurationFile::of_process(holder, store)
+    ConfigurationFile::from_process(holder, store)
 }

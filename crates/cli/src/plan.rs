@@ -1,10 +1,11 @@
-//! `ostler plan`: plans a recorded snapshot and changes nothing.
+//! `ostler plan`: runs the planner on a saved snapshot, and prints the plan or how it differs from the recorded one.
+//! It contacts no cluster or provider.
 
 use crate::args::{FileArg, Format, FormatArgs, PolicyName};
-use crate::difference::{Difference, difference, sections};
-use crate::exit::{Exit, Trouble};
+use crate::exit::{CliError, Exit};
 use crate::files;
-use crate::out::Out;
+use crate::output::Output;
+use crate::plan_diff::{Difference, diff_plans, sections};
 use crate::table::table;
 use clap::Args;
 use ostler_console::utc;
@@ -30,44 +31,46 @@ pub(crate) struct PlanArgs {
     format: FormatArgs,
 }
 
-/// Two plans, compared.
+/// The JSON output of `ostler plan --diff`.
 #[derive(Debug, Serialize)]
 struct Comparison {
-    /// Byte for byte?
+    /// Whether the two plans serialize to the same bytes.
     same: bool,
-    /// What differs in words. Empty although they differ: only details do.
+    /// The rows that differ. Can be empty although `same` is false, if only details differ that the tables omit.
     differences: Vec<Difference>,
 }
 
-/// Shows the plan, or what differs.
-pub(crate) fn plan(args: &PlanArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let recording = files::recording(&args.snapshot)?;
-    let planned = planned(&recording.snapshot, args.policy);
+/// Runs `ostler plan`. With `--diff`, the result is negative if the plans differ.
+pub(crate) fn plan(args: &PlanArgs, out: &mut Output) -> Result<Exit, CliError> {
+    let recording = files::read_recording(&args.snapshot)?;
+    let planned = run_planner(&recording.snapshot, args.policy);
     if !args.diff {
         match args.format.format {
             Format::Json => out.verbatim(&Recording::plan_text(&planned))?,
-            Format::Text => text(&recording.snapshot, &planned, out)?,
+            Format::Text => print_plan(&recording.snapshot, &planned, out)?,
         }
-        return Ok(Exit::Done);
+        return Ok(Exit::Success);
     }
-    let before = match (args.policy, recording.plan) {
-        (Some(_), _) => self::planned(&recording.snapshot, None),
+
+    // With `--policy`, the baseline is planned anew under the recorded policy, so that only the policy differs.
+    let baseline = match (args.policy, recording.plan) {
+        (Some(_), _) => run_planner(&recording.snapshot, None),
         (None, Some(recorded)) => recorded,
-        (None, None) => return Err(Trouble::NothingToCompare { path: args.snapshot.to_path_buf() }),
+        (None, None) => return Err(CliError::NothingToCompare { path: args.snapshot.to_path_buf() }),
     };
-    let words = Vocabulary::of(&recording.snapshot.policy);
-    let same = Recording::plan_text(&before) == Recording::plan_text(&planned);
-    let comparison = Comparison { same, differences: difference(&before, &planned, words) };
+    let vocabulary = Vocabulary::of(&recording.snapshot.policy);
+    let same = Recording::plan_text(&baseline) == Recording::plan_text(&planned);
+    let comparison = Comparison { same, differences: diff_plans(&baseline, &planned, vocabulary) };
     match args.format.format {
         Format::Json => out.json(&comparison)?,
         Format::Text if same => out.line("The plans are identical.")?,
-        Format::Text => differences_text(&comparison.differences, out)?,
+        Format::Text => print_differences(&comparison.differences, out)?,
     }
-    Ok(if same { Exit::Done } else { Exit::No })
+    Ok(if same { Exit::Success } else { Exit::Negative })
 }
 
-/// The plan under a policy, or under the snapshot's own.
-pub(crate) fn planned(snapshot: &Snapshot, policy: Option<PolicyName>) -> Plan {
+/// Plans a snapshot. If `policy` is given, it replaces the scoring policy of a Ray workload.
+pub(crate) fn run_planner(snapshot: &Snapshot, policy: Option<PolicyName>) -> Plan {
     let Some(policy) = policy else { return ostler_planner::plan(snapshot) };
     let mut snapshot = snapshot.clone();
     if let WorkloadPolicy::Ray(ray) = &mut snapshot.policy.workload {
@@ -76,30 +79,31 @@ pub(crate) fn planned(snapshot: &Snapshot, policy: Option<PolicyName>) -> Plan {
     ostler_planner::plan(&snapshot)
 }
 
-fn text(snapshot: &Snapshot, plan: &Plan, out: &mut Out) -> io::Result<()> {
-    let words = Vocabulary::of(&snapshot.policy);
+fn print_plan(snapshot: &Snapshot, plan: &Plan, out: &mut Output) -> io::Result<()> {
+    let vocabulary = Vocabulary::of(&snapshot.policy);
     out.line(&format!("Plan for {} at {}", snapshot.workload, utc(snapshot.now)))?;
     if let Some(hold) = &plan.report.hold {
         let why = Reason::WorkloadHeld { why: hold.clone() };
-        let text = why.text(words, snapshot.now);
+        let text = why.text(vocabulary, snapshot.now);
         out.line(&format!("Nothing is launched or removed: {text} [{}]", why.code()))?;
     }
     if plan.is_empty() {
         out.line("No changes.")?;
     }
     if let Some(last) = plan.report.last_launch.filter(|last| last.at == snapshot.now) {
-        out.line(&format!("Cost: {} for {}", words.nodes(last.quote.machines), last.quote))?;
+        out.line(&format!("Cost: {} for {}", vocabulary.nodes(last.quote.machines), last.quote))?;
     }
-    for section in sections(plan, words).iter().filter(|section| !section.rows.is_empty()) {
+
+    for section in sections(plan, vocabulary).iter().filter(|section| !section.rows.is_empty()) {
         out.line("")?;
         out.heading(section.title)?;
-        out.lines(table(2, section.heads, &section.rows))?;
+        out.lines(table(2, section.headers, &section.rows))?;
     }
     Ok(())
 }
 
-/// Lines with `-` are only in the first plan, lines with `+` only in the second.
-pub(crate) fn differences_text(differences: &[Difference], out: &mut Out) -> io::Result<()> {
+/// Prints differences like a diff: rows with `-` are only in the first plan, and rows with `+` only in the second.
+pub(crate) fn print_differences(differences: &[Difference], out: &mut Output) -> io::Result<()> {
     if differences.is_empty() {
         return out.line("The plans differ only in details. `--format json` shows them.");
     }

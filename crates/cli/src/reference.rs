@@ -1,4 +1,4 @@
-//! The page about the command line, made from the commands themselves.
+//! Generates `docs/reference/cli.md` from the clap definitions, and tests that the committed file is up to date.
 
 use clap::builder::Resettable::Reset;
 use clap::{Arg, Command};
@@ -6,13 +6,13 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// An option that so many commands share is described once.
-const COMMON: usize = 3;
+/// An option that at least this many subcommands share is described once, under "Common options".
+const COMMON_OPTION_USES_MIN: usize = 3;
 
-/// `UPDATE_DOCS=1` writes it.
+/// With `UPDATE_DOCS=1`, this test rewrites the file first.
 #[test]
 fn the_page_of_commands_is_fresh() {
-    let page = page();
+    let page = render_page();
     let path = "../../docs/reference/cli.md";
     if std::env::var_os("UPDATE_DOCS").is_some() {
         std::fs::write(path, &page).expect("the page can be written");
@@ -63,7 +63,7 @@ const ERRORS: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn the_list_of_errors_is_whole() {
+fn every_error_code_is_documented() {
     let sources = [include_str!("exit.rs"), include_str!("explain.rs")];
     let mut found: Vec<&str> =
         sources.iter().flat_map(|source| source.split("OSTLER-").skip(1)).map(|rest| &rest[..4]).collect();
@@ -73,7 +73,8 @@ fn the_list_of_errors_is_whole() {
     assert_eq!(found, listed);
 }
 
-fn page() -> String {
+/// Renders the whole reference as Markdown.
+fn render_page() -> String {
     let mut root = crate::args::command();
     root.build();
     let mut page = String::from(
@@ -85,7 +86,7 @@ fn page() -> String {
          In JSON, times and durations are milliseconds, and costs and prices are millionths: 269831 is 0.269831.\n",
     );
     let commands: Vec<Command> =
-        root.get_subcommands().filter(|one| one.get_name() != "help").cloned().collect();
+        root.get_subcommands().filter(|command| command.get_name() != "help").cloned().collect();
     let common = common_options(&commands);
     let list = Command::new("ostler").disable_help_flag(true).help_template("{options}").next_line_help(true);
     let _ = write!(page, "\n## Common options\n\n```text\n{}\n```\n", help(list.args(common.values())));
@@ -103,32 +104,36 @@ fn page() -> String {
     page
 }
 
-/// The options that several commands have with the same help, by that help. Of those with one name, the most common counts.
+/// The options that several subcommands share with the same help, keyed by [`option_key`]. If options with the same
+/// name differ in their help, only the most frequent one is included.
 fn common_options(commands: &[Command]) -> BTreeMap<String, Arg> {
-    let mut alike: BTreeMap<String, Vec<&Arg>> = BTreeMap::new();
+    let mut uses_by_key: BTreeMap<String, Vec<&Arg>> = BTreeMap::new();
     for option in commands.iter().flat_map(Command::get_arguments).filter(|arg| arg.get_long().is_some()) {
-        alike.entry(describe(option)).or_default().push(option);
+        uses_by_key.entry(option_key(option)).or_default().push(option);
     }
 
-    let mut groups: Vec<_> = alike.into_iter().filter(|(_, uses)| uses.len() >= COMMON).collect();
+    let mut groups: Vec<_> =
+        uses_by_key.into_iter().filter(|(_, uses)| uses.len() >= COMMON_OPTION_USES_MIN).collect();
     groups.sort_by_key(|(_, uses)| (uses[0].get_long(), Reverse(uses.len())));
     groups.dedup_by_key(|(_, uses)| uses[0].get_long());
-    groups.into_iter().map(|(text, uses)| (text, on_its_own(uses[0]))).collect()
+    groups.into_iter().map(|(text, uses)| (text, without_relations(uses[0]))).collect()
 }
 
-/// Without its ties to the other arguments of a command.
-fn on_its_own(option: &Arg) -> Arg {
-    let untied = option.clone().conflicts_with(Reset).requires(Reset).required_unless_present(Reset);
-    untied.group(Reset).required(false).help_heading(None).display_order(0)
+/// Copies an option without its conflicts, requirements and group, so that it can be shown outside its subcommand.
+fn without_relations(option: &Arg) -> Arg {
+    let standalone = option.clone().conflicts_with(Reset).requires(Reset).required_unless_present(Reset);
+    standalone.group(Reset).required(false).help_heading(None).display_order(0)
 }
 
-fn describe(option: &Arg) -> String {
+/// A key that is equal for two options if their name, help, defaults and possible values are.
+fn option_key(option: &Arg) -> String {
     let help = option.get_long_help().or(option.get_help()).map(ToString::to_string);
     format!("{option} {help:?} {:?} {:?}", option.get_default_values(), option.get_possible_values())
 }
 
+/// Appends the section of one subcommand. Its common options are only named, with a link to their description.
 fn write_command(page: &mut String, command: Command, common: &BTreeMap<String, Arg>) {
-    let is_common = |arg: &Arg| common.contains_key(&describe(arg));
+    let is_common = |arg: &Arg| common.contains_key(&option_key(arg));
     let names = command.get_arguments().filter(|arg| is_common(arg)).filter_map(Arg::get_long);
     let names: Vec<String> = names.filter(|&name| name != "help").map(|name| format!("`--{name}`")).collect();
 
@@ -140,9 +145,9 @@ fn write_command(page: &mut String, command: Command, common: &BTreeMap<String, 
     }
 }
 
-/// The long help, without what the environment of this run would put into it.
+/// Renders the long help at a fixed width, and without the current values of environment variables.
 fn help(command: Command) -> String {
-    let mut quiet = command.term_width(100).mut_args(|arg| arg.hide_env_values(true));
-    let text = quiet.render_long_help().to_string();
+    let mut command = command.term_width(100).mut_args(|arg| arg.hide_env_values(true));
+    let text = command.render_long_help().to_string();
     text.lines().map(str::trim_end).collect::<Vec<_>>().join("\n").trim_end().to_owned()
 }

@@ -1,10 +1,11 @@
-//! `ostler replay`: plans recordings again.
+//! `ostler replay`: runs the planner again on the snapshots of `ostler run --record`, and compares each new plan with
+//! the recorded one. With `--with`, it simulates the recording under another configuration instead.
 
 use crate::args::{FileArg, Format, FormatArgs, PolicyName};
-use crate::difference::{Difference, difference};
-use crate::exit::{Exit, Trouble, report};
-use crate::out::Out;
-use crate::plan::{differences_text, planned};
+use crate::exit::{CliError, Exit, report_error};
+use crate::output::Output;
+use crate::plan::{print_differences, run_planner};
+use crate::plan_diff::{Difference, diff_plans};
 use crate::sim::compare;
 use crate::{files, progress};
 use clap::Args;
@@ -33,99 +34,137 @@ pub(crate) struct ReplayArgs {
     format: FormatArgs,
 }
 
-/// One recording, planned again.
+/// The result for one snapshot, which is also one line of the JSON output.
 #[derive(Debug, Serialize)]
 struct Replayed {
     file: String,
-    /// Byte for byte? `None`: planning failed when it was recorded, and does not now.
+    /// Whether both plans serialize to the same bytes. `None` if planning failed when the snapshot was recorded.
     same: Option<bool>,
-    /// Machines wanted by the recorded plan and by the new one.
+    /// The number of machines that the recorded plan and the new plan launch.
     launches: [usize; 2],
-    /// Machines removed by the recorded plan and by the new one.
+    /// The number of machines that the recorded plan and the new plan remove.
     removals: [usize; 2],
     differences: Vec<Difference>,
-    /// Promises that the new plan would break.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    broken: Vec<String>,
+    /// The invariants that the new plan violates.
+    #[serde(rename = "broken", skip_serializing_if = "Vec::is_empty")]
+    violations: Vec<String>,
 }
 
-/// Shows which plans differ from the recorded ones. A recording that cannot be read costs only itself.
-pub(crate) fn replay(args: &ReplayArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    if let Some(other) = &args.with {
-        return compare::recordings(&args.path, other, args.chart.as_deref(), args.format.format, out);
+/// The sums over all snapshots, for the closing lines and the exit code.
+#[derive(Debug, Default)]
+struct ReplayTotals {
+    compared: usize,
+    different: usize,
+    with_violations: usize,
+    unreadable: usize,
+    recorded_launches: usize,
+    new_launches: usize,
+    recorded_removals: usize,
+    new_removals: usize,
+}
+
+impl ReplayTotals {
+    fn add(&mut self, replayed: &Replayed) {
+        self.compared += 1;
+        self.different += usize::from(replayed.same == Some(false));
+        self.with_violations += usize::from(!replayed.violations.is_empty());
+        self.recorded_launches += replayed.launches[0];
+        self.new_launches += replayed.launches[1];
+        self.recorded_removals += replayed.removals[0];
+        self.new_removals += replayed.removals[1];
     }
-    let (mut count, mut differ, mut broken, mut unreadable) = (0, 0, 0, 0);
-    let (mut launches, mut removals) = ([0; 2], [0; 2]);
-    let paths = files::recordings(&args.path)?;
-    for (n, path) in paths.iter().enumerate() {
-        progress::set(&format!("Replaying {} of {}", n + 1, paths.len()));
-        let replayed = match files::recording(path) {
-            Ok(recording) => again(path, &recording, args.policy),
-            Err(trouble) => {
-                report(&trouble);
-                unreadable += 1;
+
+    fn print(&self, out: &mut Output) -> std::io::Result<()> {
+        let mut summary = format!("{} plans compared, {} differ", self.compared, self.different);
+        if self.unreadable > 0 {
+            summary += &format!(", {} plan snapshots unreadable", self.unreadable);
+        }
+        out.line(&summary)?;
+        out.line(&format!("launches: {} recorded, {} now", self.recorded_launches, self.new_launches))?;
+        out.line(&format!("removals: {} recorded, {} now", self.recorded_removals, self.new_removals))
+    }
+}
+
+/// Runs `ostler replay`. A snapshot that cannot be read is reported and skipped, and makes the command fail at the end.
+pub(crate) fn replay(args: &ReplayArgs, out: &mut Output) -> Result<Exit, CliError> {
+    if let Some(other) = &args.with {
+        return compare::compare_recording(&args.path, other, args.chart.as_deref(), args.format.format, out);
+    }
+
+    let mut totals = ReplayTotals::default();
+    let paths = files::find_recordings(&args.path)?;
+    for (index, path) in paths.iter().enumerate() {
+        progress::set_text(&format!("Replaying {} of {}", index + 1, paths.len()));
+        let replayed = match files::read_recording(path) {
+            Ok(recording) => replay_recording(path, &recording, args.policy),
+            Err(error) => {
+                report_error(&error);
+                totals.unreadable += 1;
                 continue;
             }
         };
-        count += 1;
-        differ += usize::from(replayed.same == Some(false));
-        broken += usize::from(!replayed.broken.is_empty());
-        launches = [launches[0] + replayed.launches[0], launches[1] + replayed.launches[1]];
-        removals = [removals[0] + replayed.removals[0], removals[1] + replayed.removals[1]];
-        show(&replayed, args.format.format, out)?;
+        totals.add(&replayed);
+        print_replayed(&replayed, args.format.format, out)?;
     }
     if args.format.format == Format::Text {
-        let bad =
-            if unreadable > 0 { format!(", {unreadable} plan snapshots unreadable") } else { String::new() };
-        out.line(&format!("{count} plans compared, {differ} differ{bad}"))?;
-        out.line(&format!("launches: {} recorded, {} now", launches[0], launches[1]))?;
-        out.line(&format!("removals: {} recorded, {} now", removals[0], removals[1]))?;
+        totals.print(out)?;
     }
-    Ok(match (unreadable, differ + broken) {
-        (0, 0) => Exit::Done,
-        (0, _) => Exit::No,
-        _ => Exit::Trouble,
-    })
+
+    if totals.unreadable > 0 {
+        Ok(Exit::Failure)
+    } else if totals.different > 0 || totals.with_violations > 0 {
+        Ok(Exit::Negative)
+    } else {
+        Ok(Exit::Success)
+    }
 }
 
-fn again(path: &Path, recording: &Recording, policy: Option<PolicyName>) -> Replayed {
-    let now = planned(&recording.snapshot, policy);
+/// Plans one snapshot, compares the plan with the recorded one, and audits it.
+fn replay_recording(path: &Path, recording: &Recording, policy: Option<PolicyName>) -> Replayed {
+    let new_plan = run_planner(&recording.snapshot, policy);
     let recorded = recording.plan.as_ref();
-    let words = Vocabulary::of(&recording.snapshot.policy);
+    let vocabulary = Vocabulary::of(&recording.snapshot.policy);
     Replayed {
         file: path.file_name().map_or_else(String::new, |name| name.to_string_lossy().into_owned()),
-        same: recorded.map(|recorded| Recording::plan_text(recorded) == Recording::plan_text(&now)),
-        launches: [recorded.map_or(0, launches), launches(&now)],
-        removals: [recorded.map_or(0, removals), removals(&now)],
-        differences: recorded.map(|recorded| difference(recorded, &now, words)).unwrap_or_default(),
-        broken: ostler_audit::check(&recording.snapshot, &now).iter().map(ToString::to_string).collect(),
+        same: recorded.map(|recorded| Recording::plan_text(recorded) == Recording::plan_text(&new_plan)),
+        launches: [recorded.map_or(0, count_launches), count_launches(&new_plan)],
+        removals: [recorded.map_or(0, count_removals), count_removals(&new_plan)],
+        differences: recorded.map(|recorded| diff_plans(recorded, &new_plan, vocabulary)).unwrap_or_default(),
+        violations: ostler_audit::check(&recording.snapshot, &new_plan)
+            .iter()
+            .map(ToString::to_string)
+            .collect(),
     }
 }
 
-fn show(replayed: &Replayed, format: Format, out: &mut Out) -> std::io::Result<()> {
-    if format == Format::Text {
-        let line = |broken| format!("{} breaks a promise: {broken}", replayed.file);
-        out.lines(replayed.broken.iter().map(line))?;
+/// Prints the result for one snapshot. As text, a valid plan that equals the recorded one prints nothing.
+fn print_replayed(replayed: &Replayed, format: Format, out: &mut Output) -> std::io::Result<()> {
+    if format == Format::Json {
+        return out.json_line(replayed);
     }
-    match (format, replayed.same) {
-        (Format::Json, _) => out.json_line(replayed),
-        (Format::Text, Some(true)) => Ok(()),
-        (Format::Text, Some(false)) => {
+
+    for violation in &replayed.violations {
+        out.line(&format!("{} breaks a promise: {violation}", replayed.file))?;
+    }
+    match replayed.same {
+        Some(true) => Ok(()),
+        Some(false) => {
             out.line(&format!("{} differs", replayed.file))?;
-            differences_text(&replayed.differences, out)?;
+            print_differences(&replayed.differences, out)?;
             out.line("")
         }
-        (Format::Text, None) => {
+        None => {
             out.line(&format!("{}: planning failed when this was recorded, and works now", replayed.file))
         }
     }
 }
 
-fn launches(plan: &Plan) -> usize {
+fn count_launches(plan: &Plan) -> usize {
     plan.steps.iter().filter(|step| matches!(step.reason, Reason::Wanted { .. })).count()
 }
 
-fn removals(plan: &Plan) -> usize {
+/// Counts the instances that a plan removes. The removal of one instance may take several steps.
+fn count_removals(plan: &Plan) -> usize {
     let mut removed: Vec<_> =
         plan.steps.iter().filter(|step| matches!(step.reason, Reason::Removed { .. })).collect();
     removed.sort_by_key(|step| &step.instance);

@@ -1,10 +1,15 @@
-//! `ostler run`: the daemon.
+//! `ostler run`: starts the daemon in the foreground, and stops it on a signal or when it loses its Lease.
+//!
+//! [`run_daemon`] has the startup sequence, which `ostler kuberay-autoscaler` shares. The main loop itself is in the
+//! crate `ostler-daemon`.
 
-use crate::args::{Format, RunArgs};
-use crate::configuration::Files;
-use crate::exit::{Exit, Trouble};
-use crate::leadership::keep_if_usable;
+use crate::args::RunArgs;
+use crate::configuration::FileLoader;
+use crate::exit::{CliError, Exit};
+use crate::leadership::validate_or_release;
+use crate::logging::init_logging;
 use crate::owner::Claimant;
+use crate::runtime::{block_on_daemon, build_runtime, shutdown_signal};
 use ostler_config::{Configuration, Overrides};
 use ostler_console::ReadModel;
 use ostler_console::Tokens;
@@ -12,55 +17,51 @@ use ostler_daemon::{
     Claims, Connections, Heartbeat, Loss, Options, RealOutside, Reloads, Standby, StatusStore,
 };
 use ostler_http::Token;
-use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
-use tokio::runtime::Runtime;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
-/// A child that a killed Ostler was starting keeps its sockets until its `exec`.
-const ADDRESS_PATIENCE: Duration = Duration::from_secs(2);
+/// How long to retry if the API's address is in use. If an earlier Ostler was killed while it spawned a process, that
+/// child keeps the listening socket until its `exec`.
+const BIND_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a process that has stopped waits for its other threads, such as one that writes a recording.
-const THREADS_PATIENCE: Duration = Duration::from_secs(5);
-
-/// Runs until it is stopped.
-pub(crate) fn run(args: RunArgs) -> Result<Exit, Trouble> {
-    start_log(args.log_format, "info");
+/// Loads the configuration, and runs the daemon until it stops.
+pub(crate) fn run(args: RunArgs) -> Result<Exit, CliError> {
+    init_logging(args.log_format, "info");
     let overrides = Overrides {
         listen: args.listen,
         scoring: args.policy.map(Into::into),
         shadow: args.shadow,
         ..Overrides::default()
     };
-    let down = format!("ostler down {}", args.configuration.to_shell());
+    let down_command = format!("ostler down {}", args.configuration.to_shell());
     let listen = args.listen.map(|address| format!(" --listen {address}")).unwrap_or_default();
     let adopt_options = format!("{}{listen}", args.configuration.to_shell());
-    let files = Arc::new(Files::new(args.configuration.clone(), overrides));
-    let configuration = files.read().map_err(Trouble::Configuration)?;
+
+    let files = Arc::new(FileLoader::new(args.configuration.clone(), overrides));
+    let configuration = files.read().map_err(CliError::Configuration)?;
     let claimant = Claimant::new(&args.configuration, &configuration);
     claimant.check(&configuration.store_to_run())?;
-    block_on_daemon(runtime()?, async {
+
+    block_on_daemon(build_runtime()?, async {
         if let Some(secret) = args.admin_token_secret {
             let needs_file =
-                || Trouble::Usage("--admin-token-secret needs `api.admin_token_file`".to_owned());
+                || CliError::Usage("--admin-token-secret needs `api.admin_token_file`".to_owned());
             let file = configuration.api.admin_token_file.clone().ok_or_else(needs_file)?;
-            secret.copy_to(file).await.map_err(trouble)?;
+            secret.copy_to(file).await.map_err(CliError::daemon)?;
         }
         let reloads = ostler_daemon::watch(files);
-        daemon(Daemon {
+        run_daemon(DaemonInputs {
             configuration,
             claimant: Some(claimant),
             reloads,
-            record: args.record,
-            down: Some(down),
+            record_dir: args.record,
+            down_command: Some(down_command),
             adopt_options,
             take_over: args.take_over,
         })
@@ -68,35 +69,25 @@ pub(crate) fn run(args: RunArgs) -> Result<Exit, Trouble> {
     })
 }
 
-/// What the daemon needs to know, wherever its configuration comes from.
-pub(crate) struct Daemon {
+/// The inputs of [`run_daemon`].
+pub(crate) struct DaemonInputs {
     pub(crate) configuration: Configuration,
-    /// `None` if the configuration does not come from a file.
+    /// The configuration file that claims the store. `None` if the configuration does not come from a file.
     pub(crate) claimant: Option<Claimant>,
+    /// Receives the configuration whenever it changes.
     pub(crate) reloads: Reloads,
-    /// Directory for a record of every plan.
-    pub(crate) record: Option<PathBuf>,
-    /// The command that terminates all machines.
-    pub(crate) down: Option<String>,
+    /// The directory of `--record`, in which every plan is saved.
+    pub(crate) record_dir: Option<PathBuf>,
+    /// The `ostler down_command` command that terminates all machines, which is suggested in the last log line.
+    pub(crate) down_command: Option<String>,
     /// The options with which `ostler adopt` finds this Ostler.
     pub(crate) adopt_options: String,
-    /// Take over the workers of Ray's own autoscaler first.
+    /// Whether to take over the workers that Ray's own autoscaler launched.
     pub(crate) take_over: bool,
 }
 
-pub(crate) fn runtime() -> Result<Runtime, Trouble> {
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    runtime.map_err(|error| trouble(format!("the runtime cannot start: {error} [OSTLER-D010]")))
-}
-
-/// Runs a future that plans. Dropping the runtime instead would wait forever for a plan that hangs.
-pub(crate) fn block_on_daemon<T>(runtime: Runtime, daemon: impl Future<Output = T>) -> T {
-    let result = runtime.block_on(daemon);
-    runtime.shutdown_timeout(THREADS_PATIENCE);
-    result
-}
-
-/// A shadow may be given the file of a live Ostler, as when an upgrade of the chart ends shadow mode.
+/// Returns true, and logs a warning, if a shadow's admin token file does not exist. That is no error, because a shadow
+/// may be given the configuration of a live Ostler, as when a Helm upgrade ends shadow mode.
 fn is_missing_in_shadow(configuration: &Configuration, admin_token_file: &Path) -> bool {
     let is_missing = configuration.is_shadow() && !admin_token_file.exists();
     if is_missing {
@@ -108,43 +99,56 @@ fn is_missing_in_shadow(configuration: &Configuration, admin_token_file: &Path) 
     is_missing
 }
 
-pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
-    let Daemon { configuration, claimant, reloads, record, down, adopt_options, take_over } = this;
-    let shutdown = signalled()?;
+/// Starts the API, becomes the leader, acquires the store, and runs the main loop until a signal or the loss of a Lease.
+pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
+    let DaemonInputs { configuration, claimant, reloads, record_dir, down_command, adopt_options, take_over } =
+        inputs;
+    let shutdown = shutdown_signal()?;
     let mut shutdown = std::pin::pin!(shutdown);
     let heartbeat = Heartbeat::default();
+
+    // Serve the API first, so that a standby answers health checks while it waits for the Leases.
     let api = configuration.api.clone();
-    let follow = |file: Option<PathBuf>| {
-        file.map(Token::follow).transpose().map_err(|error| trouble(format!("{error} [OSTLER-D011]")))
+    let watch_token = |file: Option<PathBuf>| {
+        file.map(Token::follow)
+            .transpose()
+            .map_err(|error| CliError::daemon(format!("{error} [OSTLER-D011]")))
     };
     let admin_token_file = api.admin_token_file.filter(|file| !is_missing_in_shadow(&configuration, file));
-    let tokens = Tokens { read: follow(api.token_file)?, admin: follow(admin_token_file)? };
-    let listener = listen(api.listen).await.map_err(|error| {
+    let tokens = Tokens { read: watch_token(api.token_file)?, admin: watch_token(admin_token_file)? };
+    let listener = bind_with_retry(api.listen).await.map_err(|error| {
         let mut reason = error.to_string();
         if configuration.is_shadow() {
             reason.push_str(". A shadow beside another Ostler needs an address of its own");
         }
-        trouble(ostler_daemon::DaemonError::Listen { address: api.listen, reason })
+        CliError::daemon(ostler_daemon::DaemonError::Listen { address: api.listen, reason })
     })?;
     let address = listener.local_addr().unwrap_or(api.listen);
     let (stop, stopped) = watch::channel(false);
     let is_shadow = configuration.is_shadow();
     let store_config = configuration.store_to_run();
-    let store_file = store_config.kubernetes.is_none().then(|| store_config.path.clone());
+    let store_file = if store_config.kubernetes.is_none() { Some(store_config.path.clone()) } else { None };
     let configuration_file = claimant.as_ref().map(|claimant| claimant.file.to_string());
     let standby = Arc::new(Standby::new(address, store_file, configuration_file));
-    if let Some(scraped) = crate::kuberay::metrics_listener(&configuration).await {
-        tokio::spawn(ostler_console::serve_metrics(scraped, standby.clone(), until_true(stopped.clone())));
+    if let Some(metrics_listener) = crate::kuberay::metrics_listener(&configuration).await {
+        tokio::spawn(ostler_console::serve_metrics(
+            metrics_listener,
+            standby.clone(),
+            wait_until_set(stopped.clone()),
+        ));
     }
-    let console = tokio::spawn(ostler_console::serve(listener, standby.clone(), tokens, until_true(stopped)));
-    let held = tokio::select! {
-        held = ostler_daemon::lead(&configuration, &heartbeat, &standby) => held.map_err(trouble)?,
-        () = &mut shutdown => return Ok(Exit::Done),
+    let console =
+        tokio::spawn(ostler_console::serve(listener, standby.clone(), tokens, wait_until_set(stopped)));
+
+    // Wait until this process holds all Leases, and then until it is the store's only writer.
+    let leases = tokio::select! {
+        leases = ostler_daemon::lead(&configuration, &heartbeat, &standby) => leases.map_err(CliError::daemon)?,
+        () = &mut shutdown => return Ok(Exit::Success),
     };
     let store_path = store_config.path.clone();
-    let lease = ostler_daemon::lease(&store_config, &held);
-    let take_store = async {
-        let mut store = ostler_daemon::open_store(&store_config).await.map_err(trouble)?;
+    let lease = ostler_daemon::lease(&store_config, &leases);
+    let acquire_store = async {
+        let mut store = ostler_daemon::open_store(&store_config).await.map_err(CliError::daemon)?;
         let acquired = ostler_daemon::acquire(&mut *store, lease).await;
         // If an Ostler with another file has started at the same moment and won, the error should name that file.
         if acquired.is_err()
@@ -152,44 +156,51 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
         {
             claimant.check(&store_config)?;
         }
-        let term = acquired.map_err(trouble)?;
-        let (store, term) = keep_if_usable(store, term, &store_config, &configuration, claimant.as_ref())?;
-        // Only now, because a standby may have waited for weeks.
-        let followed = ostler_daemon::follow_node_pools(configuration, reloads).await.map_err(trouble)?;
-        Ok::<_, Trouble>((store, term, followed))
+        let term = acquired.map_err(CliError::daemon)?;
+        let (store, term) =
+            validate_or_release(store, term, &store_config, &configuration, claimant.as_ref())?;
+        // Read Karpenter's NodePools only now, because a standby may have waited for weeks.
+        let followed =
+            ostler_daemon::follow_node_pools(configuration, reloads).await.map_err(CliError::daemon)?;
+        Ok::<_, CliError>((store, term, followed))
     };
     let (store, term, (configuration, reloads)) = tokio::select! {
-        store = take_store => store?,
-        () = &mut shutdown => return Ok(Exit::Done),
+        store = acquire_store => store?,
+        () = &mut shutdown => return Ok(Exit::Success),
     };
-    let connections =
-        Arc::new(Connections::new(Arc::new(RealOutside::default()), configuration).map_err(trouble)?);
-    let takeover =
-        ostler_daemon::Takeover::begin(connections.clone(), &*store, take_over).await.map_err(trouble)?;
-    // Only a start that has passed every check makes its file the owner.
+
+    let connections = Arc::new(
+        Connections::new(Arc::new(RealOutside::default()), configuration).map_err(CliError::daemon)?,
+    );
+    let takeover = ostler_daemon::Takeover::begin(connections.clone(), &*store, take_over)
+        .await
+        .map_err(CliError::daemon)?;
+    // Only a start that has passed every check makes its configuration file the store's owner.
     if let Some(claimant) = &claimant {
-        claimant.record(&store_config);
+        claimant.record_ownership(&store_config);
     }
+
+    // Run the main loop until a signal arrives or a Lease is lost.
     let options = Options {
         connections,
         store,
         term,
         lease,
-        claims: Claims::of(&held),
+        claims: Claims::of(&leases),
         heartbeat,
-        record,
+        record: record_dir,
         rescue: store_path.with_extension("rescue"),
         reloads,
     };
     let mut last_status = None;
     let mut loss = None;
-    let ending = async {
+    let stop_condition = async {
         tokio::select! {
             () = shutdown => {}
-            lost = ostler_daemon::lost(&held) => loss = Some(lost),
+            lost = ostler_daemon::lost(&leases) => loss = Some(lost),
         }
     };
-    let ended = ostler_daemon::run(
+    let loop_result = ostler_daemon::run(
         options,
         |status: Arc<StatusStore>| {
             tracing::info!(api = %format!("http://{address}"), store = %store_path.display(), "Ostler is running");
@@ -199,36 +210,39 @@ pub(crate) async fn daemon(this: Daemon) -> Result<Exit, Trouble> {
             standby.lead(status);
             notify_ready();
         },
-        ending,
+        stop_condition,
     )
     .await;
-    for lease in held {
+
+    // Release the Leases even after an error, so that a standby need not wait for them to expire.
+    for lease in leases {
         lease.release().await;
     }
     let _ = stop.send(true);
     let _ = console.await;
-    ended.map_err(trouble)?;
+    loop_result.map_err(CliError::daemon)?;
     match loss {
-        // Nobody may lead now: whoever supervises this one is to start it again.
+        // There may be no leader now. Exit with an error, so that the supervisor restarts this process.
         Some(Loss::NotRenewed) => {
-            return Err(trouble(
+            return Err(CliError::daemon(
                 "the Lease could not be renewed in time, so this Ostler stopped before another one takes over. Check the \
                  connection to the API server and start Ostler again [OSTLER-D014]",
             ));
         }
         Some(Loss::Taken) => tracing::warn!("another Ostler is the leader now; stopping"),
-        // The machines that a shadow reports are somebody else's.
+        // The machines that a shadow reports belong to another autoscaler.
         None if is_shadow => tracing::info!("stopped"),
-        None => say_what_stays(last_status.as_deref(), down.as_deref()),
+        None => log_remaining_machines(last_status.as_deref(), down_command.as_deref()),
     }
-    Ok(Exit::Done)
+    Ok(Exit::Success)
 }
 
-async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
-    let until = Instant::now() + ADDRESS_PATIENCE;
+/// Binds the API's address, and retries for up to [`BIND_TIMEOUT`] while it is in use.
+async fn bind_with_retry(address: SocketAddr) -> io::Result<TcpListener> {
+    let deadline = Instant::now() + BIND_TIMEOUT;
     loop {
         match TcpListener::bind(address).await {
-            Err(error) if error.kind() == io::ErrorKind::AddrInUse && Instant::now() < until => {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse && Instant::now() < deadline => {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
             bound => return bound,
@@ -236,7 +250,7 @@ async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     }
 }
 
-/// Tells `ostler start`, or systemd for a unit of `Type=notify`, that Ostler runs.
+/// Sends systemd's readiness notification, for which `ostler start` and units of `Type=notify` wait.
 fn notify_ready() {
     let Some(path) = std::env::var_os("NOTIFY_SOCKET") else { return };
     if let Err(error) = UnixDatagram::unbound().and_then(|socket| socket.send_to(b"READY=1", path)) {
@@ -244,8 +258,9 @@ fn notify_ready() {
     }
 }
 
-/// Machines outlive Ostler, so that it can be restarted. Somebody who only tried it wants to end them.
-fn say_what_stays(status: Option<&StatusStore>, down: Option<&str>) {
+/// Logs how many machines keep running. They outlive Ostler so that it can be restarted, which may surprise a user who
+/// was only trying it, so the message also names the command that terminates them.
+fn log_remaining_machines(status: Option<&StatusStore>, down_command: Option<&str>) {
     let workloads = status.map(ReadModel::status).into_iter().flat_map(|status| status.workloads);
     let records = workloads.filter_map(|workload| workload.report).flat_map(|report| report.instances);
     match records.filter(|record| record.cloud.is_some()).count() {
@@ -253,76 +268,14 @@ fn say_what_stays(status: Option<&StatusStore>, down: Option<&str>) {
         count => tracing::info!(
             "stopped; {count} {} running, and Ostler takes over again when it restarts{}",
             if count == 1 { "machine keeps" } else { "machines keep" },
-            down.map(|down| format!(". To clean up: {down}")).unwrap_or_default()
+            down_command.map(|down_command| format!(". To clean up: {down_command}")).unwrap_or_default()
         ),
     }
 }
 
-pub(crate) fn trouble(error: impl std::fmt::Display) -> Trouble {
-    Trouble::Daemon(error.to_string())
-}
-
-async fn until_true(mut flag: watch::Receiver<bool>) {
+/// Completes when the flag is set, or when its sender is dropped.
+async fn wait_until_set(mut flag: watch::Receiver<bool>) {
     let _ = flag.wait_for(|stop| *stop).await;
-}
-
-/// Ends with the first signal that asks us to stop.
-pub(crate) fn signalled() -> Result<impl Future<Output = ()>, Trouble> {
-    let listen = |kind| {
-        signal(kind)
-            .map_err(|error| trouble(format!("cannot install signal handlers: {error} [OSTLER-D010]")))
-    };
-    let (mut terminate, mut interrupt) = (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
-    Ok(async move {
-        tokio::select! {
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
-        }
-    })
-}
-
-static LOG_IS_JSON: AtomicBool = AtomicBool::new(false);
-
-/// Logs a warning of several lines: as one JSON record, or line by line in text, which escapes line breaks.
-pub(crate) fn warn_in_lines(warning: &str) {
-    if LOG_IS_JSON.load(Ordering::Relaxed) {
-        return tracing::warn!("{warning}");
-    }
-    for line in warning.lines() {
-        tracing::warn!("{line}");
-    }
-}
-
-/// The log goes to stderr; `OSTLER_LOG` sets its filter. Names and messages come from outside: escaped, they cannot
-/// forge a line or steer a terminal.
-pub(crate) fn start_log(format: Format, filter: &str) {
-    use tracing_subscriber::field::MakeExt;
-    use tracing_subscriber::{EnvFilter, fmt};
-    // The Kubernetes client logs every failed request. Ostler reports what that means, once.
-    let filter = format!("{filter},kube_client::client=off,kube_runtime=off");
-    let filter = EnvFilter::try_from_env("OSTLER_LOG").unwrap_or_else(|_| EnvFilter::new(filter));
-    let builder = fmt().with_env_filter(filter).with_writer(std::io::stderr).with_target(false);
-    // Ostler outlives its terminal, and reporting a failed write to the same stderr would panic.
-    let builder = builder.log_internal_errors(false);
-    LOG_IS_JSON.store(matches!(format, Format::Json), Ordering::Relaxed);
-    match format {
-        Format::Text => {
-            let fields = fmt::format::debug_fn(|out, field, value| {
-                let name = if field.name() == "message" { String::new() } else { format!("{field}=") };
-                write!(out, "{name}{}", escaped(&format!("{value:?}")))
-            });
-            let ansi = crate::terminal::has_colour(&std::io::stderr());
-            builder.with_ansi(ansi).fmt_fields(fields.delimited(" ")).init();
-        }
-        Format::Json => builder.json().flatten_event(true).init(),
-    }
-}
-
-/// Control characters as Rust writes them: `\n`, `\u{1b}`.
-fn escaped(text: &str) -> String {
-    let each =
-        |c: char| if crate::terminal::is_unsafe(c) { c.escape_default().to_string() } else { c.to_string() };
-    text.chars().map(each).collect()
 }
 
 #[cfg(test)]
@@ -331,17 +284,12 @@ mod tests {
 
     #[tokio::test]
     async fn an_address_that_is_about_to_be_free_is_waited_for() {
-        let of_the_child = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-        let address = of_the_child.local_addr().expect("an address");
+        let child_listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = child_listener.local_addr().expect("an address");
         tokio::spawn(async move {
             tokio::time::sleep(Duration::from_millis(100)).await;
-            drop(of_the_child);
+            drop(child_listener);
         });
-        listen(address).await.expect("it is free after a moment");
-    }
-
-    #[test]
-    fn a_name_cannot_forge_a_line_of_the_log() {
-        assert_eq!(escaped("a\nERROR b\u{1b}[2J"), r"a\nERROR b\u{1b}[2J");
+        bind_with_retry(address).await.expect("it is free after a moment");
     }
 }

@@ -1,19 +1,21 @@
-//! `ostler savings`: what the nodes of a Kubernetes cluster cost now, and what Ostler's would. With `--from`, the same
-//! for a recorded time.
+//! `ostler savings`: compares what the nodes of a Kubernetes cluster cost now with what they would cost under Ostler.
+//!
+//! This file observes the cluster once and prints the estimate of `ostler-savings`. With `--from`, [`recording`]
+//! simulates a recorded period instead.
 
 mod comparison;
-mod page;
-mod past;
+mod html_report;
+mod messages;
+mod recording;
 mod simulations;
-mod wording;
 
 use crate::args::{Format, FormatArgs};
 use crate::configuration::{self, Source};
-use crate::exit::{Exit, Trouble, say};
-use crate::init::{ConnectionArgs, connection_of, read_prices, warn};
-use crate::out::Out;
+use crate::exit::{CliError, Exit, print_stderr};
+use crate::init::{ConnectionArgs, print_price_warnings, read_only_connection, read_prices};
+use crate::output::Output;
 use crate::progress;
-use crate::run::{runtime, trouble};
+use crate::runtime::build_runtime;
 use crate::table::{columns, table};
 use clap::{ArgGroup, Args};
 use ostler_catalogue::{Live, Prices};
@@ -29,14 +31,15 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Every setting at its default. The pool only makes the file valid.
+/// The configuration without `-f`: every setting has its default. The pool only makes the file valid.
 pub(crate) const DEFAULTS: &str = "
 workloads: {cluster: {kind: kubernetes, pools: {none: {provider: none, max: 0}}}}
 providers: {none: {type: kwok}}
 ";
-const COMMITMENTS: &str =
+/// The footnote below every estimate that has prices.
+const COMMITMENTS_NOTE: &str =
     "Savings Plans and Reserved Instances are not known, so their machines count at these prices too.";
-/// Entries of each list that are shown without `--verbose`.
+/// How many entries of each list are shown without `--verbose`.
 const LISTED_MAX: usize = 10;
 
 /// Arguments of `ostler savings`.
@@ -74,7 +77,7 @@ pub(crate) struct SavingsArgs {
     #[command(flatten)]
     connection: ConnectionArgs,
     /// Stop planning after this time, and report what has been reached
-    #[arg(long, value_name = "DURATION", default_value = "20s", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", default_value = "20s", value_parser = parse_duration)]
     time_limit: Duration,
     /// List every node
     #[arg(short, long)]
@@ -83,117 +86,137 @@ pub(crate) struct SavingsArgs {
     format: FormatArgs,
 }
 
-/// The JSON of `ostler savings`.
+/// The JSON output of `ostler savings`.
 #[derive(Serialize)]
 struct Estimate<'a> {
     #[serde(flatten)]
     savings: &'a Savings,
+    /// The autoscaler whose settings the estimate uses. `None` if it uses a file or the defaults.
     converted_from: Option<Autoscaler>,
 }
 
-/// A duration of at most a week.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+/// Parses a duration argument, such as `20s` or `15min`, of at most a week.
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     if text.contains('M') {
         return Err("`M` may mean minutes or months; write `min`".to_owned());
     }
     let duration = humantime::parse_duration(text).map_err(|error| error.to_string())?;
-    Some(duration)
-        .filter(|duration| duration.as_secs() <= 7 * 24 * 3600)
-        .ok_or_else(|| "it is longer than a week".to_owned())
+    if duration.as_secs() > 7 * 24 * 3600 {
+        return Err("it is longer than a week".to_owned());
+    }
+    Ok(duration)
 }
 
-/// The answer is no if there is no node to compare.
-pub(crate) fn savings(args: SavingsArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let read = |text: &str| Ok((Prices::read(text)?, ostler_catalogue::currency(text)));
-    let (mut given, currency) =
-        args.prices.as_deref().map(|source| read_prices(source, read)).transpose()?.unzip();
-    if let Some((source, prices)) = args.prices.as_deref().zip(given.as_ref()) {
-        warn(source, &prices.warnings);
-    }
-    if let Some(region) = &args.region {
-        given = given.map(|prices| prices.in_region(region));
+/// Runs `ostler savings`. The result is negative if there is no node to compare.
+pub(crate) fn savings(args: SavingsArgs, out: &mut Output) -> Result<Exit, CliError> {
+    let mut user_prices = None;
+    let mut currency = None;
+    if let Some(source) = &args.prices {
+        let (prices, detected_currency) =
+            read_prices(source, |text| Ok((Prices::read(text)?, ostler_catalogue::currency(text))))?;
+        print_price_warnings(source, &prices.warnings);
+        currency = detected_currency;
+        user_prices = Some(match &args.region {
+            Some(region) => prices.in_region(region),
+            None => prices,
+        });
     }
 
     if let Some(from) = &args.from {
-        return past::savings(&args, from, given.as_ref(), currency.flatten(), out);
+        return recording::savings(&args, from, user_prices.as_ref(), currency, out);
     }
 
-    let workload = workload(&args, given.as_ref())?;
-    // The runtime ends here, and with it the watches and their memory.
-    let mut question = runtime()?.block_on(ostler_daemon::observe_cluster(&workload)).map_err(trouble)?;
-    let converted_from = match connection_of(&workload).filter(|_| args.file.is_none()) {
-        Some(connection) => convert(&connection, &mut question, given.is_some())?,
-        None => None,
+    let workload = select_workload(&args, user_prices.as_ref())?;
+    // The runtime is dropped at the end of this statement, which stops the watches and frees their memory.
+    let mut input =
+        build_runtime()?.block_on(ostler_daemon::observe_cluster(&workload)).map_err(CliError::daemon)?;
+
+    // Without `-f`, estimate with the settings that would be converted from the cluster's current autoscaler.
+    let converted_from = match read_only_connection(&workload) {
+        Some(connection) if args.file.is_none() => {
+            apply_converted_settings(&connection, &mut input, user_prices.is_some())?
+        }
+        _ => None,
     };
 
-    let pricing = Pricing::of(given, &workload);
-    if pricing.needs_a_region(&question.cluster.nodes) {
-        return Err(no_region());
+    let pricing = Pricing::of(user_prices, &workload);
+    if pricing.needs_a_region(&input.cluster.nodes) {
+        return Err(missing_region_error());
     }
 
-    progress::set("Planning");
-    let savings = pricing.estimate(question, args.time_limit);
+    progress::set_text("Planning");
+    let savings = pricing.estimate(input, args.time_limit);
     match args.format.format {
         Format::Json => out.json(&Estimate { savings: &savings, converted_from })?,
-        Format::Text => show(&savings, converted_from, &args, out)?,
+        Format::Text => print_estimate(&savings, converted_from, &args, out)?,
     }
-    Ok(if savings.now.nodes == 0 { Exit::No } else { Exit::Done })
+    Ok(if savings.now.nodes == 0 { Exit::Negative } else { Exit::Success })
 }
 
-/// Gives the question the settings that a switch would install. Returns the autoscaler that they are from.
-fn convert(
+/// Replaces the policy and offerings of `input` with those converted from Karpenter or Cluster Autoscaler, and returns
+/// which of the two it was. Returns `None`, and changes nothing, if there are no usable settings to convert.
+fn apply_converted_settings(
     connection: &Connection,
-    question: &mut Question,
-    has_own_prices: bool,
-) -> Result<Option<Autoscaler>, Trouble> {
-    let warn = |text: &str| say(&format!("warning: {text}"));
-    let Some(conversion) = runtime()?.block_on(estimate::read(connection, warn)) else { return Ok(None) };
-
-    let nodes = Vec::from_iter(&question.cluster.nodes);
-    let converted = Converted::of(&conversion, &nodes, question.cluster.specs.iter(), has_own_prices);
-    let Ok(Some(Converted { from, policy, offerings })) = converted.inspect_err(|why| warn(&unusable(why)))
-    else {
+    input: &mut Question,
+    has_user_prices: bool,
+) -> Result<Option<Autoscaler>, CliError> {
+    let warn = |text: &str| print_stderr(&format!("warning: {text}"));
+    let Some(conversion) = build_runtime()?.block_on(estimate::read(connection, warn)) else {
         return Ok(None);
     };
 
-    question.policy = policy;
-    question.offerings = offerings;
-    question.is_converted = true;
-    Ok(Some(from))
+    let nodes = Vec::from_iter(&input.cluster.nodes);
+    let converted = match Converted::of(&conversion, &nodes, input.cluster.specs.iter(), has_user_prices) {
+        Ok(Some(converted)) => converted,
+        Ok(None) => return Ok(None),
+        Err(reason) => {
+            warn(&invalid_conversion_warning(&reason));
+            return Ok(None);
+        }
+    };
+
+    input.policy = converted.policy;
+    input.offerings = converted.offerings;
+    input.is_converted = true;
+    Ok(Some(converted.from))
 }
 
-fn unusable(why: &str) -> String {
+fn invalid_conversion_warning(reason: &str) -> String {
     format!(
         "Ostler's defaults are used, because the converted settings are invalid: {}",
-        why.replace(char::is_control, " ")
+        reason.replace(char::is_control, " ")
     )
 }
 
-fn no_region() -> Trouble {
-    Trouble::Usage(
+fn missing_region_error() -> CliError {
+    CliError::Usage(
         "the prices are for several regions, and no node has a zone; choose one with --region".to_owned(),
     )
 }
 
-fn workload(args: &SavingsArgs, given: Option<&Prices>) -> Result<WorkloadConfig, Trouble> {
+/// Loads the Kubernetes workload to estimate, from `-f` or else from [`DEFAULTS`], with prices for its offerings.
+fn select_workload(args: &SavingsArgs, user_prices: Option<&Prices>) -> Result<WorkloadConfig, CliError> {
     let path = args.file.as_deref();
     let mut file =
         configuration::load(path.map_or(Source::BuiltIn(DEFAULTS), Source::File), &Overrides::default())?;
     args.connection.apply_to_node_pools(&mut file);
-    let mut config = runtime()?.block_on(ostler_daemon::with_node_pools(file)).map_err(trouble)?;
-    // Adding the NodePools reads the file again, and the flags are not in it.
+    let mut config =
+        build_runtime()?.block_on(ostler_daemon::with_node_pools(file)).map_err(CliError::daemon)?;
+    // Adding the NodePools parses the file again, which discards the flags, so apply them a second time.
     args.connection.apply_to_node_pools(&mut config);
 
-    config.workloads.retain(|one| {
-        one.policy.kubernetes().is_some()
-            && args.workload.as_deref().is_none_or(|name| name == one.id.as_str())
+    config.workloads.retain(|workload| {
+        workload.policy.kubernetes().is_some()
+            && args.workload.as_deref().is_none_or(|name| name == workload.id.as_str())
     });
-    let Ok([mut workload]) = <[_; 1]>::try_from(priced(&config, given)?) else {
-        return Err(Trouble::Usage(
+    let Ok([mut workload]) = <[_; 1]>::try_from(priced_workloads(&config, user_prices)?) else {
+        return Err(CliError::Usage(
             "the configuration must have one workload of kind `kubernetes`, or --workload must name one"
                 .to_owned(),
         ));
     };
+
+    // The pool in `DEFAULTS` is only a placeholder.
     if path.is_none() {
         workload.offerings.clear();
     }
@@ -201,13 +224,16 @@ fn workload(args: &SavingsArgs, given: Option<&Prices>) -> Result<WorkloadConfig
     Ok(workload)
 }
 
-/// The workloads at live prices. Those of `--prices` stand in for what the providers would answer.
-fn priced(config: &Configuration, given: Option<&Prices>) -> Result<Vec<WorkloadConfig>, Trouble> {
-    let Some(prices) = given else {
-        let (config, problems) = runtime()?.block_on(ostler_daemon::at_live_prices(config));
-        problems
-            .iter()
-            .for_each(|(provider, problem)| say(&format!("warning: provider {provider}: {problem}")));
+/// The workloads with their offerings at the prices of `--prices`, or without those at the providers' current prices.
+fn priced_workloads(
+    config: &Configuration,
+    user_prices: Option<&Prices>,
+) -> Result<Vec<WorkloadConfig>, CliError> {
+    let Some(prices) = user_prices else {
+        let (config, problems) = build_runtime()?.block_on(ostler_daemon::at_live_prices(config));
+        for (provider, problem) in &problems {
+            print_stderr(&format!("warning: provider {provider}: {problem}"));
+        }
         return Ok(config.workloads);
     };
     let live = Live { prices: prices.clone().into(), ..Live::default() };
@@ -215,11 +241,12 @@ fn priced(config: &Configuration, given: Option<&Prices>) -> Result<Vec<Workload
     Ok(config.workloads.iter().map(|workload| workload.expanded(&live, &BTreeSet::new())).collect())
 }
 
-fn show(
+/// Prints the headline, the table of pools, the changes to nodes, and the footnotes.
+fn print_estimate(
     savings: &Savings,
     converted_from: Option<Autoscaler>,
     args: &SavingsArgs,
-    out: &mut Out,
+    out: &mut Output,
 ) -> io::Result<()> {
     if savings.now.nodes == 0 {
         out.line("There are no nodes to compare.")?;
@@ -232,62 +259,88 @@ fn show(
     if !savings.additions.is_empty() {
         out.line("With all of these:")?;
     }
-    let row = |name: &str, now: Size, ostler: Size| {
-        let both = |value: fn(Size) -> f64| format!("{:.0} → {:.0}", value(now), value(ostler));
-        let price = now
-            .price
-            .zip(ostler.price)
-            .map_or("-".to_owned(), |(now, ostler)| format!("{now:.2} → {ostler:.2}"));
-        vec![
-            name.to_owned(),
-            both(|size| size.nodes as f64),
-            both(|size| size.cpu),
-            both(|size| size.gibibytes()),
-            price,
-        ]
-    };
+
+    // Show the pools with the most cores first.
     let limit = if args.verbose { usize::MAX } else { LISTED_MAX };
-    let more =
-        |count: usize| (count > limit).then(|| format!("  … and {} more; -v lists them", count - limit));
     let mut pools: Vec<_> = savings.pools.iter().collect();
     pools.sort_by(|a, b| b.now.cpu.total_cmp(&a.now.cpu));
-    let rows: Vec<_> = pools.iter().take(limit).map(|pool| row(&pool.pool, pool.now, pool.ostler)).collect();
+    let rows: Vec<_> =
+        pools.iter().take(limit).map(|pool| pool_row(&pool.pool, pool.now, pool.ostler)).collect();
     out.lines(table(2, &["POOL", "NODES", "CORES", "MEMORY (GiB)", "PER HOUR"], &rows))?;
-    out.lines(more(pools.len()))?;
-    let mut list = |title: String, rows: Vec<Vec<String>>| {
-        if !rows.is_empty() {
-            out.lines(["", &title])?;
-            out.lines(columns(2, &rows[..rows.len().min(limit)]))?;
-        }
-        out.lines(more(rows.len()))
-    };
-    let removed = savings.removed.iter().map(|node| vec![node.to_string()]);
-    list(format!("Nodes that would be removed: {}", savings.removed.len()), removed.collect())?;
-    let launched = savings.launched.iter().map(|(kind, count)| vec![count.to_string(), kind.clone()]);
-    list(
-        format!("Nodes that would be launched: {}", savings.launched.values().sum::<usize>()),
-        launched.collect(),
-    )?;
-    let staying = savings.staying.iter().map(|one| vec![one.nodes.to_string(), one.example.clone()]);
-    list("Why the rest would stay, for example:".to_owned(), staying.collect())?;
+    out.lines(omitted_note(pools.len(), limit))?;
+
+    let removed: Vec<_> = savings.removed.iter().map(|node| vec![node.to_string()]).collect();
+    print_list(&format!("Nodes that would be removed: {}", savings.removed.len()), &removed, limit, out)?;
+
+    let launched: Vec<_> =
+        savings.launched.iter().map(|(kind, count)| vec![count.to_string(), kind.clone()]).collect();
+    let launched_count: usize = savings.launched.values().sum();
+    print_list(&format!("Nodes that would be launched: {launched_count}"), &launched, limit, out)?;
+
+    let kept: Vec<_> =
+        savings.staying.iter().map(|group| vec![group.nodes.to_string(), group.example.clone()]).collect();
+    print_list("Why the rest would stay, for example:", &kept, limit, out)?;
+
     out.lines(["", &format!("Pods that would move: {}", savings.moved_pods)])?;
+    print_footnotes(savings, converted_from, args, out)
+}
+
+/// A table row in which each cell shows the current value and that under Ostler, such as `12 → 9`.
+fn pool_row(name: &str, now: Size, ostler: Size) -> Vec<String> {
+    let format_change = |before: f64, after: f64| format!("{before:.0} → {after:.0}");
+    let price = match (now.price, ostler.price) {
+        (Some(now), Some(ostler)) => format!("{now:.2} → {ostler:.2}"),
+        _ => "-".to_owned(),
+    };
+    vec![
+        name.to_owned(),
+        format_change(now.nodes as f64, ostler.nodes as f64),
+        format_change(now.cpu, ostler.cpu),
+        format_change(now.gibibytes(), ostler.gibibytes()),
+        price,
+    ]
+}
+
+/// Prints a title and up to `limit` rows, or nothing if there are no rows.
+fn print_list(title: &str, rows: &[Vec<String>], limit: usize, out: &mut Output) -> io::Result<()> {
+    if !rows.is_empty() {
+        out.lines(["", title])?;
+        out.lines(columns(2, &rows[..rows.len().min(limit)]))?;
+    }
+    out.lines(omitted_note(rows.len(), limit))
+}
+
+/// The line that says how many of `count` rows were omitted. `None` if all were shown.
+fn omitted_note(count: usize, limit: usize) -> Option<String> {
+    (count > limit).then(|| format!("  … and {} more; -v lists them", count - limit))
+}
+
+/// Prints where the prices and settings are from, and how to get a better estimate.
+fn print_footnotes(
+    savings: &Savings,
+    converted_from: Option<Autoscaler>,
+    args: &SavingsArgs,
+    out: &mut Output,
+) -> io::Result<()> {
+    let has_prices = savings.now.price.is_some();
     out.lines(savings.prices.iter().map(|source| format!("Prices: {source}")))?;
-    let hints = [
-        (
-            !savings.settled,
-            "The cluster had not settled when the estimate ended. --time-limit allows more time.",
-        ),
-        (savings.now.price.is_none() && args.prices.is_none(), "To compare costs, pass --prices."),
-        (
-            savings.now.price.is_none() && args.prices.is_some(),
-            "--prices has none of the nodes' instance types in their region.",
-        ),
-        (
-            args.file.is_none() && converted_from.is_none(),
-            "The first line keeps the types that run now, and the size of each node group. It uses Ostler's defaults. -f uses the pools and settings of a file.",
-        ),
-    ];
-    out.lines(hints.into_iter().filter_map(|(applies, hint)| applies.then_some(hint)))?;
-    out.lines(converted_from.map(wording::basis))?;
-    out.lines(savings.now.price.map(|_| COMMITMENTS))
+    if !savings.settled {
+        out.line("The cluster had not settled when the estimate ended. --time-limit allows more time.")?;
+    }
+    if !has_prices {
+        out.line(match args.prices {
+            None => "To compare costs, pass --prices.",
+            Some(_) => "--prices has none of the nodes' instance types in their region.",
+        })?;
+    }
+
+    if let Some(autoscaler) = converted_from {
+        out.line(messages::converted_settings_note(autoscaler))?;
+    } else if args.file.is_none() {
+        out.line("The first line keeps the types that run now, and the size of each node group. It uses Ostler's defaults. -f uses the pools and settings of a file.")?;
+    }
+    if has_prices {
+        out.line(COMMITMENTS_NOTE)?;
+    }
+    Ok(())
 }

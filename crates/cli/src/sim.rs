@@ -1,13 +1,16 @@
-//! `ostler sim`: plays scenarios in a simulated cluster.
+//! `ostler sim`: runs scenario files in a simulated cluster, and checks their expectations.
+//!
+//! With `--compare`, it runs each scenario under several settings instead ([`compare`]). With `--from`, it converts a
+//! recording to a scenario.
 
 mod chart;
 pub(crate) mod compare;
 mod variant;
 
 use crate::args::{Format, FormatArgs};
-use crate::exit::{Exit, Trouble, say};
-use crate::histories::{self, Passes};
-use crate::out::Out;
+use crate::exit::{CliError, Exit, print_stderr};
+use crate::histories::{self, ReadSnapshots};
+use crate::output::Output;
 use crate::{files, progress};
 use clap::Args;
 use ostler_model::{Millis, OfferingId};
@@ -15,12 +18,13 @@ use ostler_sim::recorded;
 use ostler_sim::{Broken, Line, Remaining, START, Score, Simulation, load_scenario};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::{Path, PathBuf};
 use variant::Variants;
 
-/// Lines of a timeline that are shown.
+/// How many lines of a timeline are shown without `--full-timeline`.
 const LINES_MAX: usize = 500;
-/// Only so many reasons are shown for the machines that remain at the end.
+/// How many groups of the machines that remain at the end are listed with their reason.
 const REASONS_MAX: usize = 10;
 
 /// Arguments of `ostler sim`.
@@ -35,7 +39,7 @@ pub(crate) struct SimArgs {
     /// Compare different settings, separated by commas: scoring policies (`ray-exact,ray`), expanders
     /// (`cost,least-waste`), settings of the workload (`policy.idle_timeout=1min`, `pools.spot.max=0`), several of them at once
     /// (`A=1+B=2`), or the workloads of another file (`ostler.yaml`)
-    #[arg(long, value_name = "A,B,…", value_parser = Variants::read)]
+    #[arg(long, value_name = "A,B,…", value_parser = Variants::parse)]
     compare: Option<Variants>,
     /// Also draw the comparison as an SVG file
     #[arg(long, value_name = "FILE.svg", requires = "compare")]
@@ -50,120 +54,128 @@ pub(crate) struct SimArgs {
     format: FormatArgs,
 }
 
-/// A scenario that was played.
+/// The result of one scenario, which is also one line of the JSON output.
 #[derive(Debug, Serialize)]
-struct Played {
+struct ScenarioResult {
     file: String,
     passed: bool,
-    /// What is not as expected.
+    /// The file's errors, or else the violated invariant and the unmet expectations.
     problems: Vec<String>,
-    /// Absent if the file is not valid.
+    /// Cost, waiting times and utilization. `None` if the file is invalid.
     score: Option<Score>,
-    /// The machines at the end, by pool or offering.
+    /// The number of machines of each offering at the end.
     machines: BTreeMap<OfferingId, u32>,
     #[serde(skip)]
-    story: Vec<Line>,
+    timeline: Vec<Line>,
+    /// The machines at the end, grouped by offering and by why they were kept.
     #[serde(skip)]
     remaining: Vec<Remaining>,
 }
 
-/// Plays all scenarios, whatever becomes of one.
-pub(crate) fn sim(args: &SimArgs, out: &mut Out) -> Result<Exit, Trouble> {
+/// Runs `ostler sim`. A scenario that fails does not stop the others, but makes the result negative.
+pub(crate) fn sim(args: &SimArgs, out: &mut Output) -> Result<Exit, CliError> {
     if let Some(recordings) = &args.from {
-        let recorded = histories::read(recordings, Passes::Always)?;
-        for flaw in &recorded.flaws {
-            say(&format!("warning: {flaw}"));
+        let recorded = histories::read(recordings, ReadSnapshots::Always)?;
+        for warning in &recorded.warnings {
+            print_stderr(&format!("warning: {warning}"));
         }
         out.verbatim(&recorded::scenario(&recorded.histories))?;
-        return Ok(Exit::Done);
+        return Ok(Exit::Success);
     }
-    let files = files::scenarios(&[args.paths.as_slice(), &args.file].concat())?;
+
+    let files = files::find_yaml_files(&[args.paths.as_slice(), &args.file].concat())?;
     if let Some(variants) = &args.compare {
-        return compare::files(&files, variants, args.chart.as_deref(), args.format.format, out);
+        return compare::compare_scenarios(&files, variants, args.chart.as_deref(), args.format.format, out);
     }
+
     let lines_max = if args.full_timeline { usize::MAX } else { LINES_MAX };
     let mut failed = 0;
     for file in &files {
-        let played = play(file)?;
-        failed += usize::from(!played.passed);
-        match args.format.format {
-            Format::Json => out.json_line(&played)?,
-            Format::Text => show(&played, files.len() == 1, lines_max, out)?,
+        let result = run_scenario(file)?;
+        failed += usize::from(!result.passed);
+        match (args.format.format, &result.score) {
+            (Format::Json, _) => out.json_line(&result)?,
+            (Format::Text, Some(score)) if files.len() == 1 => print_details(&result, score, lines_max, out)?,
+            (Format::Text, _) => print_verdict(&result, out)?,
         }
         out.flush()?;
     }
     if args.format.format == Format::Text {
         out.line(&format!("{} passed, {failed} failed", files.len() - failed))?;
     }
-    Ok(if failed == 0 { Exit::Done } else { Exit::No })
+    Ok(if failed == 0 { Exit::Success } else { Exit::Negative })
 }
 
-fn play(path: &Path) -> Result<Played, Trouble> {
-    let text = files::config(path)?;
+/// Loads and simulates a scenario. An invalid file is a failed scenario, and only an unreadable one is an error.
+fn run_scenario(path: &Path) -> Result<ScenarioResult, CliError> {
+    let text = files::read_config(path)?;
     let file = path.display().to_string();
     let scenario = match load_scenario(&text, path) {
         Ok(scenario) => scenario,
-        Err(mistakes) => {
-            let problems = vec![mistakes.to_string()];
-            return Ok(Played {
+        Err(diagnostics) => {
+            let problems = vec![diagnostics.to_string()];
+            return Ok(ScenarioResult {
                 file,
                 passed: false,
                 problems,
                 score: None,
                 machines: BTreeMap::new(),
-                story: Vec::new(),
+                timeline: Vec::new(),
                 remaining: Vec::new(),
             });
         }
     };
+
     let end = scenario.end;
     let mut simulation = Simulation::new(scenario);
     simulation.trace.story = Some(Vec::new());
     simulation.world.measure_use = true;
-    let broken = run(&mut simulation, end).err().map(|broken| format!("Ostler broke a promise {broken}"));
-    let problems: Vec<String> = broken.into_iter().chain(simulation.unmet()).collect();
+
+    let mut problems = Vec::new();
+    if let Err(violation) = run_with_progress(&mut simulation, end) {
+        problems.push(format!("Ostler broke a promise {violation}"));
+    }
+    problems.extend(simulation.unmet());
     let score = Some(Score::of(&simulation.world));
-    let story = simulation.trace.story.take().unwrap_or_default();
-    Ok(Played {
+    let timeline = simulation.trace.story.take().unwrap_or_default();
+    Ok(ScenarioResult {
         file,
         passed: problems.is_empty(),
         problems,
         score,
         machines: simulation.world.fleet(),
-        story,
+        timeline,
         remaining: simulation.remaining(),
     })
 }
 
-/// Runs to the end, and shows how far it has come.
-fn run(simulation: &mut Simulation, end: Millis) -> Result<(), Broken> {
-    (1..=100).try_for_each(|percent| {
-        progress::set(&format!("Simulating, {} %", percent - 1));
-        simulation.run_until(START + Millis(end.0 * percent / 100))
-    })
+/// Simulates until `end` in steps of 1 %, to update the progress line. Stops at the first violated invariant.
+fn run_with_progress(simulation: &mut Simulation, end: Millis) -> Result<(), Broken> {
+    for percent in 1..=100 {
+        progress::set_text(&format!("Simulating, {} %", percent - 1));
+        simulation.run_until(START + Millis(end.0 * percent / 100))?;
+    }
+    Ok(())
 }
 
-/// The only scenario with its timeline, one of several in one line.
-fn show(played: &Played, only: bool, lines_max: usize, out: &mut Out) -> std::io::Result<()> {
-    let problems = || played.problems.iter().flat_map(|problem| problem.lines());
-    let Some(score) = played.score.as_ref().filter(|_| only) else {
-        out.line(&format!("{}  {}", if played.passed { "passed" } else { "FAILED" }, played.file))?;
-        return out.lines(problems().map(|line| format!("        {line}").trim_end().to_owned()));
-    };
-    let workloads: BTreeSet<_> = played.story.iter().filter_map(|line| line.workload.as_ref()).collect();
-    let several = workloads.len() > 1;
-    for line in played.story.iter().take(lines_max) {
-        let workload =
-            line.workload.as_ref().filter(|_| several).map(|id| format!("{id}: ")).unwrap_or_default();
-        let mark = if line.workload.is_none() { "●" } else { " " };
-        out.line(&format!("{:>9}  {mark} {workload}{}", clock(line.at.since(START)), line.text))?;
+/// Prints whether a scenario passed, and its problems.
+fn print_verdict(result: &ScenarioResult, out: &mut Output) -> io::Result<()> {
+    out.line(&format!("{}  {}", if result.passed { "passed" } else { "FAILED" }, result.file))?;
+    for line in result.problems.iter().flat_map(|problem| problem.lines()) {
+        out.line(format!("        {line}").trim_end())?;
     }
-    if played.story.len() > lines_max {
-        out.line(&format!(
-            "           … and {} more lines, which --full-timeline shows",
-            played.story.len() - lines_max
-        ))?;
-    }
+    Ok(())
+}
+
+/// Prints the timeline, the score, the remaining machines and the problems. Used if only one scenario is run.
+fn print_details(
+    result: &ScenarioResult,
+    score: &Score,
+    lines_max: usize,
+    out: &mut Output,
+) -> io::Result<()> {
+    print_timeline(&result.timeline, lines_max, out)?;
+
     out.line("")?;
     out.lines(score.to_string().lines())?;
     if score.timed_out > 0 {
@@ -173,19 +185,44 @@ fn show(played: &Played, only: bool, lines_max: usize, out: &mut Out) -> std::io
         ))?;
     }
     out.line(&format!("in use     {} %", score.utilization))?;
-    for (row, Remaining { pool, count, why }) in played.remaining.iter().take(REASONS_MAX).enumerate() {
+
+    for (row, Remaining { pool, count, why }) in result.remaining.iter().take(REASONS_MAX).enumerate() {
         out.line(&format!("{:11}{count} × {pool}: {why}", if row == 0 { "remaining" } else { "" }))?;
     }
-    let others: u32 = played.remaining.iter().skip(REASONS_MAX).map(|group| group.count).sum();
+    let others: u32 = result.remaining.iter().skip(REASONS_MAX).map(|group| group.count).sum();
     if others > 0 {
         out.line(&format!("           … and {others} more"))?;
     }
+
     out.line("")?;
-    out.lines(problems().map(|line| format!("FAILED     {line}")))
+    for line in result.problems.iter().flat_map(|problem| problem.lines()) {
+        out.line(&format!("FAILED     {line}"))?;
+    }
+    Ok(())
 }
 
-/// `1:02:03`
-fn clock(span: Millis) -> String {
-    let seconds = span.0 / 1000;
+/// Prints the first `lines_max` lines of a timeline. Lines that belong to no workload get a bullet.
+fn print_timeline(timeline: &[Line], lines_max: usize, out: &mut Output) -> io::Result<()> {
+    let workloads: BTreeSet<_> = timeline.iter().filter_map(|line| line.workload.as_ref()).collect();
+    for line in timeline.iter().take(lines_max) {
+        let workload = match &line.workload {
+            Some(id) if workloads.len() > 1 => format!("{id}: "),
+            _ => String::new(),
+        };
+        let mark = if line.workload.is_none() { "●" } else { " " };
+        out.line(&format!("{:>9}  {mark} {workload}{}", format_elapsed(line.at.since(START)), line.text))?;
+    }
+    if timeline.len() > lines_max {
+        out.line(&format!(
+            "           … and {} more lines, which --full-timeline shows",
+            timeline.len() - lines_max
+        ))?;
+    }
+    Ok(())
+}
+
+/// Formats a duration as hours, minutes and seconds, such as `1:02:03`.
+fn format_elapsed(elapsed: Millis) -> String {
+    let seconds = elapsed.0 / 1000;
     format!("{}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)
 }

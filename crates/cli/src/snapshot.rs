@@ -1,8 +1,8 @@
-//! `ostler snapshot`: one look at a cluster that somebody else scales, written as a recording.
+//! `ostler snapshot`: observes a Ray cluster once, without changing it, and prints a plan snapshot for `ostler plan`.
 
 use crate::configuration::read_file;
-use crate::exit::{Exit, Trouble, say};
-use crate::out::Out;
+use crate::exit::{CliError, Exit, print_stderr};
+use crate::output::Output;
 use clap::Args;
 use ostler_config::{Code, Overrides};
 use ostler_wire::Recording;
@@ -19,24 +19,26 @@ pub(crate) struct SnapshotArgs {
     address: Option<String>,
 }
 
-/// Writes the recording to stdout.
-pub(crate) fn snapshot(args: SnapshotArgs, out: &mut Out) -> Result<Exit, Trouble> {
+/// Runs `ostler snapshot`, and writes the JSON to stdout.
+pub(crate) fn snapshot(args: SnapshotArgs, out: &mut Output) -> Result<Exit, CliError> {
     let overrides = Overrides { address: args.address, look_only: true, ..Overrides::default() };
-    let text = read_file(&args.ray).map_err(Trouble::Configuration)?;
+    let text = read_file(&args.ray).map_err(CliError::Configuration)?;
     let env = |name: &str| std::env::var(name).ok();
     let loaded = ostler_config::load_ray(&text, &args.ray, &env, &overrides)
-        .map_err(|mistakes| Trouble::Configuration(mistakes.to_string()))?;
-    loaded
-        .warnings
-        .iter()
-        .filter(|warning| warning.code == Code::NotPrepared)
-        .for_each(|warning| say(&warning.to_string()));
+        .map_err(|diagnostics| CliError::Configuration(diagnostics.to_string()))?;
+    // Of the file's warnings, show only that it lacks what `ray up` adds to it.
+    for warning in &loaded.warnings {
+        if warning.code == Code::NotPrepared {
+            print_stderr(&warning.to_string());
+        }
+    }
+
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|error| Trouble::Daemon(format!("the runtime cannot start: {error} [OSTLER-D010]")))?;
-    let looked = runtime.block_on(ostler_daemon::look(&loaded.configuration));
-    let snapshot = looked.map_err(|error| Trouble::Daemon(error.to_string()))?;
+        .map_err(|error| CliError::Daemon(format!("the runtime cannot start: {error} [OSTLER-D010]")))?;
+    let observed = runtime.block_on(ostler_daemon::look(&loaded.configuration));
+    let snapshot = observed.map_err(|error| CliError::Daemon(error.to_string()))?;
     out.verbatim(&Recording::new(snapshot, None).to_text())?;
-    Ok(Exit::Done)
+    Ok(Exit::Success)
 }

@@ -1,14 +1,17 @@
-//! `ostler start` and `ostler stop`: Ostler in the background, in the place of Ray's own autoscaler, and the way back.
+//! `ostler start` and `ostler stop`: run Ostler as a background process on this host, and stop it again.
+//!
+//! On a Ray head, `ostler start` first stops Ray's own autoscaler, the monitor, and saves its command line.
+//! `ostler stop` uses that to start the monitor again.
 
 mod monitor;
 mod notices;
 
 use crate::args::RunArgs;
-use crate::configuration::{ConfigurationArgs, Files};
-use crate::exit::{Exit, Trouble, say};
-use crate::out::Out;
+use crate::configuration::{ConfigurationArgs, FileLoader};
+use crate::exit::{CliError, Exit, print_stderr};
+use crate::output::Output;
 use crate::owner::{self, Claimant};
-use crate::processes::{POLL, Process, detached, lock_holder};
+use crate::processes::{POLL_INTERVAL, Process, detached, lock_holder};
 use clap::Args;
 use monitor::Monitor;
 use ostler_config::{Configuration, Overrides, ProviderConfig, WorkloadConfig, WorkloadKind};
@@ -20,14 +23,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// How long Ostler may take until it runs. Taking over lists the provider, which may take two minutes.
-const PATIENCE: Duration = Duration::from_secs(180);
-/// How long to wait for another `ostler start`, which may stop three processes before it starts Ostler.
-const TURN_PATIENCE: Duration = Duration::from_secs(360);
-/// Of the log of an Ostler that did not start.
-const LOG_SHOWN: u64 = 8192;
-/// Ostler keeps these of its own, because the other commands must find the same file, store and cluster.
-const OWN_VARIABLES: [&str; 4] = ["HOME", "PWD", "XDG_STATE_HOME", "RAY_ADDRESS"];
+/// How long a new Ostler may take to become ready. Taking over workers lists the provider, which may take two minutes.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(180);
+/// How long to wait for a concurrent `ostler start`, which may stop three processes before it starts Ostler.
+const START_LOCK_TIMEOUT: Duration = Duration::from_secs(360);
+/// How much of the end of the log is shown if Ostler does not start.
+const LOG_TAIL_BYTES: u64 = 8192;
+/// Variables that are not copied from the monitor's environment, because the user's other commands must find the same
+/// file, store and cluster as the new Ostler.
+const NOT_INHERITED: [&str; 4] = ["HOME", "PWD", "XDG_STATE_HOME", "RAY_ADDRESS"];
 
 /// Arguments of `ostler stop`.
 #[derive(Debug, Args)]
@@ -39,10 +43,11 @@ pub(crate) struct StopArgs {
     shadow: bool,
 }
 
-/// Stops what scales the cluster now, and returns once the new Ostler runs. A shadow replaces only an earlier shadow.
-pub(crate) fn start(args: &RunArgs, out: &mut Out) -> Result<Exit, Trouble> {
+/// Runs `ostler start`: stops the current autoscaler, and returns once the new Ostler is ready. A shadow replaces only an
+/// earlier shadow.
+pub(crate) fn start(args: &RunArgs, out: &mut Output) -> Result<Exit, CliError> {
     let overrides = Overrides { listen: args.listen, shadow: args.shadow, ..Overrides::default() };
-    let configuration = read(&args.configuration, overrides)?;
+    let configuration = read_configuration(&args.configuration, overrides)?;
     let claimant = Claimant::new(&args.configuration, &configuration);
     let store = configuration.store_to_run();
     claimant.check(&store)?;
@@ -50,25 +55,32 @@ pub(crate) fn start(args: &RunArgs, out: &mut Out) -> Result<Exit, Trouble> {
         DirBuilder::new().recursive(true).mode(0o750).create(dir)?;
     }
 
-    // Starts with one store take turns, so that the second one sees who has become the owner.
+    // Serialize the starts that use one store, so that the second one sees which file has become its owner.
     let log = store.path.with_extension("log");
-    let turn = wait_for_turn(&log)?;
+    let start_lock = lock_log(&log)?;
     let earlier_ostler = claimant.running_ostler(&store)?;
 
-    let saved = monitor_file(&configuration);
+    // Ray's monitor is replaced only if Ostler is going to scale the Ray cluster itself.
+    let saved_path = monitor_file(&configuration);
     let running = running_monitor(&args.configuration, &configuration);
     let scales_ray = ray_workload(&configuration).is_some_and(|workload| workload.access().may_write());
-    let replaced = running.as_ref().filter(|_| scales_ray);
-    replaced.into_iter().try_for_each(Monitor::check_stoppable)?;
+    let replaced = if scales_ray { running.as_ref() } else { None };
+    if let Some(monitor) = replaced {
+        monitor.check_stoppable()?;
+    }
 
-    let earlier = running.is_none().then(|| Monitor::saved(&saved)).flatten();
-    let mut command = command(&configuration, running.as_ref().or(earlier.as_ref()))?;
+    // Ostler needs the monitor's environment, also if an earlier `ostler start` has already stopped the monitor.
+    let earlier = if running.is_none() { Monitor::load(&saved_path) } else { None };
+    let mut command = run_command(&configuration, running.as_ref().or(earlier.as_ref()))?;
     let may_take_over = !args.take_over && args.configuration.ray().is_some();
-    if may_take_over && replaced.is_some_and(|monitor| has_same_name(monitor, &configuration) == Some(true)) {
+    if may_take_over
+        && replaced.is_some_and(|monitor| has_same_cluster_name(monitor, &configuration) == Some(true))
+    {
         command.arg("--take-over");
     }
 
-    if let Some(shadow) = own_shadow(&configuration, &claimant, out)? {
+    // Stop whatever the new process replaces.
+    if let Some(shadow) = find_shadow(&configuration, &claimant, out)? {
         stop_shadow(shadow, &configuration, out)?;
     }
     if !configuration.is_shadow()
@@ -77,43 +89,44 @@ pub(crate) fn start(args: &RunArgs, out: &mut Out) -> Result<Exit, Trouble> {
         stop_ostler(ostler, &configuration, out)?;
     }
     if let Some(monitor) = replaced {
-        monitor.save(&saved)?;
+        monitor.save(&saved_path)?;
         monitor.stop()?;
         out.line("stopped Ray's autoscaler")?;
     }
 
-    let started = launch(command, &log);
-    if started.is_err()
+    // If Ostler does not start, restart the monitor, so that the cluster is not left without an autoscaler.
+    let pid = spawn_and_await_ready(command, &log);
+    if pid.is_err()
         && let Some(monitor) = replaced
     {
-        say(&monitor
-            .start()
-            .map_or_else(|error| error.to_string(), |_| "Ray's autoscaler runs again".to_owned()));
+        match monitor.start() {
+            Ok(_) => print_stderr("Ray's autoscaler runs again"),
+            Err(error) => print_stderr(&error.to_string()),
+        }
     }
+    drop(start_lock);
 
-    drop(turn);
-
-    out.line(&format!("Ostler is running (process {}), with its log in {}", started?, log.display()))?;
+    out.line(&format!("Ostler is running (process {}), with its log in {}", pid?, log.display()))?;
     if configuration.is_shadow() {
         let options = args.configuration.to_shell();
         out.line(&format!(
             "It is in shadow mode, and changes nothing. To end it: ostler stop --shadow {options}"
         ))?;
     }
-    out.lines(notices::first(&configuration))?;
-    Ok(Exit::Done)
+    out.lines(notices::wait_for_notices(&configuration))?;
+    Ok(Exit::Success)
 }
 
-/// Stops Ostler, and starts Ray's autoscaler again if `ostler start` stopped it.
-pub(crate) fn stop(args: &StopArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let configuration = read(&args.configuration, Overrides::default())?;
+/// Runs `ostler stop`: stops Ostler, and starts Ray's autoscaler again if `ostler start` stopped it.
+pub(crate) fn stop(args: &StopArgs, out: &mut Output) -> Result<Exit, CliError> {
+    let configuration = read_configuration(&args.configuration, Overrides::default())?;
     let claimant = Claimant::new(&args.configuration, &configuration);
     if args.shadow {
         claimant.check(&configuration.store.of_shadow())?;
     }
-    let shadow = own_shadow(&configuration, &claimant, out)?;
+    let shadow = find_shadow(&configuration, &claimant, out)?;
 
-    // Without a shadow of its own, a file with `shadow: true` belongs to a live Ostler that has reloaded it.
+    // If the file has `shadow: true` but no shadow runs, a live Ostler has reloaded that file, and is the one to stop.
     let is_only_for_shadow = args.shadow || shadow.is_some() && configuration.is_shadow();
     if !is_only_for_shadow {
         claimant.check(&configuration.store)?;
@@ -124,7 +137,7 @@ pub(crate) fn stop(args: &StopArgs, out: &mut Out) -> Result<Exit, Trouble> {
         None => {}
     }
     if is_only_for_shadow {
-        return Ok(Exit::Done);
+        return Ok(Exit::Success);
     }
 
     match claimant.running_ostler(&configuration.store)? {
@@ -133,16 +146,28 @@ pub(crate) fn stop(args: &StopArgs, out: &mut Out) -> Result<Exit, Trouble> {
         None => {}
     }
 
-    // A file with a store in Kubernetes gets this far even if the saved monitor is that of another configuration.
+    // The owner check exempts a file with a store in Kubernetes. Still, such a file must not restart a monitor that was
+    // saved for another configuration.
     if configuration.store.kubernetes.is_some() && claimant.conflicting_owner(&configuration.store).is_some()
     {
-        return Ok(Exit::Done);
+        return Ok(Exit::Success);
     }
-    let saved = monitor_file(&configuration);
-    let is_stopped = |monitor: &Monitor| Monitor::running().all(|other| other.gcs() != monitor.gcs());
-    let monitor = Monitor::saved(&saved).filter(is_stopped);
-    if let Some(monitor) = monitor.filter(|monitor| monitor.cluster_file().is_some()) {
-        // Ray finds the machines of its own node providers by their tags. It knows nothing of Ostler's claims on hosts.
+    restart_saved_monitor(args, &configuration, out)?;
+    Ok(Exit::Success)
+}
+
+/// Starts the monitor that `ostler start` stopped, unless it is running again or would not keep the current workers.
+fn restart_saved_monitor(
+    args: &StopArgs,
+    configuration: &Configuration,
+    out: &mut Output,
+) -> Result<(), CliError> {
+    let saved_path = monitor_file(configuration);
+    if let Some(monitor) = Monitor::load(&saved_path)
+        && Monitor::running().all(|other| other.gcs_address() != monitor.gcs_address())
+        && monitor.cluster_file().is_some()
+    {
+        // Ray finds the machines of its own node providers by their tags, but cannot see which hosts Ostler has claimed.
         let is_tagged = |provider: &ProviderConfig| matches!(provider, ProviderConfig::Ray(_));
         if !monitor.keeps_workers() || !configuration.providers.values().all(is_tagged) {
             out.line(&format!(
@@ -150,33 +175,35 @@ pub(crate) fn stop(args: &StopArgs, out: &mut Out) -> Result<Exit, Trouble> {
                  down {}`, and then `ray up` with a file that does not start Ostler",
                 args.configuration.to_shell()
             ))?;
-            return Ok(Exit::Done);
+            return Ok(());
         }
         out.line(&format!("started Ray's autoscaler (process {})", monitor.start()?))?;
     }
-    let _ = fs::remove_file(saved); // there may be none
-    Ok(Exit::Done)
+    let _ = fs::remove_file(saved_path); // The file may not exist.
+    Ok(())
 }
 
-fn read(args: &ConfigurationArgs, overrides: Overrides) -> Result<Configuration, Trouble> {
-    Files::new(args.clone(), overrides).read().map_err(Trouble::Configuration)
+fn read_configuration(args: &ConfigurationArgs, overrides: Overrides) -> Result<Configuration, CliError> {
+    FileLoader::new(args.clone(), overrides).read().map_err(CliError::Configuration)
 }
 
+/// The file beside the store in which the stopped monitor's command line and environment are saved.
 fn monitor_file(configuration: &Configuration) -> PathBuf {
     configuration.store.path.with_extension("monitor")
 }
 
-fn stop_ostler(ostler: Process, configuration: &Configuration, out: &mut Out) -> Result<(), Trouble> {
+fn stop_ostler(ostler: Process, configuration: &Configuration, out: &mut Output) -> Result<(), CliError> {
     owner::stop_ostler(ostler, &configuration.store)?;
     Ok(out.line(&format!("stopped Ostler (process {}); its machines keep running", ostler.0))?)
 }
 
-/// The running shadow of this configuration. That of another file must not keep a live Ostler from starting or stopping.
-fn own_shadow(
+/// Finds the running shadow of this configuration. The shadow of another file is only mentioned, because it must not
+/// keep a live Ostler from starting or stopping.
+fn find_shadow(
     configuration: &Configuration,
     claimant: &Claimant,
-    out: &mut Out,
-) -> Result<Option<Process>, Trouble> {
+    out: &mut Output,
+) -> Result<Option<Process>, CliError> {
     let store = configuration.store.of_shadow();
     let Some(owner) = claimant.conflicting_owner(&store) else { return claimant.running_ostler(&store) };
     if lock_holder(&store.path).is_some() {
@@ -185,7 +212,7 @@ fn own_shadow(
     Ok(None)
 }
 
-fn stop_shadow(shadow: Process, configuration: &Configuration, out: &mut Out) -> Result<(), Trouble> {
+fn stop_shadow(shadow: Process, configuration: &Configuration, out: &mut Output) -> Result<(), CliError> {
     owner::stop_ostler(shadow, &configuration.store.of_shadow())?;
     Ok(out.line(&format!("stopped Ostler in shadow mode (process {})", shadow.0))?)
 }
@@ -194,120 +221,137 @@ fn ray_workload(configuration: &Configuration) -> Option<&WorkloadConfig> {
     configuration.workloads.iter().find(|workload| matches!(workload.kind, WorkloadKind::Ray(_)))
 }
 
-fn gcs(configuration: &Configuration) -> Option<&str> {
+/// The address of the Ray workload's GCS, or `None` without a Ray workload.
+fn gcs_address(configuration: &Configuration) -> Option<&str> {
     match &ray_workload(configuration)?.kind {
         WorkloadKind::Ray(ray) => Some(&ray.address),
         _ => None,
     }
 }
 
-/// The monitor with the same cluster file, unless an address says otherwise; or else the one of the configured GCS.
+/// Finds the monitor of the configured Ray cluster: one that uses the configured GCS or, unless the user has given an
+/// address, one with the same cluster file. A match of the file is preferred.
 fn running_monitor(args: &ConfigurationArgs, configuration: &Configuration) -> Option<Monitor> {
-    let address = gcs(configuration)?;
-    let is_chosen =
+    let address = gcs_address(configuration)?;
+    let has_explicit_address =
         args.has_address() || std::env::var("RAY_ADDRESS").is_ok_and(|address| address.contains(':'));
     let file = args.ray().and_then(|file| fs::canonicalize(file).ok());
-    let has_file = |monitor: &Monitor| {
+    let has_same_file = |monitor: &Monitor| {
         file.is_some() && monitor.cluster_file().and_then(|file| fs::canonicalize(file).ok()) == file
     };
-    let found =
-        Monitor::running().filter(|monitor| monitor.serves(address) || !is_chosen && has_file(monitor));
-    found.max_by_key(|monitor| (has_file(monitor), monitor.serves(address)))
+    let found = Monitor::running()
+        .filter(|monitor| monitor.uses_gcs(address) || !has_explicit_address && has_same_file(monitor));
+    found.max_by_key(|monitor| (has_same_file(monitor), monitor.uses_gcs(address)))
 }
 
-/// Whether the monitor launches its workers under the name of the configured cluster.
-fn has_same_name(monitor: &Monitor, configuration: &Configuration) -> Option<bool> {
+/// Whether the monitor's cluster file has the same cluster name as the configuration, so that Ostler can find the
+/// monitor's workers. `None` if that file cannot be loaded.
+fn has_same_cluster_name(monitor: &Monitor, configuration: &Configuration) -> Option<bool> {
     let file = monitor.cluster_file()?;
     let overrides = Overrides { look_only: true, ..Overrides::default() };
-    let theirs =
-        ostler_config::load_ray(&crate::files::config(&file).ok()?, &file, &|_| None, &overrides).ok()?;
-    Some(theirs.configuration.workloads.first()?.id == configuration.workloads.first()?.id)
+    let loaded =
+        ostler_config::load_ray(&crate::files::read_config(&file).ok()?, &file, &|_| None, &overrides)
+            .ok()?;
+    Some(loaded.configuration.workloads.first()?.id == configuration.workloads.first()?.id)
 }
 
-/// `ostler run` with the same options. It gets the monitor's environment, which has the Python and the credentials for the cloud.
-fn command(configuration: &Configuration, monitor: Option<&Monitor>) -> Result<Command, Trouble> {
+/// Builds the `ostler run` command with this process's options. It inherits the monitor's environment, which selects
+/// the Python installation and holds the cloud's credentials.
+fn run_command(configuration: &Configuration, monitor: Option<&Monitor>) -> Result<Command, CliError> {
     let mut command = detached(std::env::current_exe()?);
-    let mut words: Vec<_> = std::env::args_os().skip(1).collect();
-    if let Some(word) = words.iter_mut().find(|word| *word == "start") {
-        *word = "run".into();
+    let mut arguments: Vec<_> = std::env::args_os().skip(1).collect();
+    if let Some(argument) = arguments.iter_mut().find(|argument| *argument == "start") {
+        *argument = "run".into();
     }
-    command.args(words);
+    command.args(arguments);
+
     let Some(monitor) = monitor else { return Ok(command) };
-    command.envs(monitor.environment.iter().filter(|(name, _)| !OWN_VARIABLES.contains(&name.as_str())));
-    if let Some((programs, path)) = monitor.programs().zip(monitor.environment.get("PATH")) {
-        command.env("PATH", format!("{}:{path}", programs.display()));
+    command.envs(monitor.environment.iter().filter(|(name, _)| !NOT_INHERITED.contains(&name.as_str())));
+    if let Some((bin_dir, path)) = monitor.bin_dir().zip(monitor.environment.get("PATH")) {
+        command.env("PATH", format!("{}:{path}", bin_dir.display()));
     }
-    if !gcs(configuration).is_some_and(|address| monitor.serves(address)) {
-        command.env("RAY_ADDRESS", monitor.gcs());
+    if !gcs_address(configuration).is_some_and(|address| monitor.uses_gcs(address)) {
+        command.env("RAY_ADDRESS", monitor.gcs_address());
     }
     Ok(command)
 }
 
-fn open_log(log: &Path) -> Result<File, Trouble> {
+fn open_log(log: &Path) -> Result<File, CliError> {
     let file = File::options().append(true).create(true).mode(0o640).open(log);
-    file.map_err(|error| Trouble::NotStarted {
+    file.map_err(|error| CliError::NotStarted {
         what: "Ostler",
         reason: format!("{}: {error}", log.display()),
     })
 }
 
-/// Waits until no other `ostler start` has a lock on the log, and takes it. Closing the returned file releases it.
-fn wait_for_turn(log: &Path) -> Result<File, Trouble> {
+/// Takes the lock on the log file, waiting while another `ostler start` holds it. Dropping the file releases the lock.
+fn lock_log(log: &Path) -> Result<File, CliError> {
     let file = open_log(log)?;
-    let begun = Instant::now();
+    let started = Instant::now();
     // Any other error means that the log cannot be locked. The store's own lock still admits only one Ostler.
     while matches!(file.try_lock(), Err(TryLockError::WouldBlock)) {
-        if begun.elapsed() > TURN_PATIENCE {
+        if started.elapsed() > START_LOCK_TIMEOUT {
             let reason = format!("another `ostler start` still holds a lock on {}", log.display());
-            return Err(Trouble::NotStarted { what: "Ostler", reason });
+            return Err(CliError::NotStarted { what: "Ostler", reason });
         }
-        std::thread::sleep(POLL);
+        std::thread::sleep(POLL_INTERVAL);
     }
     Ok(file)
 }
 
-/// Starts Ostler, waits until it reports that it runs, and returns the id of its process.
-fn launch(mut command: Command, log: &Path) -> Result<u32, Trouble> {
-    let failed = |reason: String| Trouble::NotStarted { what: "Ostler", reason };
+/// Spawns Ostler, waits for its readiness notification, and returns its process id. If it exits instead, this prints
+/// the end of its log.
+fn spawn_and_await_ready(mut command: Command, log: &Path) -> Result<u32, CliError> {
+    let failed = |reason: String| CliError::NotStarted { what: "Ostler", reason };
     let output = open_log(log)?;
-    let earlier = output.metadata()?.len();
-    let notifications = Notifications::new()?;
-    command.env("NOTIFY_SOCKET", &notifications.path).stderr(output);
+    let log_start = output.metadata()?.len();
+    let notify = NotifySocket::new()?;
+    command.env("NOTIFY_SOCKET", &notify.path).stderr(output);
     let mut child = command.spawn().map_err(|error| failed(format!("cannot run `setsid`: {error}")))?;
-    let begun = Instant::now();
-    while notifications.socket.recv(&mut [0; 64]).is_err() {
-        if begun.elapsed() > PATIENCE {
+
+    // The socket's read timeout paces this loop.
+    let started = Instant::now();
+    while notify.socket.recv(&mut [0; 64]).is_err() {
+        if started.elapsed() > STARTUP_TIMEOUT {
             child.kill()?;
         }
         if let Some(status) = child.try_wait()? {
-            let (mut file, mut last) = (File::open(log)?, Vec::new());
-            file.seek(SeekFrom::Start(earlier.max(file.metadata()?.len().saturating_sub(LOG_SHOWN))))?;
-            file.take(LOG_SHOWN).read_to_end(&mut last)?;
-            say(String::from_utf8_lossy(&last).trim_end());
+            print_log_tail(log, log_start)?;
             return Err(failed(format!("it ended ({status}); its log is {}", log.display())));
         }
     }
     Ok(child.id())
 }
 
-/// A socket for the readiness protocol of systemd, which `ostler run` speaks.
-struct Notifications {
+/// Prints the last [`LOG_TAIL_BYTES`] of the log, but nothing before the byte offset `start`.
+fn print_log_tail(log: &Path, start: u64) -> std::io::Result<()> {
+    let mut file = File::open(log)?;
+    let tail_start = file.metadata()?.len().saturating_sub(LOG_TAIL_BYTES);
+    file.seek(SeekFrom::Start(start.max(tail_start)))?;
+    let mut tail = Vec::new();
+    file.take(LOG_TAIL_BYTES).read_to_end(&mut tail)?;
+    print_stderr(String::from_utf8_lossy(&tail).trim_end());
+    Ok(())
+}
+
+/// The socket on which `ostler run` reports its readiness, in systemd's `sd_notify` protocol. Removed on drop.
+struct NotifySocket {
     path: PathBuf,
     socket: UnixDatagram,
 }
 
-impl Notifications {
+impl NotifySocket {
     fn new() -> std::io::Result<Self> {
         // Not in `$TMPDIR`, because the path of a socket must be short.
         let time = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
         let path = PathBuf::from(format!("/tmp/ostler-start-{}-{time}", std::process::id()));
         let this = Self { socket: UnixDatagram::bind(&path)?, path };
-        this.socket.set_read_timeout(Some(POLL))?;
+        this.socket.set_read_timeout(Some(POLL_INTERVAL))?;
         Ok(this)
     }
 }
 
-impl Drop for Notifications {
+impl Drop for NotifySocket {
     fn drop(&mut self) {
         let _ = fs::remove_file(&self.path); // the system cleans its temporary directory
     }

@@ -1,8 +1,9 @@
-//! `ostler init ray|kubernetes|polars`: a first configuration, for someone who has nothing to convert.
+//! `ostler init ray|kubernetes|polars`: writes a starter configuration from `starters/`. Without such a subcommand,
+//! [`crate::init`] converts the configuration of another autoscaler instead.
 
-use crate::exit::{Exit, Trouble, say};
+use crate::exit::{CliError, Exit, print_stderr};
 use crate::init::{self, InitArgs};
-use crate::out::Out;
+use crate::output::Output;
 use clap::{Args, Subcommand};
 use ostler_console::shell_word;
 use std::fs::File;
@@ -41,20 +42,24 @@ struct Destination {
     file: Option<PathBuf>,
 }
 
-pub(crate) fn init(args: InitOrStarterArgs, out: &mut Out) -> Result<Exit, Trouble> {
+/// Prints the starter or writes it to a new file. An existing file is never overwritten.
+pub(crate) fn init(args: InitOrStarterArgs, out: &mut Output) -> Result<Exit, CliError> {
     let (text, destination) = match args.starter {
         None => return init::init(args.convert, out),
-        Some(Starter::Kubernetes(to)) => (include_str!("../starters/kubernetes.yaml"), to),
-        Some(Starter::Ray(to)) => (include_str!("../starters/ray.yaml"), to),
-        Some(Starter::Polars(to)) => (include_str!("../starters/polars.yaml"), to),
+        Some(Starter::Kubernetes(destination)) => (include_str!("../starters/kubernetes.yaml"), destination),
+        Some(Starter::Ray(destination)) => (include_str!("../starters/ray.yaml"), destination),
+        Some(Starter::Polars(destination)) => (include_str!("../starters/polars.yaml"), destination),
     };
     let Some(path) = destination.file.filter(|path| path.as_os_str() != "-") else {
         out.verbatim(text)?;
-        return Ok(Exit::Done);
+        return Ok(Exit::Success);
     };
+
     let name = shell_word(&path.display().to_string());
     let written = File::create_new(&path).and_then(|mut file| file.write_all(text.as_bytes()));
-    written.map_err(|error| Trouble::Unwritable { path, error })?;
-    say(&format!("Created {name}. Adapt it, then:\n  ostler check -f {name} --live\n  ostler run -f {name}"));
-    Ok(Exit::Done)
+    written.map_err(|error| CliError::Unwritable { path, error })?;
+    print_stderr(&format!(
+        "Created {name}. Adapt it, then:\n  ostler check -f {name} --live\n  ostler run -f {name}"
+    ));
+    Ok(Exit::Success)
 }

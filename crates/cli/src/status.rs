@@ -1,13 +1,15 @@
-//! `ostler status`: the pools, nodes and demand of a running Ostler.
+//! `ostler status`: prints the problems, pools, nodes and pending demand of a running Ostler.
+//!
+//! The JSON output is the API's status document. The text is rendered from the same [`View`] as the web console.
 
-mod days;
+mod daily_costs;
 
 use crate::api::Api;
 use crate::args::{Format, FormatArgs, TargetArgs};
-use crate::exit::{Exit, Trouble};
-use crate::out::Out;
+use crate::exit::{CliError, Exit};
+use crate::output::Output;
 use crate::table::table;
-use crate::terminal::BAD;
+use crate::terminal::ERROR;
 use clap::Args;
 use ostler_console::{
     DemandView, MachineView, NodeView, PoolView, ProviderView, View, Why, WorkloadView, view,
@@ -19,12 +21,12 @@ use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::Duration;
 
-/// Between two pictures with `--watch`.
+/// How often `--watch` refreshes the output.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
-/// Rows of each list without `--verbose`, so that a cluster of any size fits a screen.
+/// How many rows of each list are shown without `--verbose`, so that a cluster of any size fits on a screen.
 const ROWS_MAX: usize = 10;
-/// The code of the one hold that is a setting, and no problem.
-const SHADOW: &str = "shadow";
+/// The reason code of shadow mode. It pauses scaling like the other holds, but is a setting and not a problem.
+const SHADOW_CODE: &str = "shadow";
 
 /// Arguments of `ostler status`.
 #[derive(Debug, Args)]
@@ -51,144 +53,188 @@ impl StatusArgs {
     }
 }
 
-/// Shows it once, or again and again.
-pub(crate) fn status(args: &StatusArgs, out: &mut Out) -> Result<Exit, Trouble> {
-    let api = Api::to_read(&args.target, args.file.as_deref())?;
+/// Runs `ostler status`. With `--watch`, it repeats until it is interrupted or stdout is closed.
+pub(crate) fn status(args: &StatusArgs, out: &mut Output) -> Result<Exit, CliError> {
+    let api = Api::for_reading(&args.target, args.file.as_deref())?;
     if !args.watch {
-        show(&api, args, out)?;
-        return Ok(Exit::Done);
+        fetch_and_print(&api, args, out)?;
+        return Ok(Exit::Success);
     }
     while !out.is_closed() {
         if args.format.format == Format::Text {
             out.redraw()?;
         }
-        let shown = show(&api, args, out);
+        let shown = fetch_and_print(&api, args, out);
         out.flush()?;
         match shown {
             // Ostler may be restarting: keep watching.
-            Err(trouble) if trouble.may_pass() => crate::exit::say(&format!("error: {trouble}")),
+            Err(error) if error.is_transient() => crate::exit::print_stderr(&format!("error: {error}")),
             shown => shown?,
         }
         sleep(WATCH_INTERVAL);
     }
-    Ok(Exit::Done)
+    Ok(Exit::Success)
 }
 
-fn show(api: &Api, args: &StatusArgs, out: &mut Out) -> Result<(), Trouble> {
+/// Fetches the status once, and prints it.
+fn fetch_and_print(api: &Api, args: &StatusArgs, out: &mut Output) -> Result<(), CliError> {
+    // In a cluster, requests always go to the leader. A direct address may be that of a standby.
     let (status, leader) =
         if api.cluster().is_some() { (api.status()?, None) } else { api.status_and_leader()? };
-    crate::nearby::warn_of_other_ostler(api, &status, &args.target.api, args.file.as_deref());
-    if let Some(leader) = leader.filter(|_| args.format.format == Format::Text) {
-        out.line(&format!("Standing by: {leader} leads, and this is its answer"))?;
-    }
+    crate::local_config::warn_of_other_ostler(api, &status, &args.target.api, args.file.as_deref());
+
     match args.format.format {
         Format::Json if args.watch => out.json_line(&status)?,
         Format::Json => out.json(&status)?,
         Format::Text => {
-            text(&view(&status), status.configuration.as_deref(), args.verbose, out)?;
-            days::text(&status, args.verbose, out)?;
+            if let Some(leader) = leader {
+                out.line(&format!("Standing by: {leader} leads, and this is its answer"))?;
+            }
+            print_view(&view(&status), status.configuration.as_deref(), args.verbose, out)?;
+            daily_costs::print_table(&status, args.verbose, out)?;
         }
     }
     Ok(())
 }
 
-fn text(view: &View, configuration: Option<&str>, verbose: bool, out: &mut Out) -> io::Result<()> {
+/// Prints the problems, then each workload, and then the providers.
+fn print_view(view: &View, configuration: Option<&str>, verbose: bool, out: &mut Output) -> io::Result<()> {
     let limit = if verbose { usize::MAX } else { ROWS_MAX };
     out.line(&format!("Ostler {}, running for {}", view.ostler, view.up))?;
-    out.lines(configuration.map(|path| format!("Configuration: {path}")))?;
-    let problems = problems(view);
-    if !problems.is_empty() {
-        out.line("")?;
-        // A replica that stands by has no workloads, and its notice is no problem unless it has an error code.
-        if !view.workloads.is_empty() || problems.iter().any(|problem| problem.contains("[OSTLER-D")) {
-            out.styled(BAD, "Problems")?;
-        }
-        // A refused configuration has several lines for each of its errors.
-        let lines_max = limit.saturating_mul(2);
-        for problem in problems.iter().take(limit) {
-            out.lines(problem.lines().take(lines_max).map(indented))?;
-            out.lines(left_off(problem.lines().count(), lines_max))?;
-        }
-        out.lines(left_off(problems.len(), limit))?;
+    if let Some(path) = configuration {
+        out.line(&format!("Configuration: {path}"))?;
     }
+    print_problems(view, limit, out)?;
+
     for workload in &view.workloads {
         out.line("")?;
-        workload_text(workload, verbose, limit, out)?;
+        print_workload(workload, verbose, limit, out)?;
     }
-    let provider = |one: &ProviderView| vec![one.name.clone(), one.machines.to_string(), one.listed.clone()];
-    let rows: Vec<_> = view.providers.iter().map(provider).collect();
+
+    let rows: Vec<_> = view.providers.iter().map(provider_row).collect();
     if !rows.is_empty() {
         out.line("")?;
     }
     out.lines(table(0, &["PROVIDER", "MACHINES", "LISTED"], &rows))
 }
 
-/// What needs attention, beginning with what affects most.
-fn problems(view: &View) -> Vec<String> {
-    let coded = |why: &Why| format!("{} [{}]", why.text, why.code);
-    let mut all = view.notices.clone();
-    for WorkloadView { name, hold, failure, .. } in &view.workloads {
-        match (hold.as_ref().filter(|hold| hold.code != SHADOW), failure) {
-            (Some(hold), _) => all.push(format!("{name}: nothing is launched or removed: {}", coded(hold))),
-            (None, Some(failure)) => all.push(format!("{name}: cannot be observed: {failure}")),
-            (None, None) => {}
-        }
+fn print_problems(view: &View, limit: usize, out: &mut Output) -> io::Result<()> {
+    let problems = collect_problems(view);
+    if problems.is_empty() {
+        return Ok(());
     }
-    for ProviderView { name, failure, .. } in &view.providers {
-        all.extend(failure.iter().map(|failure| format!("provider {name}: cannot list machines: {failure}")));
+
+    out.line("")?;
+    // A standby has no workloads. Its notice gets the heading only if it has an error code.
+    if !view.workloads.is_empty() || problems.iter().any(|problem| problem.contains("[OSTLER-D")) {
+        out.styled(ERROR, "Problems")?;
     }
-    for WorkloadView { name, pool_term, pools, demand, warnings, faults, .. } in &view.workloads {
-        let unplaced: u64 = demand.iter().filter(|one| one.kind != "pod").map(|one| one.unplaced).sum();
-        let requests = counted(unplaced, "pending request");
-        let unplaced = (unplaced > 0).then(|| format!("no {pool_term} can take {requests} now"));
-        let pools = pools
-            .iter()
-            .filter_map(|one| Some(format!("{pool_term} {}: {}", one.name, one.trouble.as_ref()?)));
-        let own =
-            unplaced.into_iter().chain(pools).chain(warnings.iter().map(coded)).chain(faults.iter().cloned());
-        all.extend(own.map(|text| format!("{name}: {text}")));
+    // A rejected configuration is one problem, with several lines for each of its errors.
+    let lines_max = limit.saturating_mul(2);
+    for problem in problems.iter().take(limit) {
+        out.lines(problem.lines().take(lines_max).map(indented))?;
+        out.lines(omitted_note(problem.lines().count(), lines_max))?;
     }
-    all
+    out.lines(omitted_note(problems.len(), limit))
 }
 
-fn workload_text(workload: &WorkloadView, verbose: bool, limit: usize, out: &mut Out) -> io::Result<()> {
+/// Lists what needs an operator's attention, with the widest impact first: notices about Ostler itself, workloads that
+/// are not scaled, providers that cannot be listed, and then problems within a workload.
+fn collect_problems(view: &View) -> Vec<String> {
+    let mut problems = view.notices.clone();
+
+    for WorkloadView { name, hold, failure, .. } in &view.workloads {
+        if let Some(hold) = hold
+            && hold.code != SHADOW_CODE
+        {
+            problems.push(format!("{name}: nothing is launched or removed: {}", format_reason(hold)));
+        } else if let Some(failure) = failure {
+            problems.push(format!("{name}: cannot be observed: {failure}"));
+        }
+    }
+
+    for ProviderView { name, failure, .. } in &view.providers {
+        if let Some(failure) = failure {
+            problems.push(format!("provider {name}: cannot list machines: {failure}"));
+        }
+    }
+
+    for workload in &view.workloads {
+        for problem in workload_problems(workload) {
+            problems.push(format!("{}: {problem}", workload.name));
+        }
+    }
+    problems
+}
+
+/// The problems within one workload: requests that fit no pool, failing pools, warnings, and invalid records.
+fn workload_problems(workload: &WorkloadView) -> Vec<String> {
+    let WorkloadView { pool_term, pools, demand, warnings, faults, .. } = workload;
+    let mut problems = Vec::new();
+
+    let unplaced: u64 =
+        demand.iter().filter(|demand| demand.kind != "pod").map(|demand| demand.unplaced).sum();
+    if unplaced > 0 {
+        let requests = counted(unplaced, "pending request");
+        problems.push(format!("no {pool_term} can take {requests} now"));
+    }
+    for pool in pools {
+        if let Some(problem) = &pool.trouble {
+            problems.push(format!("{pool_term} {}: {problem}", pool.name));
+        }
+    }
+    problems.extend(warnings.iter().map(format_reason));
+    problems.extend(faults.iter().cloned());
+    problems
+}
+
+/// Prints a workload's heading and notes, and its tables of pools, machines, nodes and demand.
+fn print_workload(workload: &WorkloadView, verbose: bool, limit: usize, out: &mut Output) -> io::Result<()> {
     let WorkloadView { name, kind, seen, planned, .. } = workload;
     out.heading(&format!("Workload {name} ({kind}), observed {seen}, planned {planned}"))?;
     if verbose && !workload.session.is_empty() {
         out.line(&format!("  Session {}", workload.session))?;
     }
-    if let Some(hold) = workload.hold.as_ref().filter(|hold| hold.code == SHADOW) {
+    if let Some(hold) = workload.hold.as_ref().filter(|hold| hold.code == SHADOW_CODE) {
         out.line(&format!("  Nothing is launched or removed: {} [{}]", hold.text, hold.code))?;
     }
     out.lines(workload.would.iter().take(limit).map(indented))?;
-    out.lines(left_off(workload.would.len(), limit))?;
+    out.lines(omitted_note(workload.would.len(), limit))?;
     out.lines(workload.target.iter().chain(&workload.last_launch).chain(&workload.headroom).map(indented))?;
     out.lines(workload.pinned.iter().map(indented))?;
-    let (offering, nodes) =
-        (workload.pool_term.to_uppercase(), format!("{}S", workload.node_term.to_uppercase()));
-    let offerings = workload.pools.iter().map(|one| match pool_of(one, &workload.pools) {
-        Some(offering) => (offering.states.is_empty(), offering_row(one)),
-        None => (one.states.is_empty(), pool_row(one)),
+
+    // The headers use the workload's own terms, such as "node type" for Ray. Empty pools are omitted first.
+    let pool_header = workload.pool_term.to_uppercase();
+    let nodes_header = format!("{}S", workload.node_term.to_uppercase());
+    let pools = workload.pools.iter().map(|row| match parent_pool(row, &workload.pools) {
+        Some(parent) => (parent.states.is_empty(), offering_row(row)),
+        None => (row.states.is_empty(), pool_row(row)),
     });
-    part(out, &[&offering, "MIN", "MAX", &nodes], offerings, limit)?;
-    let heads: &[&str] = if verbose {
-        &["ID", &offering, "STATE", "FOR", "LAUNCHED FOR", "MACHINE", "NODE", "REASON"]
+    print_ranked_table(out, &[&pool_header, "MIN", "MAX", &nodes_header], pools, limit)?;
+
+    let headers: &[&str] = if verbose {
+        &["ID", &pool_header, "STATE", "FOR", "LAUNCHED FOR", "MACHINE", "NODE", "REASON"]
     } else {
-        &["ID", &offering, "STATE", "FOR", "NODE", "REASON"]
+        &["ID", &pool_header, "STATE", "FOR", "NODE", "REASON"]
     };
-    part(out, heads, workload.machines.iter().map(|one| (rank(one), machine(one, verbose))), limit)?;
+    let machines =
+        workload.machines.iter().map(|machine| (machine_rank(machine), machine_row(machine, verbose)));
+    print_ranked_table(out, headers, machines, limit)?;
+
     if verbose {
-        let heads = ["NODE", &offering, "STATUS", "IDLE", "ADDRESS", "MACHINE TYPE", "USED", "ACTIVITY"];
-        part(out, &heads, workload.nodes.iter().map(|one| ((), node(one))), limit)?;
+        let headers = ["NODE", &pool_header, "STATUS", "IDLE", "ADDRESS", "MACHINE TYPE", "USED", "ACTIVITY"];
+        print_ranked_table(out, &headers, workload.nodes.iter().map(|node| ((), node_row(node))), limit)?;
     }
-    let demand = workload.demand.iter().map(|one| (one.unplaced == 0, demand(one)));
-    part(out, &["DEMAND", "COUNT", "STATE"], demand, limit)
+
+    // Demand that cannot be placed is omitted last.
+    let demand = workload.demand.iter().map(|demand| (demand.unplaced == 0, demand_row(demand)));
+    print_ranked_table(out, &["DEMAND", "COUNT", "STATE"], demand, limit)
 }
 
-/// A table with an empty line before it. Of more than `limit` rows, it shows those with the lowest rank.
-fn part<Rank: Ord + Copy>(
-    out: &mut Out,
-    heads: &[&str],
+/// Prints a table after an empty line. If it has more than `limit` rows, only those with the lowest rank are shown.
+fn print_ranked_table<Rank: Ord + Copy>(
+    out: &mut Output,
+    headers: &[&str],
     rows: impl Iterator<Item = (Rank, Vec<String>)>,
     limit: usize,
 ) -> io::Result<()> {
@@ -201,12 +247,12 @@ fn part<Rank: Ord + Copy>(
         out.line("")?;
     }
     let shown: Vec<_> = rows.into_iter().take(limit).map(|(_, row)| row).collect();
-    out.lines(table(2, heads, &shown))?;
-    out.lines(left_off(count, limit))
+    out.lines(table(2, headers, &shown))?;
+    out.lines(omitted_note(count, limit))
 }
 
-/// Machines that failed come first, then those that come or go.
-fn rank(machine: &MachineView) -> u8 {
+/// Ranks failed machines first, then those that are starting or being removed, and running ones last.
+fn machine_rank(machine: &MachineView) -> u8 {
     use StateName as S;
     match machine.state {
         S::AllocationFailed | S::AllocationTimedOut | S::InstallFailed | S::TerminationFailed => 0,
@@ -215,20 +261,27 @@ fn rank(machine: &MachineView) -> u8 {
     }
 }
 
-fn left_off(count: usize, limit: usize) -> Option<String> {
+/// The line that says how many of `count` rows were omitted. `None` if all were shown.
+fn omitted_note(count: usize, limit: usize) -> Option<String> {
     (count > limit).then(|| format!("  … and {} more; `ostler status -v` lists all", count - limit))
+}
+
+/// The message of a reason, followed by its code in brackets.
+fn format_reason(reason: &Why) -> String {
+    format!("{} [{}]", reason.text, reason.code)
 }
 
 fn indented(line: impl AsRef<str>) -> String {
     format!("  {}", line.as_ref()).trim_end().to_owned()
 }
 
-/// The row under which this one stands, if it is an offering of a pool with `requirements`.
-fn pool_of<'p>(offering: &PoolView, pools: &'p [PoolView]) -> Option<&'p PoolView> {
-    pools.iter().find(|pool| pool.name == offering.pool_name && pool.name != offering.name)
+/// If `row` is an offering of a pool with `requirements`, returns the row of that pool.
+fn parent_pool<'p>(row: &PoolView, pools: &'p [PoolView]) -> Option<&'p PoolView> {
+    pools.iter().find(|pool| pool.name == row.pool_name && pool.name != row.name)
 }
 
-/// The bounds are those of its pool, unless an operator has capped it.
+/// The indented row of an offering. Its minimum and maximum are those of its pool, so they are left blank, unless an
+/// operator has capped the offering.
 fn offering_row(offering: &PoolView) -> Vec<String> {
     let mut row = pool_row(offering);
     row[0].insert_str(0, "  ");
@@ -246,54 +299,70 @@ fn pool_row(pool: &PoolView) -> Vec<String> {
     vec![pool.name.clone(), pool.min.to_string(), max, states]
 }
 
-fn machine(one: &MachineView, verbose: bool) -> Vec<String> {
-    let mut row = vec![one.instance.clone(), one.pool.clone(), one.state.to_string(), one.since.clone()];
-    let why = one.why.as_ref().map(|why| why.text.clone());
+fn machine_row(machine: &MachineView, verbose: bool) -> Vec<String> {
+    let mut row = vec![
+        machine.instance.clone(),
+        machine.pool.clone(),
+        machine.state.to_string(),
+        machine.since.clone(),
+    ];
+    let reason = machine.why.as_ref().map(|why| why.text.clone());
     if verbose {
-        let cause = one.launched_for.map(|cause| cause.to_string());
-        row.extend([or_dash(cause.as_ref()), or_dash(one.cloud.as_ref()), or_dash(one.node.as_ref())]);
+        let cause = machine.launched_for.map(|cause| cause.to_string());
+        row.extend([
+            or_dash(cause.as_ref()),
+            or_dash(machine.cloud.as_ref()),
+            or_dash(machine.node.as_ref()),
+        ]);
     } else {
-        row.push(one.node.as_deref().map_or_else(|| "-".to_owned(), short));
+        row.push(machine.node.as_deref().map_or_else(|| "-".to_owned(), shorten_node_id));
     }
-    row.push(or_dash(why.as_ref()));
+    row.push(or_dash(reason.as_ref()));
     row
 }
 
-fn node(node: &NodeView) -> Vec<String> {
+fn node_row(node: &NodeView) -> Vec<String> {
     let name = if node.head { format!("{} (head)", node.node) } else { node.node.clone() };
     vec![
         name,
-        dash(&node.pool),
+        dash_if_empty(&node.pool),
         node.status.clone(),
         or_dash(node.idle.as_ref()),
-        dash(&node.address),
-        dash(&node.instance_type),
-        dash(&node.used.join(", ")),
-        dash(&node.activity.join("; ")),
+        dash_if_empty(&node.address),
+        dash_if_empty(&node.instance_type),
+        dash_if_empty(&node.used.join(", ")),
+        dash_if_empty(&node.activity.join("; ")),
     ]
 }
 
-fn demand(one: &DemandView) -> Vec<String> {
-    let state = [std::slice::from_ref(&one.state), &one.why].concat().join("; ");
-    vec![one.what.clone(), one.count.to_string(), state]
+fn demand_row(demand: &DemandView) -> Vec<String> {
+    let state = [std::slice::from_ref(&demand.state), &demand.why].concat().join("; ");
+    vec![demand.what.clone(), demand.count.to_string(), state]
 }
 
-/// Ids of Ray's nodes have 56 characters, of which twelve tell them apart well enough to ask on with. Names stay
+fn provider_row(provider: &ProviderView) -> Vec<String> {
+    vec![provider.name.clone(), provider.machines.to_string(), provider.listed.clone()]
+}
+
+/// Shortens a Ray node id of 56 hex digits to twelve, which is enough to name it in other commands. Node names are kept
 /// whole, because those of one pool differ only at their ends.
-fn short(id: &str) -> String {
-    if id.bytes().all(|byte| byte.is_ascii_hexdigit()) { beginning(id) } else { id.to_owned() }
+fn shorten_node_id(id: &str) -> String {
+    if id.bytes().all(|byte| byte.is_ascii_hexdigit()) { id_prefix(id) } else { id.to_owned() }
 }
 
-/// The first twelve characters of a long id.
-pub(crate) fn beginning(id: &str) -> String {
-    id.char_indices().nth(12).filter(|_| id.len() > 40).map_or(id, |(end, _)| &id[..end]).to_owned()
+/// The first twelve characters of an id that is longer than 40 bytes. A shorter id is returned whole.
+pub(crate) fn id_prefix(id: &str) -> String {
+    match id.char_indices().nth(12) {
+        Some((end, _)) if id.len() > 40 => id[..end].to_owned(),
+        _ => id.to_owned(),
+    }
 }
 
 fn or_dash(text: Option<&String>) -> String {
-    text.map_or_else(|| "-".to_owned(), |text| dash(text))
+    text.map_or_else(|| "-".to_owned(), |text| dash_if_empty(text))
 }
 
-fn dash(text: &str) -> String {
+fn dash_if_empty(text: &str) -> String {
     if text.is_empty() { "-".to_owned() } else { text.to_owned() }
 }
 
@@ -302,7 +371,7 @@ mod tests {
     #[test]
     fn only_the_ids_of_ray_are_shortened() {
         let name = "ip-10-0-123-45.eu-west-1.compute.internal";
-        assert_eq!(super::short(name), name);
-        assert_eq!(super::short(&"0a".repeat(28)), "0a".repeat(6));
+        assert_eq!(super::shorten_node_id(name), name);
+        assert_eq!(super::shorten_node_id(&"0a".repeat(28)), "0a".repeat(6));
     }
 }

@@ -1,18 +1,18 @@
-//! The store, for reading.
+//! Finds a store and opens it for reading, for `ostler journal` and `ostler explain`.
 
 use crate::args::StoreArgs;
-use crate::exit::Trouble;
+use crate::exit::CliError;
 use ostler_config::shadow_store;
 use ostler_kube_client::Connection;
 use ostler_store::{DEFAULT_JOURNAL_ENTRIES, SqliteStore, Store};
 use ostler_store_kubernetes::KubernetesStore;
 use std::path::{Path, PathBuf};
 
-/// The store that is meant, opened for reading.
-pub(crate) fn open(args: &StoreArgs) -> Result<Box<dyn Store>, Trouble> {
-    let path = match args.store.clone().or_else(crate::nearby::store) {
+/// Opens the store of `--store`, or else that of `./ostler.yaml`, or else the only one in the default directory.
+pub(crate) fn open(args: &StoreArgs) -> Result<Box<dyn Store>, CliError> {
+    let path = match args.store.clone().or_else(crate::local_config::default_store) {
         Some(path) => path,
-        None => only_one(&usual_place())?,
+        None => find_only_store(&default_directory())?,
     };
     let in_cluster = path.to_str().and_then(|path| path.strip_prefix("kubernetes:")?.split_once('/'));
     Ok(match in_cluster {
@@ -21,43 +21,44 @@ pub(crate) fn open(args: &StoreArgs) -> Result<Box<dyn Store>, Trouble> {
             Box::new(KubernetesStore::open(&connection, namespace, name, DEFAULT_JOURNAL_ENTRIES)?)
         }
         None => {
-            let path = or_its_shadow(path);
+            let path = fall_back_to_shadow_store(path);
             if args.store.is_none() {
-                crate::nearby::warn_of_other_owner(&path);
+                crate::local_config::warn_of_other_owner(&path);
             }
             Box::new(SqliteStore::open_to_read(&path)?)
         }
     })
 }
 
-/// Somebody who has only run a shadow with `--store PATH` means the shadow's store.
-fn or_its_shadow(path: PathBuf) -> PathBuf {
+/// Returns the path of the shadow's store if only that exists, as after `ostler run --shadow --store PATH`.
+fn fall_back_to_shadow_store(path: PathBuf) -> PathBuf {
     let shadow = shadow_store(&path);
     if !path.exists() && shadow.exists() { shadow } else { path }
 }
 
-/// Where `ostler run` keeps its stores unless it is told otherwise.
-fn usual_place() -> PathBuf {
+/// The directory in which `ostler run` keeps its stores by default.
+fn default_directory() -> PathBuf {
     let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let home = || variable("HOME").map(|home| home.join(".local/state"));
     variable("XDG_STATE_HOME").or_else(home).unwrap_or_else(|| "/var/lib".into()).join("ostler")
 }
 
-fn only_one(place: &Path) -> Result<PathBuf, Trouble> {
-    let entries = std::fs::read_dir(place).into_iter().flatten().flatten().map(|entry| entry.path());
+/// Returns the only `*.db` file in `directory`. No store, or several, is an error.
+fn find_only_store(directory: &Path) -> Result<PathBuf, CliError> {
+    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
     let mut found: Vec<PathBuf> =
         entries.filter(|path| path.extension().is_some_and(|extension| extension == "db")).collect();
-    // A trial beside a live Ostler must not make its store ambiguous.
+    // Ignore the stores of shadows if there is a live one, so that trying shadow mode does not make the choice ambiguous.
     let is_live = |path: &PathBuf| shadow_store(path) != *path;
     if found.iter().any(is_live) {
         found.retain(is_live);
     }
     found.sort();
     match found.as_slice() {
-        [] => Err(Trouble::NoStore { place: place.to_owned() }),
-        [one] => Ok(one.clone()),
+        [] => Err(CliError::NoStore { directory: directory.to_owned() }),
+        [path] => Ok(path.clone()),
         many => {
-            Err(Trouble::ManyStores { names: many.iter().map(|path| path.display().to_string()).collect() })
+            Err(CliError::ManyStores { names: many.iter().map(|path| path.display().to_string()).collect() })
         }
     }
 }

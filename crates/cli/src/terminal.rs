@@ -1,45 +1,46 @@
-//! Colour, and making foreign text safe to print.
+//! Terminal support: the colours of the output, and the removal of control characters from untrusted text.
 
 use clap::builder::styling::{AnsiColor, Style, Styles};
 use std::io::IsTerminal;
 
 pub(crate) const HEADING: Style = Style::new().bold();
-pub(crate) const BAD: Style = AnsiColor::Red.on_default().bold();
-const DOUBTFUL: Style = AnsiColor::Yellow.on_default().bold();
-const GOOD: Style = AnsiColor::Green.on_default().bold();
+pub(crate) const ERROR: Style = AnsiColor::Red.on_default().bold();
+const WARNING: Style = AnsiColor::Yellow.on_default().bold();
+const SUCCESS: Style = AnsiColor::Green.on_default().bold();
 
 /// The colours of `--help`.
 pub(crate) const HELP: Styles = Styles::styled()
-    .header(GOOD)
-    .usage(GOOD)
+    .header(SUCCESS)
+    .usage(SUCCESS)
     .literal(AnsiColor::Cyan.on_default().bold())
     .placeholder(AnsiColor::Cyan.on_default());
 
 /// Words that are coloured when a line begins with them.
 const MARKERS: [(&str, Style); 4] =
-    [("error", BAD), ("FAILED", BAD), ("warning", DOUBTFUL), ("passed", GOOD)];
+    [("error", ERROR), ("FAILED", ERROR), ("warning", WARNING), ("passed", SUCCESS)];
 
 /// Whether the cursor can be moved on this stream.
 pub(crate) fn is_interactive(stream: &impl IsTerminal) -> bool {
     stream.is_terminal() && std::env::var_os("TERM").is_none_or(|term| term != "dumb")
 }
 
-/// `NO_COLOR` turns colour off, and `CLICOLOR_FORCE` turns it on for pipes and files.
+/// Whether to use colour on this stream. `NO_COLOR` turns it off, and `CLICOLOR_FORCE` turns it on for pipes and files.
 pub(crate) fn has_colour(stream: &impl IsTerminal) -> bool {
     let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     !is_set("NO_COLOR") && (is_set("CLICOLOR_FORCE") || is_interactive(stream))
 }
 
-/// Control characters could steer the terminal, and direction marks could reverse the rest of the line.
+/// Whether a character must not be printed: a control character could start an escape sequence, and a bidirectional
+/// mark could reverse the rest of the line.
 pub(crate) fn is_unsafe(c: char) -> bool {
     c.is_control() || matches!(c, '\u{202A}'..='\u{202E}' | '\u{2066}'..='\u{2069}')
 }
 
-/// One line as it is printed.
+/// Replaces the unsafe characters of a line. With `colour`, also highlights a leading word from [`MARKERS`].
 pub(crate) fn printable(line: &str, colour: bool) -> String {
     let line = line.replace(is_unsafe, "\u{FFFD}");
-    let first = line.split([' ', ':', '[']).next().unwrap_or_default();
-    match MARKERS.iter().find(|(word, _)| colour && *word == first) {
+    let first_word = line.split([' ', ':', '[']).next().unwrap_or_default();
+    match MARKERS.iter().find(|(word, _)| colour && *word == first_word) {
         Some((word, style)) => format!("{style}{word}{style:#}{}", &line[word.len()..]),
         None => line,
     }

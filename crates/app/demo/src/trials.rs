@@ -1,4 +1,5 @@
-//! What room to spare costs, and what it saves: the same bursts of work under several settings.
+//! Measures the trade-off of the demo's placeholder lesson: for each number of placeholder pods that the user tries, how
+//! long the app's pods wait for a node, and what the cluster costs.
 
 use ostler_console::Trial;
 use ostler_model::{Millis, Timestamp};
@@ -6,27 +7,32 @@ use ostler_sim::World;
 use ostler_sim::kube::VirtualKube;
 use std::collections::BTreeMap;
 
-/// The app whose pods count.
+/// The name of the app that the lessons' scripts scale, and whose waiting times are measured.
 pub(crate) const APP: &str = "web";
 
-/// The present trial, and what others came to.
+/// The results of all trials. A trial is the period in which the slider keeps one value.
 #[derive(Debug, Default)]
 pub(crate) struct Trials {
+    /// The latest result for each value of the slider.
     results: BTreeMap<u32, Trial>,
-    since: Timestamp,
+    /// When the current trial began.
+    started_at: Timestamp,
+    /// The simulator's accumulated cost when the current trial began, in millionths per hour times milliseconds.
     cost_before: u128,
+    /// The number of waiting times that the simulator had recorded when the current trial began.
     waits_before: usize,
 }
 
 impl Trials {
-    /// A new trial begins.
+    /// Begins a new trial, from whose results all earlier cost and waiting is excluded.
     pub(crate) fn begin(&mut self, world: &World, kube: &VirtualKube) {
-        self.since = world.now;
+        self.started_at = world.now;
         self.cost_before = world.tally.cost_ms;
         self.waits_before = kube.waits.len();
     }
 
-    /// Takes note of how the present one stands.
+    /// Updates the result of the current trial, whose slider value is `value`, with the mean wait and the mean hourly
+    /// price so far. Does nothing until a wait of the app has been recorded.
     pub(crate) fn measure(&mut self, value: u32, world: &World, kube: &VirtualKube) {
         let waits = kube.waits[self.waits_before..].iter().filter(|(app, _)| **app == *APP);
         let waits: Vec<u64> = waits.map(|(_, waited)| waited.0).collect();
@@ -34,11 +40,12 @@ impl Trials {
             return;
         }
         let wait = Millis(waits.iter().sum::<u64>() / waits.len() as u64);
-        let span = u128::from(world.now.since(self.since).0.max(1));
-        let price = u64::try_from((world.tally.cost_ms - self.cost_before) / span).unwrap_or(u64::MAX);
+        let elapsed_ms = u128::from(world.now.since(self.started_at).0.max(1));
+        let price = u64::try_from((world.tally.cost_ms - self.cost_before) / elapsed_ms).unwrap_or(u64::MAX);
         self.results.insert(value, Trial { value, wait, price });
     }
 
+    /// The results, ordered by the slider's value.
     pub(crate) fn results(&self) -> Vec<Trial> {
         self.results.values().cloned().collect()
     }

@@ -1,4 +1,4 @@
-//! The worlds of the demo, without a browser.
+//! Runs the lessons of the demo through its API, without a browser.
 
 use ostler_console::{Act, JournalLine, ReadModel, Stage};
 use ostler_demo::Demo;

@@ -1,4 +1,4 @@
-//! Finds the pods of an Ostler in a Kubernetes cluster.
+//! Finds the installations of Ostler in a Kubernetes cluster by listing pods with Ostler's label.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, ListParams};
@@ -7,15 +7,15 @@ use ostler_kube_client::status;
 use std::collections::BTreeMap;
 use std::fmt;
 
-const SELECTOR: &str = "app.kubernetes.io/name=ostler";
-const RELEASE: &str = "app.kubernetes.io/instance";
-/// The name of the release in the plain manifests, and the namespace that the manual uses.
-const USUAL_NAME: &str = "ostler";
-/// The name of the container's port, and of the volume with the token for reading.
+const POD_SELECTOR: &str = "app.kubernetes.io/name=ostler";
+const RELEASE_LABEL: &str = "app.kubernetes.io/instance";
+/// The default name of the release, of its namespace and of the container.
+const DEFAULT_NAME: &str = "ostler";
+/// The name of the container's API port, and of the volume with the read token.
 const API: &str = "api";
 const PODS_MAX: u32 = 500;
 
-/// One installation of Ostler.
+/// One installation of Ostler: a Helm release, or the plain manifests.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Release {
     pub(super) namespace: String,
@@ -34,36 +34,39 @@ pub(super) struct Replica {
     pub(super) pod: String,
     pub(super) port: i32,
     pub(super) is_running: bool,
-    /// The names of Secrets. They are read only from the pod's own namespace, so that a pod which poses as Ostler gets no
-    /// token that it could not have mounted.
+    /// The name of the Secret with the read token. Secrets are read only from the pod's own namespace, so a pod that
+    /// poses as Ostler gets no token that it could not have mounted.
     pub(super) read_secret: Option<String>,
+    /// The name of the Secret with the admin token, also in the pod's own namespace.
     pub(super) admin_secret: Option<String>,
 }
 
 pub(super) type Releases = BTreeMap<Release, Vec<Replica>>;
 
-/// Searches one namespace, or all of them. For a user who may not list all pods, it tries the likely namespaces.
+/// Lists the releases in `namespace`, or in all namespaces if that is `None`.
 pub(super) async fn releases(client: &Client, namespace: Option<&str>) -> Result<Releases, kube::Error> {
     if let Some(namespace) = namespace {
-        return list(Api::namespaced(client.clone(), namespace)).await;
+        return list_by_release(Api::namespaced(client.clone(), namespace)).await;
     }
-    let refusal = match list(Api::all(client.clone())).await {
+    let forbidden = match list_by_release(Api::all(client.clone())).await {
         Err(error) if status(&error) == Some(403) => error,
         listed => return listed,
     };
 
+    // The user may not list pods cluster-wide, so try the two namespaces in which Ostler most likely runs.
     let mut found = Releases::new();
-    for namespace in [client.default_namespace(), USUAL_NAME] {
-        found.extend(list(Api::namespaced(client.clone(), namespace)).await.unwrap_or_default());
+    for namespace in [client.default_namespace(), DEFAULT_NAME] {
+        found.extend(list_by_release(Api::namespaced(client.clone(), namespace)).await.unwrap_or_default());
     }
-    if found.is_empty() { Err(refusal) } else { Ok(found) }
+    if found.is_empty() { Err(forbidden) } else { Ok(found) }
 }
 
-async fn list(pods: Api<Pod>) -> Result<Releases, kube::Error> {
+/// Lists Ostler's pods, and groups them by release.
+async fn list_by_release(pods: Api<Pod>) -> Result<Releases, kube::Error> {
     let mut releases = Releases::new();
-    for pod in pods.list(&ListParams::default().labels(SELECTOR).limit(PODS_MAX)).await? {
+    for pod in pods.list(&ListParams::default().labels(POD_SELECTOR).limit(PODS_MAX)).await? {
         let Some(replica) = replica(&pod) else { continue };
-        let name = pod.labels().get(RELEASE).map_or(USUAL_NAME, String::as_str).to_owned();
+        let name = pod.labels().get(RELEASE_LABEL).map_or(DEFAULT_NAME, String::as_str).to_owned();
         releases
             .entry(Release { namespace: pod.namespace().unwrap_or_default(), name })
             .or_default()
@@ -72,10 +75,10 @@ async fn list(pods: Api<Pod>) -> Result<Releases, kube::Error> {
     Ok(releases)
 }
 
-/// Returns `None` for a pod without an API, such as a recorder.
+/// Reads a replica from its pod. Returns `None` for a pod without an API port, such as one that runs `ostler record`.
 fn replica(pod: &Pod) -> Option<Replica> {
     let spec = pod.spec.as_ref()?;
-    let container = spec.containers.iter().find(|container| container.name == USUAL_NAME)?;
+    let container = spec.containers.iter().find(|container| container.name == DEFAULT_NAME)?;
     let port = container.ports.iter().flatten().find(|port| port.name.as_deref() == Some(API))?;
 
     let volume = spec.volumes.iter().flatten().find(|volume| volume.name == API);
@@ -89,13 +92,14 @@ fn replica(pod: &Pod) -> Option<Replica> {
         is_running: pod.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Running")),
         read_secret: volume
             .and_then(|volume| volume.secret.as_ref()?.secret_name.clone())
-            .filter(|name| is_name(name)),
-        admin_secret: admin_secret.map(|(_, name)| name.to_owned()).filter(|name| is_name(name)),
+            .filter(|name| is_valid_secret_name(name)),
+        admin_secret: admin_secret.map(|(_, name)| name.to_owned()).filter(|name| is_valid_secret_name(name)),
     })
 }
 
-/// The name becomes part of a URL, where a slash could lead to another namespace.
-fn is_name(text: &str) -> bool {
+/// Whether `text` is safe as the name of a Secret. It becomes part of a URL, where a slash could select another
+/// namespace.
+fn is_valid_secret_name(text: &str) -> bool {
     text.starts_with(|c: char| c.is_ascii_alphanumeric())
         && text.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c))
 }

@@ -1,64 +1,69 @@
-//! `ostler check` for KubeRay's manifests: shows what each worker group offers to Ray.
+//! `ostler check` for a RayCluster, RayJob or RayService manifest: shows the resources and labels that each worker
+//! group offers to Ray.
 
-use super::{CheckArgs, Exit, Format, Out, Trouble, Verdict, found};
+use super::{CheckArgs, CheckOutput, CliError, Exit, Format, Output, to_json_diagnostic};
 use ostler_config::{Diagnostics, Loaded, WorkloadConfig};
 use ostler_model::{Labels, Offering};
 use serde_json::{Map, Value, json};
 
-pub(super) fn report(args: &CheckArgs, clusters: &[Loaded], out: &mut Out) -> Result<Exit, Trouble> {
+/// Prints the worker groups and the warnings of manifests that have loaded without errors.
+pub(super) fn report(args: &CheckArgs, clusters: &[Loaded], out: &mut Output) -> Result<Exit, CliError> {
     if args.live {
-        return Err(Trouble::Configuration(
+        return Err(CliError::Configuration(
             "error: --live needs an ostler.yaml or a Ray cluster file; check a manifest without it"
                 .to_owned(),
         ));
     }
-    let warnings =
-        Diagnostics { all: clusters.iter().flat_map(|one| one.warnings.clone()).collect(), left_off: 0 };
-    let clusters = clusters.iter().flat_map(|one| &one.configuration.workloads);
+    let warnings = Diagnostics {
+        all: clusters.iter().flat_map(|loaded| loaded.warnings.clone()).collect(),
+        left_off: 0,
+    };
+    let clusters = clusters.iter().flat_map(|loaded| &loaded.configuration.workloads);
 
     if matches!(args.format.format, Format::Json) {
-        let mistakes = warnings.all.iter().map(found).collect();
-        let mut verdict =
-            json!(Verdict { ok: true, mistakes, left_off: 0, problems: None, warnings: Vec::new() });
-        verdict["worker_groups"] = clusters.flat_map(worker_groups).map(as_json).collect();
-        out.json(&verdict)?;
-        return Ok(Exit::Done);
+        let diagnostics = warnings.all.iter().map(to_json_diagnostic).collect();
+        let mut output =
+            json!(CheckOutput { ok: true, diagnostics, omitted: 0, problems: None, warnings: Vec::new() });
+        output["worker_groups"] = clusters.flat_map(worker_groups).map(group_to_json).collect();
+        out.json(&output)?;
+        return Ok(Exit::Success);
     }
 
     for cluster in clusters {
         out.line(&format!("Ray cluster {}", cluster.id))?;
-        let rows: Vec<_> = worker_groups(cluster).map(row).collect();
+        let rows: Vec<_> = worker_groups(cluster).map(table_row).collect();
         out.lines(crate::table::table(2, &["group", "pods", "each pod offers", "labels"], &rows))?;
     }
     if !warnings.all.is_empty() {
         out.lines(warnings.to_string().lines())?;
     }
-    super::say(args, None, warnings.all.is_empty(), out)?;
-    Ok(Exit::Done)
+    super::print_result(args, None, warnings.all.is_empty(), out)?;
+    Ok(Exit::Success)
 }
 
+/// The groups of a RayCluster other than the head. Each group is one offering.
 fn worker_groups(cluster: &WorkloadConfig) -> impl Iterator<Item = &Offering> {
     cluster
         .offerings
         .iter()
-        .map(|one| &one.offering)
+        .map(|configured| &configured.offering)
         .filter(|group| cluster.policy.head_pool() != Some(&group.id))
 }
 
-fn row(group: &Offering) -> Vec<String> {
+fn table_row(group: &Offering) -> Vec<String> {
     vec![
         group.id.to_string(),
         format!("{} to {}", group.min, group.max),
         group.resources.to_string(),
-        pairs(&group.labels),
+        format_labels(&group.labels),
     ]
 }
 
-fn pairs(labels: &Labels) -> String {
+fn format_labels(labels: &Labels) -> String {
     labels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(", ")
 }
 
-fn as_json(group: &Offering) -> Value {
+fn group_to_json(group: &Offering) -> Value {
     let amounts = group
         .resources
         .iter()

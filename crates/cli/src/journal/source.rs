@@ -1,29 +1,30 @@
-//! Where the journal is read: in a store, or through a running Ostler.
+//! Reads the journal either from a store or through the API of a running Ostler, behind one interface.
 
 use crate::api::Api;
-use crate::exit::Trouble;
+use crate::exit::CliError;
 use ostler_store::{JournalQuery, JournalRecord, Store};
 
 #[derive(Debug)]
-pub(crate) enum Source<'a> {
+pub(crate) enum JournalSource<'a> {
     Store(&'a dyn Store),
     Api(&'a Api),
 }
 
-impl Source<'_> {
-    /// A running Ostler adds older entries from its archive of disruptions.
-    pub(crate) fn read(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, Trouble> {
+impl JournalSource<'_> {
+    /// Queries the journal. A running Ostler adds older entries from its archive of disruptions.
+    pub(crate) fn read(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, CliError> {
         match self {
             Self::Store(store) => Ok(store.journal(query)?),
             Self::Api(api) => api.journal(query, true),
         }
     }
 
-    /// Only the journal itself, for a command that can do without it, because an older Ostler does not serve it.
-    pub(crate) fn read_if_served(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, Trouble> {
+    /// Queries the journal without the archive, for a command that can do without the entries. Returns none if the API
+    /// cannot serve them, as on an older Ostler or a standby.
+    pub(crate) fn read_if_served(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, CliError> {
         let Self::Api(api) = self else { return self.read(query) };
         match api.journal(query, false) {
-            Err(Trouble::NotOstler { .. } | Trouble::DoesNotKnow { .. }) => Ok(Vec::new()),
+            Err(CliError::NotOstler { .. } | CliError::Unavailable { .. }) => Ok(Vec::new()),
             read => read,
         }
     }

@@ -1,4 +1,4 @@
-//! The path by which a configuration file is recognized, and its form as text.
+//! Path handling for the owner of a store: how configuration files are compared, and how their paths are saved as text.
 
 use std::ffi::OsString;
 use std::fs;
@@ -7,16 +7,16 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
-/// Paths that lead to another file in each process.
+/// Path prefixes that mean a different file in each process, and therefore cannot identify a configuration.
 const PER_PROCESS: [&str; 3] = ["/dev/stdin", "/dev/fd", "/proc"];
 
-/// The current directory as the shell names it, which may be through a link such as `current -> releases/7`.
+/// The current directory as the shell shows it in `$PWD`, which may go through a link such as `current -> releases/7`.
 pub(super) fn current_dir() -> PathBuf {
-    if let Some(named) = std::env::var_os("PWD").map(PathBuf::from)
-        && named.is_absolute()
-        && is_same_file(&named, Path::new("."))
+    if let Some(pwd) = std::env::var_os("PWD").map(PathBuf::from)
+        && pwd.is_absolute()
+        && is_same_file(&pwd, Path::new("."))
     {
-        return named;
+        return pwd;
     }
     std::env::current_dir().unwrap_or_default()
 }
@@ -30,7 +30,7 @@ pub(super) fn absolute(path: &Path, current_dir: &Path) -> PathBuf {
     let mut absolute = PathBuf::new();
     for component in current_dir.join(path).components() {
         absolute.push(component);
-        // `staging/../prod` would seem to be gone once `staging` is deleted.
+        // Resolve `..`, because `staging/../prod` would seem to be gone once `staging` is deleted.
         if component == Component::ParentDir
             && let Ok(resolved) = fs::canonicalize(&absolute)
         {
@@ -40,7 +40,8 @@ pub(super) fn absolute(path: &Path, current_dir: &Path) -> PathBuf {
     absolute
 }
 
-/// Whether any process can find a file at this path. A file in a directory that this user may not enter counts.
+/// Whether a file exists at this path for every process. If that is unknown, as in a directory that this user may not
+/// enter, the file is assumed to exist.
 pub(super) fn exists(path: &Path) -> bool {
     if PER_PROCESS.iter().any(|prefix| path.starts_with(prefix)) {
         return false;
@@ -51,6 +52,7 @@ pub(super) fn exists(path: &Path) -> bool {
     }
 }
 
+/// Whether both paths exist and lead to the same inode.
 pub(super) fn is_same_file(first: &Path, second: &Path) -> bool {
     match (fs::metadata(first), fs::metadata(second)) {
         (Ok(first), Ok(second)) => first.dev() == second.dev() && first.ino() == second.ino(),
@@ -58,7 +60,7 @@ pub(super) fn is_same_file(first: &Path, second: &Path) -> bool {
     }
 }
 
-/// A path as text, without loss. A backslash, or a byte that is not UTF-8, is written as `\xNN`.
+/// Converts a path to text without loss. A backslash, or a byte that is not valid UTF-8, is written as `\xNN`.
 pub(super) fn to_text(path: &Path) -> String {
     let mut text = String::new();
     for chunk in path.as_os_str().as_bytes().utf8_chunks() {

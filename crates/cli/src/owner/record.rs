@@ -9,26 +9,29 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
+/// The version of the file's format.
 const FORMAT: u32 = 1;
-/// Enough for two paths of the greatest length in which every byte is escaped.
+/// The read limit: enough for two paths of maximum length in which every byte is escaped.
 const BYTES_MAX: u64 = 64 * 1024;
 
-/// Paths are in the form of [`path::to_text`].
+/// The JSON content of the owner file. Paths are encoded with [`path::to_text`].
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Record {
+pub(super) struct OwnerRecord {
     format: u32,
-    /// The store for which this was written. A copy of the store's directory does not inherit the owner.
+    /// The store for which the record was written, so that a copy of the store's directory does not inherit the owner.
     store: String,
+    /// The path of the owning configuration file.
     configuration: String,
+    /// The cluster's name, if the configuration is a Ray cluster file.
     ray_cluster: Option<String>,
     /// The id of the `ostler run` process that used the configuration.
     process: i32,
 }
 
-impl Record {
-    /// `None` if the store has no record, such as a store of release 0.6.0.
+impl OwnerRecord {
+    /// Reads the record of a store. `None` if it has none, like a store of release 0.6.0, or only a copied one.
     pub(super) fn read(store: &Path) -> io::Result<Option<Self>> {
-        let store = resolved(store);
+        let store = resolve_links(store);
         let location = location(&store);
         if !location.is_file() {
             return Ok(None);
@@ -40,9 +43,9 @@ impl Record {
         Ok((record.store == path::to_text(&store)).then_some(record))
     }
 
-    /// Replaces the record in one step, so that neither a reader nor a crash sees half of it.
+    /// Replaces the record atomically, so that neither a concurrent reader nor a crash leaves it half written.
     pub(super) fn write(store: &Path, file: &ConfigurationFile, process: Process) -> io::Result<()> {
-        let store = resolved(store);
+        let store = resolve_links(store);
         let record = Self {
             format: FORMAT,
             store: path::to_text(&store),
@@ -53,13 +56,14 @@ impl Record {
         let text = serde_json::to_string_pretty(&record)? + "\n";
 
         let location = location(&store);
-        let draft = location.with_added_extension("new");
-        let mut output = File::create(&draft)?;
+        let temporary = location.with_added_extension("new");
+        let mut output = File::create(&temporary)?;
         output.write_all(text.as_bytes())?;
         output.sync_all()?;
-        fs::rename(draft, location)
+        fs::rename(temporary, location)
     }
 
+    /// The configuration file that owns the store.
     pub(super) fn file(&self) -> ConfigurationFile {
         ConfigurationFile {
             path: path::from_text(&self.configuration),
@@ -72,17 +76,20 @@ impl Record {
     }
 }
 
+/// The path of a store's owner file.
 pub(super) fn location(store: &Path) -> PathBuf {
     let mut name = store.as_os_str().to_owned();
     name.push("-owner");
     name.into()
 }
 
-/// The store's path without links. If the database is lost, its providers' state may still be in the directory.
-fn resolved(store: &Path) -> PathBuf {
-    let in_its_directory = || {
-        let store = std::path::absolute(store).ok()?;
-        Some(fs::canonicalize(store.parent()?).ok()?.join(store.file_name()?))
-    };
-    fs::canonicalize(store).ok().or_else(in_its_directory).unwrap_or_else(|| store.to_owned())
+/// The store's path with symbolic links resolved. If the database file is missing, only its directory is resolved: the
+/// owner still matters then, because the providers' state may still be in that directory.
+fn resolve_links(store: &Path) -> PathBuf {
+    fs::canonicalize(store).ok().or_else(|| resolve_directory(store)).unwrap_or_else(|| store.to_owned())
+}
+
+fn resolve_directory(store: &Path) -> Option<PathBuf> {
+    let store = std::path::absolute(store).ok()?;
+    Some(fs::canonicalize(store.parent()?).ok()?.join(store.file_name()?))
 }

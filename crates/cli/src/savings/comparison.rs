@@ -1,4 +1,7 @@
-//! A recorded time as it was and as it would have been, which is also the JSON of `ostler savings --from`.
+//! The result of `ostler savings --from`: the actual cost of a recorded period, and its simulated cost under Ostler.
+//!
+//! The first simulation, the headline, keeps all restrictions of the recorded cluster, such as not using spot machines.
+//! Further simulations lift these restrictions one after the other, to show what each of them costs.
 
 use super::simulations;
 use ostler_model::{Millis, Timestamp, WorkloadId};
@@ -7,65 +10,83 @@ use ostler_sim::recorded::{Gap, History, Outcome, Sources, Trial};
 use ostler_wire::changes::{Autoscaler, Kind};
 use serde::Serialize;
 
-/// An amount below this share of the actual bill is not worth a line.
-const NEGLIGIBLE: f64 = 0.005;
+/// An amount below this fraction of the actual cost is too small to be mentioned.
+const NEGLIGIBLE_FRACTION: f64 = 0.005;
 
+/// The data of the text report and of the HTML report, which is also the JSON output.
 #[derive(Debug, Serialize)]
 pub(super) struct Comparison {
+    /// The cluster's name, for the title of the report.
     pub(super) cluster: String,
+    /// `None` if the currency is unknown, or if there are no prices.
     pub(super) currency: Option<String>,
-    /// The pools and settings are those of a file or of the recording, and not the defaults.
+    /// Whether the pools and settings come from a file or from the recording, and are not the defaults.
     #[serde(skip)]
     pub(super) has_settings: bool,
-    /// The autoscaler whose settings the headline uses.
+    /// The autoscaler whose converted settings the headline uses.
     pub(super) converted_from: Option<Autoscaler>,
-    /// Some spot nodes count at the on-demand price.
+    /// Whether some spot nodes are counted at the on-demand price, because their own is unknown.
     pub(super) guesses_spot_prices: bool,
     pub(super) workload: WorkloadId,
     pub(super) kind: Kind,
     pub(super) from: Timestamp,
     pub(super) to: Timestamp,
-    /// The time between them that both sides count.
+    /// The time between `from` and `to` without the gaps. Both the actual and the simulated figures cover only this.
     pub(super) recorded: Millis,
+    /// The periods in which nothing was recorded.
     pub(super) gaps: Vec<Gap>,
-    /// The resolution of the simulation.
+    /// The time step of the simulation.
     pub(super) step: Millis,
+    /// What the cluster really cost and did.
     pub(super) actual: Outcome,
-    /// The first is the headline.
+    /// The simulated rows of the table. The first is the headline.
     pub(super) rows: Vec<Row>,
-    /// The headline with one restriction lifted after the other, where that makes a difference.
-    pub(super) additions: Vec<Addition>,
-    /// Where the saving of the headline comes from.
+    /// The headline with one restriction lifted after the other. Only steps that change the cost noticeably are listed.
+    #[serde(rename = "additions")]
+    pub(super) relaxations: Vec<Relaxation>,
+    /// The breakdown of the headline's saving. `None` for Polars, or if the headline has a caveat.
     pub(super) sources: Option<Sources>,
-    /// What the figures leave out or assume, a sentence each.
+    /// One sentence for each thing that the figures omit or assume.
     pub(super) left_out: Vec<String>,
-    /// Where the prices are from.
+    /// Descriptions of the price sources.
     pub(super) prices: Vec<String>,
 }
 
+/// The simulated outcome of one configuration.
 #[derive(Debug, Serialize)]
 pub(super) struct Row {
-    /// `Ostler`, or the file of `--compare`.
+    /// `Ostler`, or the path of a file of `--compare`.
     pub(super) name: String,
-    /// Work stays on spot, Arm and burstable machines or off them, as it was.
-    pub(super) like_machines: bool,
-    /// Why its bill cannot be compared with the actual one.
+    /// Whether work runs on spot, Arm and burstable machines only if it did so in the recording.
+    #[serde(rename = "like_machines")]
+    pub(super) keeps_machine_classes: bool,
+    /// Why the row's cost cannot be compared with the actual cost. `None` if it can.
     pub(super) caveat: Option<String>,
     #[serde(flatten)]
     pub(super) outcome: Outcome,
 }
 
+/// The simulated outcome with one more restriction lifted.
 #[derive(Debug, Clone, Serialize)]
-pub(super) struct Addition {
-    pub(super) machines: Restriction,
+pub(super) struct Relaxation {
+    /// The restriction that is lifted in addition to all earlier ones.
+    #[serde(rename = "machines")]
+    pub(super) lifted: Restriction,
+    /// Why this cost cannot be compared with the actual cost. `None` if it can.
     pub(super) caveat: Option<String>,
     #[serde(flatten)]
     pub(super) outcome: Outcome,
 }
 
 impl Comparison {
+    /// A comparison that has only the actual figures so far.
     pub(super) fn new(history: &History, actual: Outcome) -> Self {
-        let shortened = "The recording is too long or has too many pods or tasks, so its end is not used";
+        let mut left_out = Vec::new();
+        if history.is_shortened {
+            left_out.push(
+                "The recording is too long or has too many pods or tasks, so its end is not used".to_owned(),
+            );
+        }
         Self {
             cluster: history.workload.to_string(),
             currency: None,
@@ -81,67 +102,83 @@ impl Comparison {
             step: Millis(0),
             actual,
             rows: Vec::new(),
-            additions: Vec::new(),
+            relaxations: Vec::new(),
             sources: None,
-            left_out: history.is_shortened.then(|| shortened.to_owned()).into_iter().collect(),
+            left_out,
             prices: Vec::new(),
         }
     }
 
-    pub(super) fn matters(&self, amount: f64) -> bool {
-        amount.abs() >= NEGLIGIBLE * self.actual.amount()
+    /// Whether an amount is large enough, relative to the actual cost, to be mentioned.
+    pub(super) fn is_significant(&self, amount: f64) -> bool {
+        amount.abs() >= NEGLIGIBLE_FRACTION * self.actual.amount()
     }
 
-    /// Adds the rows of one configuration. The first configuration also gives the lines below the headline.
+    /// Simulates one configuration, and adds its rows. The first call also fills in `relaxations` and `sources`.
     pub(super) fn simulate(&mut self, name: &str, trial: &Trial<'_>) {
         let restrictions = trial.restrictions();
-        let mut outcomes = self.outcomes(name, trial, &restrictions);
-        let minimums = restrictions.iter().position(|&one| one == Restriction::Minimums);
-        if let Some(without) = minimums.and_then(|place| outcomes.get(place + 1)) {
-            let saved = outcomes[0].amount() - without.amount();
+        let mut outcomes = self.run_simulations(name, trial, &restrictions);
+
+        // Other things may keep the same nodes as the pools' minimums. So attribute no more cost to the minimums than
+        // the simulation without them saves.
+        let minimums = restrictions.iter().position(|&restriction| restriction == Restriction::Minimums);
+        if let Some(without_minimums) = minimums.and_then(|index| outcomes.get(index + 1)) {
+            let saved = outcomes[0].amount() - without_minimums.amount();
             outcomes[0].limit_tie_of_minimums(saved);
         }
 
+        // Keep a relaxation only if its cost differs noticeably from that of the last one that was kept.
         let caveat = |outcome: &Outcome| outcome.caveat(&self.actual, trial.history);
-
         let headline = &outcomes[0];
-        let mut additions: Vec<Addition> = Vec::new();
-        for (&machines, outcome) in restrictions.iter().zip(&outcomes[1..]) {
-            let before = additions.last().map_or(headline, |last| &last.outcome);
-            if self.matters(outcome.amount() - before.amount()) {
-                additions.push(Addition { machines, caveat: caveat(outcome), outcome: outcome.clone() });
+        let mut relaxations: Vec<Relaxation> = Vec::new();
+        for (&lifted, outcome) in restrictions.iter().zip(&outcomes[1..]) {
+            let previous = relaxations.last().map_or(headline, |last| &last.outcome);
+            if self.is_significant(outcome.amount() - previous.amount()) {
+                relaxations.push(Relaxation { lifted, caveat: caveat(outcome), outcome: outcome.clone() });
             }
         }
 
         if self.rows.is_empty() {
-            let has_sources = caveat(headline).is_none() && self.kind != Kind::Polars;
-            self.sources = has_sources.then(|| Sources::of(&self.actual, headline));
-            self.additions.clone_from(&additions);
+            if caveat(headline).is_none() && self.kind != Kind::Polars {
+                self.sources = Some(Sources::of(&self.actual, headline));
+            }
+            self.relaxations.clone_from(&relaxations);
         }
 
-        let row = |outcome: &Outcome, like_machines| Row {
+        // The configuration gets a second row if allowing spot, Arm or burstable machines changes its cost.
+        let new_row = |outcome: &Outcome, keeps_machine_classes| Row {
             name: name.to_owned(),
-            like_machines,
+            keeps_machine_classes,
             caveat: caveat(outcome),
             outcome: outcome.clone(),
         };
-        let on_any_machines = additions.iter().rfind(|one| Restriction::OF_CLASS.contains(&one.machines));
-        self.rows.push(row(headline, true));
-        self.rows.extend(on_any_machines.map(|one| row(&one.outcome, false)));
+        self.rows.push(new_row(headline, true));
+        if let Some(relaxed) =
+            relaxations.iter().rfind(|relaxation| Restriction::OF_CLASS.contains(&relaxation.lifted))
+        {
+            self.rows.push(new_row(&relaxed.outcome, false));
+        }
     }
 
-    /// The outcome within all restrictions, and then with one more lifted each time.
-    fn outcomes(&mut self, name: &str, trial: &Trial<'_>, restrictions: &[Restriction]) -> Vec<Outcome> {
-        // Further configurations show only the headline and the result on any machines.
-        let is_shown = |one: &Restriction| self.rows.is_empty() || Restriction::OF_CLASS.contains(one);
-        let most = restrictions.iter().rposition(is_shown).map_or(0, |last| last + 1);
-        let trials = Vec::from_iter((0..=most).map(|lifted| trial.keeping(&restrictions[lifted..])));
-        let all = simulations::run(&trials, self.actual.node_hours);
+    /// Returns outcomes in which element `n` has the first `n` restrictions lifted, starting with none.
+    fn run_simulations(
+        &mut self,
+        name: &str,
+        trial: &Trial<'_>,
+        restrictions: &[Restriction],
+    ) -> Vec<Outcome> {
+        // Configurations after the first show only their two rows, so they need no simulations beyond the last
+        // restriction on machine classes.
+        let is_shown =
+            |restriction: &Restriction| self.rows.is_empty() || Restriction::OF_CLASS.contains(restriction);
+        let lifted_max = restrictions.iter().rposition(is_shown).map_or(0, |last| last + 1);
+        let trials = Vec::from_iter((0..=lifted_max).map(|lifted| trial.keeping(&restrictions[lifted..])));
+        let results = simulations::run(&trials, self.actual.node_hours);
 
-        self.step = all[0].step;
-        if let Some(fault) = all.iter().find_map(|played| played.fault.as_ref()) {
+        self.step = results[0].step;
+        if let Some(fault) = results.iter().find_map(|result| result.fault.as_ref()) {
             self.left_out.push(format!("With {name}, a plan failed. This is a bug in Ostler: {fault}"));
         }
-        all.into_iter().flat_map(|played| played.outcomes).collect()
+        results.into_iter().flat_map(|result| result.outcomes).collect()
     }
 }

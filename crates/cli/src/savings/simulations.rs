@@ -1,50 +1,70 @@
-//! Runs the simulations of one comparison, several at a time, and shows how far they are.
+//! Runs the simulations of `ostler savings --from` on a few threads, and shows their combined progress.
 
-use crate::exit::say;
+use crate::exit::print_stderr;
 use crate::{progress, terminal};
 use ostler_sim::recorded::{Detail, Played, Trial, play};
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::num::NonZero;
 use std::{io, thread};
 
-/// Each simulation has a copy of the cluster in memory.
-const AT_ONCE_MAX: usize = 3;
-/// From this size on, progress is also shown without a terminal, as under `kubectl exec`.
+/// How many simulations run at the same time. Each holds a copy of the cluster in memory.
+const THREADS_MAX: usize = 3;
+/// For a recording of at least this many node-hours, progress is printed even without a terminal, as under `kubectl exec`.
 const LONG_NODE_HOURS: f64 = 1000.0;
 
-/// Returns the results in the order of the trials.
+/// Simulates each trial, and returns the results in the order of `trials`. `node_hours` is the size of the recording.
 pub(super) fn run(trials: &[Trial<'_>], node_hours: f64) -> Vec<Played> {
-    let prints_lines = node_hours >= LONG_NODE_HOURS && !terminal::is_interactive(&io::stderr());
-    let percents = Mutex::new(vec![0; trials.len()]);
-    let show = |trial: usize, percent: u64| {
-        let mean = |all: &[u64]| all.iter().sum::<u64>() / all.len() as u64;
-        let mut percents = percents.lock();
-        let before = mean(&percents);
-        percents[trial] = percent;
-
-        let now = mean(&percents);
-        progress::bar("Simulating", now);
-        if prints_lines && now / 5 > before / 5 {
-            say(&format!("Simulating: {now} %"));
-        }
+    let progress = CombinedProgress {
+        percents: Mutex::new(vec![0; trials.len()]),
+        prints_lines: node_hours >= LONG_NODE_HOURS && !terminal::is_interactive(&io::stderr()),
     };
 
-    // Fewer restrictions mean more offerings and a longer simulation, so the last trials begin first.
+    // Later trials have fewer restrictions, and so more offerings and a longer simulation. Start those first.
     let queue = Mutex::new(trials.iter().enumerate());
-    let results = Mutex::new(std::collections::BTreeMap::new());
-    let work = || {
-        for (n, trial) in std::iter::from_fn(|| queue.lock().next_back()) {
-            let played = play(std::slice::from_ref(trial), Detail::Bill, &|percent| show(n, percent));
-            results.lock().insert(n, played);
+    let results = Mutex::new(BTreeMap::new());
+    let worker = || {
+        loop {
+            let Some((index, trial)) = queue.lock().next_back() else { break };
+            let result =
+                play(std::slice::from_ref(trial), Detail::Bill, &|percent| progress.update(index, percent));
+            results.lock().insert(index, result);
         }
     };
 
+    // The calling thread is one of the workers.
     let cores = thread::available_parallelism().map_or(1, NonZero::get);
     thread::scope(|scope| {
-        for _ in 1..cores.min(AT_ONCE_MAX) {
-            scope.spawn(work);
+        for _ in 1..cores.min(THREADS_MAX) {
+            scope.spawn(worker);
         }
-        work();
+        worker();
     });
     results.into_inner().into_values().collect()
+}
+
+/// Shows the mean progress of all simulations.
+struct CombinedProgress {
+    /// The progress of each trial, in percent.
+    percents: Mutex<Vec<u64>>,
+    /// Whether to print a line at every 5 %, because there is no terminal for the progress bar.
+    prints_lines: bool,
+}
+
+impl CombinedProgress {
+    fn update(&self, trial: usize, percent: u64) {
+        let mut percents = self.percents.lock();
+        let before = mean(&percents);
+        percents[trial] = percent;
+        let now = mean(&percents);
+
+        progress::set_bar("Simulating", now);
+        if self.prints_lines && now / 5 > before / 5 {
+            print_stderr(&format!("Simulating: {now} %"));
+        }
+    }
+}
+
+fn mean(values: &[u64]) -> u64 {
+    values.iter().sum::<u64>() / values.len() as u64
 }

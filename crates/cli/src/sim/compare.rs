@@ -1,88 +1,103 @@
-//! The same events with different settings, side by side.
+//! Simulates the same demand under different settings, and prints cost, waiting times and churn side by side. Used by
+//! `ostler sim --compare` for scenarios, and by `ostler replay --with` for recordings.
 
 use super::chart;
 use super::variant::{Settings, Variant, Variants};
 use crate::args::Format;
 use crate::configuration::{self, Source};
-use crate::exit::{Exit, Trouble, say};
-use crate::histories::{self, Passes};
-use crate::out::Out;
+use crate::exit::{CliError, Exit, print_stderr};
+use crate::histories::{self, ReadSnapshots};
+use crate::output::Output;
 use crate::table::table;
 use crate::{files, progress};
 use ostler_config::scenario::Habits;
 use ostler_config::{Configuration, Overrides, WorkloadKind};
-use ostler_model::{Millis, WorkloadId};
+use ostler_model::Millis;
 use ostler_sim::recorded::{Detail, PriceList, Trial, play};
 use ostler_sim::{Scenario, Score, Simulation, load_changed_scenario};
 use ostler_wire::changes::Kind;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 
-/// What came of one scenario with different settings.
+/// The results of one scenario or recording under several settings. Also one line of the JSON output.
 #[derive(Debug, Serialize)]
 pub(super) struct Comparison {
     pub(super) scenario: String,
     pub(super) rows: Vec<Row>,
 }
 
-/// What came of one of them.
+/// The result under one variant of the settings.
 #[derive(Debug, Serialize)]
 pub(super) struct Row {
+    /// The name of the variant.
     pub(super) settings: String,
     #[serde(flatten)]
     pub(super) score: Score,
-    /// Machines that were removed.
+    /// The number of machines that were removed.
     pub(super) removed: u64,
 }
 
-/// Compares settings on each of these scenarios.
-pub(super) fn files(
+/// Runs each scenario file under each variant, and prints one table for each file.
+pub(super) fn compare_scenarios(
     paths: &[PathBuf],
     variants: &Variants,
     chart: Option<&Path>,
     format: Format,
-    out: &mut Out,
-) -> Result<Exit, Trouble> {
+    out: &mut Output,
+) -> Result<Exit, CliError> {
     let mut comparisons = Vec::new();
     for path in paths {
-        comparisons.push(compare(path, &files::config(path)?, &variants.0)?);
+        let text = files::read_config(path)?;
+        let mut rows = Vec::new();
+        for variant in &variants.0 {
+            rows.push(simulate_variant(path, &text, variant)?);
+        }
+        comparisons.push(Comparison { scenario: path.display().to_string(), rows });
     }
-    show(&comparisons, chart, format, out)
+    print_comparisons(&comparisons, chart, format, out)
 }
 
-/// Compares another configuration with the recorded one, on what recordings saw.
-pub(crate) fn recordings(
+/// Simulates the recording in `path` with its recorded settings, and with those of the configuration file `other`.
+pub(crate) fn compare_recording(
     path: &Path,
     other: &Path,
     chart: Option<&Path>,
     format: Format,
-    out: &mut Out,
-) -> Result<Exit, Trouble> {
-    let recorded = histories::read(path, Passes::Always)?;
-    let configuration = configuration(other)?;
-    let own: Vec<Trial<'_>> =
+    out: &mut Output,
+) -> Result<Exit, CliError> {
+    let recorded = histories::read(path, ReadSnapshots::Always)?;
+    let configuration = load_configuration(other)?;
+    let as_recorded: Vec<Trial<'_>> =
         recorded.histories.iter().map(|history| Trial::as_recorded(history, PriceList::NONE)).collect();
-    let changed: Vec<Trial<'_>> =
-        own.iter().map(|trial| with_settings(trial, &configuration, own.len() == 1)).collect();
-    for note in recorded.flaws.into_iter().chain(own.iter().flat_map(Trial::omissions)) {
-        say(&format!("note: {note}"));
+    let changed: Vec<Trial<'_>> = as_recorded
+        .iter()
+        .map(|trial| with_settings(trial, &configuration, as_recorded.len() == 1))
+        .collect();
+    for note in recorded.warnings.into_iter().chain(as_recorded.iter().flat_map(Trial::omissions)) {
+        print_stderr(&format!("note: {note}"));
     }
 
-    let row = |settings: String, trials: &[Trial<'_>]| {
-        let played = play(trials, Detail::Score, &|percent| progress::bar("Replaying", percent));
-        Row { settings, score: played.score, removed: played.removed }
-    };
-    let rows = vec![row("as recorded".to_owned(), &own), row(other.display().to_string(), &changed)];
-    show(&[Comparison { scenario: path.display().to_string(), rows }], chart, format, out)
+    let rows = vec![
+        simulate_trials("as recorded".to_owned(), &as_recorded),
+        simulate_trials(other.display().to_string(), &changed),
+    ];
+    print_comparisons(&[Comparison { scenario: path.display().to_string(), rows }], chart, format, out)
 }
 
-/// A workload gets the settings of the one with the same name, or of the only one.
-fn with_settings<'h>(trial: &Trial<'h>, other: &Configuration, is_alone: bool) -> Trial<'h> {
+/// Simulates all recorded workloads together. `settings` labels the row.
+fn simulate_trials(settings: String, trials: &[Trial<'_>]) -> Row {
+    let result = play(trials, Detail::Score, &|percent| progress::set_bar("Replaying", percent));
+    Row { settings, score: result.score, removed: result.removed }
+}
+
+/// Gives a recorded workload the settings of the workload in `other` that has the same kind and name. If both sides have
+/// only one workload, the names need not match.
+fn with_settings<'h>(trial: &Trial<'h>, other: &Configuration, is_only_recorded: bool) -> Trial<'h> {
     let history = trial.history;
-    let is_only = is_alone && other.workloads.len() == 1;
+    let is_only = is_only_recorded && other.workloads.len() == 1;
     let mut same_kind = other.workloads.iter().filter(|workload| Kind::of(&workload.policy) == history.kind);
     let Some(workload) = same_kind.find(|workload| is_only || workload.id == history.workload) else {
-        say(&format!(
+        print_stderr(&format!(
             "warning: the file has no settings for workload {}, so it keeps its own",
             history.workload
         ));
@@ -93,96 +108,104 @@ fn with_settings<'h>(trial: &Trial<'h>, other: &Configuration, is_alone: bool) -
     trial.with(&workload.policy, &offerings, PriceList::NONE)
 }
 
-fn compare(path: &Path, text: &str, variants: &[Variant]) -> Result<Comparison, Trouble> {
-    let row = |variant: &Variant| -> Result<Row, Trouble> {
-        let mut simulation = Simulation::unchecked(scenario(path, text, variant)?);
-        simulation.world.measure_use = true;
-        // Without checks, what remains is a planner that panics: its workload stays as it is.
-        let _ = simulation.run();
-        let score = Score::of(&simulation.world);
-        let removed = score.machines - simulation.world.machines().count() as u64;
-        Ok(Row { settings: variant.name.clone(), score, removed })
-    };
-    Ok(Comparison {
-        scenario: path.display().to_string(),
-        rows: variants.iter().map(row).collect::<Result<_, _>>()?,
-    })
+/// Simulates the scenario with the YAML `text` under one variant.
+fn simulate_variant(path: &Path, text: &str, variant: &Variant) -> Result<Row, CliError> {
+    let mut simulation = Simulation::unchecked(load_variant(path, text, variant)?);
+    simulation.world.measure_use = true;
+    // Invariants are not checked here, so the only error is a panic of the planner. Its workload then stays unchanged.
+    let _ = simulation.run();
+    let score = Score::of(&simulation.world);
+    let removed = score.machines - simulation.world.machines().count() as u64;
+    Ok(Row { settings: variant.name.clone(), score, removed })
 }
 
-fn scenario(path: &Path, text: &str, variant: &Variant) -> Result<Scenario, Trouble> {
+/// Loads a scenario with a variant's settings applied.
+fn load_variant(path: &Path, text: &str, variant: &Variant) -> Result<Scenario, CliError> {
     let load = |changes| {
-        load_changed_scenario(text, path, changes).map_err(|all| Trouble::Configuration(all.to_string()))
+        load_changed_scenario(text, path, changes)
+            .map_err(|diagnostics| CliError::Configuration(diagnostics.to_string()))
     };
     match &variant.settings {
         Settings::Changed(changes) => {
             let scenario = load(changes)?;
-            let has = |kind: &&str| {
-                scenario.workloads.iter().any(|one| match one.kind {
-                    WorkloadKind::Ray(_) => *kind == "ray",
-                    WorkloadKind::Kubernetes(_) => *kind == "kubernetes",
-                    WorkloadKind::Polars(..) => *kind == "polars",
-                })
-            };
-            if let Some(kind) = changes.iter().filter_map(|change| change.kind).find(|kind| !has(kind)) {
-                let (name, file) = (&variant.name, path.display());
-                say(&format!("warning: `{name}` has no effect: {file} has no workload of kind `{kind}`"));
+            let mut kinds = changes.iter().filter_map(|change| change.kind);
+            if let Some(kind) = kinds.find(|kind| !has_workload_of_kind(&scenario, kind)) {
+                let name = &variant.name;
+                let file = path.display();
+                print_stderr(&format!(
+                    "warning: `{name}` has no effect: {file} has no workload of kind `{kind}`"
+                ));
             }
             Ok(scenario)
         }
         Settings::File(other) => {
             let mut scenario = load(&[])?;
-            configure(&mut scenario, &configuration(other)?);
+            apply_configuration(&mut scenario, &load_configuration(other)?);
             Ok(scenario)
         }
     }
 }
 
-fn configuration(path: &Path) -> Result<Configuration, Trouble> {
+fn has_workload_of_kind(scenario: &Scenario, kind: &str) -> bool {
+    scenario.workloads.iter().any(|workload| match workload.kind {
+        WorkloadKind::Ray(_) => kind == "ray",
+        WorkloadKind::Kubernetes(_) => kind == "kubernetes",
+        WorkloadKind::Polars(..) => kind == "polars",
+    })
+}
+
+fn load_configuration(path: &Path) -> Result<Configuration, CliError> {
     configuration::load(Source::File(path), &Overrides { check_only: true, ..Overrides::default() })
 }
 
-/// Workloads get the settings of those with the same name, or of the only one. New pools behave like the slowest that is
-/// known.
-fn configure(scenario: &mut Scenario, other: &Configuration) {
+/// Replaces the policy and pools of each workload in the scenario with those of the workload in `other` that has the same
+/// name. If both sides have only one workload, the names need not match.
+fn apply_configuration(scenario: &mut Scenario, other: &Configuration) {
     let is_only = scenario.workloads.len() == 1 && other.workloads.len() == 1;
-    let cloud = scenario.providers.values().next().cloned();
-    let slowest = scenario.habits.values().map(|habits| habits.boot).max().unwrap_or(Millis::secs(1));
+    let first_provider = scenario.providers.values().next().cloned();
+    let slowest_boot =
+        scenario.habits.values().map(|behaviour| behaviour.boot).max().unwrap_or(Millis::secs(1));
+
     for workload in &mut scenario.workloads {
-        let is_it = |id: &WorkloadId| is_only || *id == workload.id;
-        let Some(new) = other.workloads.iter().find(|new| is_it(&new.id)) else { continue };
+        let Some(new) = other.workloads.iter().find(|new| is_only || new.id == workload.id) else { continue };
         let mut offerings = new.offerings.clone();
         for configured in &mut offerings {
-            configured.offering.pool_mut().workload = workload.id.clone();
-            let old = workload.offerings.iter().find(|old| old.offering.id == configured.offering.id);
-            if let Some(old) = old.filter(|_| configured.offering.resources.0.is_empty()) {
-                configured.offering.resources = old.offering.resources.clone(); // learned from its nodes
+            let offering = &mut configured.offering;
+            offering.pool_mut().workload = workload.id.clone();
+
+            // A pool without configured resources learns them from its nodes. Use the scenario's in their place.
+            if offering.resources.0.is_empty()
+                && let Some(old) = workload.offerings.iter().find(|old| old.offering.id == offering.id)
+            {
+                offering.resources = old.offering.resources.clone();
             }
-            if let Some(cloud) = &cloud {
-                scenario
-                    .providers
-                    .entry(configured.offering.pool.provider.clone())
-                    .or_insert_with(|| cloud.clone());
+
+            // A provider that the scenario lacks behaves like its first one, and a new offering boots like its slowest.
+            if let Some(provider) = &first_provider {
+                scenario.providers.entry(offering.pool.provider.clone()).or_insert_with(|| provider.clone());
             }
-            let key = (workload.id.clone(), configured.offering.id.clone());
-            scenario.habits.entry(key).or_insert_with(|| Habits { boot: slowest, ..Habits::default() });
+            let key = (workload.id.clone(), offering.id.clone());
+            scenario.habits.entry(key).or_insert_with(|| Habits { boot: slowest_boot, ..Habits::default() });
         }
-        (workload.policy, workload.offerings) = (new.policy.clone(), offerings);
+        workload.policy = new.policy.clone();
+        workload.offerings = offerings;
     }
 }
 
-fn show(
+/// Prints each comparison as a table or a line of JSON, and writes the SVG chart if one is requested.
+fn print_comparisons(
     comparisons: &[Comparison],
     chart: Option<&Path>,
     format: Format,
-    out: &mut Out,
-) -> Result<Exit, Trouble> {
+    out: &mut Output,
+) -> Result<Exit, CliError> {
     for comparison in comparisons {
         if format == Format::Json {
             out.json_line(comparison)?;
             continue;
         }
         out.heading(&comparison.scenario)?;
-        let heads = [
+        let headers = [
             "SETTINGS",
             "COST",
             "WAIT (MEAN)",
@@ -194,17 +217,17 @@ fn show(
             "IN USE",
             "EVICTIONS",
         ];
-        // Only pods are evicted.
+        // Only pods are evicted, so omit the last column if there are none. Only Kubernetes clusters have a `floor`.
         let has_pods = comparison.rows.iter().any(|row| row.score.floor.is_some() || row.score.evictions > 0);
-        let columns = heads.len() - usize::from(!has_pods);
+        let columns = headers.len() - usize::from(!has_pods);
         let rows: Vec<_> = comparison.rows.iter().map(|row| cells(row)[..columns].to_vec()).collect();
-        out.lines(table(2, &heads[..columns], &rows))?;
+        out.lines(table(2, &headers[..columns], &rows))?;
         out.line("")?;
     }
     if let Some(path) = chart {
         chart::write(path, comparisons)?;
     }
-    Ok(Exit::Done)
+    Ok(Exit::Success)
 }
 
 fn cells(row: &Row) -> Vec<String> {

@@ -1,43 +1,53 @@
-//! Settings to compare, as they are written on the command line.
+//! Parses the argument of `ostler sim --compare` into the variants of settings that are compared.
 
 use ostler_sim::Change;
 use std::path::PathBuf;
 
-/// Several settings in place of those of a scenario.
+/// The comma-separated variants of `--compare`. Each is one row of the comparison.
 #[derive(Debug, Clone)]
 pub(crate) struct Variants(pub(crate) Vec<Variant>);
 
-/// One of them.
+/// The settings for one run of a scenario.
 #[derive(Debug, Clone)]
 pub(crate) struct Variant {
-    /// As it was written.
+    /// The text on the command line, which labels the row.
     pub(crate) name: String,
     pub(crate) settings: Settings,
 }
 
-/// Where the settings are from.
+/// How a variant differs from the scenario file.
 #[derive(Debug, Clone)]
 pub(crate) enum Settings {
-    /// The scenario's own, with these changes.
+    /// The scenario's own settings, with these changes.
     Changed(Vec<Change>),
-    /// The workloads of another configuration.
+    /// The workloads of another configuration file.
     File(PathBuf),
 }
 
-/// Words for settings that are often compared: the word, the setting, and the kind of workload that has it.
-const WORDS: [(&str, &str, &str); 6] = [
-    ("ray", "policy.scoring", "ray"),
-    ("ray-exact", "policy.scoring", "ray"),
-    ("cost", "expander", "kubernetes"),
-    ("least-waste", "expander", "kubernetes"),
-    ("priority", "expander", "kubernetes"),
-    ("most-pods", "expander", "kubernetes"),
+/// A value that may be written without its setting: `cost` means `expander=cost`.
+struct Shorthand {
+    value: &'static str,
+    setting: &'static str,
+    /// The kind of workload that has the setting.
+    workload_kind: &'static str,
+}
+
+const SHORTHANDS: [Shorthand; 6] = [
+    Shorthand { value: "ray", setting: "policy.scoring", workload_kind: "ray" },
+    Shorthand { value: "ray-exact", setting: "policy.scoring", workload_kind: "ray" },
+    Shorthand { value: "cost", setting: "expander", workload_kind: "kubernetes" },
+    Shorthand { value: "least-waste", setting: "expander", workload_kind: "kubernetes" },
+    Shorthand { value: "priority", setting: "expander", workload_kind: "kubernetes" },
+    Shorthand { value: "most-pods", setting: "expander", workload_kind: "kubernetes" },
 ];
 
 impl Variants {
-    /// Reads the argument. A single variant is compared with the scenario as it is.
-    pub(crate) fn read(text: &str) -> Result<Self, String> {
-        let mut variants = split(text, ',').into_iter().map(Variant::read).collect::<Result<Vec<_>, _>>()?;
+    /// Parses the argument. If it has only one variant, the unchanged scenario is added as the baseline.
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        let mut variants = split_outside_brackets(text, ',')
+            .into_iter()
+            .map(Variant::parse)
+            .collect::<Result<Vec<_>, _>>()?;
         if variants.len() == 1 {
             let settings = Settings::Changed(Vec::new());
             variants.insert(0, Variant { name: "baseline".to_owned(), settings });
@@ -47,43 +57,58 @@ impl Variants {
 }
 
 impl Variant {
-    fn read(text: &str) -> Result<Self, String> {
-        let (name, text) = (text.trim().to_owned(), text.trim());
+    /// Parses the path of a YAML file, a shorthand, or assignments that are joined by `+`.
+    fn parse(text: &str) -> Result<Self, String> {
+        let text = text.trim();
         let settings = if text.ends_with(".yaml") || text.ends_with(".yml") {
             Settings::File(text.into())
-        } else if let Some((word, path, kind)) = WORDS.iter().find(|(word, ..)| *word == text) {
-            Settings::Changed(vec![change(path, word, Some(*kind))?])
+        } else if let Some(shorthand) = SHORTHANDS.iter().find(|shorthand| shorthand.value == text) {
+            Settings::Changed(vec![new_change(
+                shorthand.setting,
+                shorthand.value,
+                Some(shorthand.workload_kind),
+            )?])
         } else {
-            Settings::Changed(split(text, '+').into_iter().map(setting).collect::<Result<_, _>>()?)
+            let assignments = split_outside_brackets(text, '+');
+            Settings::Changed(assignments.into_iter().map(parse_assignment).collect::<Result<_, _>>()?)
         };
-        Ok(Self { name, settings })
+        Ok(Self { name: text.to_owned(), settings })
     }
 }
 
-fn setting(text: &str) -> Result<Change, String> {
+/// Parses `SETTING=VALUE`.
+fn parse_assignment(text: &str) -> Result<Change, String> {
     let Some((path, value)) = text.split_once('=') else {
-        let words = WORDS.map(|(word, ..)| word).join(", ");
-        return Err(format!("`{text}` is not a setting. Write SETTING=VALUE, a file, or one of {words}"));
+        let shorthands = SHORTHANDS.map(|shorthand| shorthand.value).join(", ");
+        return Err(format!(
+            "`{text}` is not a setting. Write SETTING=VALUE, a file, or one of {shorthands}"
+        ));
     };
-    change(path.trim(), value, None)
+    new_change(path.trim(), value, None)
 }
 
-fn change(path: &str, value: &str, kind: Option<&'static str>) -> Result<Change, String> {
-    Change::new(path, value, kind).map_err(|mistakes| mistakes.to_string())
+fn new_change(path: &str, value: &str, kind: Option<&'static str>) -> Result<Change, String> {
+    Change::new(path, value, kind).map_err(|diagnostics| diagnostics.to_string())
 }
 
-/// Splits a text, but not within brackets: `{a: 1, b: 2}` is one value.
-fn split(text: &str, at: char) -> Vec<&str> {
+/// Splits a text at `separator`, except within brackets: `{a: 1, b: 2}` stays one part.
+fn split_outside_brackets(text: &str, separator: char) -> Vec<&str> {
+    let mut parts = Vec::new();
+    let mut part_start = 0;
     let mut depth = 0_usize;
-    text.split(|c: char| {
-        match c {
+    for (index, character) in text.char_indices() {
+        match character {
             '{' | '[' => depth += 1,
             '}' | ']' => depth = depth.saturating_sub(1),
             _ => {}
         }
-        c == at && depth == 0
-    })
-    .collect()
+        if character == separator && depth == 0 {
+            parts.push(&text[part_start..index]);
+            part_start = index + character.len_utf8();
+        }
+    }
+    parts.push(&text[part_start..]);
+    parts
 }
 
 #[cfg(test)]
@@ -98,11 +123,11 @@ mod tests {
                 format!("{}: {}", variant.name, changes.iter().map(change).collect::<Vec<_>>().join(" and "))
             }
         };
-        Variants::read(text).map_or_else(|error| vec![error], |all| all.0.into_iter().map(variant).collect())
+        Variants::parse(text).map_or_else(|error| vec![error], |all| all.0.into_iter().map(variant).collect())
     }
 
     #[test]
-    fn what_can_be_compared() {
+    fn shorthands_files_and_assignments_are_parsed() {
         assert_eq!(
             read("ray-exact,ray"),
             ["ray-exact: policy.scoring = \"ray-exact\"", "ray: policy.scoring = \"ray\""]

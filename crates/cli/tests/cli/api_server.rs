@@ -1,6 +1,6 @@
 //! Commands in front of a Kubernetes API server that refuses, is gone, or is behind a proxy.
 
-use crate::site::{Cloud, Site};
+use crate::running_ostler::{Cloud, Site};
 use ostler_testkit::ports::free_address;
 use parking_lot::Mutex;
 use serde_json::{Value, json};

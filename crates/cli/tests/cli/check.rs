@@ -1,6 +1,6 @@
-//! `check`: mistakes of configurations.
+//! `check`: errors in configurations, and the live checks.
 
-use crate::world::World;
+use crate::harness::TestEnv;
 use expect_test::expect;
 use std::os::unix::fs::PermissionsExt;
 
@@ -14,18 +14,18 @@ available_node_types:
   cpu: {resources: {CPU: 4}, min_workers: 1, max_workers: 3, node_config: {}}
 ";
 
-fn given(text: &str) -> World {
-    let world = World::new();
-    std::fs::write(world.path().join("file.yaml"), text).expect("written");
-    world
+fn given(text: &str) -> TestEnv {
+    let test_env = TestEnv::new();
+    std::fs::write(test_env.path().join("file.yaml"), text).expect("written");
+    test_env
 }
 
 #[test]
 fn every_mistake_at_once() {
-    let world = given(
+    let test_env = given(
         &RAY.replace("max_workers: 3", "max_wrokers: 3").replace("max_workers: 4", "max_workers: many"),
     );
-    world.check(
+    test_env.check(
         "check --ray file.yaml",
         expect![[r#"
         error: `max_workers` must be a whole number, not text [OSTLER-C013]
@@ -43,7 +43,7 @@ fn every_mistake_at_once() {
         --- exit 1
     "#]],
     );
-    world.check(
+    test_env.check(
         "check --ray file.yaml --format json",
         expect![[r#"
         {
@@ -105,12 +105,12 @@ fn a_broken_file_and_none() {
     );
 }
 
-/// With the template for commands, and `$PATH`, which the world does not have.
-fn with_machines(text: &str) -> World {
-    let world = given(&text.replace("ENV", "environment: {PATH: '/usr/bin:/bin', MACHINES: ./machines}"));
+/// With the template for commands, and `$PATH`, which the test environment does not have.
+fn with_machines(text: &str) -> TestEnv {
+    let test_env = given(&text.replace("ENV", "environment: {PATH: '/usr/bin:/bin', MACHINES: ./machines}"));
     let template = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/custom-provider/machines.sh");
-    std::fs::copy(template, world.path().join("machines.sh")).expect("copied");
-    world
+    std::fs::copy(template, test_env.path().join("machines.sh")).expect("copied");
+    test_env
 }
 
 const GOOD: &str = "\
@@ -126,22 +126,22 @@ providers: {mine: {type: exec, command: ./machines.sh, ENV}}
 
 #[test]
 fn everything_can_be_used() {
-    let world = with_machines(GOOD);
-    world.check(
+    let test_env = with_machines(GOOD);
+    test_env.check(
         "check file.yaml --live",
         expect![[r#"
             file.yaml: every provider and workload can be used
             --- exit 0
         "#]],
     );
-    world.check(
+    test_env.check(
         "check file.yaml --live --launch",
         expect![[r#"
             file.yaml: every provider and workload can be used, and machines can be launched and terminated
             --- exit 0
         "#]],
     );
-    world.check(
+    test_env.check(
         "check file.yaml --live --format json",
         expect![[r#"
             {
@@ -153,7 +153,7 @@ fn everything_can_be_used() {
             --- exit 0
         "#]],
     );
-    world.check(
+    test_env.check(
         "check file.yaml --launch",
         expect![[r#"
             --- stderr
@@ -170,7 +170,7 @@ fn everything_can_be_used() {
 
 #[test]
 fn each_part_that_cannot_be_used_is_one_sentence() {
-    let world = given(
+    let test_env = given(
         "\
 api: {listen: '127.0.0.1:0'}
 workloads:
@@ -183,7 +183,7 @@ providers:
   here: {type: process, command: sleep 60}
 ",
     );
-    world.check("check file.yaml --live", expect![[r#"
+    test_env.check("check file.yaml --live", expect![[r#"
         provider away: list: no answer from API/machines/list: Connection refused (os error 111). Is it running, and is `url` right? [OSTLER-P402]
         provider garbage: list: the answer is not what Ostler expects: "Welcome to the cloud" is not JSON. Answer only with JSON; a command writes messages to standard error [OSTLER-P405]
         provider missing: cannot run "./machines.py": No such file or directory (os error 2). Check `command` [OSTLER-P403]
@@ -191,7 +191,7 @@ providers:
         workload train: Ray's GCS at 127.0.0.1:1 cannot be reached (GetClusterId: Connection refused (os error 111)) [ray.unreachable]
         --- exit 1
     "#]]);
-    world.check("check file.yaml --live --format json", expect![[r#"
+    test_env.check("check file.yaml --live --format json", expect![[r#"
         {
           "ok": false,
           "mistakes": [],
@@ -236,18 +236,18 @@ providers:
 /// `--launch` says which promise was broken.
 #[test]
 fn a_command_that_does_not_do_its_work_is_told_what_to_change() {
-    let world = with_machines(
+    let test_env = with_machines(
         &GOOD
             .replace("./machines.sh", "./broken.sh")
             .replace("ENV", "appears_within: 0s, gone_within: 0s, ENV"),
     );
     let break_it = |text: &str| {
-        let script = world.path().join("broken.sh");
+        let script = test_env.path().join("broken.sh");
         std::fs::write(&script, format!("#!/bin/sh\n{text}\n")).expect("written");
         std::fs::set_permissions(&script, PermissionsExt::from_mode(0o755)).expect("it is executable");
     };
     break_it("case $1 in launch) echo '{\"id\": \"vm-1\"}' ;; esac");
-    world.check("check file.yaml --live --launch", expect![[r#"
+    test_env.check("check file.yaml --live --launch", expect![[r#"
         provider mine, pool small: `list` does not show machine "vm-1" with its tags within 0 ms of its launch: return the `tags` that `launch` received, unchanged. The machine may still be running. Terminate it yourself [OSTLER-P407]
         --- exit 1
     "#]]);
@@ -259,13 +259,13 @@ fn a_command_that_does_not_do_its_work_is_told_what_to_change() {
     };
     // The id may change while a machine starts.
     forgets("vm-2");
-    world.check("check file.yaml --live --launch", expect![[r#"
+    test_env.check("check file.yaml --live --launch", expect![[r#"
         provider mine, pool small: machine "vm-2" is still listed 0 ms after `terminate`. Terminate it, and list only machines that exist. If that takes longer, raise `gone_within` [OSTLER-P407]
         --- exit 1
     "#]]);
-    std::fs::remove_file(world.path().join("tags")).expect("it is there");
+    std::fs::remove_file(test_env.path().join("tags")).expect("it is there");
     forgets("vm-1");
-    world.check("check file.yaml --live --launch", expect![[r#"
+    test_env.check("check file.yaml --live --launch", expect![[r#"
         provider mine, pool small: machine "vm-1" is still listed 0 ms after `terminate`. Terminate it, and list only machines that exist. If that takes longer, raise `gone_within` [OSTLER-P407]
         --- exit 1
     "#]]);
@@ -273,8 +273,8 @@ fn a_command_that_does_not_do_its_work_is_told_what_to_change() {
 
 #[test]
 fn what_would_stop_a_start_fails_the_check() {
-    let cloud = crate::site::Cloud::new();
-    let site = crate::site::Site::on(&cloud);
+    let cloud = crate::running_ostler::Cloud::new();
+    let site = crate::running_ostler::Site::on(&cloud);
     std::fs::remove_file(site.path("admin")).expect("it is there");
     let (code, said) = site.call("check ostler.yaml --live");
     assert!(code == 1 && said.contains("api admin_token_file") && said.contains("[OSTLER-D011]"), "{said}");

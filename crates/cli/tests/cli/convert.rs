@@ -1,6 +1,6 @@
 //! `ostler init --from-karpenter` and `--from-cluster-api` with manifests in files.
 
-use crate::world::World;
+use crate::harness::TestEnv;
 use expect_test::expect;
 
 const NODE_POOL: &str = "# Our nodes.
@@ -20,18 +20,18 @@ spec:
     memory: 1000Gi
 ";
 
-fn world(manifests: &str) -> World {
-    let world = World::new();
-    std::fs::write(world.path().join("nodes.yaml"), manifests).expect("a file");
-    std::fs::write(world.path().join("types.txt"), "m7i.large 2 8Gi 0.1 a\n").expect("a file");
-    world
+fn test_env(manifests: &str) -> TestEnv {
+    let test_env = TestEnv::new();
+    std::fs::write(test_env.path().join("nodes.yaml"), manifests).expect("a file");
+    std::fs::write(test_env.path().join("types.txt"), "m7i.large 2 8Gi 0.1 a\n").expect("a file");
+    test_env
 }
 
 const CONVERT: &str = "init --from-karpenter -f nodes.yaml --instance-types types.txt";
 
 #[test]
 fn node_pools_are_read_from_a_file() {
-    world(NODE_POOL).check(CONVERT, expect![[r##"
+    test_env(NODE_POOL).check(CONVERT, expect![[r##"
         # Converted from Karpenter's NodePools. Check this file with `ostler check --live`, and try it with `ostler savings -f`.
         # docs/providers/karpenter.md shows how to switch with `ostler handover`, and how to go back.
         #
@@ -72,8 +72,8 @@ fn node_pools_are_read_from_a_file() {
 #[test]
 fn a_list_and_no_break_spaces_give_the_same() {
     let converted = |manifests: &str| {
-        let world = world(manifests);
-        world.shown(&world.command(CONVERT).output().expect("it runs"))
+        let test_env = test_env(manifests);
+        test_env.shown(&test_env.command(CONVERT).output().expect("it runs"))
     };
     let pool = NODE_POOL.rsplit("---\n").next().expect("a document");
     let class = NODE_POOL.lines().nth(2).expect("the node class");
@@ -86,8 +86,8 @@ fn a_list_and_no_break_spaces_give_the_same() {
 #[test]
 fn bad_manifests_are_refused_with_their_line() {
     let refusal = |(good, bad): (&str, &str)| {
-        let world = world(&NODE_POOL.replace(good, bad));
-        world.shown(&world.command(CONVERT).output().expect("it runs"))
+        let test_env = test_env(&NODE_POOL.replace(good, bad));
+        test_env.shown(&test_env.command(CONVERT).output().expect("it runs"))
     };
     let mistakes = [
         ("1000Gi", "1000"),
@@ -139,7 +139,7 @@ metadata:
     capacity.cluster-autoscaler.kubernetes.io/memory: 16Gi
 spec: {clusterName: prod}
 ";
-    world(deployment).check("init --from-cluster-api -f .", expect![[r##"
+    test_env(deployment).check("init --from-cluster-api -f .", expect![[r##"
         # Nodes from Cluster API, see docs/providers/cluster-api.md. Check this file with `ostler check --live`, and try it with `ostler run --shadow`.
         # Before you start Ostler without --shadow, stop Cluster Autoscaler.
         #
@@ -161,7 +161,7 @@ spec: {clusterName: prod}
         note: the workload has no `kubeconfig`, so Ostler watches the default context or the cluster that it runs in. If the machines join another cluster, set it to a file from `clusterctl get kubeconfig prod`
         --- exit 0
     "##]]);
-    world(&deployment.replace("16Gi", "16GB")).check("init --from-cluster-api -f nodes.yaml", expect![[r#"
+    test_env(&deployment.replace("16Gi", "16GB")).check("init --from-cluster-api -f nodes.yaml", expect![[r#"
         --- stderr
         error: nodes.yaml:10: MachineDeployment general: metadata.annotations.capacity.cluster-autoscaler.kubernetes.io/memory is `16GB`, which may mean `16G` (powers of 1000) or `16Gi` (powers of 1024); write one of them [OSTLER-U030]
         --- exit 3

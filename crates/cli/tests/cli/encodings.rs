@@ -1,14 +1,14 @@
 //! Files from other systems, and files that are no configuration at all.
 
-use crate::world::World;
+use crate::harness::TestEnv;
 use expect_test::expect;
 
 const VALID: &str = "# café\r\nworkloads: {}\r\n";
 
 fn checked(bytes: &[u8]) -> String {
-    let world = World::new();
-    std::fs::write(world.path().join("a.yaml"), bytes).expect("written");
-    world.shown(&world.command("check a.yaml").output().expect("it runs"))
+    let test_env = TestEnv::new();
+    std::fs::write(test_env.path().join("a.yaml"), bytes).expect("written");
+    test_env.shown(&test_env.command("check a.yaml").output().expect("it runs"))
 }
 
 #[test]
@@ -40,8 +40,8 @@ fn another_encoding_is_named_as_the_cause() {
 
 #[test]
 fn every_command_refuses_endless_and_huge_input() {
-    let world = World::new();
-    std::fs::File::create(world.path().join("huge"))
+    let test_env = TestEnv::new();
+    std::fs::File::create(test_env.path().join("huge"))
         .and_then(|file| file.set_len(1 << 30))
         .expect("a sparse file");
     let commands = [
@@ -58,7 +58,8 @@ fn every_command_refuses_endless_and_huge_input() {
     ];
     for command in commands {
         for (file, why) in [("/dev/zero", "it is not text"), ("huge", "it is larger than")] {
-            let said = world.shown(&world.command(&format!("{command} {file}")).output().expect("it runs"));
+            let said =
+                test_env.shown(&test_env.command(&format!("{command} {file}")).output().expect("it runs"));
             assert!(said.contains(why) && !said.ends_with("exit 0\n"), "{command}: {said}");
         }
     }

@@ -1,6 +1,6 @@
 //! A running Ostler whose planning thread hangs.
 
-use crate::site::{Cloud, Site};
+use crate::running_ostler::{Cloud, Site};
 use std::process::Command;
 
 fn metric(site: &Site, name: &str) -> Option<f64> {

@@ -1,6 +1,6 @@
-//! What the page gets in Japanese.
+//! The Japanese texts that a running Ostler serves to the web console.
 
-use crate::site::{Cloud, Site};
+use crate::running_ostler::{Cloud, Site};
 use expect_test::expect;
 use serde_json::Value;
 

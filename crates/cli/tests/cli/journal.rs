@@ -1,6 +1,6 @@
 //! `journal`: from a store that is being written.
 
-use crate::world::World;
+use crate::harness::TestEnv;
 use expect_test::expect;
 use ostler_model::{Millis, Timestamp, WorkloadId};
 use ostler_store::{Commit, JournalEntry, SqliteStore, Store, Subject, Term};
@@ -9,7 +9,7 @@ use std::process::Stdio;
 
 const START: u64 = 1_790_000_000_000;
 
-/// A store in the world, held by a writer.
+/// A store in the test directory, held by a writer.
 struct Writer {
     store: SqliteStore,
     term: Term,
@@ -17,8 +17,8 @@ struct Writer {
 }
 
 impl Writer {
-    fn new(world: &World, name: &str) -> Self {
-        let path = world.path().join(name);
+    fn new(test_env: &TestEnv, name: &str) -> Self {
+        let path = test_env.path().join(name);
         let mut store = SqliteStore::open(&path, 1000).expect("a store");
         let term = store.acquire("test", Timestamp(START), Millis::secs(60)).expect("the only writer");
         Self { store, term, version: 0 }
@@ -46,8 +46,8 @@ impl Writer {
 }
 
 /// Four entries.
-fn written(world: &World, name: &str) -> Writer {
-    let mut writer = Writer::new(world, name);
+fn written(test_env: &TestEnv, name: &str) -> Writer {
+    let mut writer = Writer::new(test_env, name);
     writer.write(
         "instance",
         "i-0000002a-7",
@@ -67,41 +67,41 @@ fn written(world: &World, name: &str) -> Writer {
 
 #[test]
 fn the_newest_entries_in_order() {
-    let world = World::new();
-    let _writer = written(&world, "a.db");
-    world.check("journal --store a.db", expect![[r#"
+    let test_env = TestEnv::new();
+    let _writer = written(&test_env, "a.db");
+    test_env.check("journal --store a.db", expect![[r#"
         2026-09-21T14:13:20Z  demo  instance:i-0000002a-7  launch_demand  pool cpu, wanted: wanted for waiting requests
         2026-09-21T14:13:21Z  demo  instance:i-0000002a-7  held_concurrent  waits: 1 launches are under way
         2026-09-21T14:13:23Z  demo  pool:cpu  launch_refused  the provider refused:�[31m no more (out_of_capacity)
         2026-09-21T14:13:24Z  demo  workload  session_changed  the control plane was replaced, now s2
         --- exit 0
     "#]]);
-    world.check("journal --store a.db --limit 2", expect![[r#"
+    test_env.check("journal --store a.db --limit 2", expect![[r#"
         2026-09-21T14:13:23Z  demo  pool:cpu  launch_refused  the provider refused:�[31m no more (out_of_capacity)
         2026-09-21T14:13:24Z  demo  workload  session_changed  the control plane was replaced, now s2
         --- exit 0
     "#]]);
-    world.check("journal --store a.db --subject workload --format json", expect![[r#"
+    test_env.check("journal --store a.db --subject workload --format json", expect![[r#"
         {"seq":4,"at":1790000004500,"workload":"demo","subject":"workload","code":"session_changed","message":"the control plane was replaced, now s2"}
         --- exit 0
     "#]]);
-    world.check("journal --store a.db --subject instance:i-0000002a-7", expect![[r#"
+    test_env.check("journal --store a.db --subject instance:i-0000002a-7", expect![[r#"
         2026-09-21T14:13:20Z  demo  instance:i-0000002a-7  launch_demand  pool cpu, wanted: wanted for waiting requests
         2026-09-21T14:13:21Z  demo  instance:i-0000002a-7  held_concurrent  waits: 1 launches are under way
         --- exit 0
     "#]]);
-    world.check("journal --store a.db --since 2026-09-21T14:13:22.5Z", expect![[r#"
+    test_env.check("journal --store a.db --since 2026-09-21T14:13:22.5Z", expect![[r#"
         2026-09-21T14:13:23Z  demo  pool:cpu  launch_refused  the provider refused:�[31m no more (out_of_capacity)
         2026-09-21T14:13:24Z  demo  workload  session_changed  the control plane was replaced, now s2
         --- exit 0
     "#]]);
-    world.check(
+    test_env.check(
         "journal --store a.db --since 1s",
         expect![[r#"
         --- exit 0
     "#]],
     );
-    world.check(
+    test_env.check(
         "journal --store a.db --workload other",
         expect![[r#"
         --- exit 0
@@ -111,8 +111,8 @@ fn the_newest_entries_in_order() {
 
 #[test]
 fn the_store_is_found_if_there_is_only_one() {
-    let world = World::new();
-    world.check(
+    let test_env = TestEnv::new();
+    test_env.check(
         "journal",
         expect![[r#"
             --- stderr
@@ -121,27 +121,27 @@ fn the_store_is_found_if_there_is_only_one() {
         "#]],
     );
     let place = ".local/state/ostler/one.db";
-    drop(written(&world, place));
-    world.check(
+    drop(written(&test_env, place));
+    test_env.check(
         "journal --limit 1",
         expect![[r#"
         2026-09-21T14:13:24Z  demo  workload  session_changed  the control plane was replaced, now s2
         --- exit 0
     "#]],
     );
-    drop(written(&world, ".local/state/ostler/two.db"));
-    world.check("journal --limit 1", expect![[r#"
+    drop(written(&test_env, ".local/state/ostler/two.db"));
+    test_env.check("journal --limit 1", expect![[r#"
         --- stderr
         error: found several stores. Choose one with --store: DIR/.local/state/ostler/one.db, DIR/.local/state/ostler/two.db [OSTLER-U006]
         --- exit 3
     "#]]);
-    world.check("journal --limit 1 --store missing.db", expect![[r#"
+    test_env.check("journal --limit 1 --store missing.db", expect![[r#"
         --- stderr
         error: cannot open the store missing.db: there is no such store. Check that its directory can be written [OSTLER-S001]
         --- exit 3
     "#]]);
-    std::fs::write(world.path().join("text.db"), "no database").expect("written");
-    world.check("journal --store text.db", expect![[r#"
+    std::fs::write(test_env.path().join("text.db"), "no database").expect("written");
+    test_env.check("journal --store text.db", expect![[r#"
         --- stderr
         error: text.db is not a store of Ostler (not an SQLite file). It was left as it is: choose another `store.path` [OSTLER-S002]
         --- exit 3
@@ -150,9 +150,9 @@ fn the_store_is_found_if_there_is_only_one() {
 
 #[test]
 fn following_sees_what_is_added() {
-    let world = World::new();
-    let mut writer = written(&world, "a.db");
-    let mut child = world
+    let test_env = TestEnv::new();
+    let mut writer = written(&test_env, "a.db");
+    let mut child = test_env
         .command("journal --store a.db --limit 1 --follow")
         .stdout(Stdio::piped())
         .spawn()
@@ -170,9 +170,9 @@ fn following_sees_what_is_added() {
 
 #[test]
 fn explain_shows_the_last_entries() {
-    let world = World::serving(None);
-    let _writer = written(&world, "a.db");
-    world.check(
+    let test_env = TestEnv::serving(None);
+    let _writer = written(&test_env, "a.db");
+    test_env.check(
         "explain i-0000002a-7 --store a.db",
         expect![[r#"
             node i-0000002a-7 of demo
@@ -193,9 +193,9 @@ fn explain_shows_the_last_entries() {
 /// A node that failed is gone from the status; the journal knows why, and its log is still there.
 #[test]
 fn explain_a_node_that_no_longer_exists() {
-    let world = World::serving(None);
-    let mut writer = Writer::new(&world, "a.db");
-    let log = world.path().join("m-9.log");
+    let test_env = TestEnv::serving(None);
+    let mut writer = Writer::new(&test_env, "a.db");
+    let log = test_env.path().join("m-9.log");
     std::fs::write(&log, "starting\nModuleNotFoundError: No module named 'ray'\n").expect("written");
     let failed = format!(
         "cpu: the machine is gone, and Ostler did not terminate it (exit code 1, log {})",
@@ -203,7 +203,7 @@ fn explain_a_node_that_no_longer_exists() {
     );
     writer.write("instance", "i-0000002a-9", "launch_demand", "cpu: new node for pending tasks and actors");
     writer.write("instance", "i-0000002a-9", "machine_vanished", &failed);
-    world.check("explain i-0000002a-9 --store a.db", expect![[r#"
+    test_env.check("explain i-0000002a-9 --store a.db", expect![[r#"
         node i-0000002a-9 of demo
           no longer exists, last change 2 h 4 min ago
           Reason: cpu: the machine is gone, and Ostler did not terminate it (exit code 1, log DIR/m-9.log) [machine_vanished]

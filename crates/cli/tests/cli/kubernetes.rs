@@ -1,6 +1,6 @@
-//! What is said of the nodes of a Kubernetes cluster.
+//! The output of `status` and `explain` for a Kubernetes cluster.
 
-use crate::world::World;
+use crate::harness::TestEnv;
 use expect_test::expect;
 use ostler_console::{Counters, ReadModel};
 use ostler_wire::Status;
@@ -25,7 +25,7 @@ impl ReadModel for Cluster {
 }
 
 fn check(command: &str, expected: expect_test::Expect) {
-    World::serving_this(Arc::new(Cluster), None).check(command, expected);
+    TestEnv::serving_model(Arc::new(Cluster), None).check(command, expected);
 }
 
 #[test]

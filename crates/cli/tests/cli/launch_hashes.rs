@@ -4,7 +4,7 @@
 //! Each `NAME.yaml` in `data/released/launch-hashes` has a `NAME.txt` with the hashes that release 0.6.0 computes. If a test
 //! here fails, fix the code. `UPDATE_EXPECT` does not rewrite these files.
 
-use crate::world::World;
+use crate::harness::TestEnv;
 use ostler_config::{Loaded, Overrides};
 use ostler_testkit::project;
 use std::collections::BTreeSet;
@@ -40,12 +40,13 @@ fn a_ray_cluster_of_kuberay_keeps_its_launch_hashes() {
 /// Users convert again after an upgrade, and expect to keep the nodes of pools that have not changed.
 #[test]
 fn converted_manifests_keep_their_launch_hashes() {
-    let world = World::new();
+    let test_env = TestEnv::new();
     for name in ["karpenter", "cluster-api"] {
-        std::fs::write(world.path().join("manifests.yaml"), read(&format!("{name}.yaml"))).expect("a copy");
+        std::fs::write(test_env.path().join("manifests.yaml"), read(&format!("{name}.yaml")))
+            .expect("a copy");
         let output =
-            world.command(&format!("init --from-{name} -f manifests.yaml")).output().expect("it runs");
-        assert!(output.status.success(), "{}", world.shown(&output));
+            test_env.command(&format!("init --from-{name} -f manifests.yaml")).output().expect("it runs");
+        assert!(output.status.success(), "{}", test_env.shown(&output));
 
         assert_released_hashes(name, &load(&String::from_utf8_lossy(&output.stdout)));
     }

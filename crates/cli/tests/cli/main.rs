@@ -1,38 +1,38 @@
-//! Scripts of the command line: the real binary with arguments → stdout, stderr and exit code, as golden text.
+//! Tests of the command line. They run the real binary, and compare its stdout, stderr and exit code with expected text.
 
-mod acting;
+mod actions;
+mod api_limits;
 mod api_server;
-mod asking;
-mod background;
-mod calling;
 mod check;
-mod clusters;
 mod convert;
 mod converted_savings;
-mod days;
+mod daily_costs;
+mod defaults;
 mod encodings;
-mod hostile;
+mod harness;
 mod hung_plan;
+mod init_and_manual;
 mod japanese;
 mod journal;
 mod kuberay;
 mod kubernetes;
 mod launch_hashes;
-mod leaks;
-mod newcomers;
+mod machine_leaks;
 mod offerings;
 mod ownership;
-mod past;
+mod plan_and_replay;
 mod polars;
-mod recordings;
+mod recorded_clusters;
 mod released;
-mod replays;
+mod replay_fidelity;
+mod running_ostler;
+mod savings_from_recording;
 mod sim;
-mod site;
-mod starting;
+mod start_and_stop;
+mod status_and_explain;
 mod store_owner;
 mod terminal;
-mod world;
+mod usage;
 
 #[path = "../../../app/console/tests/fixture/mod.rs"]
 mod fixture;

@@ -1,6 +1,6 @@
 //! `ostler offerings`.
 
-use crate::world::World;
+use crate::harness::TestEnv;
 use expect_test::expect;
 
 const POOL: &str = "
@@ -24,10 +24,10 @@ providers:
 
 #[test]
 fn each_price_has_its_source() {
-    let world = World::new();
-    std::fs::write(world.path().join("ostler.yaml"), POOL).expect("a file");
-    std::fs::write(world.path().join("prices.csv"), "Type;Spot price\nm7i.large;0,04\n").expect("a file");
-    world.check(
+    let test_env = TestEnv::new();
+    std::fs::write(test_env.path().join("ostler.yaml"), POOL).expect("a file");
+    std::fs::write(test_env.path().join("prices.csv"), "Type;Spot price\nm7i.large;0,04\n").expect("a file");
+    test_env.check(
         "offerings ostler.yaml",
         expect![[r#"
         POOL     TYPE       CAPACITY   ZONE  CPU   GiB   GPU  PODS  PER HOUR  SOURCE             AGE
@@ -42,6 +42,7 @@ fn each_price_has_its_source() {
         --- exit 0
     "#]],
     );
-    let live = world.shown(&world.command("offerings ostler.yaml --live --json").output().expect("it runs"));
+    let live =
+        test_env.shown(&test_env.command("offerings ostler.yaml --live --json").output().expect("it runs"));
     assert!(live.contains(r#""source": "built-in""#) && live.contains("cannot refresh its prices"), "{live}");
 }

@@ -1,6 +1,6 @@
 //! Two clusters with the same names on one cloud, and a lost store.
 
-use crate::site::{Cloud, Site};
+use crate::running_ostler::{Cloud, Site};
 
 /// A cloud with the three workers of a site that has stopped.
 fn with_workers() -> (Cloud, Site) {

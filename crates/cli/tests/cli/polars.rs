@@ -1,6 +1,6 @@
-//! What is said of workloads that are scaled to a number (Polars).
+//! The output of `status` and `explain` for Polars workloads, which are scaled to a number of workers.
 
-use crate::world::World;
+use crate::harness::TestEnv;
 use expect_test::expect;
 use ostler_console::{Counters, ReadModel};
 use ostler_wire::Status;
@@ -25,13 +25,13 @@ impl ReadModel for Clusters {
     }
 }
 
-fn world() -> World {
-    World::serving_this(Arc::new(Clusters), None)
+fn test_env() -> TestEnv {
+    TestEnv::serving_model(Arc::new(Clusters), None)
 }
 
 #[test]
 fn status() {
-    world().check("status", expect![[r#"
+    test_env().check("status", expect![[r#"
         Ostler 0.1.0, running for 2 h 5 min
 
         Problems
@@ -87,7 +87,7 @@ fn status() {
 /// a pool whose quota is used up.
 #[test]
 fn a_cluster_that_cannot_have_what_it_asked_for() {
-    world().check(
+    test_env().check(
         "explain workload:analytics",
         expect![[r#"
             workload analytics
@@ -108,7 +108,7 @@ fn a_cluster_that_cannot_have_what_it_asked_for() {
             --- exit 0
         "#]],
     );
-    world().check(
+    test_env().check(
         "explain pool:spot",
         expect![[r#"
             pool spot of analytics
@@ -127,7 +127,7 @@ fn a_cluster_that_cannot_have_what_it_asked_for() {
             --- exit 0
         "#]],
     );
-    world().check(
+    test_env().check(
         "explain pool:steady",
         expect![[r#"
         pool steady of analytics
@@ -161,11 +161,11 @@ fn workers() {
         ("i-0000002a-4", "starting"),
         ("i-0000002a-5", "until other workers are terminated"),
     ] {
-        let output = world().command(&format!("explain {worker}")).output().expect("it runs");
+        let output = test_env().command(&format!("explain {worker}")).output().expect("it runs");
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         assert!(text.contains(why), "{worker}: no {why:?} in {text}");
     }
-    world().check(
+    test_env().check(
         "explain i-0000002a-1",
         expect![[r#"
             worker i-0000002a-1 of analytics
@@ -186,7 +186,7 @@ fn workers() {
 
 #[test]
 fn a_cluster_whose_provider_chooses_itself() {
-    world().check("explain workload:group", expect![[r#"
+    test_env().check("explain workload:group", expect![[r#"
         workload group
           observed and planned as usual
 
@@ -207,7 +207,7 @@ fn a_cluster_whose_provider_chooses_itself() {
 /// The autoscaler does not guess: as long as nobody asks for more there is nothing more.
 #[test]
 fn a_scheduler_that_does_not_ask() {
-    world().check(
+    test_env().check(
         "explain workload:new",
         expect![[r#"
             workload new
@@ -224,7 +224,7 @@ fn a_scheduler_that_does_not_ask() {
             --- exit 0
         "#]],
     );
-    world().check(
+    test_env().check(
         "explain pool:worker --workload quiet",
         expect![[r#"
             pool worker of quiet

@@ -1,6 +1,6 @@
-//! What a release has offered to programs stays. `data/released` holds it, and may only grow.
+//! Backward compatibility: every name and JSON field of a release must remain. `data/released` lists them, and may only grow.
 
-use crate::world::World;
+use crate::harness::TestEnv;
 use ostler_console::{Counters, ReadModel};
 use ostler_planner::REASONS;
 use ostler_testkit::project;
@@ -72,9 +72,9 @@ impl ReadModel for UnneededNode {
 
 #[test]
 fn a_fact_with_a_new_label_keeps_its_name_in_json() {
-    let world = World::serving_this(Arc::new(UnneededNode), None);
+    let test_env = TestEnv::serving_model(Arc::new(UnneededNode), None);
     let explain = |format: &str| {
-        world.command(&format!("explain i-692269c1-3 --format {format}")).output().expect("it runs").stdout
+        test_env.command(&format!("explain i-692269c1-3 --format {format}")).output().expect("it runs").stdout
     };
 
     let text = String::from_utf8(explain("text")).expect("it is text");
@@ -120,9 +120,9 @@ fn compare(released: &Value, today: &Value, path: &str, lost: &mut Names) {
 
 /// Subcommands and their flags, as `--help` lists them.
 fn commands(names: &mut Names) {
-    let world = World::new();
+    let test_env = TestEnv::new();
     let help = |command: &str| {
-        let output = world.command(&format!("{command} --help")).output().expect("it runs");
+        let output = test_env.command(&format!("{command} --help")).output().expect("it runs");
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
     let overview = help("");
@@ -142,14 +142,14 @@ fn commands(names: &mut Names) {
 
 /// The fields of `--format json`, except for `status` and `plan`.
 fn outputs(names: &mut Names) {
-    let world = World::serving(None);
-    let write = |name: &str, text: &str| fs::write(world.path().join(name), text).expect("a file");
-    fs::copy(project("crates/support/wire/tests/format_1/store.sqlite"), world.path().join("store.db"))
+    let test_env = TestEnv::serving(None);
+    let write = |name: &str, text: &str| fs::write(test_env.path().join(name), text).expect("a file");
+    fs::copy(project("crates/support/wire/tests/format_1/store.sqlite"), test_env.path().join("store.db"))
         .expect("a copy");
     // With the plan of another cluster, the recording differs from what any planner makes of it.
     write("recording.json", &recording_with(&sample("polars")["plan"]));
     write("scenario.yaml", crate::sim::SPOT);
-    fs::copy(project("crates/support/wire/tests/format_2/ray.changes"), world.path().join("ray.changes"))
+    fs::copy(project("crates/support/wire/tests/format_2/ray.changes"), test_env.path().join("ray.changes"))
         .expect("a copy");
     write("invalid.yaml", "workloads: 7");
     write(
@@ -168,9 +168,9 @@ fn outputs(names: &mut Names) {
         ("sim", "sim scenario.yaml"),
         ("sim --compare", "sim scenario.yaml --compare ray,ray-exact"),
     ] {
-        let output = world.command(&format!("{arguments} --format json")).output().expect("it runs");
+        let output = test_env.command(&format!("{arguments} --format json")).output().expect("it runs");
         let documents = json(&output.stdout);
-        assert!(!documents.is_empty(), "{arguments}: {}", world.shown(&output));
+        assert!(!documents.is_empty(), "{arguments}: {}", test_env.shown(&output));
         documents.iter().for_each(|document| fields(document, &format!("json {name} "), names));
     }
 }
@@ -215,9 +215,9 @@ fn properties(schema: &Value, path: &str, names: &mut Names) {
 
 /// The metrics that are served, and the labels that the generated reference gives them.
 fn metrics(names: &mut Names) {
-    let world = World::serving(None);
+    let test_env = TestEnv::serving(None);
     let agent: ureq::Agent = ureq::Agent::config_builder().proxy(None).build().into();
-    let mut answer = agent.get(format!("{}/metrics", world.api())).call().expect("it answers");
+    let mut answer = agent.get(format!("{}/metrics", test_env.api())).call().expect("it answers");
     let served = answer.body_mut().read_to_string().expect("it is text");
     names.extend(served.lines().filter_map(|line| Some(format!("metric {}", line.strip_prefix("# TYPE ")?))));
     for row in

@@ -1,6 +1,6 @@
 //! `ostler sim` and `ostler replay --with`.
 
-use crate::world::World;
+use crate::harness::TestEnv;
 use expect_test::expect;
 use ostler_model::Millis;
 use ostler_sim::{START, Simulation, load_scenario};
@@ -27,19 +27,19 @@ expect:
   machines: {spot: 0, on-demand: 0}
 ";
 
-fn world(files: &[(&str, &str)]) -> World {
-    let world = World::new();
+fn test_env(files: &[(&str, &str)]) -> TestEnv {
+    let test_env = TestEnv::new();
     for (name, text) in files {
-        let path = world.path().join(name);
+        let path = test_env.path().join(name);
         std::fs::create_dir_all(path.parent().expect("a directory")).expect("a directory");
         std::fs::write(path, text).expect("written");
     }
-    world
+    test_env
 }
 
 #[test]
 fn a_timeline() {
-    world(&[("spot.yaml", SPOT)]).check(
+    test_env(&[("spot.yaml", SPOT)]).check(
         "sim spot.yaml",
         expect![[r#"
               0:00:00  ● refuse: pool spot, lasts 5min
@@ -72,8 +72,8 @@ fn the_machines_that_remain_are_explained() {
     let scenario = format!(
         "end: 10min\nproviders: {{cloud: {{}}}}\nworkloads: {{train: {{kind: ray, pools: {{{pools}}}}}}}\ntimeline: []\n"
     );
-    let world = world(&[("many.yaml", &scenario)]);
-    let shown = world.shown(&world.command("sim many.yaml").output().expect("it runs"));
+    let test_env = test_env(&[("many.yaml", &scenario)]);
+    let shown = test_env.shown(&test_env.command("sim many.yaml").output().expect("it runs"));
     let (_, remaining) = shown.split_once("\nremaining  ").expect(&shown);
     let lines: Vec<&str> = remaining.lines().map(str::trim).take_while(|line| !line.is_empty()).collect();
     assert!(lines[0].starts_with("3 × p0: ") && lines[0].contains("minimum"), "{shown}");
@@ -84,13 +84,13 @@ fn the_machines_that_remain_are_explained() {
 fn a_directory() {
     let wrong = SPOT.replace("wait: 2min", "wait: 1s").replace("machines: {spot: 0", "machines: {spot: 3");
     let broken = SPOT.replace("event: refuse", "event: refuze").replace("at: 30s", "at: -30s");
-    let world = world(&[
+    let test_env = test_env(&[
         ("s/good.yaml", SPOT),
         ("s/more/wrong.yaml", &wrong),
         ("s/broken.yml", &broken),
         ("s/notes.md", ""),
     ]);
-    world.check(
+    test_env.check(
         "sim s",
         expect![[r#"
             FAILED  s/broken.yml
@@ -115,17 +115,17 @@ fn a_directory() {
             --- exit 1
         "#]],
     );
-    world.check("sim s/good.yaml --format json", expect![[r#"
+    test_env.check("sim s/good.yaml --format json", expect![[r#"
         {"file":"s/good.yaml","passed":true,"problems":[],"score":{"simulated":600000,"served":10,"waiting":0,"timed_out":0,"wait_mean":32400,"wait_p50":32400,"wait_p95":32400,"wait_max":32400,"machines":3,"machine_seconds":669,"cost":37190,"evictions":0,"utilization":44,"failures_by_us":0,"failures_by_world":0},"machines":{}}
         --- exit 0
     "#]]);
-    world.check("sim missing.yaml", expect![[r#"
+    test_env.check("sim missing.yaml", expect![[r#"
         --- stderr
         error: cannot read missing.yaml: No such file or directory (os error 2). Check the path and its permissions [OSTLER-U001]
         --- exit 3
     "#]]);
-    std::fs::create_dir(world.path().join("empty")).expect("a directory");
-    world.check(
+    std::fs::create_dir(test_env.path().join("empty")).expect("a directory");
+    test_env.check(
         "sim empty",
         expect![[r#"
         --- stderr
@@ -144,9 +144,9 @@ workloads:
     kind: ray
     pools: {large: {provider: cloud, resources: {CPU: 16}, max: 2, price: 0.9}}
 ";
-    let world = world(&[("spot.yaml", SPOT), ("other.yaml", other)]);
+    let test_env = test_env(&[("spot.yaml", SPOT), ("other.yaml", other)]);
     let variants = "ray-exact,policy.idle_timeout=5min+pools.spot.max=0,other.yaml";
-    world.check(&format!("sim spot.yaml --compare {variants} --chart c.svg"), expect![[r#"
+    test_env.check(&format!("sim spot.yaml --compare {variants} --chart c.svg"), expect![[r#"
         spot.yaml
           SETTINGS                                   COST    WAIT (MEAN)  WAIT (MEDIAN)  WAIT (95 %)  UNSERVED  LAUNCHED  REMOVED  IN USE
           ray-exact                                  0.0047  487.3 s      487.4 s        489.4 s      0         3         0        60 %
@@ -155,16 +155,16 @@ workloads:
 
         --- exit 0
     "#]]);
-    let chart = std::fs::read_to_string(world.path().join("c.svg")).expect("a chart");
+    let chart = std::fs::read_to_string(test_env.path().join("c.svg")).expect("a chart");
     assert!(chart.starts_with("<svg") && chart.contains("other.yaml"), "{chart}");
-    world.check("sim spot.yaml --compare cheapest", expect![[r#"
+    test_env.check("sim spot.yaml --compare cheapest", expect![[r#"
         --- stderr
         error: invalid value 'cheapest' for '--compare <A,B,…>': `cheapest` is not a setting. Write SETTING=VALUE, a file, or one of ray, ray-exact, cost, least-waste, priority, most-pods
 
         For more information, try '--help'. [OSTLER-U000]
         --- exit 2
     "#]]);
-    world.check(
+    test_env.check(
         "sim spot.yaml --compare pools.spt.max=0",
         expect![[r#"
             --- stderr
@@ -180,8 +180,8 @@ workloads:
 
 #[test]
 fn what_does_not_apply() {
-    let world = world(&[("spot.yaml", SPOT)]);
-    world.check(
+    let test_env = test_env(&[("spot.yaml", SPOT)]);
+    test_env.check(
         "check spot.yaml",
         expect![[r#"
         error: this is a scenario [OSTLER-C010]
@@ -194,7 +194,7 @@ fn what_does_not_apply() {
         --- exit 1
     "#]],
     );
-    world.check(
+    test_env.check(
         "sim spot.yaml --compare least-waste",
         expect![[r#"
             spot.yaml
@@ -210,16 +210,16 @@ fn what_does_not_apply() {
 }
 
 /// A simulated cluster is recorded as earlier releases did: each pass that changes something, and the last one.
-fn record(world: &World) {
+fn record(test_env: &TestEnv) {
     let scenario = load_scenario(SPOT, Path::new("spot.yaml")).expect("a scenario");
     let mut simulation = Simulation::new(scenario);
     simulation.snapshots = Some(Vec::new());
     simulation.run_until(START + Millis::secs(598)).expect("promises are kept");
     simulation.keeps_quiet_snapshots = true;
     simulation.run().expect("promises are kept");
-    std::fs::create_dir(world.path().join("recorded")).expect("a directory");
+    std::fs::create_dir(test_env.path().join("recorded")).expect("a directory");
     for snapshot in simulation.snapshots.iter().flatten() {
-        let path = world.path().join(format!("recorded/train-{:013}.json", snapshot.now.0));
+        let path = test_env.path().join(format!("recorded/train-{:013}.json", snapshot.now.0));
         std::fs::write(path, Recording::new((**snapshot).clone(), None).to_text()).expect("written");
     }
 }
@@ -234,9 +234,9 @@ workloads:
     policy: {idle_timeout: 5min}
     pools: {on-demand: {provider: aws, resources: {CPU: 4}, max: 8, price: 0.20}}
 ";
-    let world = world(&[("other.yaml", other)]);
-    record(&world);
-    world.check(
+    let test_env = test_env(&[("other.yaml", other)]);
+    record(&test_env);
+    test_env.check(
         "replay recorded --with other.yaml",
         expect![[r#"
             recorded
@@ -249,7 +249,7 @@ workloads:
             --- exit 0
         "#]],
     );
-    world.check("sim --from recorded", expect![[r#"
+    test_env.check("sim --from recorded", expect![[r#"
         # What recordings show, written by `ostler sim --from`.
         end: 20min
         providers:
@@ -270,12 +270,12 @@ workloads:
 
 #[test]
 fn a_query_that_polars_would_give_up_is_unserved() {
-    let world = World::new();
+    let test_env = TestEnv::new();
     let scenario =
         "{end: 20min, providers: {c: {}}, timeline: [{at: 0s, event: query, workers: 1, lasts: 1min}],
         workloads: {w: {kind: polars, pools: {p: {provider: c, max: 1, template: {boot: 6min}}}}}}";
-    std::fs::write(world.path().join("slow.yaml"), scenario).unwrap();
-    world.check(
+    std::fs::write(test_env.path().join("slow.yaml"), scenario).unwrap();
+    test_env.check(
         "sim slow.yaml --compare pools.p.template.boot=1min,pools.p.template.boot=6min",
         expect![[r#"
             slow.yaml
@@ -290,13 +290,13 @@ fn a_query_that_polars_would_give_up_is_unserved() {
 
 #[test]
 fn more_tasks_than_memory_holds_are_refused() {
-    let world = World::new();
+    let test_env = TestEnv::new();
     let scenario = "end: 10min
 providers: {c: {}}
 workloads: {w: {kind: ray, pools: {p: {provider: c, resources: {CPU: 4}, max: 10}}}}
 timeline: [{at: 0s, event: tasks, count: 1000000, shape: {CPU: 1}, every: 1s}]";
-    std::fs::write(world.path().join("many.yaml"), scenario).unwrap();
-    world.check(
+    std::fs::write(test_env.path().join("many.yaml"), scenario).unwrap();
+    test_env.check(
         "sim many.yaml",
         expect![[r#"
         FAILED  many.yaml

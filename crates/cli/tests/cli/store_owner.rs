@@ -1,7 +1,7 @@
 //! Two configuration files that lead to the same store, or to the same API address.
 
-use crate::background::Started;
-use crate::site::{Cloud, Site};
+use crate::running_ostler::{Cloud, Site};
+use crate::start_and_stop::Started;
 use ostler_testkit::ports::free_address;
 use ostler_testkit::project;
 use serde_json::Value;

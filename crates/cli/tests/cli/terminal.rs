@@ -1,7 +1,7 @@
 //! What all commands share: flags, colour, pipes, and text that fits a screen.
 
 use crate::fixture::STATUS;
-use crate::world::World;
+use crate::harness::TestEnv;
 use expect_test::expect;
 use ostler_console::{Counters, ReadModel};
 use ostler_lifecycle::StateName;
@@ -25,20 +25,20 @@ impl ReadModel for Fixed {
     }
 }
 
-fn with_files() -> World {
-    let world = World::serving(None);
+fn with_files() -> TestEnv {
+    let test_env = TestEnv::serving(None);
     let recording = concat!(env!("CARGO_MANIFEST_DIR"), "/../support/wire/tests/format_1/ray.json");
-    std::fs::create_dir(world.path().join("recordings")).unwrap();
-    std::fs::copy(recording, world.path().join("recordings/1.json")).unwrap();
-    std::fs::write(world.path().join("day.yaml"), crate::sim::SPOT).unwrap();
-    std::fs::write(world.path().join("bad.yaml"), "workloads: 7").unwrap();
-    world
+    std::fs::create_dir(test_env.path().join("recordings")).unwrap();
+    std::fs::copy(recording, test_env.path().join("recordings/1.json")).unwrap();
+    std::fs::write(test_env.path().join("day.yaml"), crate::sim::SPOT).unwrap();
+    std::fs::write(test_env.path().join("bad.yaml"), "workloads: 7").unwrap();
+    test_env
 }
 
 #[test]
 fn usual_spellings_mean_the_same() {
-    let world = with_files();
-    let run = |args: &str| world.shown(&world.command(args).output().unwrap());
+    let test_env = with_files();
+    let run = |args: &str| test_env.shown(&test_env.command(args).output().unwrap());
     for (usual, ours) in [
         ("status --json", "status --format json"),
         ("status -o json", "status --format json"),
@@ -56,39 +56,41 @@ fn usual_spellings_mean_the_same() {
 
 #[test]
 fn a_closed_pipe_does_not_change_the_exit_code() {
-    let world = with_files();
+    let test_env = with_files();
     for (args, code) in
         [("check bad.yaml", 1), ("sim day.yaml bad.yaml", 1), ("sim day.yaml", 0), ("--help", 0)]
     {
         let (reader, writer) = std::io::pipe().unwrap();
         drop(reader);
-        let status = world.command(args).stdout(writer.try_clone().unwrap()).stderr(writer).status().unwrap();
+        let status =
+            test_env.command(args).stdout(writer.try_clone().unwrap()).stderr(writer).status().unwrap();
         assert_eq!(status.code(), Some(code), "{args}");
     }
 }
 
 #[test]
 fn an_error_never_ends_with_0() {
-    let world = with_files();
+    let test_env = with_files();
     for args in ["--help", "status", "completions bash"] {
         let full = std::fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
-        assert_eq!(world.command(args).stdout(full).output().unwrap().status.code(), Some(3), "{args}");
+        assert_eq!(test_env.command(args).stdout(full).output().unwrap().status.code(), Some(3), "{args}");
     }
-    std::fs::write(world.path().join("recordings/2.json"), "{").unwrap();
-    let output = world.command("sim --from recordings").output().unwrap();
-    assert!(output.status.code() == Some(3) && !output.stdout.is_empty(), "{}", world.shown(&output));
-    let said =
-        world.shown(&world.command("sim day.yaml --compare ray --chart missing/c.svg").output().unwrap());
+    std::fs::write(test_env.path().join("recordings/2.json"), "{").unwrap();
+    let output = test_env.command("sim --from recordings").output().unwrap();
+    assert!(output.status.code() == Some(3) && !output.stdout.is_empty(), "{}", test_env.shown(&output));
+    let said = test_env
+        .shown(&test_env.command("sim day.yaml --compare ray --chart missing/c.svg").output().unwrap());
     assert!(said.contains("cannot write missing/c.svg") && said.ends_with("exit 3\n"), "{said}");
 }
 
 #[test]
 fn no_color_wins() {
-    let world = with_files();
+    let test_env = with_files();
     for args in ["status", "check bad.yaml", "check missing.yaml", "sim bad.yaml", "--help", "stats"] {
         let has_colour = |variables: &[&str]| {
-            let output = world.command(args).envs(variables.iter().map(|name| (name, "1"))).output().unwrap();
-            world.shown(&output).contains('\x1b')
+            let output =
+                test_env.command(args).envs(variables.iter().map(|name| (name, "1"))).output().unwrap();
+            test_env.shown(&output).contains('\x1b')
         };
         let found =
             [has_colour(&[]), has_colour(&["CLICOLOR_FORCE"]), has_colour(&["CLICOLOR_FORCE", "NO_COLOR"])];
@@ -111,8 +113,8 @@ fn a_large_cluster_with_foreign_text_fits_a_screen() {
         }),
     );
     instances.last_mut().unwrap().state = StateName::TerminationFailed;
-    let world = World::serving_this(Arc::new(Fixed(status)), None);
-    world.check("status", expect![[r#"
+    let test_env = TestEnv::serving_model(Arc::new(Fixed(status)), None);
+    test_env.check("status", expect![[r#"
         Ostler 0.1.0, running for 2 h 5 min
 
         Problems
@@ -153,5 +155,5 @@ fn a_large_cluster_with_foreign_text_fits_a_screen() {
         spot      0         2 min ago
         --- exit 0
     "#]]);
-    assert!(world.shown(&world.command("status -v").output().unwrap()).contains("i-1999"));
+    assert!(test_env.shown(&test_env.command("status -v").output().unwrap()).contains("i-1999"));
 }

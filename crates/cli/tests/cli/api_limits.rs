@@ -1,4 +1,4 @@
-//! A running Ostler and clients that ask for too much. Others must not notice them.
+//! The API of a running Ostler under oversized requests, and when its token is replaced.
 
 use ostler_testkit::ports::free_address;
 use std::io::{Read, Write};

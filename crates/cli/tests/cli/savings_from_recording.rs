@@ -1,7 +1,7 @@
 //! `ostler savings --from`.
 
-use crate::clusters::{Kube, Recorder, configure, json, owned_by, spec};
-use crate::world::World;
+use crate::harness::TestEnv;
+use crate::recorded_clusters::{Kube, Recorder, configure, json, owned_by, spec};
 use expect_test::expect;
 use ostler_model::kube::{Taint, TaintEffect};
 use ostler_wire::changes::Kind;
@@ -9,14 +9,14 @@ use serde_json::json;
 
 const PRICES: &str = "plain 0.2\n";
 
-fn world() -> World {
-    let world = World::new();
-    std::fs::write(world.path().join("prices.txt"), PRICES).expect("written");
-    world
+fn test_env() -> TestEnv {
+    let test_env = TestEnv::new();
+    std::fs::write(test_env.path().join("prices.txt"), PRICES).expect("written");
+    test_env
 }
 
-fn recorder(world: &World, number: u32) -> Recorder {
-    Recorder::new(world, Kind::Kubernetes, number)
+fn recorder(test_env: &TestEnv, number: u32) -> Recorder {
+    Recorder::new(test_env, Kind::Kubernetes, number)
 }
 
 /// Each node has one pod of so many thousandths of a core.
@@ -36,14 +36,14 @@ fn pool(settings: &str) -> String {
 
 #[test]
 fn an_hour_side_by_side_with_another_file() {
-    let world = world();
+    let test_env = test_env();
     let mut cluster = cluster(6, 1000);
     cluster.node("unknown", "unpriced");
     cluster.pod("other", Some("unknown"), spec("other", 1000));
-    recorder(&world, 0).steady(3600, &cluster.state());
-    configure(&world, "four.yaml", &pool("price: 0.2, min: 4"));
+    recorder(&test_env, 0).steady(3600, &cluster.state());
+    configure(&test_env, "four.yaml", &pool("price: 0.2, min: 4"));
 
-    world.check("savings --from recorded --prices prices.txt --compare four.yaml", expect![[r#"
+    test_env.check("savings --from recorded --prices prices.txt --compare four.yaml", expect![[r#"
         In 1 h, the nodes cost 1.20; with Ostler 0.6030 (50% less)
         Nodes without a price, left out of the comparison: 1
         Pods that ran on nodes that are left out, left out with them: 1
@@ -71,9 +71,9 @@ fn an_hour_side_by_side_with_another_file() {
 
 #[test]
 fn without_prices_core_hours_are_compared() {
-    let world = world();
-    recorder(&world, 0).steady(120, &cluster(2, 3000).state());
-    world.check("savings --from recorded", expect![[r#"
+    let test_env = test_env();
+    recorder(&test_env, 0).steady(120, &cluster(2, 3000).state());
+    test_env.check("savings --from recorded", expect![[r#"
         In 2 min, the nodes had 0.2667 core-hours; with Ostler 0.2667 (the same)
         No node was launched for waiting work, so a new one is assumed to take 1 min
 
@@ -93,10 +93,10 @@ fn without_prices_core_hours_are_compared() {
 
 #[test]
 fn it_says_when_ostler_would_have_cost_more() {
-    let world = world();
-    recorder(&world, 0).steady(600, &cluster(1, 3000).state());
-    configure(&world, "ostler.yaml", &pool("price: 0.2, min: 2"));
-    let shown = shown(&world, "savings --from recorded -f ostler.yaml");
+    let test_env = test_env();
+    recorder(&test_env, 0).steady(600, &cluster(1, 3000).state());
+    configure(&test_env, "ostler.yaml", &pool("price: 0.2, min: 2"));
+    let shown = shown(&test_env, "savings --from recorded -f ostler.yaml");
     assert!(
         shown.starts_with("In 10 min, the nodes cost 0.0333. Ostler would have cost more: 0.06"),
         "{shown}"
@@ -105,15 +105,15 @@ fn it_says_when_ostler_would_have_cost_more() {
 
 #[test]
 fn pods_that_ostler_would_not_serve_are_named_beside_the_saving() {
-    let world = world();
-    let mut recorder = recorder(&world, 0);
+    let test_env = test_env();
+    let mut recorder = recorder(&test_env, 0);
     recorder
         .see(0, cluster(1, 3000).state())
         .see(10, cluster(3, 3000).state())
         .see(300, cluster(3, 3000).state());
     recorder.finish();
-    configure(&world, "ostler.yaml", &pool("price: 0.2").replace("max: 20", "max: 1"));
-    let shown = shown(&world, "savings --from recorded -f ostler.yaml");
+    configure(&test_env, "ostler.yaml", &pool("price: 0.2").replace("max: 20", "max: 1"));
+    let shown = shown(&test_env, "savings --from recorded -f ostler.yaml");
     let headline = shown.lines().next().expect("a headline");
     assert!(
         headline.ends_with(", but not all work would have run (34% of the requested CPU)")
@@ -126,17 +126,21 @@ fn pods_that_ostler_would_not_serve_are_named_beside_the_saving() {
 
 #[test]
 fn spot_machines_are_not_in_the_headline() {
-    let world = world();
-    let mut recorder = recorder(&world, 0);
+    let test_env = test_env();
+    let mut recorder = recorder(&test_env, 0);
     recorder
         .see(0, cluster(1, 3000).state())
         .see(10, cluster(4, 3000).state())
         .see(600, cluster(4, 3000).state());
     recorder.finish();
     let spot = "spot: {provider: cloud, max: 20, resources: {cpu: 4, memory: 16Gi}, price: 0.05, labels: {karpenter.sh/capacity-type: spot}}";
-    configure(&world, "ostler.yaml", &pool("price: 0.2").replace("pools: {", &format!("pools: {{{spot}, ")));
+    configure(
+        &test_env,
+        "ostler.yaml",
+        &pool("price: 0.2").replace("pools: {", &format!("pools: {{{spot}, ")),
+    );
 
-    let result = json(&world, "savings --from recorded -f ostler.yaml");
+    let result = json(&test_env, "savings --from recorded -f ostler.yaml");
     let share = |row: usize| {
         result["rows"][row]["cost"].as_f64().unwrap() / result["actual"]["cost"].as_f64().unwrap()
     };
@@ -146,10 +150,10 @@ fn spot_machines_are_not_in_the_headline() {
 
 #[test]
 fn an_eviction_by_the_old_autoscaler_adds_no_demand() {
-    let world = world();
+    let test_env = test_env();
     let mut cluster = cluster(1, 3000);
     owned_by(&mut cluster.0.pods[0], "StatefulSet");
-    let mut recorder = recorder(&world, 0);
+    let mut recorder = recorder(&test_env, 0);
     recorder.see(0, cluster.state());
 
     let taint =
@@ -167,7 +171,7 @@ fn an_eviction_by_the_old_autoscaler_adds_no_demand() {
     recorder.see(182, cluster.state()).see(360, cluster.state());
     recorder.finish();
 
-    let result = json(&world, "savings --from recorded --prices prices.txt");
+    let result = json(&test_env, "savings --from recorded --prices prices.txt");
     let figures = |side: &serde_json::Value| json!([side["evictions"], side["launches"], side["wait_max"]]);
     assert_eq!(
         [figures(&result["actual"]), figures(&result["rows"][0])],
@@ -178,11 +182,11 @@ fn an_eviction_by_the_old_autoscaler_adds_no_demand() {
 
 #[test]
 fn a_job_keeps_its_run_time_but_not_its_wait() {
-    let world = world();
+    let test_env = test_env();
     let mut cluster = Kube::default();
     cluster.nodes(1, "plain");
     let idle = cluster.state();
-    let mut recorder = recorder(&world, 0);
+    let mut recorder = recorder(&test_env, 0);
     owned_by(cluster.pod("build", None, spec("build", 3000)), "Job");
     recorder.see(0, cluster.state());
     owned_by(cluster.pod("build", Some("plain-0"), spec("build", 3000)), "Job");
@@ -190,7 +194,7 @@ fn a_job_keeps_its_run_time_but_not_its_wait() {
     recorder.finish();
 
     // The drain begins a minute after the Job's five, and waits 12 seconds for the scheduler and load balancers.
-    let result = json(&world, "savings --from recorded --prices prices.txt");
+    let result = json(&test_env, "savings --from recorded --prices prices.txt");
     let seconds = result["rows"][0]["node_hours"].as_f64().unwrap() * 3600.0;
     assert!((367.0..382.0).contains(&seconds), "{seconds}");
     assert_eq!([&result["actual"]["wait_max"], &result["rows"][0]["wait_max"]], [600_000, 0]);
@@ -198,21 +202,21 @@ fn a_job_keeps_its_run_time_but_not_its_wait() {
 
 #[test]
 fn gaps_and_damaged_files_cost_only_their_own_time() {
-    let world = world();
+    let test_env = test_env();
     let state = cluster(2, 3000).state();
-    recorder(&world, 0).steady(120, &state);
+    recorder(&test_env, 0).steady(120, &state);
 
     // The second file begins with fewer pods and nodes, and lacks its last bytes.
     let state = cluster(1, 3000).state();
-    let mut second = recorder(&world, 1);
+    let mut second = recorder(&test_env, 1);
     second.see(300, state.clone()).see(360, state);
     let path = second.finish();
     let bytes = std::fs::read(&path).expect("it was written");
     std::fs::write(&path, &bytes[..bytes.len() - 6]).expect("written");
 
-    recorder(&world, 2).steady(60, &cluster(9, 3000).state());
-    std::fs::write(world.path().join("recorded/prod-0000000000003.changes"), "").expect("written");
-    world.check("savings --from recorded --prices prices.txt", expect![[r#"
+    recorder(&test_env, 2).steady(60, &cluster(9, 3000).state());
+    std::fs::write(test_env.path().join("recorded/prod-0000000000003.changes"), "").expect("written");
+    test_env.check("savings --from recorded --prices prices.txt", expect![[r#"
         In 3 min, the nodes cost 0.0167. Ostler would have cost more: 0.0200 (20% more)
         Gaps, left out of the comparison: 1, of 3 min in all. 50% of the time is used
         prod-0000000000001.changes is cut off or still being written, and is used as far as it is whole
@@ -240,11 +244,15 @@ fn gaps_and_damaged_files_cost_only_their_own_time() {
 
 #[test]
 fn wrong_input_is_named() {
-    let world = world();
-    std::fs::create_dir(world.path().join("empty")).expect("a directory");
-    std::fs::write(world.path().join("text.changes"), "this is not a recording").expect("written");
-    recorder(&world, 0).steady(10, &Kube::default().state());
-    configure(&world, "ray.yaml", "{kind: ray, pools: {p: {provider: cloud, max: 1, resources: {CPU: 1}}}}");
+    let test_env = test_env();
+    std::fs::create_dir(test_env.path().join("empty")).expect("a directory");
+    std::fs::write(test_env.path().join("text.changes"), "this is not a recording").expect("written");
+    recorder(&test_env, 0).steady(10, &Kube::default().state());
+    configure(
+        &test_env,
+        "ray.yaml",
+        "{kind: ray, pools: {p: {provider: cloud, max: 1, resources: {CPU: 1}}}}",
+    );
 
     let mut shown = String::new();
     for arguments in [
@@ -258,8 +266,8 @@ fn wrong_input_is_named() {
         "record out --interval 1min",
         "record out --address 127.0.0.1:1",
     ] {
-        let output = world.command(arguments).env("OSTLER_LOG", "off").output().expect("it runs");
-        shown += &format!("$ {arguments}\n{}", world.shown(&output));
+        let output = test_env.command(arguments).env("OSTLER_LOG", "off").output().expect("it runs");
+        shown += &format!("$ {arguments}\n{}", test_env.shown(&output));
     }
     expect![[r#"
         $ savings --from empty
@@ -307,31 +315,31 @@ fn wrong_input_is_named() {
 
 #[test]
 fn names_stay_text_in_the_report() {
-    let world = world();
+    let test_env = test_env();
     let mut cluster = cluster(1, 3000);
     cluster.0.nodes[0].labels.insert("karpenter.sh/nodepool".into(), "<script>\"&".into());
-    recorder(&world, 0).steady(10, &cluster.state());
-    json(&world, "savings --from recorded --prices prices.txt --report report.html");
+    recorder(&test_env, 0).steady(10, &cluster.state());
+    json(&test_env, "savings --from recorded --prices prices.txt --report report.html");
 
-    let html = std::fs::read_to_string(world.path().join("report.html")).expect("it was written");
+    let html = std::fs::read_to_string(test_env.path().join("report.html")).expect("it was written");
     assert!(html.contains("&lt;script&gt;&quot;&amp;") && !html.contains("<script"), "{html}");
 }
 
-fn shown(world: &World, arguments: &str) -> String {
-    world.shown(&world.command(arguments).output().expect("it runs"))
+fn shown(test_env: &TestEnv, arguments: &str) -> String {
+    test_env.shown(&test_env.command(arguments).output().expect("it runs"))
 }
 
 #[test]
 fn a_node_group_keeps_its_size_and_waiting_pods_wait() {
-    let world = world();
+    let test_env = test_env();
     let mut cluster = cluster(3, 1000);
     for node in &mut cluster.0.nodes {
         node.labels.retain(|key, _| &**key != "karpenter.sh/nodepool");
     }
     cluster.pod("queued", None, spec("queued", 4000));
-    recorder(&world, 0).steady(1800, &cluster.state());
+    recorder(&test_env, 0).steady(1800, &cluster.state());
 
-    world.check("savings --from recorded --prices prices.txt", expect![[r#"
+    test_env.check("savings --from recorded --prices prices.txt", expect![[r#"
         In 30 min, the nodes cost 0.3000; with Ostler 0.3000 (the same)
         Also without minimum sizes: 0.2015 (33% less)
         Also with nodes for the work that waited: 0.3015, but more work would have run (132% of the requested memory)
@@ -358,16 +366,16 @@ fn a_node_group_keeps_its_size_and_waiting_pods_wait() {
 
 #[test]
 fn an_overlap_counts_once() {
-    let world = world();
-    recorder(&world, 0).steady(60, &cluster(2, 3000).state());
-    let mut second = recorder(&world, 1);
+    let test_env = test_env();
+    recorder(&test_env, 0).steady(60, &cluster(2, 3000).state());
+    let mut second = recorder(&test_env, 1);
     second
         .see(30, cluster(5, 3000).state())
         .see(40, cluster(2, 3000).state())
         .see(180, cluster(2, 3000).state());
     second.finish();
 
-    let result = json(&world, "savings --from recorded");
+    let result = json(&test_env, "savings --from recorded");
     let figures =
         ["/recorded", "/gaps", "/actual/node_hours", "/actual/launches"].map(|at| result.pointer(at));
     assert_eq!(json!(figures), json!([180_000, [], 0.1, 0]));
@@ -375,11 +383,11 @@ fn an_overlap_counts_once() {
 
 #[test]
 fn two_clusters_are_refused_by_name() {
-    let world = world();
-    recorder(&world, 0).steady(60, &cluster(2, 3000).state());
-    Recorder::of_cluster(&world, Kind::Kubernetes, 1, "staging").steady(90, &cluster(1, 3000).state());
+    let test_env = test_env();
+    recorder(&test_env, 0).steady(60, &cluster(2, 3000).state());
+    Recorder::of_cluster(&test_env, Kind::Kubernetes, 1, "staging").steady(90, &cluster(1, 3000).state());
 
-    world.check("savings --from recorded", expect![[r#"
+    test_env.check("savings --from recorded", expect![[r#"
         --- stderr
         error: recorded/prod-0000000000001.changes is of the cluster `staging` (uid-of-staging), but the files before it are of another cluster, `prod` (uid-of-prod). Give each its own directory [OSTLER-U030]
         --- exit 3
@@ -388,37 +396,41 @@ fn two_clusters_are_refused_by_name() {
 
 #[test]
 fn prices_the_report_and_the_recording_pass_through_pipes() {
-    let world = world();
-    let recording = recorder(&world, 0).steady(10, &cluster(1, 3000).state());
-    let prices = world.path().join("prices.csv");
+    let test_env = test_env();
+    let recording = recorder(&test_env, 0).steady(10, &cluster(1, 3000).state());
+    let prices = test_env.path().join("prices.csv");
     std::fs::write(&prices, "Type,Price (EUR),Note\nplain,0.2,\"two\nlines\"\n").expect("written");
 
-    let mut savings = world.command("savings --from recorded --name shop --prices - --report -");
+    let mut savings = test_env.command("savings --from recorded --name shop --prices - --report -");
     let output = savings.stdin(std::fs::File::open(prices).expect("a file")).output().expect("it runs");
     let page = String::from_utf8_lossy(&output.stdout);
-    assert!(page.starts_with("<!doctype") && page.ends_with("</html>\n"), "{}", world.shown(&output));
+    assert!(page.starts_with("<!doctype") && page.ends_with("</html>\n"), "{}", test_env.shown(&output));
     for text in ["shop · a simulation", "0.0006 EUR", "21 September 2026", "defaults", "off by up to"] {
         assert!(page.contains(text), "{text}: {page}");
     }
 
-    let archive = world.command("record recorded --export").output().expect("it runs").stdout;
-    tar::Archive::new(&archive[..]).unpack(world.path()).expect("an archive");
-    let copy = world.path().join("recording").join(recording.file_name().expect("a name"));
+    let archive = test_env.command("record recorded --export").output().expect("it runs").stdout;
+    tar::Archive::new(&archive[..]).unpack(test_env.path()).expect("an archive");
+    let copy = test_env.path().join("recording").join(recording.file_name().expect("a name"));
     assert_eq!(std::fs::read(copy).expect("a copy"), std::fs::read(recording).expect("a file"));
 }
 
 /// `ostler record` wrote these beside a real Ray. In the newer one, the only worker has an actor without resources.
 #[test]
 fn a_ray_node_with_an_actor_is_not_saved() {
-    let world = world();
+    let test_env = test_env();
     let samples = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../support/wire/tests");
     for (sample, copy) in [("format_2/ray.changes", "old.changes"), ("format_3/ray.changes", "new.changes")] {
-        std::fs::copy(samples.join(sample), world.path().join(copy)).expect("copied");
+        std::fs::copy(samples.join(sample), test_env.path().join(copy)).expect("copied");
     }
     let pools = "{w: {provider: cloud, max: 1, resources: {CPU: 1}}}";
-    configure(&world, "ostler.yaml", &format!("{{kind: ray, policy: {{idle_timeout: 5s}}, pools: {pools}}}"));
+    configure(
+        &test_env,
+        "ostler.yaml",
+        &format!("{{kind: ray, policy: {{idle_timeout: 5s}}, pools: {pools}}}"),
+    );
 
-    let text = shown(&world, "savings --from new.changes -f ostler.yaml");
+    let text = shown(&test_env, "savings --from new.changes -f ostler.yaml");
     assert!(text.contains("(the same)") && !text.contains("cannot show"), "{text}");
-    assert!(shown(&world, "savings --from old.changes").contains("cannot show which nodes hold actors"));
+    assert!(shown(&test_env, "savings --from old.changes").contains("cannot show which nodes hold actors"));
 }

@@ -1,45 +1,45 @@
-//! What somebody tries first: no options, and the spellings of Karpenter and kubectl.
+//! Commands without options, and hints for users who type the spellings of Karpenter and kubectl.
 
-use crate::world::World;
+use crate::harness::TestEnv;
 
 const POOL: &str = "provider: trial, max: 5, resources: {cpu: 4, memory: 16Gi}";
 
-fn write_configuration(world: &World, pool: &str, workload: &str, more: &str) {
+fn write_configuration(test_env: &TestEnv, pool: &str, workload: &str, more: &str) {
     let text = format!(
         "workloads:\n  prod: {{kind: kubernetes, {workload} pools: {{general: {{{pool} {POOL}}}}}}}\n\
          providers: {{trial: {{type: kwok}}}}\n{more}"
     );
-    std::fs::write(world.path().join("ostler.yaml"), text).expect("a file");
+    std::fs::write(test_env.path().join("ostler.yaml"), text).expect("a file");
 }
 
-/// Without the variable that names the world's Ostler.
-fn untold(world: &World, arguments: &str) -> String {
-    world.shown(&world.command(arguments).env_remove("OSTLER_API").output().expect("it runs"))
+/// Without the variable that holds the address of the served API.
+fn untold(test_env: &TestEnv, arguments: &str) -> String {
+    test_env.shown(&test_env.command(arguments).env_remove("OSTLER_API").output().expect("it runs"))
 }
 
 #[test]
 fn commands_that_only_read_use_the_file_in_this_directory() {
-    let world = World::serving(Some("s3cret"));
-    assert!(untold(&world, "check").contains("cannot read ostler.yaml"));
+    let test_env = TestEnv::serving(Some("s3cret"));
+    assert!(untold(&test_env, "check").contains("cannot read ostler.yaml"));
 
-    std::fs::write(world.path().join("token"), "s3cret").expect("a file");
-    let api = format!("api: {{listen: '{}', token_file: token}}", world.api().replace("http://", ""));
-    write_configuration(&world, "", "", &api);
+    std::fs::write(test_env.path().join("token"), "s3cret").expect("a file");
+    let api = format!("api: {{listen: '{}', token_file: token}}", test_env.api().replace("http://", ""));
+    write_configuration(&test_env, "", "", &api);
     for command in ["check", "offerings", "status", "status -f ostler.yaml", "explain pool cpu", "journal"] {
-        let said = untold(&world, command);
+        let said = untold(&test_env, command);
         assert!(
             said.contains("--- exit 0") || command == "offerings" && !said.contains("error"),
             "{command}: {said}"
         );
     }
     for command in ["run", "down --yes", "check --live --launch", "check --ray"] {
-        assert!(untold(&world, command).contains("--- exit 2"), "{command}");
+        assert!(untold(&test_env, command).contains("--- exit 2"), "{command}");
     }
 }
 
 #[test]
 fn the_spellings_of_karpenter_get_a_hint() {
-    let world = World::new();
+    let test_env = TestEnv::new();
     for (pool, workload, hint) in [
         ("disruption: {consolidateAfter: 1m},", "", "is `scale_down`"),
         ("", "scale_down: {consolidateAfter: 1m},", "is `scale_down.unneeded`"),
@@ -49,20 +49,20 @@ fn the_spellings_of_karpenter_get_a_hint() {
         ("", "scale_down: {min_saving: 15%},", "write `15`"),
         ("", "scale_down: {budgets: {night: {nodes: 0, duration: 8h}}},", "is `lasts`"),
     ] {
-        write_configuration(&world, pool, workload, "");
-        let said = untold(&world, "check");
+        write_configuration(&test_env, pool, workload, "");
+        let said = untold(&test_env, "check");
         assert!(said.contains(hint) && said.contains("--- exit 1"), "{said}");
     }
 
     let node_pool = "{apiVersion: karpenter.sh/v1, kind: NodePool, metadata: {name: default}}";
-    std::fs::write(world.path().join("pool.yaml"), node_pool).expect("a file");
-    assert!(untold(&world, "check pool.yaml").contains("ostler init --from-karpenter"));
+    std::fs::write(test_env.path().join("pool.yaml"), node_pool).expect("a file");
+    assert!(untold(&test_env, "check pool.yaml").contains("ostler init --from-karpenter"));
 }
 
 #[test]
 fn the_help_names_every_command() {
-    let world = World::new();
-    let help = untold(&world, "--help");
+    let test_env = TestEnv::new();
+    let help = untold(&test_env, "--help");
     let reference = std::fs::read_to_string("../../docs/reference/cli.md").expect("the reference");
     let commands = reference.lines().filter_map(|line| line.strip_prefix("## `ostler ")?.strip_suffix('`'));
 

@@ -1,7 +1,7 @@
 //! `replay --with` and `sim --from` keep what a recording shows: constraints, peaks, limits and tasks that never waited.
 
-use crate::clusters::{Kube, Recorder, configure, json, owned_by, scenario, spec};
-use crate::world::World;
+use crate::harness::TestEnv;
+use crate::recorded_clusters::{Kube, Recorder, configure, json, owned_by, scenario, spec};
 use ostler_model::kube::{
     AffinityTerm, Budget, Daemon, Field, HOSTNAME, HostPort, LabelSelector, NodeOperator, NodeRequirement,
     NodeSelector, NodeSelectorTerm, PodSpec, Protocol, VolumeNeed,
@@ -14,8 +14,8 @@ const POOLS: &str = "{kind: kubernetes, scale_down: {unneeded: 30s, delay_after_
     plain: {provider: cloud, max: 50, resources: {cpu: 4, memory: 16Gi}, price: 0.2, labels: {disk: plain}},
     fast: {provider: cloud, max: 50, resources: {cpu: 4, memory: 16Gi}, price: 0.5, labels: {disk: fast}}}}";
 
-fn rows(world: &World) -> Vec<Value> {
-    let rows = json(world, "replay recorded --with ostler.yaml")["rows"].take();
+fn rows(test_env: &TestEnv) -> Vec<Value> {
+    let rows = json(test_env, "replay recorded --with ostler.yaml")["rows"].take();
     assert_eq!([&rows[0]["settings"], &rows[1]["settings"]], ["as recorded", "ostler.yaml"]);
     serde_json::from_value(rows).expect("a list")
 }
@@ -29,19 +29,19 @@ fn per_hour(score: &Value) -> f64 {
 }
 
 /// Records ten minutes of a cluster that cannot be made cheaper, and expects every row to cost what it does.
-fn costs_the_same(cluster: &Kube, price: f64) -> World {
-    let world = World::new();
-    Recorder::of_shadow(&world, POOLS).steady(600, &cluster.state());
-    for row in rows(&world) {
+fn costs_the_same(cluster: &Kube, price: f64) -> TestEnv {
+    let test_env = TestEnv::new();
+    Recorder::of_shadow(&test_env, POOLS).steady(600, &cluster.state());
+    for row in rows(&test_env) {
         assert!((per_hour(&row) / price - 1.0).abs() < 0.01 && row["waiting"] == 0, "{row}");
     }
-    world
+    test_env
 }
 
 /// A scenario begins without nodes, so it must buy those that the pods need.
-fn scenario_buys(world: &World, nodes: u32, price: f64) {
-    let text = scenario(world);
-    let score = json(world, "sim scenario.yaml")["score"].take();
+fn scenario_buys(test_env: &TestEnv, nodes: u32, price: f64) {
+    let text = scenario(test_env);
+    let score = json(test_env, "sim scenario.yaml")["score"].take();
     let is_right = score["machines"] == nodes && (per_hour(&score) / price - 1.0).abs() < 0.05;
     assert!(is_right && score["waiting"] == 0, "{score}\n{text}");
     assert!(["web", "plain", "fast", "disk", "agent"].iter().all(|name| !text.contains(name)), "{text}");
@@ -61,9 +61,10 @@ fn app(name: &str) -> Option<LabelSelector> {
 
 #[test]
 fn pods_without_constraints_are_packed() {
-    let world = World::new();
-    Recorder::of_shadow(&world, POOLS).steady(600, &one_pod_on_each("plain", 6, &spec("web", 500)).state());
-    for row in rows(&world) {
+    let test_env = TestEnv::new();
+    Recorder::of_shadow(&test_env, POOLS)
+        .steady(600, &one_pod_on_each("plain", 6, &spec("web", 500)).state());
+    for row in rows(&test_env) {
         assert!(per_hour(&row) < 0.6 && row["removed"] == 5 && row["waiting"] == 0, "{row}");
     }
 }
@@ -161,23 +162,23 @@ fn a_budget_that_allows_nothing_keeps_the_nodes() {
 
 #[test]
 fn a_peak_on_running_nodes_is_played() {
-    let world = World::new();
+    let test_env = TestEnv::new();
     let mut cluster = one_pod_on_each("plain", 6, &spec("web", 500));
     let quiet = cluster.state();
     for n in 0..6 {
         cluster.pod(&format!("peak-{n}"), Some(&format!("plain-{n}")), spec("peak", 3000));
     }
-    let mut recorder = Recorder::of_shadow(&world, POOLS);
+    let mut recorder = Recorder::of_shadow(&test_env, POOLS);
     recorder.see(0, quiet.clone()).see(5, cluster.state()).see(45, quiet.clone()).see(57, quiet);
     recorder.finish();
 
-    assert_eq!(rows(&world)[0]["served"], 12);
-    assert!(scenario(&world).contains("{at: 5s, event: pods, app: app-2, replicas: 6"));
+    assert_eq!(rows(&test_env)[0]["served"], 12);
+    assert!(scenario(&test_env).contains("{at: 5s, event: pods, app: app-2, replicas: 6"));
 }
 
 #[test]
 fn the_file_that_made_a_recording_gives_the_same_row_within_its_maximum() {
-    let world = World::new();
+    let test_env = TestEnv::new();
     let mut cluster = Kube::default();
     for n in 0..12 {
         cluster.pod(&format!("web-{n}"), None, spec("web", 3000));
@@ -186,13 +187,13 @@ fn the_file_that_made_a_recording_gives_the_same_row_within_its_maximum() {
         "{kind: kubernetes, shadow: true, pools: {default: {provider: cloud, max: 3, requirements: [
         {key: node.kubernetes.io/instance-type, operator: In, values: [m6i.xlarge, m7i.xlarge]},
         {key: topology.kubernetes.io/zone, operator: In, values: [us-east-1a, us-east-1b]}]}}}";
-    Recorder::of_shadow(&world, four_offerings).steady(300, &cluster.state());
+    Recorder::of_shadow(&test_env, four_offerings).steady(300, &cluster.state());
 
-    let mut rows = rows(&world);
+    let mut rows = rows(&test_env);
     rows[1]["settings"] = rows[0]["settings"].clone();
     assert!(rows[0] == rows[1] && rows[0]["machines"] == 3, "{rows:?}");
-    scenario(&world);
-    assert_eq!(json(&world, "sim scenario.yaml")["score"]["machines"], 3);
+    scenario(&test_env);
+    assert_eq!(json(&test_env, "sim scenario.yaml")["score"]["machines"], 3);
 }
 
 fn cpus(count: i64) -> Resources {
@@ -227,29 +228,29 @@ const RAY: &str = "{kind: ray, policy: {idle_timeout: 10s}, pools: {cpu: {provid
 
 #[test]
 fn ray_tasks_that_never_waited_are_kept_and_fit_smaller_nodes() {
-    let world = World::new();
-    let mut recorder = Recorder::of_shadow(&world, RAY);
+    let test_env = TestEnv::new();
+    let mut recorder = Recorder::of_shadow(&test_env, RAY);
     recorder.see(0, ray(0, 0)).see(60, ray(4, 0)).see(100, ray(0, 0)).see(400, ray(0, 0));
     recorder.finish();
-    let text = scenario(&world);
+    let text = scenario(&test_env);
     assert!(text.contains("{at: 1min, event: tasks, count: 4, shape: {CPU: 1}, lasts: 40s}"), "{text}");
 
     configure(
-        &world,
+        &test_env,
         "ostler.yaml",
         &RAY.replace("cpu: {", "small: {").replace("max: 1", "max: 4").replace("CPU: 4", "CPU: 2"),
     );
-    let small = &rows(&world)[1];
+    let small = &rows(&test_env)[1];
     assert!(small["served"] == 4 && small["waiting"] == 0 && small["machines"] == 2, "{small}");
 }
 
 #[test]
 fn a_queue_of_ray_tasks_on_a_busy_node_keeps_their_lengths() {
-    let world = World::new();
-    let mut recorder = Recorder::of_shadow(&world, RAY);
+    let test_env = TestEnv::new();
+    let mut recorder = Recorder::of_shadow(&test_env, RAY);
     recorder.see(0, ray(0, 12)).see(1, ray(4, 8)).see(31, ray(4, 4)).see(61, ray(4, 0)).see(91, ray(0, 0));
     recorder.finish();
-    let text = scenario(&world);
+    let text = scenario(&test_env);
     assert_eq!(
         text.matches("{at: 0s, event: tasks, count: 4, shape: {CPU: 1}, lasts: 30s}").count(),
         3,

@@ -1,4 +1,4 @@
-//! Where results go: stdout, buffered, in plain text unless it is a terminal.
+//! The buffered stdout to which commands write their results. Styles are used only if the stream supports colour.
 
 use crate::{progress, terminal};
 use clap::builder::styling::Style;
@@ -6,26 +6,27 @@ use std::io::{self, BufWriter, Write};
 
 /// Standard output of a command.
 #[derive(Debug)]
-pub(crate) struct Out {
+pub(crate) struct Output {
     inner: BufWriter<Stdout>,
-    /// May it be redrawn?
+    /// Whether stdout is a terminal whose screen can be redrawn.
     pub(crate) terminal: bool,
     colour: bool,
 }
 
-/// Discards everything once the reader has gone, as `head` does early. The command then still ends with the exit code
-/// of its result.
+/// Stdout that discards all output after a broken pipe, as in `ostler journal | head`. The command then still exits
+/// with the code of its result.
 #[derive(Debug, Default)]
 struct Stdout {
     is_closed: bool,
 }
 
 impl Stdout {
+    /// Runs `write` with the progress line erased, unless the pipe is closed. A broken pipe is not an error.
     fn unless_closed(&mut self, write: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         if self.is_closed {
             return Ok(());
         }
-        let result = progress::above(write);
+        let result = progress::suspend(write);
         self.is_closed = result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::BrokenPipe);
         if self.is_closed { Ok(()) } else { result }
     }
@@ -41,49 +42,53 @@ impl Write for Stdout {
     }
 }
 
-impl Out {
+impl Output {
     pub(crate) fn stdout() -> Self {
-        let (terminal, colour) =
-            (terminal::is_interactive(&io::stdout()), terminal::has_colour(&io::stdout()));
+        let terminal = terminal::is_interactive(&io::stdout());
+        let colour = terminal::has_colour(&io::stdout());
         Self { terminal, colour, inner: BufWriter::new(Stdout::default()) }
     }
 
-    /// Whether the reader has gone. Commands that print for ever end then.
+    /// Whether the reader has closed the pipe. `--watch` and `--follow` stop then.
     pub(crate) fn is_closed(&self) -> bool {
         self.inner.get_ref().is_closed
     }
 
-    /// Writes a line, which may hold foreign text.
+    /// Writes a line of possibly untrusted text, with control characters replaced.
     pub(crate) fn line(&mut self, text: &str) -> io::Result<()> {
         writeln!(self.inner, "{}", terminal::printable(text, self.colour))
     }
 
-    /// Writes lines.
+    /// Calls [`Self::line`] for each item.
     pub(crate) fn lines(&mut self, lines: impl IntoIterator<Item = impl AsRef<str>>) -> io::Result<()> {
-        lines.into_iter().try_for_each(|line| self.line(line.as_ref()))
+        for line in lines {
+            self.line(line.as_ref())?;
+        }
+        Ok(())
     }
 
-    /// Writes a line that stands out.
+    /// Writes a line in bold.
     pub(crate) fn heading(&mut self, text: &str) -> io::Result<()> {
         self.styled(terminal::HEADING, text)
     }
 
+    /// Writes a line in `style`, or plainly if colour is off.
     pub(crate) fn styled(&mut self, style: Style, text: &str) -> io::Result<()> {
         let style = if self.colour { style } else { Style::new() };
         writeln!(self.inner, "{style}{}{style:#}", terminal::printable(text, false))
     }
 
-    /// Begins a new picture: over the old one on a terminal, below it elsewhere. The scrollback stays as it is.
+    /// Clears the screen of a terminal, but not its scrollback. Does nothing if stdout is not a terminal.
     pub(crate) fn redraw(&mut self) -> io::Result<()> {
         self.inner.write_all(if self.terminal { b"\x1b[H\x1b[J" } else { b"" })
     }
 
-    /// Writes a text that is known to be ours, as it is.
+    /// Writes trusted text unchanged, without adding a newline.
     pub(crate) fn verbatim(&mut self, text: &str) -> io::Result<()> {
         self.inner.write_all(text.as_bytes())
     }
 
-    /// For output that is not text. `None` on a terminal.
+    /// The writer for binary output, or `None` if stdout is a terminal.
     pub(crate) fn binary(&mut self) -> Option<&mut impl Write> {
         (!self.terminal).then_some(&mut self.inner)
     }
@@ -100,7 +105,6 @@ impl Out {
         self.inner.write_all(b"\n")
     }
 
-    /// Lets the reader see everything now.
     pub(crate) fn flush(&mut self) -> io::Result<()> {
         self.inner.flush()
     }

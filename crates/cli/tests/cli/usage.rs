@@ -1,12 +1,12 @@
-//! Calling it wrongly, and asking how to call it.
+//! Usage errors, `--help` and `--version`.
 
-use crate::world::World;
+use crate::harness::TestEnv;
 use expect_test::expect;
 
 #[test]
 fn wrong_calls_have_a_code() {
-    let world = World::new();
-    world.check(
+    let test_env = TestEnv::new();
+    test_env.check(
         "stats",
         expect![[r#"
             --- stderr
@@ -20,7 +20,7 @@ fn wrong_calls_have_a_code() {
             --- exit 2
         "#]],
     );
-    world.check(
+    test_env.check(
         "run",
         expect![[r#"
             --- stderr
@@ -33,7 +33,7 @@ fn wrong_calls_have_a_code() {
             --- exit 2
         "#]],
     );
-    world.check(
+    test_env.check(
         "run -f a.yaml --ray b.yaml",
         expect![[r#"
             --- stderr
@@ -45,7 +45,7 @@ fn wrong_calls_have_a_code() {
             --- exit 2
         "#]],
     );
-    world.check(
+    test_env.check(
         "run -f a.yaml --listen somewhere",
         expect![[r#"
         --- stderr
@@ -55,7 +55,7 @@ fn wrong_calls_have_a_code() {
         --- exit 2
     "#]],
     );
-    world.check(
+    test_env.check(
         "journal --subject cpu",
         expect![[r#"
         --- stderr
@@ -65,14 +65,14 @@ fn wrong_calls_have_a_code() {
         --- exit 2
     "#]],
     );
-    world.check("journal --since yesterday", expect![[r#"
+    test_env.check("journal --since yesterday", expect![[r#"
         --- stderr
         error: invalid value 'yesterday' for '--since <WHEN>': write a time such as `2026-11-01T10:00:00Z` or a span such as `10m`
 
         For more information, try '--help'. [OSTLER-U000]
         --- exit 2
     "#]]);
-    world.check(
+    test_env.check(
         "journal --since 5M",
         expect![[r#"
         --- stderr
@@ -82,7 +82,7 @@ fn wrong_calls_have_a_code() {
         --- exit 2
     "#]],
     );
-    world.check(
+    test_env.check(
         "journal --limit 0",
         expect![[r#"
         --- stderr
@@ -92,7 +92,7 @@ fn wrong_calls_have_a_code() {
         --- exit 2
     "#]],
     );
-    world.check(
+    test_env.check(
         "plan x.json --policy best",
         expect![[r#"
         --- stderr
@@ -107,15 +107,15 @@ fn wrong_calls_have_a_code() {
 
 #[test]
 fn help_and_version_are_results() {
-    let world = World::new();
-    world.check(
+    let test_env = TestEnv::new();
+    test_env.check(
         "--version",
         expect![[r#"
         ostler 0.6.0
         --- exit 0
     "#]],
     );
-    world.check("--help", expect![[r#"
+    test_env.check("--help", expect![[r#"
         An autoscaler for Ray, Kubernetes and Polars: launches nodes when work needs them, and removes them afterwards
 
         Usage: ostler <COMMAND>
@@ -154,7 +154,7 @@ fn help_and_version_are_results() {
 /// It ends machines, so somebody must have agreed.
 #[test]
 fn down_needs_a_terminal_or_yes() {
-    World::new().check(
+    TestEnv::new().check(
         "down -f ostler.yaml",
         expect![[r#"
         --- stderr

@@ -1,14 +1,14 @@
-//! `status` and `explain`: what is asked of a running Ostler.
+//! `status` and `explain`, against an API that serves a fixed status.
 
 use crate::fixture::STATUS;
-use crate::world::World;
+use crate::harness::TestEnv;
 use expect_test::expect;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
 #[test]
 fn status_in_short() {
-    World::serving(None).check("status", expect![[r#"
+    TestEnv::serving(None).check("status", expect![[r#"
         Ostler 0.1.0, running for 2 h 5 min
 
         Problems
@@ -54,7 +54,7 @@ fn status_in_short() {
 
 #[test]
 fn status_with_the_nodes() {
-    World::serving(None).check("status -v", expect![[r#"
+    TestEnv::serving(None).check("status -v", expect![[r#"
         Ostler 0.1.0, running for 2 h 5 min
 
         Problems
@@ -108,7 +108,7 @@ fn status_with_the_nodes() {
 
 #[test]
 fn status_for_programs_is_the_document() {
-    let output = World::serving(None).command("status --format json").output().expect("it runs");
+    let output = TestEnv::serving(None).command("status --format json").output().expect("it runs");
     let (shown, fixture): (serde_json::Value, serde_json::Value) =
         (serde_json::from_slice(&output.stdout).expect("JSON"), serde_json::from_str(STATUS).expect("JSON"));
     assert!(shown == fixture && output.status.success());
@@ -116,9 +116,9 @@ fn status_for_programs_is_the_document() {
 
 #[test]
 fn status_again_and_again() {
-    let world = World::serving(None);
+    let test_env = TestEnv::serving(None);
     let mut child =
-        world.command("status --watch --format json").stdout(Stdio::piped()).spawn().expect("it runs");
+        test_env.command("status --watch --format json").stdout(Stdio::piped()).spawn().expect("it runs");
     let mut lines = BufReader::new(child.stdout.take().expect("a pipe")).lines();
     for _ in 0..2 {
         let line = lines.next().expect("a picture").expect("text");
@@ -131,17 +131,17 @@ fn status_again_and_again() {
 
 #[test]
 fn nobody_answers() {
-    World::new().check("status", expect![[r#"
+    TestEnv::new().check("status", expect![[r#"
         --- stderr
         error: cannot reach Ostler at API: io: Connection refused (os error 111). Is `ostler run` running? `--api` sets another address, and `--context` or `-n` finds an Ostler in a Kubernetes cluster [OSTLER-U002]
         --- exit 3
     "#]]);
-    World::new().check("explain cpu", expect![[r#"
+    TestEnv::new().check("explain cpu", expect![[r#"
         --- stderr
         error: cannot reach Ostler at API: io: Connection refused (os error 111). Is `ostler run` running? `--api` sets another address, and `--context` or `-n` finds an Ostler in a Kubernetes cluster [OSTLER-U002]
         --- exit 3
     "#]]);
-    World::new().check(
+    TestEnv::new().check(
         "status --api https://127.0.0.1:1",
         expect![[r#"
         --- stderr
@@ -149,7 +149,7 @@ fn nobody_answers() {
         --- exit 3
     "#]],
     );
-    World::new().check(
+    TestEnv::new().check(
         "status --api nonsense",
         expect![[r#"
         --- stderr
@@ -161,8 +161,8 @@ fn nobody_answers() {
 
 #[test]
 fn somebody_else_answers() {
-    let world = World::serving(None);
-    world.check(&format!("status --api {}/elsewhere", world.api()), expect![[r#"
+    let test_env = TestEnv::serving(None);
+    test_env.check(&format!("status --api {}/elsewhere", test_env.api()), expect![[r#"
         --- stderr
         error: the server at API/elsewhere is not Ostler, or another version of it: HTTP status 404. Check --api [OSTLER-U004]
         --- exit 3
@@ -171,8 +171,8 @@ fn somebody_else_answers() {
 
 #[test]
 fn the_token_must_be_right() {
-    let world = World::serving(Some("s3cret"));
-    world.check(
+    let test_env = TestEnv::serving(Some("s3cret"));
+    test_env.check(
         "status",
         expect![[r#"
             --- stderr
@@ -180,8 +180,8 @@ fn the_token_must_be_right() {
             --- exit 3
         "#]],
     );
-    std::fs::write(world.path().join("wrong"), "guess\n").expect("written");
-    world.check(
+    std::fs::write(test_env.path().join("wrong"), "guess\n").expect("written");
+    test_env.check(
         "status --token-file wrong",
         expect![[r#"
             --- stderr
@@ -189,19 +189,19 @@ fn the_token_must_be_right() {
             --- exit 3
         "#]],
     );
-    world.check("status --token-file missing", expect![[r#"
+    test_env.check("status --token-file missing", expect![[r#"
         --- stderr
         error: cannot read missing: No such file or directory (os error 2). Check the path and its permissions [OSTLER-U001]
         --- exit 3
     "#]]);
-    std::fs::write(world.path().join("right"), "s3cret\n").expect("written");
-    let output = world.command("status --token-file right").output().expect("it runs");
+    std::fs::write(test_env.path().join("right"), "s3cret\n").expect("written");
+    let output = test_env.command("status --token-file right").output().expect("it runs");
     assert!(output.status.success());
 }
 
 #[test]
 fn explain_demand_that_waits() {
-    World::serving(None).check(
+    TestEnv::serving(None).check(
         "explain gpu --workload demo",
         expect![[r#"
             node type gpu of demo
@@ -214,7 +214,7 @@ fn explain_demand_that_waits() {
             --- exit 0
         "#]],
     );
-    World::serving(None).check(
+    TestEnv::serving(None).check(
         "explain demand:GPU",
         expect![[r#"
             demand {CPU: 1, GPU: 1} of demo
@@ -231,7 +231,7 @@ fn explain_demand_that_waits() {
 
 #[test]
 fn explain_demand_that_has_a_place() {
-    World::serving(None).check(
+    TestEnv::serving(None).check(
         "explain demand:{CPU:~1}",
         expect![[r#"
         demand {CPU: 1} of demo
@@ -247,7 +247,7 @@ fn explain_demand_that_has_a_place() {
 
 #[test]
 fn explain_demand_by_its_index() {
-    World::serving(None).check(
+    TestEnv::serving(None).check(
         "explain 0",
         expect![[r#"
         demand {CPU: 1} of demo
@@ -278,7 +278,7 @@ fn explain_demand_by_its_index() {
 #[test]
 fn explain_machines() {
     // By its id, by the beginning of its node's id, by its address, by the provider's id.
-    World::serving(None).check(
+    TestEnv::serving(None).check(
         "explain i-0000002a-2",
         expect![[r#"
             node i-0000002a-2 of demo
@@ -299,7 +299,7 @@ fn explain_machines() {
             --- exit 0
         "#]],
     );
-    World::serving(None).check(
+    TestEnv::serving(None).check(
         "explain node:0303",
         expect![[r#"
             node i-0000002a-3 of demo
@@ -319,7 +319,7 @@ fn explain_machines() {
             --- exit 0
         "#]],
     );
-    World::serving(None).check(
+    TestEnv::serving(None).check(
         "explain 10.0.0.5",
         expect![[r#"
             node i-0000002a-5 of demo
@@ -337,7 +337,7 @@ fn explain_machines() {
             --- exit 0
         "#]],
     );
-    World::serving(None).check(
+    TestEnv::serving(None).check(
         "explain i-0000002a-7",
         expect![[r#"
             node i-0000002a-7 of demo
@@ -350,7 +350,7 @@ fn explain_machines() {
             --- exit 0
         "#]],
     );
-    World::serving(None).check(
+    TestEnv::serving(None).check(
         "explain 10.0.0.9",
         expect![[r#"
             node 09090909090909090909090909090909090909090909090909090909 of demo
@@ -368,7 +368,7 @@ fn explain_machines() {
 
 #[test]
 fn explain_pools_workloads_and_providers() {
-    World::serving(None).check(
+    TestEnv::serving(None).check(
         "explain pool:cpu --workload demo",
         expect![[r#"
             node type cpu of demo
@@ -386,7 +386,7 @@ fn explain_pools_workloads_and_providers() {
             --- exit 0
         "#]],
     );
-    World::serving(None).check(
+    TestEnv::serving(None).check(
         "explain batch",
         expect![[r#"
             workload batch
@@ -402,7 +402,7 @@ fn explain_pools_workloads_and_providers() {
             --- exit 0
         "#]],
     );
-    World::serving(None).check(
+    TestEnv::serving(None).check(
         "explain spot",
         expect![[r#"
             provider spot
@@ -419,7 +419,7 @@ fn explain_pools_workloads_and_providers() {
 
 #[test]
 fn explain_for_programs() {
-    World::serving(None).check(
+    TestEnv::serving(None).check(
         "explain pool:gpu --format json",
         expect![[r#"
             [
@@ -457,7 +457,7 @@ fn explain_for_programs() {
 
 #[test]
 fn explain_what_is_not_there() {
-    World::serving(None).check(
+    TestEnv::serving(None).check(
         "explain tpu",
         expect![[r#"
             --- stderr
@@ -466,7 +466,7 @@ fn explain_what_is_not_there() {
             --- exit 1
         "#]],
     );
-    World::serving(None).check("explain cpu --store missing.db", expect![[r#"
+    TestEnv::serving(None).check("explain cpu --store missing.db", expect![[r#"
         --- stderr
         error: cannot open the store missing.db: there is no such store. Check that its directory can be written [OSTLER-S001]
         --- exit 3

@@ -1,6 +1,6 @@
-//! Clusters that a test changes by hand, and records as `ostler record` or `ostler run --record` would.
+//! Test helper: mock clusters that a test changes, and records as `ostler record` or `ostler run --record` would.
 
-use crate::world::World;
+use crate::harness::TestEnv;
 use ostler_config::scenario::load_scenario;
 use ostler_model::kube::{
     Cluster, HOSTNAME, INSTANCE_TYPE, KubeNode, NODE_POOL, Owner, PODS, Pod, PodSpec, ZONE,
@@ -107,13 +107,13 @@ pub(crate) struct Recorder {
 
 impl Recorder {
     /// `number` orders the files.
-    pub(crate) fn new(world: &World, kind: Kind, number: u32) -> Self {
-        Self::of_cluster(world, kind, number, "prod")
+    pub(crate) fn new(test_env: &TestEnv, kind: Kind, number: u32) -> Self {
+        Self::of_cluster(test_env, kind, number, "prod")
     }
 
-    pub(crate) fn of_cluster(world: &World, kind: Kind, number: u32, name: &str) -> Self {
-        let path = world.path().join(format!("recorded/prod-{number:013}.changes"));
-        std::fs::create_dir_all(world.path().join("recorded")).expect("a directory");
+    pub(crate) fn of_cluster(test_env: &TestEnv, kind: Kind, number: u32, name: &str) -> Self {
+        let path = test_env.path().join(format!("recorded/prod-{number:013}.changes"));
+        std::fs::create_dir_all(test_env.path().join("recorded")).expect("a directory");
         let mut header = Header::new("prod".into(), kind, None);
         header.cluster = Identity { id: format!("uid-of-{name}"), name: name.to_owned() };
         let writer = Writer::new(File::create(&path).expect("a file"), &header).expect("written");
@@ -121,8 +121,8 @@ impl Recorder {
     }
 
     /// As a shadow with this workload. It also becomes `ostler.yaml`.
-    pub(crate) fn of_shadow(world: &World, workload: &str) -> Self {
-        configure(world, "ostler.yaml", workload);
+    pub(crate) fn of_shadow(test_env: &TestEnv, workload: &str) -> Self {
+        configure(test_env, "ostler.yaml", workload);
         let text = format!("workloads: {{prod: {workload}}}\nproviders: {{cloud: {{}}}}");
         let mut config =
             load_scenario(&text, Path::new("shadow.yaml")).expect("a workload").workloads.remove(0);
@@ -140,7 +140,7 @@ impl Recorder {
             instances: Vec::new(),
             memory: Memory::default(),
         };
-        Self { shadow: Some(shadow), ..Self::new(world, kind, 0) }
+        Self { shadow: Some(shadow), ..Self::new(test_env, kind, 0) }
     }
 
     pub(crate) fn see(&mut self, second: u64, state: WorkloadState) -> &mut Self {
@@ -170,22 +170,22 @@ impl Recorder {
 }
 
 /// Writes a configuration whose pools have the provider `cloud`.
-pub(crate) fn configure(world: &World, file: &str, workload: &str) {
+pub(crate) fn configure(test_env: &TestEnv, file: &str, workload: &str) {
     let text = format!("workloads: {{prod: {workload}}}\nproviders: {{cloud: {{type: kwok}}}}");
-    std::fs::write(world.path().join(file), text).expect("written");
+    std::fs::write(test_env.path().join(file), text).expect("written");
 }
 
 /// What a command that succeeds prints with `--json`.
-pub(crate) fn json(world: &World, arguments: &str) -> serde_json::Value {
-    let output = world.command(&format!("{arguments} --json")).output().expect("it runs");
-    assert!(output.status.success(), "{arguments}: {}", world.shown(&output));
+pub(crate) fn json(test_env: &TestEnv, arguments: &str) -> serde_json::Value {
+    let output = test_env.command(&format!("{arguments} --json")).output().expect("it runs");
+    assert!(output.status.success(), "{arguments}: {}", test_env.shown(&output));
     serde_json::from_slice(&output.stdout).expect("JSON")
 }
 
 /// Saves what `sim --from` makes of the recording as `scenario.yaml`, and returns it.
-pub(crate) fn scenario(world: &World) -> String {
-    let output = world.command("sim --from recorded").output().expect("it runs");
-    assert!(output.status.success(), "{}", world.shown(&output));
-    std::fs::write(world.path().join("scenario.yaml"), &output.stdout).expect("written");
+pub(crate) fn scenario(test_env: &TestEnv) -> String {
+    let output = test_env.command("sim --from recorded").output().expect("it runs");
+    assert!(output.status.success(), "{}", test_env.shown(&output));
+    std::fs::write(test_env.path().join("scenario.yaml"), &output.stdout).expect("written");
     String::from_utf8(output.stdout).expect("text")
 }

@@ -1,6 +1,6 @@
-//! `plan` and `replay`: recorded passes, planned again.
+//! `plan` and `replay` on saved plan snapshots.
 
-use crate::world::World;
+use crate::harness::TestEnv;
 use expect_test::expect;
 use ostler_model::{
     Demand, Labels, Node, NodeStatus, Observed, Offering, Policy, Pool, Quantity, RayPolicy, Resources,
@@ -75,24 +75,24 @@ fn snapshot(tasks: &[(&[(&str, i64)], u64)]) -> Snapshot {
 }
 
 /// Two right recordings: nothing to do, and two waiting tasks of which one is too large for any pool.
-fn recorded(world: &World) {
+fn recorded(test_env: &TestEnv) {
     let quiet = snapshot(&[]);
     let grow = snapshot(&[(&[("CPU", 3)], 1), (&[("GPU", 1)], 2)]);
     for (name, snapshot) in [("demo-1.json", quiet), ("demo-2.json", grow)] {
         let planned = plan(&snapshot);
-        write(world, name, &Recording::new(snapshot, Some(planned)).to_text());
+        write(test_env, name, &Recording::new(snapshot, Some(planned)).to_text());
     }
 }
 
-fn write(world: &World, name: &str, text: &str) {
-    std::fs::write(world.path().join(name), text).expect("written");
+fn write(test_env: &TestEnv, name: &str, text: &str) {
+    std::fs::write(test_env.path().join(name), text).expect("written");
 }
 
 #[test]
 fn a_plan_in_words() {
-    let world = World::new();
-    recorded(&world);
-    world.check("plan demo-2.json", expect![[r#"
+    let test_env = TestEnv::new();
+    recorded(&test_env);
+    test_env.check("plan demo-2.json", expect![[r#"
         Plan for demo at 2026-09-21T14:13:20Z
 
         Steps
@@ -113,7 +113,7 @@ fn a_plan_in_words() {
           i-0000002a-1  large  requested
         --- exit 0
     "#]]);
-    world.check(
+    test_env.check(
         "plan demo-1.json",
         expect![[r#"
             Plan for demo at 2026-09-21T14:13:20Z
@@ -121,7 +121,7 @@ fn a_plan_in_words() {
             --- exit 0
         "#]],
     );
-    world.check(
+    test_env.check(
         "plan demo-2.json --diff",
         expect![[r#"
             The plans are identical.
@@ -132,21 +132,21 @@ fn a_plan_in_words() {
 
 #[test]
 fn a_plan_for_programs_is_the_recorded_one_byte_for_byte() {
-    let world = World::new();
-    recorded(&world);
-    let text = std::fs::read_to_string(world.path().join("demo-2.json")).expect("it is there");
+    let test_env = TestEnv::new();
+    recorded(&test_env);
+    let text = std::fs::read_to_string(test_env.path().join("demo-2.json")).expect("it is there");
     let recording = Recording::from_text(&text).expect("a recording");
-    let output = world.command("plan demo-2.json --format json").output().expect("it runs");
+    let output = test_env.command("plan demo-2.json --format json").output().expect("it runs");
     let expected = Recording::plan_text(&recording.plan.expect("it was planned"));
     assert!(String::from_utf8_lossy(&output.stdout) == expected && output.status.success());
 }
 
 #[test]
 fn a_plan_that_differs_from_the_recorded_one() {
-    let world = World::new();
+    let test_env = TestEnv::new();
     let (recorded, now) = (snapshot(&[(&[("CPU", 1)], 2)]), snapshot(&[(&[("CPU", 3)], 2)]));
-    write(&world, "other.json", &Recording::new(now.clone(), Some(plan(&recorded))).to_text());
-    world.check(
+    write(&test_env, "other.json", &Recording::new(now.clone(), Some(plan(&recorded))).to_text());
+    test_env.check(
         "plan other.json --diff",
         expect![[r#"
             Steps
@@ -164,7 +164,7 @@ fn a_plan_that_differs_from_the_recorded_one() {
             --- exit 1
         "#]],
     );
-    world.check(
+    test_env.check(
         "plan other.json --diff --format json",
         expect![[r#"
             {
@@ -199,7 +199,7 @@ fn a_plan_that_differs_from_the_recorded_one() {
             --- exit 1
         "#]],
     );
-    world.check(
+    test_env.check(
         "replay other.json",
         expect![[r#"
             other.json differs
@@ -222,13 +222,13 @@ fn a_plan_that_differs_from_the_recorded_one() {
             --- exit 1
         "#]],
     );
-    write(&world, "failed.json", &Recording::new(now, None).to_text());
-    world.check("plan failed.json --diff", expect![[r#"
+    write(&test_env, "failed.json", &Recording::new(now, None).to_text());
+    test_env.check("plan failed.json --diff", expect![[r#"
         --- stderr
         error: failed.json has no plan to compare with, because planning failed when it was recorded. Use --policy to compare two policies [OSTLER-U007]
         --- exit 3
     "#]]);
-    world.check(
+    test_env.check(
         "replay failed.json",
         expect![[r#"
             failed.json: planning failed when this was recorded, and works now
@@ -242,9 +242,9 @@ fn a_plan_that_differs_from_the_recorded_one() {
 
 #[test]
 fn another_policy() {
-    let world = World::new();
-    recorded(&world);
-    world.check("plan demo-2.json --diff --policy ray-exact", expect![[r#"
+    let test_env = TestEnv::new();
+    recorded(&test_env);
+    test_env.check("plan demo-2.json --diff --policy ray-exact", expect![[r#"
         Notes
         - demand {GPU: 1}  warning  does not fit any node type; head: only for the head node; small, large: no GPU [infeasible]
         + demand {GPU: 1}  warning  does not fit any node type; head, small, large: no GPU [infeasible]
@@ -253,7 +253,7 @@ fn another_policy() {
         + {GPU: 1}  2  does not fit any node type; head, small, large: no GPU
         --- exit 1
     "#]]);
-    world.check("replay . --policy ray-exact", expect![[r#"
+    test_env.check("replay . --policy ray-exact", expect![[r#"
         demo-2.json differs
         Notes
         - demand {GPU: 1}  warning  does not fit any node type; head: only for the head node; small, large: no GPU [infeasible]
@@ -271,8 +271,8 @@ fn another_policy() {
 
 #[test]
 fn a_directory_planned_again() {
-    let world = World::new();
-    world.check(
+    let test_env = TestEnv::new();
+    test_env.check(
         "replay .",
         expect![[r#"
             --- stderr
@@ -280,8 +280,8 @@ fn a_directory_planned_again() {
             --- exit 3
         "#]],
     );
-    recorded(&world);
-    world.check(
+    recorded(&test_env);
+    test_env.check(
         "replay .",
         expect![[r#"
             2 plans compared, 0 differ
@@ -290,9 +290,9 @@ fn a_directory_planned_again() {
             --- exit 0
         "#]],
     );
-    write(&world, "demo-3.json", "{\"format\": 1");
-    write(&world, "demo-4.json", "{\"format\": 7}");
-    world.check("replay .", expect![[r#"
+    write(&test_env, "demo-3.json", "{\"format\": 1");
+    write(&test_env, "demo-4.json", "{\"format\": 7}");
+    test_env.check("replay .", expect![[r#"
         2 plans compared, 0 differ, 2 plan snapshots unreadable
         launches: 1 recorded, 1 now
         removals: 0 recorded, 0 now
@@ -301,7 +301,7 @@ fn a_directory_planned_again() {
         error: ./demo-4.json: the recording has format 7, this Ostler reads format 1. Use the Ostler that wrote it [OSTLER-W002]
         --- exit 3
     "#]]);
-    world.check("replay . --format json", expect![[r#"
+    test_env.check("replay . --format json", expect![[r#"
         {"file":"demo-1.json","same":true,"launches":[0,0],"removals":[0,0],"differences":[]}
         {"file":"demo-2.json","same":true,"launches":[1,1],"removals":[0,0],"differences":[]}
         --- stderr
@@ -309,12 +309,12 @@ fn a_directory_planned_again() {
         error: ./demo-4.json: the recording has format 7, this Ostler reads format 1. Use the Ostler that wrote it [OSTLER-W002]
         --- exit 3
     "#]]);
-    world.check("plan demo-3.json", expect![[r#"
+    test_env.check("plan demo-3.json", expect![[r#"
         --- stderr
         error: demo-3.json: the recording cannot be read: EOF while parsing an object at line 1 column 12. Was it written by Ostler, and is it complete? [OSTLER-W001]
         --- exit 3
     "#]]);
-    world.check("plan missing.json", expect![[r#"
+    test_env.check("plan missing.json", expect![[r#"
         --- stderr
         error: cannot read missing.json: No such file or directory (os error 2). Check the path and its permissions [OSTLER-U001]
         --- exit 3

@@ -1,6 +1,6 @@
-//! Ways to lose track of machines, or to launch them twice.
+//! Situations in which Ostler could lose track of machines, or launch them twice.
 
-use crate::site::{Cloud, Site};
+use crate::running_ostler::{Cloud, Site};
 
 fn with_workers(amount: u64) -> (Cloud, Site) {
     let cloud = Cloud::new();

@@ -1,6 +1,6 @@
 //! Cost and evictions by day and pool in `ostler status`.
 
-use crate::world::World;
+use crate::harness::TestEnv;
 use expect_test::expect;
 use ostler_console::{Counters, ReadModel};
 use ostler_model::Timestamp;
@@ -51,8 +51,8 @@ impl ReadModel for Month {
 
 #[test]
 fn status_shows_the_week_and_on_request_everything() {
-    let world = World::serving_this(Arc::new(Month), None);
-    world.check(
+    let test_env = TestEnv::serving_model(Arc::new(Month), None);
+    test_env.check(
         "status",
         expect![[r#"
         Ostler 1, running for 0.0 s
@@ -68,7 +68,7 @@ fn status_shows_the_week_and_on_request_everything() {
         --- exit 0
     "#]],
     );
-    world.check(
+    test_env.check(
         "status -v",
         expect![[r#"
         Ostler 1, running for 0.0 s

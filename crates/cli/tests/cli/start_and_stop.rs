@@ -1,6 +1,6 @@
-//! `start`, `stop` and `down` beside an Ostler that runs.
+//! `start`, `stop` and `down` while an Ostler is running.
 
-use crate::site::{Cloud, Site};
+use crate::running_ostler::{Cloud, Site};
 use ostler_testkit::ports::free_address;
 
 /// Stops what a failed test has left in the background.

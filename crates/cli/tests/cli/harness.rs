@@ -1,4 +1,4 @@
-//! What the scripts run in: a directory of their own, and an Ostler that answers with the fixture.
+//! The test harness: runs the `ostler` binary in a temporary directory, optionally against an API that serves a fixture.
 
 use crate::fixture::Fixture;
 use expect_test::Expect;
@@ -13,23 +13,23 @@ use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 
-/// A directory, and perhaps a served fixture. Everything ends with it.
-pub(crate) struct World {
+/// A temporary directory, and optionally an API server. Both are removed on drop.
+pub(crate) struct TestEnv {
     pub(crate) dir: TempDir,
     served: Option<(Runtime, SocketAddr)>,
 }
 
-impl World {
+impl TestEnv {
     pub(crate) fn new() -> Self {
         Self { dir: TempDir::new().expect("a directory"), served: None }
     }
 
-    /// With an Ostler that answers, on a free port.
+    /// Serves the standard fixture on a free port. With `token`, the API requires that read token.
     pub(crate) fn serving(token: Option<&str>) -> Self {
-        Self::serving_this(Arc::new(Fixture { ready: Ok(()), alive: Ok(()) }), token)
+        Self::serving_model(Arc::new(Fixture { ready: Ok(()), alive: Ok(()) }), token)
     }
 
-    pub(crate) fn serving_this(model: Arc<dyn ReadModel>, token: Option<&str>) -> Self {
+    pub(crate) fn serving_model(model: Arc<dyn ReadModel>, token: Option<&str>) -> Self {
         Self::serving_with(
             model,
             Tokens { read: token.and_then(Token::new).map(Followed::fixed), admin: None },
@@ -48,12 +48,12 @@ impl World {
         self.dir.path()
     }
 
-    /// Where the Ostler of this world answers; a closed port if there is none.
+    /// The URL of the API server, or that of a closed port if none is served.
     pub(crate) fn api(&self) -> String {
         self.served.as_ref().map_or_else(|| "http://127.0.0.1:1".to_owned(), |(_, at)| format!("http://{at}"))
     }
 
-    /// The binary, in the directory, with nothing of the surrounding environment.
+    /// A command that runs the binary in the directory, with a cleared environment.
     pub(crate) fn command(&self, args: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_ostler"));
         command.current_dir(self.path()).env_clear().env("OSTLER_API", self.api()).env("HOME", self.path());
@@ -61,12 +61,12 @@ impl World {
         command
     }
 
-    /// Runs it (arguments are parted by blanks, `~` stands for a blank within one) and compares what comes.
+    /// Runs the binary and compares its output. `args` is split at spaces, and `~` stands for a space within an argument.
     pub(crate) fn check(&self, args: &str, expected: Expect) {
         expected.assert_eq(&self.shown(&self.command(args).output().expect("it runs")));
     }
 
-    /// All that came, without what is different each time.
+    /// Formats stdout, stderr and the exit code, with the API's URL and the directory replaced by `API` and `DIR`.
     pub(crate) fn shown(&self, output: &Output) -> String {
         let mut text = String::from_utf8_lossy(&output.stdout).into_owned();
         let stderr = String::from_utf8_lossy(&output.stderr);

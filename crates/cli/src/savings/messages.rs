@@ -1,7 +1,7 @@
-//! The words of a comparison, which the terminal and the page share.
+//! The sentences and the table that describe a [`Comparison`]. The terminal output and the HTML report share them.
 
-use super::comparison::{Addition, Comparison, Row};
-use crate::out::Out;
+use super::comparison::{Comparison, Relaxation, Row};
+use crate::output::Output;
 use crate::table::table;
 use ostler_model::{Millis, Timestamp};
 use ostler_savings::{GUESSED_SPOT_PRICES, difference};
@@ -10,27 +10,45 @@ use ostler_wire::changes::Autoscaler;
 use ostler_wire::changes::Kind;
 use std::io;
 
-/// So many of the things that tie up money are named.
-const TIES_MAX: usize = 3;
-/// So many further launches are not worth a mention in the headline.
-const FEW_LAUNCHES: usize = 10;
+/// How many of the causes that keep unused capacity running are named.
+const CAUSES_MAX: usize = 3;
+/// The headline mentions the number of launches if it is more than twice the actual number plus this margin.
+const LAUNCHES_MARGIN: usize = 10;
+
+/// The table of outcomes, as text.
+pub(super) struct Table {
+    pub(super) headers: Vec<&'static str>,
+    pub(super) rows: Vec<Vec<String>>,
+}
+
+/// One figure of an outcome.
+struct Cell {
+    header: &'static str,
+    /// `None` if the figure does not apply to the outcome.
+    text: Option<String>,
+}
 
 impl Row {
     fn label(&self) -> String {
-        if self.like_machines { self.name.clone() } else { format!("{} + spot, Arm, burstable", self.name) }
+        if self.keeps_machine_classes {
+            self.name.clone()
+        } else {
+            format!("{} + spot, Arm, burstable", self.name)
+        }
     }
 }
 
 impl Comparison {
-    /// The actual side and all rows, each with its name.
-    pub(super) fn sides(&self) -> Vec<(String, &Outcome)> {
+    /// The actual outcome and then the simulated ones, each with its label.
+    pub(super) fn labelled_outcomes(&self) -> Vec<(String, &Outcome)> {
         let rows = self.rows.iter().map(|row| (row.label(), &row.outcome));
         [("Actual".to_owned(), &self.actual)].into_iter().chain(rows).collect()
     }
 
+    /// The first sentence of the report: the actual cost, and the cost under Ostler.
     pub(super) fn headline(&self) -> String {
         let Some(row) = self.rows.first() else { return "There are no nodes to compare.".to_owned() };
-        let length = span(self.recorded);
+        let length = format_duration(self.recorded);
         let actual = self.actual.amount();
         let ostler = row.outcome.amount();
         let verb = if self.actual.cost.is_some() { "cost" } else { "had" };
@@ -47,10 +65,10 @@ impl Comparison {
         format!("{start}; with Ostler {result}")
     }
 
-    /// What a reader must know before trusting the percentage.
+    /// The conditions under which the saving is reached, which a reader must know before trusting the percentage.
     fn conditions(&self, ostler: &Outcome) -> Vec<String> {
         let mut conditions = Vec::new();
-        if ostler.launches > 2 * self.actual.launches + FEW_LAUNCHES {
+        if ostler.launches > 2 * self.actual.launches + LAUNCHES_MARGIN {
             conditions.push(format!("{} launches instead of {}", ostler.launches, self.actual.launches));
         }
         if self.guesses_spot_prices {
@@ -59,44 +77,51 @@ impl Comparison {
         conditions
     }
 
-    /// A bill for other work gets no percentage.
+    /// Formats a simulated cost with its change in percent. With a caveat, the costs are not comparable, so the caveat
+    /// is shown instead of the percentage.
     fn result(&self, outcome: &Outcome, caveat: Option<&str>) -> String {
-        let bill = amount(outcome.amount());
+        let bill = format_amount(outcome.amount());
         match caveat {
             Some(caveat) => format!("{bill}, but {caveat}"),
             None => format!("{bill} ({})", difference(self.actual.amount(), outcome.amount())),
         }
     }
 
+    /// Formats an amount with its currency, if that is known, or as core-hours if there are no prices.
     fn with_unit(&self, value: f64) -> String {
         let unit = if self.actual.cost.is_some() { self.currency.as_deref() } else { Some("core-hours") };
-        unit.map_or_else(|| amount(value), |unit| format!("{} {unit}", amount(value)))
+        unit.map_or_else(|| format_amount(value), |unit| format!("{} {unit}", format_amount(value)))
     }
 
-    /// Where the saving comes from, and what stands in the way of more.
+    /// Sentences about where the saving comes from, and about what prevents further savings.
     pub(super) fn findings(&self) -> Vec<String> {
         let Some(ostler) = self.rows.first().map(|row| &row.outcome) else { return Vec::new() };
         let saving = self.actual.amount() - ostler.amount();
         let mut lines = Vec::new();
 
-        if let Some(sources) = self.sources.filter(|_| saving > 0.0 && self.matters(saving)) {
-            let [idle, packing, types] =
-                [sources.idle_nodes, sources.tighter_packing, sources.other_types].map(amount);
+        if let Some(sources) = self.sources
+            && saving > 0.0
+            && self.is_significant(saving)
+        {
+            let idle = format_amount(sources.idle_nodes);
+            let packing = format_amount(sources.tighter_packing);
+            let types = format_amount(sources.other_types);
             let saving = self.with_unit(saving);
             lines.push(format!("The saving of {saving} comes from idle nodes ({idle}), tighter packing ({packing}) and other types ({types})."));
         }
-        for tie in ostler.tied_up.iter().filter(|tie| self.matters(tie.amount)).take(TIES_MAX) {
+        for cause in ostler.tied_up.iter().filter(|cause| self.is_significant(cause.amount)).take(CAUSES_MAX)
+        {
             lines.push(format!(
                 "Tied up by {}: up to {}. To free it, {}.",
-                tie.by,
-                self.with_unit(tie.amount),
-                tie.remedy
+                cause.by,
+                self.with_unit(cause.amount),
+                cause.remedy
             ));
         }
         lines
     }
 
-    /// What must be read beside the headline, a sentence each.
+    /// The sentences below the headline: work left unserved, the effect of lifting restrictions, and missing data.
     pub(super) fn qualifications(&self) -> Vec<String> {
         let mut lines = Vec::new();
         if let Some(Row { outcome, .. }) = self.rows.first().filter(|row| row.caveat.is_some()) {
@@ -110,11 +135,13 @@ impl Comparison {
             lines.extend(outcome.waiting.iter().cloned());
         }
 
-        for Addition { machines, caveat, outcome } in &self.additions {
-            lines.push(format!("{}: {}", machines.when_lifted(), self.result(outcome, caveat.as_deref())));
+        for Relaxation { lifted, caveat, outcome } in &self.relaxations {
+            lines.push(format!("{}: {}", lifted.when_lifted(), self.result(outcome, caveat.as_deref())));
         }
-        for row in self.rows.iter().skip(1).filter(|row| row.like_machines) {
-            lines.extend(row.caveat.iter().map(|caveat| format!("With {}, {caveat}", row.name)));
+        for row in self.rows.iter().skip(1).filter(|row| row.keeps_machine_classes) {
+            if let Some(caveat) = &row.caveat {
+                lines.push(format!("With {}, {caveat}", row.name));
+            }
         }
 
         if !self.gaps.is_empty() {
@@ -123,45 +150,58 @@ impl Comparison {
             let count = self.gaps.len();
             lines.push(format!(
                 "Gaps, left out of the comparison: {count}, of {} in all. {percent}% of the time is used",
-                span(missing)
+                format_duration(missing)
             ));
         }
         lines.extend(self.left_out.iter().cloned());
         lines
     }
 
-    /// The heads of the table, and its rows. A column that nothing has a figure for is left out.
-    pub(super) fn table(&self) -> (Vec<&'static str>, Vec<Vec<String>>) {
-        let all: Vec<_> = self.sides().into_iter().map(|(name, outcome)| self.cells(name, outcome)).collect();
-        let is_shown = |&column: &usize| all.iter().any(|row| row[column].1.is_some());
-        let columns: Vec<usize> = (0..all[0].len()).filter(is_shown).collect();
+    /// Builds the table, with one row for each outcome. A column for which no outcome has a figure is omitted.
+    pub(super) fn table(&self) -> Table {
+        let cells: Vec<_> =
+            self.labelled_outcomes().into_iter().map(|(label, outcome)| self.cells(label, outcome)).collect();
 
-        let heads = columns.iter().map(|&column| all[0][column].0).collect();
-        let text = |cell: &Option<String>| cell.clone().unwrap_or_else(|| "-".to_owned());
-        (heads, all.iter().map(|row| columns.iter().map(|&column| text(&row[column].1)).collect()).collect())
+        let mut table = Table { headers: Vec::new(), rows: vec![Vec::new(); cells.len()] };
+        for (column, first_cell) in cells[0].iter().enumerate() {
+            if cells.iter().all(|row| row[column].text.is_none()) {
+                continue;
+            }
+            table.headers.push(first_cell.header);
+            for (row, row_cells) in table.rows.iter_mut().zip(&cells) {
+                row.push(row_cells[column].text.clone().unwrap_or_else(|| "-".to_owned()));
+            }
+        }
+        table
     }
 
-    fn cells(&self, name: String, outcome: &Outcome) -> [(&'static str, Option<String>); 11] {
+    /// All figures of one outcome, in the order of the columns.
+    fn cells(&self, label: String, outcome: &Outcome) -> [Cell; 11] {
+        // The actual outcome has no row, and therefore no change.
         let row = self.rows.iter().find(|row| std::ptr::eq(outcome, &row.outcome));
         let is_comparable = row.is_some_and(|row| row.caveat.is_none())
             && outcome.cost.is_some() == self.actual.cost.is_some();
+        let change =
+            if is_comparable { Some(difference(self.actual.amount(), outcome.amount())) } else { None };
+        let core_hours = if outcome.cost.is_none() { Some(format_amount(outcome.core_hours)) } else { None };
         [
-            ("Settings", Some(name)),
-            ("Cost", outcome.cost.map(amount)),
-            ("Change", is_comparable.then(|| difference(self.actual.amount(), outcome.amount()))),
-            ("Node-hours", Some(amount(outcome.node_hours))),
-            ("Core-hours", outcome.cost.is_none().then(|| amount(outcome.core_hours))),
-            ("Launches", Some(outcome.launches.to_string())),
-            ("Evictions", outcome.evictions.map(|count| count.to_string())),
-            ("Wait (mean)", Some(span(outcome.wait_mean))),
-            ("Wait (95 %)", Some(span(outcome.wait_p95))),
-            ("Wait (max)", Some(span(outcome.wait_max))),
-            ("Unserved", Some(outcome.unserved.to_string())),
+            Cell { header: "Settings", text: Some(label) },
+            Cell { header: "Cost", text: outcome.cost.map(format_amount) },
+            Cell { header: "Change", text: change },
+            Cell { header: "Node-hours", text: Some(format_amount(outcome.node_hours)) },
+            Cell { header: "Core-hours", text: core_hours },
+            Cell { header: "Launches", text: Some(outcome.launches.to_string()) },
+            Cell { header: "Evictions", text: outcome.evictions.map(|count| count.to_string()) },
+            Cell { header: "Wait (mean)", text: Some(format_duration(outcome.wait_mean)) },
+            Cell { header: "Wait (95 %)", text: Some(format_duration(outcome.wait_p95)) },
+            Cell { header: "Wait (max)", text: Some(format_duration(outcome.wait_max)) },
+            Cell { header: "Unserved", text: Some(outcome.unserved.to_string()) },
         ]
     }
 
+    /// The closing sentences: the period, the price sources, the assumptions and the accuracy of the simulation.
     pub(super) fn footnotes(&self) -> Vec<String> {
-        let [from, to] = [self.from, self.to].map(|at| date(at, "%-d %B %Y, %H:%M"));
+        let [from, to] = [self.from, self.to].map(|at| format_date(at, "%-d %B %Y, %H:%M"));
         let mut lines = vec![format!("Recorded from {from} to {to} (UTC).")];
         lines.extend(self.prices.iter().map(|source| format!("Prices: {source}")));
         let billing = match self.kind {
@@ -180,9 +220,11 @@ impl Comparison {
         if !self.has_settings {
             lines.push("The first line uses Ostler's defaults, the types that ran, and the smallest recorded size of each node group. -f uses the pools and settings of a file.".to_owned());
         }
-        lines.extend(self.converted_from.map(|from| basis(from).to_owned()));
+        if let Some(autoscaler) = self.converted_from {
+            lines.push(converted_settings_note(autoscaler).to_owned());
+        }
         if self.kind == Kind::Kubernetes && self.actual.cost.is_some() {
-            lines.push(super::COMMITMENTS.to_owned());
+            lines.push(super::COMMITMENTS_NOTE.to_owned());
             lines.push(
                 "In the first line, a pod runs on spot, Arm or burstable machines only if it did.".to_owned(),
             );
@@ -191,17 +233,18 @@ impl Comparison {
         lines
     }
 
-    pub(super) fn show(&self, out: &mut Out) -> io::Result<()> {
+    /// Prints the report as text.
+    pub(super) fn print(&self, out: &mut Output) -> io::Result<()> {
         out.heading(&self.headline())?;
         out.lines(self.qualifications())?;
         if self.rows.is_empty() {
             return Ok(());
         }
 
-        let (heads, rows) = self.table();
-        let heads: Vec<String> = heads.iter().map(|head| head.to_uppercase()).collect();
+        let Table { headers, rows } = self.table();
+        let headers: Vec<String> = headers.iter().map(|header| header.to_uppercase()).collect();
         out.line("")?;
-        out.lines(table(2, &heads.iter().map(String::as_str).collect::<Vec<_>>(), &rows))?;
+        out.lines(table(2, &headers.iter().map(String::as_str).collect::<Vec<_>>(), &rows))?;
         out.line("")?;
         let findings = self.findings();
         if !findings.is_empty() {
@@ -212,7 +255,7 @@ impl Comparison {
     }
 }
 
-/// `docs/benchmarks.md` has the measurements.
+/// A sentence on how far the simulation was off in live tests. `docs/benchmarks.md` has the measurements.
 const fn measured_error(kind: Kind) -> &'static str {
     match kind {
         Kind::Kubernetes => {
@@ -223,14 +266,14 @@ const fn measured_error(kind: Kind) -> &'static str {
     }
 }
 
-/// In UTC, with the placeholders of `strftime`.
-pub(super) fn date(at: Timestamp, format: &str) -> String {
+/// Formats a time in UTC with a `strftime` pattern.
+pub(super) fn format_date(at: Timestamp, format: &str) -> String {
     let time = i64::try_from(at.0).ok().and_then(|millis| jiff::Timestamp::from_millisecond(millis).ok());
     time.unwrap_or(jiff::Timestamp::MAX).strftime(format).to_string()
 }
 
-/// With enough digits for a short recording.
-pub(super) fn amount(value: f64) -> String {
+/// Formats an amount with two decimals, or with four if it is below 1, as the costs of a short recording are.
+pub(super) fn format_amount(value: f64) -> String {
     match value.abs() {
         ..0.00005 => "0".to_owned(),
         ..1.0 => format!("{value:.4}"),
@@ -238,11 +281,11 @@ pub(super) fn amount(value: f64) -> String {
     }
 }
 
-/// Rounded down to its two largest units.
-pub(super) fn span(span: Millis) -> String {
-    let seconds = span.0 / 1000;
+/// Formats a duration, rounded down to its two largest units, such as `3 h 20 min`.
+pub(super) fn format_duration(duration: Millis) -> String {
+    let seconds = duration.0 / 1000;
     let ((large, unit), (rest, smaller)) = match seconds {
-        0..10 => return format!("{:.1} s", span.0 as f64 / 1000.0),
+        0..10 => return format!("{:.1} s", duration.0 as f64 / 1000.0),
         10..120 => return format!("{seconds} s"),
         120..3600 => ((seconds / 60, "min"), (seconds % 60, "s")),
         3600..172_800 => ((seconds / 3600, "h"), (seconds / 60 % 60, "min")),
@@ -251,8 +294,8 @@ pub(super) fn span(span: Millis) -> String {
     if rest == 0 { format!("{large} {unit}") } else { format!("{large} {unit} {rest} {smaller}") }
 }
 
-/// What the first line of an estimate is based on.
-pub(crate) const fn basis(from: Autoscaler) -> &'static str {
+/// The footnote for an estimate whose settings were converted from another autoscaler.
+pub(crate) const fn converted_settings_note(from: Autoscaler) -> &'static str {
     match from {
         Autoscaler::Karpenter => {
             "The first line uses the settings that Ostler converts from your NodePools. -f uses those of a file."

@@ -1,13 +1,13 @@
-//! What someone who has nothing yet calls first: `init`, `completions` and `man`.
+//! `init` with a starter configuration, `completions`, `man` and `version`.
 
-use crate::world::World;
+use crate::harness::TestEnv;
 use expect_test::expect;
 
 #[test]
 fn every_starter_is_valid_without_a_warning() {
     for kind in ["kubernetes", "ray", "polars"] {
-        let world = World::new();
-        world.check(
+        let test_env = TestEnv::new();
+        test_env.check(
             &format!("init {kind} -f ostler.yaml"),
             expect![[r#"
             --- stderr
@@ -17,23 +17,23 @@ fn every_starter_is_valid_without_a_warning() {
             --- exit 0
         "#]],
         );
-        world.check(
+        test_env.check(
             "check -f ostler.yaml",
             expect![[r#"
             ostler.yaml is valid
             --- exit 0
         "#]],
         );
-        let printed = world.command(&format!("init {kind}")).output().unwrap().stdout;
-        assert_eq!(printed, std::fs::read(world.path().join("ostler.yaml")).unwrap());
+        let printed = test_env.command(&format!("init {kind}")).output().unwrap().stdout;
+        assert_eq!(printed, std::fs::read(test_env.path().join("ostler.yaml")).unwrap());
     }
 }
 
 #[test]
 fn init_overwrites_nothing_and_alone_names_the_choices() {
-    let world = World::new();
-    std::fs::write(world.path().join("ostler.yaml"), "mine").unwrap();
-    world.check(
+    let test_env = TestEnv::new();
+    std::fs::write(test_env.path().join("ostler.yaml"), "mine").unwrap();
+    test_env.check(
         "init ray -f ostler.yaml",
         expect![[r#"
         --- stderr
@@ -41,8 +41,8 @@ fn init_overwrites_nothing_and_alone_names_the_choices() {
         --- exit 3
     "#]],
     );
-    assert_eq!(std::fs::read_to_string(world.path().join("ostler.yaml")).unwrap(), "mine");
-    let said = world.shown(&world.command("init").output().unwrap());
+    assert_eq!(std::fs::read_to_string(test_env.path().join("ostler.yaml")).unwrap(), "mine");
+    let said = test_env.shown(&test_env.command("init").output().unwrap());
     for choice in ["kubernetes", "ray", "polars", "--from-karpenter", "--from-cluster-api", "exit 2"] {
         assert!(said.contains(choice), "{choice}: {said}");
     }
@@ -50,24 +50,27 @@ fn init_overwrites_nothing_and_alone_names_the_choices() {
 
 #[test]
 fn bash_completes_commands_and_flags() {
-    let world = World::new();
-    std::fs::write(world.path().join("script"), world.command("completions bash").output().unwrap().stdout)
-        .unwrap();
+    let test_env = TestEnv::new();
+    std::fs::write(
+        test_env.path().join("script"),
+        test_env.command("completions bash").output().unwrap().stdout,
+    )
+    .unwrap();
     let ask = r#". ./script
         COMP_WORDS=(ostler un) COMP_CWORD=1; _ostler ostler un ostler; echo "${COMPREPLY[@]}"
         COMP_WORDS=(ostler drain --w) COMP_CWORD=2; _ostler ostler --w drain; echo "${COMPREPLY[@]}""#;
     let output =
-        std::process::Command::new("bash").args(["-c", ask]).current_dir(world.path()).output().unwrap();
+        std::process::Command::new("bash").args(["-c", ask]).current_dir(test_env.path()).output().unwrap();
     expect![[r#"
         unprotect uncap
         --wait --workload
         --- exit 0
     "#]]
-    .assert_eq(&world.shown(&output));
+    .assert_eq(&test_env.shown(&output));
     for shell in ["zsh", "fish"] {
         assert!(
-            world
-                .shown(&world.command(&format!("completions {shell}")).output().unwrap())
+            test_env
+                .shown(&test_env.command(&format!("completions {shell}")).output().unwrap())
                 .contains("unprotect")
         );
     }
@@ -75,8 +78,8 @@ fn bash_completes_commands_and_flags() {
 
 #[test]
 fn man_pages_and_version() {
-    let world = World::new();
-    world.check("man uncap", expect![[r#"
+    let test_env = TestEnv::new();
+    test_env.check("man uncap", expect![[r#"
         .ie \n(.g .ds Aq \(aq
         .el .ds Aq '
         .TH ostler-uncap 1  "Ostler 0.6.0" 
@@ -138,7 +141,7 @@ fn man_pages_and_version() {
           ostler uncap gpu \-f ostler.yaml
         --- exit 0
     "#]]);
-    world.check(
+    test_env.check(
         "man stats",
         expect![[r#"
         --- stderr
@@ -146,14 +149,16 @@ fn man_pages_and_version() {
         --- exit 2
     "#]],
     );
-    world.check(
+    test_env.check(
         "man --dir man1",
         expect![[r#"
         --- exit 0
     "#]],
     );
-    assert!(["ostler.1", "ostler-status.1"].iter().all(|page| world.path().join("man1").join(page).exists()));
-    world.check(
+    assert!(
+        ["ostler.1", "ostler-status.1"].iter().all(|page| test_env.path().join("man1").join(page).exists())
+    );
+    test_env.check(
         "version",
         expect![[r#"
         ostler 0.6.0

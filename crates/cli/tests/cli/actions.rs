@@ -1,8 +1,8 @@
 //! `pause`, `resume`, `drain`, `protect` and `cap`, and signals to a running Ostler.
 
 use crate::fixture::STATUS;
-use crate::site::{Cloud, Site};
-use crate::world::World;
+use crate::harness::TestEnv;
+use crate::running_ostler::{Cloud, Site};
 use expect_test::expect;
 use ostler_console::explain::LogEnd;
 use ostler_console::{ActionError, Admin, Counters, ReadModel, Tokens};
@@ -59,26 +59,26 @@ impl Admin for Clusters {
     }
 }
 
-fn world() -> (World, Arc<Clusters>) {
+fn test_env() -> (TestEnv, Arc<Clusters>) {
     let status = Mutex::new(serde_json::from_str(STATUS).unwrap());
     let clusters = Arc::new(Clusters { status, actions: Mutex::default() });
     let tokens = Tokens { read: None, admin: Token::new("s3cret").map(Followed::fixed) };
-    let world = World::serving_with(clusters.clone(), tokens);
-    std::fs::write(world.path().join("admin"), "s3cret").unwrap();
-    (world, clusters)
+    let test_env = TestEnv::serving_with(clusters.clone(), tokens);
+    std::fs::write(test_env.path().join("admin"), "s3cret").unwrap();
+    (test_env, clusters)
 }
 
-fn session(world: &World, commands: &[&str]) -> String {
+fn session(test_env: &TestEnv, commands: &[&str]) -> String {
     let run = |command: &&str| {
-        let output = world.command(command).env("OSTLER_TOKEN_FILE", "admin").output().unwrap();
-        format!("$ ostler {command}\n{}", world.shown(&output))
+        let output = test_env.command(command).env("OSTLER_TOKEN_FILE", "admin").output().unwrap();
+        format!("$ ostler {command}\n{}", test_env.shown(&output))
     };
     commands.iter().map(run).collect()
 }
 
 #[test]
 fn each_action_says_what_it_did() {
-    let (world, clusters) = world();
+    let (test_env, clusters) = test_env();
     let commands = [
         "pause demo",
         "resume --all",
@@ -121,7 +121,7 @@ fn each_action_says_what_it_did() {
         the drain of m-2 was cancelled; `ostler explain i-0000002a-2` says why
         --- exit 1
     "#]]
-    .assert_eq(&session(&world, &commands));
+    .assert_eq(&session(&test_env, &commands));
     let sent: Vec<String> =
         clusters.actions.lock().unwrap().iter().map(|one| json!(one).to_string()).collect();
     expect![[r#"
@@ -140,7 +140,7 @@ fn each_action_says_what_it_did() {
 
 #[test]
 fn a_doubtful_name_or_a_missing_token_changes_nothing() {
-    let (world, clusters) = world();
+    let (test_env, clusters) = test_env();
     let commands = [
         "pause",
         "pause demo dem",
@@ -185,13 +185,13 @@ fn a_doubtful_name_or_a_missing_token_changes_nothing() {
         For more information, try '--help'. [OSTLER-U000]
         --- exit 2
     "#]]
-    .assert_eq(&session(&world, &commands));
-    world.check("pause demo", expect![[r#"
+    .assert_eq(&session(&test_env, &commands));
+    test_env.check("pause demo", expect![[r#"
         --- stderr
         error: Ostler did not accept the action: This needs the token of `api.admin_token_file`. Pass it with --token-file, or -f OSTLER.YAML [OSTLER-U016]
         --- exit 3
     "#]]);
-    World::serving(None).check("pause demo", expect![[r#"
+    TestEnv::serving(None).check("pause demo", expect![[r#"
         --- stderr
         error: Ostler did not accept the action: Actions and logs are turned off. Set `api.admin_token_file` to turn them on. [OSTLER-U016]
         --- exit 3

@@ -1,0 +1,119 @@
+//! The lessons of the demo. Each has a cluster configuration, initial pods, and possibly a slider and a script that
+//! changes the cluster at every step. The web console calls a lesson a "world".
+
+/// One selectable setup of the demo.
+#[derive(Debug)]
+pub(crate) struct Lesson {
+    pub(crate) name: &'static str,
+    /// The YAML of a scenario file, with the pools and their scaling settings.
+    pub(crate) settings: &'static str,
+    /// The `utilization_threshold` in `settings`, in percent, which the console displays.
+    pub(crate) threshold: u8,
+    /// The pods that exist when the lesson begins.
+    pub(crate) initial_pods: &'static [PodSize],
+    /// The sizes of the pods that the user can add.
+    pub(crate) pod_sizes: &'static [PodSize],
+    pub(crate) script: Script,
+    /// `None` if the lesson has no number to adjust.
+    pub(crate) slider: Option<Slider>,
+}
+
+/// A number that the user can adjust. The lesson's [`Script`] determines what it means.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Slider {
+    pub(crate) name: &'static str,
+    pub(crate) initial: u32,
+    pub(crate) max: u32,
+}
+
+/// The resource requests of a pod, under a name.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct PodSize {
+    pub(crate) name: &'static str,
+    /// The CPU request, in millicores.
+    pub(crate) cpu: i64,
+    /// The memory request, in MiB.
+    pub(crate) memory: i64,
+}
+
+/// How a lesson changes its cluster at each step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Script {
+    /// Only the user changes the cluster.
+    Nothing,
+    /// The slider sets the requests per second, and a HorizontalPodAutoscaler scales an app to serve them.
+    Load,
+    /// An app alternates between few and many replicas, and the slider sets the number of placeholder pods.
+    Bursts,
+    /// The slider sets how many machines the provider has available for the `spot` pool.
+    Stock,
+}
+
+const SMALL: PodSize = PodSize { name: "small", cpu: 500, memory: 512 };
+const LARGE: PodSize = PodSize { name: "large", cpu: 1500, memory: 1536 };
+const HUGE: PodSize = PodSize { name: "huge", cpu: 4000, memory: 4096 };
+/// Only one pod of this size fits on a node, and the rest of the node is too small for a second one.
+const MEDIUM: PodSize = PodSize { name: "medium", cpu: 1100, memory: 1100 };
+
+/// All lessons. The demo begins with the first.
+pub(crate) const LESSONS: &[Lesson] = &[
+    Lesson {
+        name: "tutorial",
+        settings: include_str!("../lessons/tutorial.yaml"),
+        threshold: 40,
+        initial_pods: &[],
+        pod_sizes: &[SMALL, LARGE, HUGE],
+        script: Script::Nothing,
+        slider: None,
+    },
+    Lesson {
+        name: "layers",
+        settings: include_str!("../lessons/layers.yaml"),
+        threshold: 60,
+        initial_pods: &[],
+        pod_sizes: &[],
+        script: Script::Load,
+        slider: Some(Slider { name: "load", initial: 200, max: 2000 }),
+    },
+    Lesson {
+        name: "placeholders",
+        settings: include_str!("../lessons/placeholders.yaml"),
+        threshold: 60,
+        initial_pods: &[],
+        pod_sizes: &[],
+        script: Script::Bursts,
+        slider: Some(Slider { name: "placeholders", initial: 0, max: 8 }),
+    },
+    Lesson {
+        name: "fragmentation",
+        settings: include_str!("../lessons/fragmentation.yaml"),
+        threshold: 60,
+        initial_pods: &[MEDIUM, MEDIUM, MEDIUM],
+        pod_sizes: &[SMALL, MEDIUM],
+        script: Script::Nothing,
+        slider: None,
+    },
+    Lesson {
+        name: "sold-out",
+        settings: include_str!("../lessons/sold-out.yaml"),
+        threshold: 40,
+        initial_pods: &[SMALL],
+        pod_sizes: &[SMALL, LARGE],
+        script: Script::Stock,
+        slider: Some(Slider { name: "stock", initial: 1, max: 4 }),
+    },
+];
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_threshold_that_is_shown_is_the_one_in_force() {
+        for lesson in super::LESSONS {
+            assert!(
+                lesson.settings.contains(&format!("utilization_threshold: {}", lesson.threshold)),
+                "{}",
+                lesson.name
+            );
+        }
+    }
+}
