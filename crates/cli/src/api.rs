@@ -44,6 +44,7 @@ enum Route {
     Cluster(Box<ClusterClient>),
 }
 
+/// A request to the API, independent of the route that it takes.
 #[derive(Debug, Clone, Copy)]
 struct ApiCall<'a> {
     /// The path, including the query string.
@@ -109,6 +110,7 @@ impl Api {
         Self::new(&args.api)
     }
 
+    /// A client that finds Ostler through the kubeconfig.
     fn in_cluster(args: &TargetArgs, purpose: cluster::Purpose) -> Result<Self, CliError> {
         // `OSTLER_API` and `OSTLER_TOKEN_FILE` may be left over from work with another Ostler, so only flags count.
         if args.api.has_address_flag() {
@@ -148,7 +150,7 @@ impl Api {
     pub(crate) fn status_and_leader(&self) -> Result<(Status, Option<String>), CliError> {
         let response = self.fetch("/api/v1/status")?;
         let status = parse_status(&String::from_utf8_lossy(response.body()))
-            .map_err(|reason| self.not_ostler(reason))?;
+            .map_err(|reason| self.not_ostler_error(reason))?;
         Ok((status, header(&response, LEADER_HEADER).map(str::to_owned)))
     }
 
@@ -205,7 +207,7 @@ impl Api {
     fn get<T: DeserializeOwned>(&self, path: &str, query: &impl Serialize) -> Result<T, CliError> {
         let query = serde_urlencoded::to_string(query).map_err(|error| CliError::Usage(error.to_string()))?;
         let response = self.fetch(&format!("{path}?{query}"))?;
-        serde_json::from_slice(response.body()).map_err(|error| self.not_ostler(error.to_string()))
+        serde_json::from_slice(response.body()).map_err(|error| self.not_ostler_error(error.to_string()))
     }
 
     /// Sends a GET request. Any status other than 200 is an error.
@@ -215,7 +217,7 @@ impl Api {
             (StatusCode::OK, _) => Ok(response),
             (StatusCode::UNAUTHORIZED, _) => Err(CliError::Unauthorized { url: self.location() }),
             (StatusCode::SERVICE_UNAVAILABLE, Some(why)) => Err(CliError::Unavailable { why }),
-            (status, _) => Err(self.not_ostler(format!("HTTP status {}", status.as_u16()))),
+            (status, _) => Err(self.not_ostler_error(format!("HTTP status {}", status.as_u16()))),
         }
     }
 
@@ -234,7 +236,7 @@ impl Api {
         }
     }
 
-    fn not_ostler(&self, reason: String) -> CliError {
+    fn not_ostler_error(&self, reason: String) -> CliError {
         CliError::NotOstler { url: self.location(), reason }
     }
 }
@@ -243,7 +245,7 @@ fn header<'a>(response: &'a ApiResponse, name: &str) -> Option<&'a str> {
     response.headers().get(name)?.to_str().ok()
 }
 
-/// The `problem_detail` field of an error response in the format of RFC 9457.
+/// The `detail` field of an error response in the format of RFC 9457.
 fn problem_detail(response: &ApiResponse) -> Option<String> {
     if response.status().is_success() {
         return None;
@@ -275,7 +277,7 @@ mod tests {
 
     /// By default, the client must connect to the address on which `ostler run` listens.
     #[test]
-    fn the_usual_address_is_the_one_that_is_listened_on() {
+    fn the_default_address_matches_that_of_ostler_run() {
         let text = "{cluster_name: a, provider: {type: ostler-process, command: x}, available_node_types: {h: {resources: {CPU: 1}, node_config: {}}}}";
         let loaded = load_ray(text, Path::new("a.yaml"), &|_| None, &Overrides::default());
         let listen = loaded.unwrap_or_else(|diagnostics| panic!("{diagnostics}")).configuration.api.listen;

@@ -235,7 +235,7 @@ impl ScratchDir {
 
 impl Drop for ScratchDir {
     fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0); // the system cleans its temporary directory
+        let _ = std::fs::remove_dir_all(&self.0); // A leftover temporary directory is harmless.
     }
 }
 

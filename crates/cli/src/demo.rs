@@ -45,7 +45,7 @@ pub(crate) fn demo(args: &DemoArgs, out: &mut Output) -> Result<Exit, CliError> 
     })
 }
 
-/// Opens `url` if there is a graphical session. Without one, `xdg-open_browser` would start a browser in the terminal.
+/// Opens `url` if there is a graphical session. Without one, `xdg-open` would start a browser in the terminal.
 fn open_browser(url: &str) {
     let has_desktop = ["DISPLAY", "WAYLAND_DISPLAY"].iter().any(|name| std::env::var_os(name).is_some());
     if has_desktop {

@@ -38,6 +38,7 @@ pub(crate) enum CliError {
     /// An error from the daemon or another library, whose message is printed unchanged.
     #[error("{0}")]
     Daemon(String),
+    /// A manifest, price list or recording cannot be used.
     #[error("{0} [OSTLER-U030]")]
     BadInput(String),
     #[error("cannot convert Cluster Autoscaler: {0} [OSTLER-U031]")]

@@ -41,7 +41,7 @@ pub(crate) fn read_text(path: &Path, bytes_max: u64) -> Result<String, CliError>
     let mut bytes = Vec::new();
     source.by_ref().take(SAMPLE_BYTES).read_to_end(&mut bytes).map_err(unreadable)?;
     // No text in UTF-8 or UTF-16 has three zero bytes in a row.
-    if bytes.windows(3).any(|three| three == [0; 3]) {
+    if bytes.windows(3).any(|window| window == [0; 3]) {
         return Err(invalid("it is not text, or is in UTF-32. Save it as UTF-8".to_owned()));
     }
     source.read_to_end(&mut bytes).map_err(unreadable)?;
@@ -122,6 +122,7 @@ pub(crate) fn find_yaml_files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CliErro
     Ok(found)
 }
 
+/// Appends `path`, or the YAML files below it, to `found`. `depth` is the number of directories entered so far.
 fn collect_yaml_files(path: &Path, depth: usize, found: &mut Vec<PathBuf>) -> Result<(), CliError> {
     if !path.is_dir() {
         found.push(path.to_owned());

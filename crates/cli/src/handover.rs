@@ -100,7 +100,8 @@ impl HandoverArgs {
     }
 }
 
-/// Runs `ostler handover`. The result is negative if any NodePool, group or node is left without exactly one autoscaler.
+/// Runs `ostler handover`. The result is negative if any NodePool, group or node is left without exactly one
+/// autoscaler.
 pub(crate) fn handover(args: HandoverArgs, out: &mut Output) -> Result<Exit, CliError> {
     if args.in_place || args.from_cluster_autoscaler || args.to_cluster_autoscaler {
         hand_over_in_place(&args, out)
@@ -167,11 +168,11 @@ fn problem_lines(title: &str, problems: &BTreeMap<String, String>) -> Vec<String
 /// Reports why the handover stopped, followed by `advice`. A refusal is a negative result, and a failure an error.
 fn report_halt(halt: Halt, advice: &str, out: &mut Output) -> Result<Exit, CliError> {
     match halt {
-        Halt::Refused(why) => {
-            out.line(&format!("Stopped: {why}. {advice}."))?;
+        Halt::Refused(reason) => {
+            out.line(&format!("Stopped: {reason}. {advice}."))?;
             Ok(Exit::Negative)
         }
-        Halt::Failed(why) => Err(CliError::daemon(format!("{why}. {advice} [OSTLER-P622]"))),
+        Halt::Failed(reason) => Err(CliError::daemon(format!("{reason}. {advice} [OSTLER-P622]"))),
     }
 }
 
@@ -194,14 +195,16 @@ fn replace_nodes(args: &HandoverArgs, out: &mut Output) -> Result<Exit, CliError
 
     let previous_owner = if to_karpenter { "Ostler's" } else { "Karpenter's" };
     out.line(&format!("{previous_owner} nodes: {} retired, {} left", outcome.retired, outcome.left.len()))?;
-    out.lines(outcome.left.iter().map(|(claim, why)| format!("  nodeclaim/{claim}: {why}")))?;
+    out.lines(outcome.left.iter().map(|(claim, reason)| format!("  nodeclaim/{claim}: {reason}")))?;
     let title = if keep_nodes { "Warning: these" } else { "These" };
     out.lines(problem_lines(&format!("{title} do not have exactly one autoscaler"), &outcome.problems))?;
     out.lines(outcome.advice)?;
 
-    if let Some(why) = &outcome.stopped {
-        out.line(&format!("Stopped: {why}"))?;
+    if let Some(reason) = &outcome.stopped {
+        out.line(&format!("Stopped: {reason}"))?;
     }
+
+    // With `--keep-nodes`, remaining nodes are expected, and problems are only warnings.
     let is_done = outcome.stopped.is_none()
         && !outcome.has_lost_budgets
         && (keep_nodes || outcome.left.is_empty() && outcome.problems.is_empty());

@@ -33,7 +33,7 @@ pub(crate) struct Recorded {
     pub(crate) clusters: BTreeMap<WorkloadId, Identity>,
 }
 
-/// Reads a directory, or a single file. Unreadable files are reported and skipped, but no usable file is an error.
+/// Reads a directory, or a single file. Unreadable files are reported and skipped. Fails if none is usable.
 pub(crate) fn read(path: &Path, snapshots: ReadSnapshots) -> Result<Recorded, CliError> {
     let change_files = files::with_extension(path, EXTENSION)?;
     let mut warnings = Vec::new();

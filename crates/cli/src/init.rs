@@ -143,6 +143,7 @@ pub(crate) fn init(args: InitArgs, out: &mut Output) -> Result<Exit, CliError> {
 struct Manifests(Option<Vec<(PathBuf, Manifest)>>);
 
 impl Manifests {
+    /// Parses the YAML files in `paths`, which may also be directories.
     fn read(paths: &[PathBuf]) -> Result<Self, CliError> {
         let mut objects = Vec::new();
         for path in paths {
@@ -180,9 +181,10 @@ impl Manifests {
     }
 }
 
+/// Converts the MachineDeployments and MachineSets that have Cluster Autoscaler's size annotations.
 fn from_cluster_api(args: InitArgs, manifests: &Manifests) -> Result<Converted, CliError> {
     let config = ClusterApiConfig {
-        site: String::new(), // nothing is launched
+        site: String::new(), // Only needed for launches, and a conversion launches nothing.
         connection: KubeConnection {
             kubeconfig: args.connection.kubeconfig,
             context: args.connection.context,
@@ -203,6 +205,7 @@ fn from_cluster_api(args: InitArgs, manifests: &Manifests) -> Result<Converted, 
     converted.ok_or_else(|| CliError::daemon(format!("{message} [OSTLER-P641]")))
 }
 
+/// Converts Cluster Autoscaler's flags and its Auto Scaling groups. The cluster's pods are surveyed only without `-f`.
 fn from_cluster_autoscaler(args: InitArgs, manifests: &Manifests) -> Result<Converted, CliError> {
     build_runtime()?.block_on(async {
         let connection = Connection::from(args.connection);
@@ -210,18 +213,17 @@ fn from_cluster_autoscaler(args: InitArgs, manifests: &Manifests) -> Result<Conv
             Some(objects) => (objects, Survey::default()),
             None => {
                 let client = connection.client().map_err(CliError::daemon)?;
-                (
-                    cluster_autoscaler::objects(&client).await.map_err(CliError::daemon)?,
-                    Survey::of(&connection).await,
-                )
+                let objects = cluster_autoscaler::objects(&client).await.map_err(CliError::daemon)?;
+                (objects, Survey::of(&connection).await)
             }
         };
 
         let converted = cluster_autoscaler::configuration(&objects, &pods).await;
-        converted.map_err(|why| CliError::NotConverted(why.replace(char::is_control, " ")))
+        converted.map_err(|reason| CliError::NotConverted(reason.replace(char::is_control, " ")))
     })
 }
 
+/// Converts Karpenter's NodePools. The cluster's pods are surveyed only without `-f`.
 fn from_karpenter(args: InitArgs, manifests: &Manifests) -> Result<Converted, CliError> {
     let types = args.instance_types.as_deref().map(read_instance_types).transpose()?;
     let (objects, pods) = match manifests.objects() {
@@ -262,7 +264,7 @@ pub(crate) fn print_price_warnings(source: &str, warnings: &[String]) {
 /// Fetches the text of a URL or a file with instance types and prices, and parses it with `parse`.
 pub(crate) fn read_prices<T>(source: &str, parse: impl Fn(&str) -> Result<T, String>) -> Result<T, CliError> {
     let input_error =
-        |why: String| CliError::BadInput(format!("{source}: {}", why.replace(char::is_control, " ")));
+        |reason: String| CliError::BadInput(format!("{source}: {}", reason.replace(char::is_control, " ")));
     let text = if source.contains("://") {
         let request = ureq::get(source).config().timeout_global(Some(DOWNLOAD_TIMEOUT)).build();
         let response = request.call().and_then(|mut response| {

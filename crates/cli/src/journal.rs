@@ -48,12 +48,13 @@ pub(crate) struct JournalArgs {
 
 /// Runs `ostler journal`. It reads a local store if there is one and no flag selects a running Ostler.
 pub(crate) fn journal(args: &JournalArgs, out: &mut Output) -> Result<Exit, CliError> {
-    // `OSTLER_API` alone does not select the API. It may be set for other commands, and a store can be read while Ostler
-    // is stopped.
+    // `OSTLER_API` alone does not select the API. It may be set for other commands, and a store can be read while
+    // Ostler is stopped.
     if args.target.api.has_address_flag() || args.target.cluster.is_given() {
         return print_journal(&JournalSource::Api(&Api::for_reading(&args.target, None)?), args, out);
     }
 
+    // Without a local store, try the API. If that is unreachable too, the missing store is the more useful error.
     match store::open(&args.store) {
         Err(no_store @ CliError::NoStore { .. }) => match print_from_default_api(args, out) {
             Err(CliError::Unreachable { .. }) => Err(no_store),

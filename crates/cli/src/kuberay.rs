@@ -96,8 +96,8 @@ fn ignore_hangups() -> Result<tokio::signal::unix::Signal, CliError> {
     signal(SignalKind::hangup()).map_err(CliError::daemon)
 }
 
-/// Runs the daemon in a child process, restarts it if it fails, and stops it on SIGTERM or SIGINT. This is needed because
-/// Kubernetes does not restart the containers of a head pod.
+/// Runs the daemon in a child process, restarts it if it fails, and stops it on SIGTERM or SIGINT. This is needed
+/// because Kubernetes does not restart the containers of a head pod.
 async fn supervise() -> Result<Exit, CliError> {
     let shutdown = shutdown_signal()?;
     let _hangups = ignore_hangups()?;
@@ -168,8 +168,8 @@ async fn prepare(args: KubeRayArgs) -> Result<DaemonInputs, CliError> {
     })
 }
 
-/// Binds the metrics port on all addresses of the pod, as Ray's autoscaler does. Returns `None` if no port is configured,
-/// or if binding fails, which is only a warning.
+/// Binds the metrics port on all addresses of the pod, as Ray's autoscaler does. Returns `None` if no port is
+/// configured, or if binding fails, which is only a warning.
 pub(crate) async fn metrics_listener(configuration: &Configuration) -> Option<TcpListener> {
     let WorkloadKind::Ray(ray) = &configuration.workloads.first()?.kind else { return None };
     let port = ray.metrics_port?;
@@ -192,8 +192,9 @@ async fn wait_for_head(configuration: &Configuration) {
     }
 }
 
-/// Translates Ray's `RAY_KUBERAY_*_PATH` variables, for API servers that require a client certificate, into a kubeconfig
-/// beside the store. The file holds only paths, not keys. Returns its path, or `None` if no such variable is set.
+/// Translates Ray's `RAY_KUBERAY_*_PATH` variables, for API servers that require a client certificate, into a
+/// kubeconfig beside the store. The file holds only paths, not keys. Returns its path, or `None` if no such variable is
+/// set.
 fn write_certificate_kubeconfig(store: &Path) -> std::io::Result<Option<PathBuf>> {
     const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());

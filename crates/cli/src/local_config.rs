@@ -35,7 +35,8 @@ pub(crate) fn api_for_actions(path: &Path, given: &ApiArgs) -> Result<Api, CliEr
     if given.has_address_flag() || configuration.store.kubernetes.is_some() {
         return Ok(api);
     }
-    // A standby forwards the status of its leader, which may have another copy of the file, so check only a leader's own.
+    // A standby forwards the status of its leader, which may have another copy of the file, so check only a leader's
+    // own.
     if let (status, None) = api.status_and_leader()? {
         ConfigurationFile::from_path(path).check_running_file(&status)?;
     }

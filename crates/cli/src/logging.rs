@@ -25,11 +25,11 @@ pub(crate) fn log_multiline_warning(warning: &str) {
 pub(crate) fn init_logging(format: Format, filter: &str) {
     use tracing_subscriber::field::MakeExt;
     use tracing_subscriber::{EnvFilter, fmt};
-    // The Kubernetes client logs every failed request. Ostler reports what that means, once.
+    // The Kubernetes client logs every failed request. Silence it, since Ostler reports each problem once itself.
     let filter = format!("{filter},kube_client::client=off,kube_runtime=off");
     let filter = EnvFilter::try_from_env("OSTLER_LOG").unwrap_or_else(|_| EnvFilter::new(filter));
     let builder = fmt().with_env_filter(filter).with_writer(std::io::stderr).with_target(false);
-    // Ostler outlives its terminal, and reporting a failed write to the same stderr would panic.
+    // Ostler may outlive its terminal. Reporting a failed write to the same stderr would panic.
     let builder = builder.log_internal_errors(false);
     LOG_IS_JSON.store(matches!(format, Format::Json), Ordering::Relaxed);
     match format {

@@ -95,7 +95,8 @@ impl ConfigurationFile {
     }
 }
 
-/// The `cluster_name` of a Ray cluster file. The workload's name would be ambiguous: it is `a-b` for both `a b` and `a/b`.
+/// The `cluster_name` of a Ray cluster file. The workload's name would be ambiguous: it is `a-b` for both `a b` and
+/// `a/b`.
 fn ray_cluster_name(configuration: &Configuration) -> Option<String> {
     match configuration.providers.values().next() {
         Some(ProviderConfig::Ray(nodes)) => Some(nodes.cluster_name.clone()),

@@ -20,7 +20,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// The configuration for `--address` without `-f`. Its pool only makes the file valid, and its provider is never called.
+/// The configuration for `--address` without `-f`. Its pool only makes the file valid, and its provider is never
+/// called.
 const RAY_DEFAULTS: &str = "
 workloads: {ray: {kind: ray, pools: {none: {provider: none, max: 0, resources: {CPU: 1}}}}}
 providers: {none: {type: exec, command: ['false']}}
@@ -115,7 +116,8 @@ async fn poll_autoscaler_settings(connection: Connection, sender: watch::Sender<
     }
 }
 
-/// Writes the change files to stdout as a tar archive. `kubectl cp` cannot be used, because Ostler's image has no `tar`.
+/// Writes the change files to stdout as a tar archive. `kubectl cp` cannot be used, because Ostler's image has no
+/// `tar`.
 fn export(dir: &Path, out: &mut Output) -> Result<Exit, CliError> {
     let paths = files::with_extension(dir, EXTENSION)?;
     if paths.is_empty() {

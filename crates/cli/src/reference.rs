@@ -11,7 +11,7 @@ const COMMON_OPTION_USES_MIN: usize = 3;
 
 /// With `UPDATE_DOCS=1`, this test rewrites the file first.
 #[test]
-fn the_page_of_commands_is_fresh() {
+fn the_command_reference_is_up_to_date() {
     let page = render_page();
     let path = "../../docs/reference/cli.md";
     if std::env::var_os("UPDATE_DOCS").is_some() {
@@ -89,7 +89,8 @@ fn render_page() -> String {
         root.get_subcommands().filter(|command| command.get_name() != "help").cloned().collect();
     let common = common_options(&commands);
     let list = Command::new("ostler").disable_help_flag(true).help_template("{options}").next_line_help(true);
-    let _ = write!(page, "\n## Common options\n\n```text\n{}\n```\n", help(list.args(common.values())));
+    let _ =
+        write!(page, "\n## Common options\n\n```text\n{}\n```\n", render_help(list.args(common.values())));
     for command in commands {
         write_command(&mut page, command, &common);
     }
@@ -139,14 +140,14 @@ fn write_command(page: &mut String, command: Command, common: &BTreeMap<String, 
 
     let _ = write!(page, "\n## `ostler {}`\n\n", command.get_name());
     let hide_if_common = |arg: Arg| if is_common(&arg) { arg.hide(true) } else { arg };
-    let _ = writeln!(page, "```text\n{}\n```", help(command.mut_args(hide_if_common)));
+    let _ = writeln!(page, "```text\n{}\n```", render_help(command.mut_args(hide_if_common)));
     if !names.is_empty() {
         let _ = writeln!(page, "\n[Common options](#common-options): {}.", names.join(", "));
     }
 }
 
 /// Renders the long help at a fixed width, and without the current values of environment variables.
-fn help(command: Command) -> String {
+fn render_help(command: Command) -> String {
     let mut command = command.term_width(100).mut_args(|arg| arg.hide_env_values(true));
     let text = command.render_long_help().to_string();
     text.lines().map(str::trim_end).collect::<Vec<_>>().join("\n").trim_end().to_owned()

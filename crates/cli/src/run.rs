@@ -78,7 +78,7 @@ pub(crate) struct DaemonInputs {
     pub(crate) reloads: Reloads,
     /// The directory of `--record`, in which every plan is saved.
     pub(crate) record_dir: Option<PathBuf>,
-    /// The `ostler down_command` command that terminates all machines, which is suggested in the last log line.
+    /// The `ostler down` command that terminates all machines, which is suggested in the last log line.
     pub(crate) down_command: Option<String>,
     /// The options with which `ostler adopt` finds this Ostler.
     pub(crate) adopt_options: String,
@@ -88,7 +88,7 @@ pub(crate) struct DaemonInputs {
 
 /// Returns true, and logs a warning, if a shadow's admin token file does not exist. That is no error, because a shadow
 /// may be given the configuration of a live Ostler, as when a Helm upgrade ends shadow mode.
-fn is_missing_in_shadow(configuration: &Configuration, admin_token_file: &Path) -> bool {
+fn is_shadow_without_token_file(configuration: &Configuration, admin_token_file: &Path) -> bool {
     let is_missing = configuration.is_shadow() && !admin_token_file.exists();
     if is_missing {
         tracing::warn!(
@@ -99,7 +99,8 @@ fn is_missing_in_shadow(configuration: &Configuration, admin_token_file: &Path) 
     is_missing
 }
 
-/// Starts the API, becomes the leader, acquires the store, and runs the main loop until a signal or the loss of a Lease.
+/// Starts the API, becomes the leader, acquires the store, and runs the main loop until a signal or the loss of a
+/// Lease.
 pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
     let DaemonInputs { configuration, claimant, reloads, record_dir, down_command, adopt_options, take_over } =
         inputs;
@@ -114,7 +115,8 @@ pub(crate) async fn run_daemon(inputs: DaemonInputs) -> Result<Exit, CliError> {
             .transpose()
             .map_err(|error| CliError::daemon(format!("{error} [OSTLER-D011]")))
     };
-    let admin_token_file = api.admin_token_file.filter(|file| !is_missing_in_shadow(&configuration, file));
+    let admin_token_file =
+        api.admin_token_file.filter(|file| !is_shadow_without_token_file(&configuration, file));
     let tokens = Tokens { read: watch_token(api.token_file)?, admin: watch_token(admin_token_file)? };
     let listener = bind_with_retry(api.listen).await.map_err(|error| {
         let mut reason = error.to_string();

@@ -201,7 +201,7 @@ fn print_details(
     Ok(())
 }
 
-/// Prints the first `lines_max` lines of a timeline. Lines that belong to no workload get a bullet.
+/// Prints the first `lines_max` lines of a timeline. Events of the scenario get a bullet, unlike Ostler's decisions.
 fn print_timeline(timeline: &[Line], lines_max: usize, out: &mut Output) -> io::Result<()> {
     let workloads: BTreeSet<_> = timeline.iter().filter_map(|line| line.workload.as_ref()).collect();
     for line in timeline.iter().take(lines_max) {

@@ -43,8 +43,8 @@ pub(crate) struct StopArgs {
     shadow: bool,
 }
 
-/// Runs `ostler start`: stops the current autoscaler, and returns once the new Ostler is ready. A shadow replaces only an
-/// earlier shadow.
+/// Runs `ostler start`: stops the current autoscaler, and returns once the new Ostler is ready. A shadow replaces only
+/// an earlier shadow.
 pub(crate) fn start(args: &RunArgs, out: &mut Output) -> Result<Exit, CliError> {
     let overrides = Overrides { listen: args.listen, shadow: args.shadow, ..Overrides::default() };
     let configuration = read_configuration(&args.configuration, overrides)?;
@@ -167,7 +167,8 @@ fn restart_saved_monitor(
         && Monitor::running().all(|other| other.gcs_address() != monitor.gcs_address())
         && monitor.cluster_file().is_some()
     {
-        // Ray finds the machines of its own node providers by their tags, but cannot see which hosts Ostler has claimed.
+        // Ray finds the machines of its own node providers by their tags, but cannot see which hosts Ostler has
+        // claimed.
         let is_tagged = |provider: &ProviderConfig| matches!(provider, ProviderConfig::Ray(_));
         if !monitor.keeps_workers() || !configuration.providers.values().all(is_tagged) {
             out.line(&format!(
@@ -267,7 +268,9 @@ fn run_command(configuration: &Configuration, monitor: Option<&Monitor>) -> Resu
 
     let Some(monitor) = monitor else { return Ok(command) };
     command.envs(monitor.environment.iter().filter(|(name, _)| !NOT_INHERITED.contains(&name.as_str())));
-    if let Some((bin_dir, path)) = monitor.bin_dir().zip(monitor.environment.get("PATH")) {
+    if let Some(bin_dir) = monitor.bin_dir()
+        && let Some(path) = monitor.environment.get("PATH")
+    {
         command.env("PATH", format!("{}:{path}", bin_dir.display()));
     }
     if !gcs_address(configuration).is_some_and(|address| monitor.uses_gcs(address)) {
@@ -288,7 +291,8 @@ fn open_log(log: &Path) -> Result<File, CliError> {
 fn lock_log(log: &Path) -> Result<File, CliError> {
     let file = open_log(log)?;
     let started = Instant::now();
-    // Any other error means that the log cannot be locked. The store's own lock still admits only one Ostler.
+    // If locking fails with an error other than `WouldBlock`, continue without the lock. The store's own lock still
+    // admits only one Ostler.
     while matches!(file.try_lock(), Err(TryLockError::WouldBlock)) {
         if started.elapsed() > START_LOCK_TIMEOUT {
             let reason = format!("another `ostler start` still holds a lock on {}", log.display());
@@ -345,14 +349,14 @@ impl NotifySocket {
         // Not in `$TMPDIR`, because the path of a socket must be short.
         let time = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos();
         let path = PathBuf::from(format!("/tmp/ostler-start-{}-{time}", std::process::id()));
-        let this = Self { socket: UnixDatagram::bind(&path)?, path };
-        this.socket.set_read_timeout(Some(POLL_INTERVAL))?;
-        Ok(this)
+        let notify = Self { socket: UnixDatagram::bind(&path)?, path };
+        notify.socket.set_read_timeout(Some(POLL_INTERVAL))?;
+        Ok(notify)
     }
 }
 
 impl Drop for NotifySocket {
     fn drop(&mut self) {
-        let _ = fs::remove_file(&self.path); // the system cleans its temporary directory
+        let _ = fs::remove_file(&self.path); // A leftover file in `/tmp` is harmless.
     }
 }

@@ -14,6 +14,8 @@ pub(crate) fn open(args: &StoreArgs) -> Result<Box<dyn Store>, CliError> {
         Some(path) => path,
         None => find_only_store(&default_directory())?,
     };
+
+    // `kubernetes:NAMESPACE/NAME` names a store in the cluster of the current context, and anything else a SQLite file.
     let in_cluster = path.to_str().and_then(|path| path.strip_prefix("kubernetes:")?.split_once('/'));
     Ok(match in_cluster {
         Some((namespace, name)) => {
@@ -48,7 +50,8 @@ fn find_only_store(directory: &Path) -> Result<PathBuf, CliError> {
     let entries = std::fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
     let mut found: Vec<PathBuf> =
         entries.filter(|path| path.extension().is_some_and(|extension| extension == "db")).collect();
-    // Ignore the stores of shadows if there is a live one, so that trying shadow mode does not make the choice ambiguous.
+    // Ignore the stores of shadows if there is a live one, so that trying shadow mode does not make the choice
+    // ambiguous.
     let is_live = |path: &PathBuf| shadow_store(path) != *path;
     if found.iter().any(is_live) {
         found.retain(is_live);

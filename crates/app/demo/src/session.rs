@@ -377,8 +377,8 @@ impl Session {
     }
 }
 
-/// Sets each node's available resources to its total minus the requests of its pods. The simulator does not report them,
-/// because the planner adds up the pods itself.
+/// Sets each node's available resources to its total minus the requests of its pods. The simulator does not report
+/// them, because the planner adds up the pods itself.
 fn subtract_requests(status: &mut WorkloadStatus) {
     for NodeStatusLine { node, .. } in &mut status.nodes {
         node.available = node.total.clone();

@@ -1,5 +1,5 @@
-//! Measures the trade-off of the demo's placeholder lesson: for each number of placeholder pods that the user tries, how
-//! long the app's pods wait for a node, and what the cluster costs.
+//! Measures the trade-off of the demo's placeholder lesson: for each number of placeholder pods that the user tries,
+//! how long the app's pods wait for a node, and what the cluster costs.
 
 use ostler_console::Trial;
 use ostler_model::{Millis, Timestamp};

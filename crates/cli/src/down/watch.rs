@@ -29,7 +29,8 @@ pub(super) struct ShutdownWatch {
     pub(super) grace: Millis,
     /// Whether to abort if the nodes cannot be drained. False with `--now` or `--cluster-gone`.
     pub(super) must_drain: bool,
-    /// How long a machine may still appear for a launch that was in progress when Ostler stopped. Zero if there was none.
+    /// How long a machine may still appear for a launch that was in progress when Ostler stopped. Zero if there was
+    /// none.
     pub(super) appears_within: Millis,
 }
 
@@ -70,8 +71,8 @@ impl ShutdownOutcome {
 }
 
 impl ShutdownWatch {
-    /// Prints the progress until no machine is left, the shutdown times out, or it must be aborted. `outcome` is updated
-    /// on every poll, because a signal may cancel this future.
+    /// Prints the progress until no machine is left, the shutdown times out, or it must be aborted. `outcome` is
+    /// updated on every poll, because a signal may cancel this future.
     pub(super) async fn run(&self, store: &StatusStore, outcome: &mut ShutdownOutcome) {
         let started = Instant::now();
         let grace = Duration::from_millis(self.grace.0);

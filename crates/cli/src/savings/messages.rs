@@ -52,8 +52,8 @@ impl Comparison {
         let actual = self.actual.amount();
         let ostler = row.outcome.amount();
         let verb = if self.actual.cost.is_some() { "cost" } else { "had" };
-        let start = format!("In {length}, the nodes {verb} {}", self.with_unit(actual));
-        let mut result = self.result(&row.outcome, row.caveat.as_deref());
+        let start = format!("In {length}, the nodes {verb} {}", self.format_with_unit(actual));
+        let mut result = self.format_cost_change(&row.outcome, row.caveat.as_deref());
         let conditions = self.conditions(&row.outcome);
         if row.caveat.is_none() && !conditions.is_empty() {
             result = format!("{result}, with {}", conditions.join(" and "));
@@ -79,7 +79,7 @@ impl Comparison {
 
     /// Formats a simulated cost with its change in percent. With a caveat, the costs are not comparable, so the caveat
     /// is shown instead of the percentage.
-    fn result(&self, outcome: &Outcome, caveat: Option<&str>) -> String {
+    fn format_cost_change(&self, outcome: &Outcome, caveat: Option<&str>) -> String {
         let bill = format_amount(outcome.amount());
         match caveat {
             Some(caveat) => format!("{bill}, but {caveat}"),
@@ -88,7 +88,7 @@ impl Comparison {
     }
 
     /// Formats an amount with its currency, if that is known, or as core-hours if there are no prices.
-    fn with_unit(&self, value: f64) -> String {
+    fn format_with_unit(&self, value: f64) -> String {
         let unit = if self.actual.cost.is_some() { self.currency.as_deref() } else { Some("core-hours") };
         unit.map_or_else(|| format_amount(value), |unit| format!("{} {unit}", format_amount(value)))
     }
@@ -106,7 +106,7 @@ impl Comparison {
             let idle = format_amount(sources.idle_nodes);
             let packing = format_amount(sources.tighter_packing);
             let types = format_amount(sources.other_types);
-            let saving = self.with_unit(saving);
+            let saving = self.format_with_unit(saving);
             lines.push(format!("The saving of {saving} comes from idle nodes ({idle}), tighter packing ({packing}) and other types ({types})."));
         }
         for cause in ostler.tied_up.iter().filter(|cause| self.is_significant(cause.amount)).take(CAUSES_MAX)
@@ -114,7 +114,7 @@ impl Comparison {
             lines.push(format!(
                 "Tied up by {}: up to {}. To free it, {}.",
                 cause.by,
-                self.with_unit(cause.amount),
+                self.format_with_unit(cause.amount),
                 cause.remedy
             ));
         }
@@ -126,9 +126,9 @@ impl Comparison {
         let mut lines = Vec::new();
         if let Some(Row { outcome, .. }) = self.rows.first().filter(|row| row.caveat.is_some()) {
             if outcome.unserved > self.actual.unserved {
-                let what = if self.kind == Kind::Kubernetes { "Pods" } else { "Requests" };
+                let demand = if self.kind == Kind::Kubernetes { "Pods" } else { "Requests" };
                 lines.push(format!(
-                    "{what} that would never have got a node: {}, against {}",
+                    "{demand} that would never have got a node: {}, against {}",
                     outcome.unserved, self.actual.unserved
                 ));
             }
@@ -136,7 +136,11 @@ impl Comparison {
         }
 
         for Relaxation { lifted, caveat, outcome } in &self.relaxations {
-            lines.push(format!("{}: {}", lifted.when_lifted(), self.result(outcome, caveat.as_deref())));
+            lines.push(format!(
+                "{}: {}",
+                lifted.when_lifted(),
+                self.format_cost_change(outcome, caveat.as_deref())
+            ));
         }
         for row in self.rows.iter().skip(1).filter(|row| row.keeps_machine_classes) {
             if let Some(caveat) = &row.caveat {
@@ -201,7 +205,9 @@ impl Comparison {
 
     /// The closing sentences: the period, the price sources, the assumptions and the accuracy of the simulation.
     pub(super) fn footnotes(&self) -> Vec<String> {
-        let [from, to] = [self.from, self.to].map(|at| format_date(at, "%-d %B %Y, %H:%M"));
+        const DATE_FORMAT: &str = "%-d %B %Y, %H:%M";
+        let from = format_date(self.from, DATE_FORMAT);
+        let to = format_date(self.to, DATE_FORMAT);
         let mut lines = vec![format!("Recorded from {from} to {to} (UTC).")];
         lines.extend(self.prices.iter().map(|source| format!("Prices: {source}")));
         let billing = match self.kind {
@@ -284,14 +290,22 @@ pub(super) fn format_amount(value: f64) -> String {
 /// Formats a duration, rounded down to its two largest units, such as `3 h 20 min`.
 pub(super) fn format_duration(duration: Millis) -> String {
     let seconds = duration.0 / 1000;
-    let ((large, unit), (rest, smaller)) = match seconds {
-        0..10 => return format!("{:.1} s", duration.0 as f64 / 1000.0),
-        10..120 => return format!("{seconds} s"),
-        120..3600 => ((seconds / 60, "min"), (seconds % 60, "s")),
-        3600..172_800 => ((seconds / 3600, "h"), (seconds / 60 % 60, "min")),
-        _ => ((seconds / 86_400, "days"), (seconds / 3600 % 24, "h")),
-    };
-    if rest == 0 { format!("{large} {unit}") } else { format!("{large} {unit} {rest} {smaller}") }
+    match seconds {
+        0..10 => format!("{:.1} s", duration.0 as f64 / 1000.0),
+        10..120 => format!("{seconds} s"),
+        120..3600 => format_two_units(seconds / 60, "min", seconds % 60, "s"),
+        3600..172_800 => format_two_units(seconds / 3600, "h", seconds / 60 % 60, "min"),
+        _ => format_two_units(seconds / 86_400, "days", seconds / 3600 % 24, "h"),
+    }
+}
+
+/// Formats a value such as `3 h 20 min`, or only `3 h` if the remainder is zero.
+fn format_two_units(count: u64, unit: &str, remainder: u64, smaller_unit: &str) -> String {
+    if remainder == 0 {
+        format!("{count} {unit}")
+    } else {
+        format!("{count} {unit} {remainder} {smaller_unit}")
+    }
 }
 
 /// The footnote for an estimate whose settings were converted from another autoscaler.

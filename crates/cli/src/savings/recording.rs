@@ -124,8 +124,8 @@ fn check_writable(path: &Path) -> Result<(), CliError> {
     restored.map_err(|error| CliError::Unwritable { path: path.to_owned(), error })
 }
 
-/// The cluster's name for the report: the recorded kubeconfig context, or else a node label, or else the workload's name.
-/// A recorder in a pod has no context, but eksctl and AKS label their nodes with the cluster's name.
+/// The cluster's name for the report: the recorded kubeconfig context, or else a node label, or else the workload's
+/// name. A recorder in a pod has no context, but eksctl and AKS label their nodes with the cluster's name.
 fn cluster_name(history: &History, cluster: Option<&Identity>, nodes: &[KubeNode]) -> String {
     const LABELS: [&str; 2] = ["alpha.eksctl.io/cluster-name", "kubernetes.azure.com/cluster"];
     let recorded = cluster.map(|cluster| cluster.name.as_str()).filter(|name| !name.is_empty());
@@ -136,9 +136,11 @@ fn cluster_name(history: &History, cluster: Option<&Identity>, nodes: &[KubeNode
 
 /// Returns `USD` if the built-in prices, which are in dollars, are the only source of prices.
 fn built_in_currency(sources: &[String]) -> Option<String> {
-    let built_in = [PriceSource::BuiltIn, PriceSource::OnDemand].map(PriceSource::meaning);
-    (sources.contains(&built_in[0]) && sources.iter().all(|source| built_in.contains(source)))
-        .then(|| "USD".to_owned())
+    let built_in = PriceSource::BuiltIn.meaning();
+    let on_demand = PriceSource::OnDemand.meaning();
+    let is_only_built_in = sources.contains(&built_in)
+        && sources.iter().all(|source| *source == built_in || *source == on_demand);
+    is_only_built_in.then(|| "USD".to_owned())
 }
 
 /// Selects the recorded workload that `--workload` names, or the only one.
@@ -208,8 +210,8 @@ impl Settings {
         })
     }
 
-    /// Replaces the policy and offerings with those converted from the recorded autoscaler, if there is one. The error is
-    /// a warning for the report, and leaves the settings unchanged.
+    /// Replaces the policy and offerings with those converted from the recorded autoscaler, if there is one. The error
+    /// is a warning for the report, and leaves the settings unchanged.
     fn apply_conversion(&mut self, history: &History, has_user_prices: bool) -> Result<(), String> {
         let Some(conversion) = &history.conversion else { return Ok(()) };
         let nodes = Vec::from_iter(history.kube_nodes());

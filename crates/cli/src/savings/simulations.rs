@@ -10,7 +10,8 @@ use std::{io, thread};
 
 /// How many simulations run at the same time. Each holds a copy of the cluster in memory.
 const THREADS_MAX: usize = 3;
-/// For a recording of at least this many node-hours, progress is printed even without a terminal, as under `kubectl exec`.
+/// For a recording of at least this many node-hours, progress is printed even without a terminal, as under `kubectl
+/// exec`.
 const LONG_NODE_HOURS: f64 = 1000.0;
 
 /// Simulates each trial, and returns the results in the order of `trials`. `node_hours` is the size of the recording.

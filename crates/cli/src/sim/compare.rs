@@ -90,8 +90,8 @@ fn simulate_trials(settings: String, trials: &[Trial<'_>]) -> Row {
     Row { settings, score: result.score, removed: result.removed }
 }
 
-/// Gives a recorded workload the settings of the workload in `other` that has the same kind and name. If both sides have
-/// only one workload, the names need not match.
+/// Gives a recorded workload the settings of the workload in `other` that has the same kind and name. If both sides
+/// have only one workload, the names need not match.
 fn with_settings<'h>(trial: &Trial<'h>, other: &Configuration, is_only_recorded: bool) -> Trial<'h> {
     let history = trial.history;
     let is_only = is_only_recorded && other.workloads.len() == 1;
@@ -158,8 +158,8 @@ fn load_configuration(path: &Path) -> Result<Configuration, CliError> {
     configuration::load(Source::File(path), &Overrides { check_only: true, ..Overrides::default() })
 }
 
-/// Replaces the policy and pools of each workload in the scenario with those of the workload in `other` that has the same
-/// name. If both sides have only one workload, the names need not match.
+/// Replaces the policy and pools of each workload in the scenario with those of the workload in `other` that has the
+/// same name. If both sides have only one workload, the names need not match.
 fn apply_configuration(scenario: &mut Scenario, other: &Configuration) {
     let is_only = scenario.workloads.len() == 1 && other.workloads.len() == 1;
     let first_provider = scenario.providers.values().next().cloned();

@@ -1,4 +1,4 @@
-//! Commands in front of a Kubernetes API server that refuses, is gone, or is behind a proxy.
+//! Commands against a Kubernetes API server that denies requests, is unreachable, or is behind a proxy.
 
 use crate::running_ostler::{Cloud, Site};
 use ostler_testkit::ports::free_address;

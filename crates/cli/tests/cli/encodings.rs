@@ -1,4 +1,4 @@
-//! Files from other systems, and files that are no configuration at all.
+//! Input files in UTF-16 and other encodings, and files that are not text or are too large.
 
 use crate::harness::TestEnv;
 use expect_test::expect;

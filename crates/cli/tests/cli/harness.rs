@@ -1,4 +1,5 @@
-//! The test harness: runs the `ostler` binary in a temporary directory, optionally against an API that serves a fixture.
+//! The test harness: runs the `ostler` binary in a temporary directory, optionally against an API that serves a
+//! fixture.
 
 use crate::fixture::Fixture;
 use expect_test::Expect;
@@ -61,7 +62,8 @@ impl TestEnv {
         command
     }
 
-    /// Runs the binary and compares its output. `args` is split at spaces, and `~` stands for a space within an argument.
+    /// Runs the binary and compares its output. `args` is split at spaces, and `~` stands for a space within an
+    /// argument.
     pub(crate) fn check(&self, args: &str, expected: Expect) {
         expected.assert_eq(&self.shown(&self.command(args).output().expect("it runs")));
     }

@@ -1,4 +1,5 @@
-//! Tests of the command line. They run the real binary, and compare its stdout, stderr and exit code with expected text.
+//! Tests of the command line. They run the real binary, and compare its stdout, stderr and exit code with expected
+//! text.
 
 mod actions;
 mod api_limits;

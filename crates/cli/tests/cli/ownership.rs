@@ -1,4 +1,4 @@
-//! Two clusters with the same names on one cloud, and a lost store.
+//! Proof of ownership of machines, with two clusters of the same name in one cloud, and after a store is lost.
 
 use crate::running_ostler::{Cloud, Site};
 

@@ -1,4 +1,5 @@
-//! Backward compatibility: every name and JSON field of a release must remain. `data/released` lists them, and may only grow.
+//! Backward compatibility: every name and JSON field of a release must remain. `data/released` lists them, and may only
+//! grow.
 
 use crate::harness::TestEnv;
 use ostler_console::{Counters, ReadModel};

@@ -1,4 +1,5 @@
-//! `replay --with` and `sim --from` keep what a recording shows: constraints, peaks, limits and tasks that never waited.
+//! `replay --with` and `sim --from` preserve the constraints, peaks and limits of a recording, and tasks that never
+//! waited.
 
 use crate::harness::TestEnv;
 use crate::recorded_clusters::{Kube, Recorder, configure, json, owned_by, scenario, spec};

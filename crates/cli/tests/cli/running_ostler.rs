@@ -1,4 +1,5 @@
-//! Test helper: a running Ostler that scales a Polars cluster through a custom provider. Several can share one mock cloud.
+//! Test helper: a running Ostler that scales a Polars cluster through a custom provider. Several can share one mock
+//! cloud.
 
 use ostler_testkit::ports::free_address;
 use serde_json::{Value, json};

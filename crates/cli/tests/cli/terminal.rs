@@ -1,4 +1,4 @@
-//! What all commands share: flags, colour, pipes, and text that fits a screen.
+//! Behaviour that all commands share: flags, colour, closed pipes, and output that fits on a screen.
 
 use crate::fixture::STATUS;
 use crate::harness::TestEnv;
