@@ -1,4 +1,5 @@
-//! The configuration that a switch from the cluster's autoscaler would install, for `ostler savings` and `ostler record`.
+//! Converts the settings of a cluster's current autoscaler for `ostler savings` and `ostler record`, so that their
+//! estimates use the configuration that a migration would install.
 
 use crate::cluster_autoscaler::convert as cluster_autoscaler;
 use crate::common::survey::Survey;
@@ -17,36 +18,47 @@ use std::path::Path;
 use std::time::Duration;
 use tokio::time::timeout;
 
-const READ_WITHIN: Duration = Duration::from_secs(60);
-/// Without credentials, the search for them ends only by timeouts.
-const GROUPS_WITHIN: Duration = Duration::from_secs(30);
+/// The timeout of the whole conversion.
+const CONVERSION_TIMEOUT: Duration = Duration::from_secs(60);
+/// The timeout for reading the Auto Scaling groups. Without AWS credentials, the search for them only ends by timeouts.
+const AWS_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Converts the NodePools, or else Cluster Autoscaler's flags and groups. `warn` hears why that has failed.
+/// Converts the cluster's NodePools, or else Cluster Autoscaler's flags and groups. Returns `None` if the cluster has
+/// neither, or after a failure, which is passed to `warn`.
 ///
-/// The pods are not surveyed, because an estimate follows every scheduler anyway.
+/// The pods are not surveyed, because an estimate includes the pods of every scheduler anyway.
 pub async fn read(connection: &Connection, warn: impl Fn(&str)) -> Option<Conversion> {
-    let either = async {
-        let of_karpenter = from_karpenter(connection).await;
-        if matches!(of_karpenter, Ok(Some(_))) {
-            return of_karpenter;
+    let result = timeout(CONVERSION_TIMEOUT, from_any_autoscaler(connection, &warn)).await;
+    match result.unwrap_or_else(|_| Err("the cluster does not answer".to_owned())) {
+        Ok(conversion) => conversion,
+        Err(why) => {
+            let why = why.replace(char::is_control, " ");
+            warn(&format!(
+                "the estimate uses Ostler's defaults, and not the settings of your autoscaler: {why}"
+            ));
+            None
         }
-
-        // An account that may not list NodePools is refused even where Karpenter is not installed.
-        match from_cluster_autoscaler(connection, &warn).await {
-            Ok(Some(conversion)) => Ok(Some(conversion)),
-            without => of_karpenter.and(without),
-        }
-    };
-
-    let read =
-        timeout(READ_WITHIN, either).await.unwrap_or_else(|_| Err("the cluster does not answer".to_owned()));
-    read.unwrap_or_else(|why| {
-        let why = why.replace(char::is_control, " ");
-        warn(&format!("the estimate uses Ostler's defaults, and not the settings of your autoscaler: {why}"));
-        None
-    })
+    }
 }
 
+async fn from_any_autoscaler(
+    connection: &Connection,
+    warn: impl Fn(&str),
+) -> Result<Option<Conversion>, String> {
+    let karpenter_result = from_karpenter(connection).await;
+    if matches!(karpenter_result, Ok(Some(_))) {
+        return karpenter_result;
+    }
+
+    // An account that may not list NodePools gets an error even where Karpenter is not installed. So that error is
+    // only returned if Cluster Autoscaler cannot be converted either.
+    match from_cluster_autoscaler(connection, warn).await {
+        Ok(Some(conversion)) => Ok(Some(conversion)),
+        none_or_error => karpenter_result.and(none_or_error),
+    }
+}
+
+/// Returns `None` if Karpenter is not installed or has no NodePools.
 async fn from_karpenter(connection: &Connection) -> Result<Option<Conversion>, String> {
     let objects = match karpenter::objects(connection).await {
         Ok(objects) => objects,
@@ -59,6 +71,7 @@ async fn from_karpenter(connection: &Connection) -> Result<Option<Conversion>, S
     Ok(converted.map(|converted| Conversion { from: Autoscaler::Karpenter, configuration: converted.text }))
 }
 
+/// Returns `None` if Cluster Autoscaler is not installed. If its groups cannot be read, only its flags are converted.
 async fn from_cluster_autoscaler(
     connection: &Connection,
     warn: impl Fn(&str),
@@ -68,7 +81,7 @@ async fn from_cluster_autoscaler(
     let Some(settings) = cluster_autoscaler::workload_settings(&objects)? else { return Ok(None) };
 
     let converted =
-        timeout(GROUPS_WITHIN, cluster_autoscaler::configuration(&objects, &Survey::default())).await;
+        timeout(AWS_TIMEOUT, cluster_autoscaler::configuration(&objects, &Survey::default())).await;
     let configuration = match converted.unwrap_or_else(|_| Err("AWS does not answer".to_owned())) {
         Ok(converted) => converted.text,
         Err(why) => {
@@ -80,7 +93,7 @@ async fn from_cluster_autoscaler(
     Ok(Some(Conversion { from: Autoscaler::ClusterAutoscaler, configuration }))
 }
 
-/// The pool only makes the file valid.
+/// The text of a configuration with only the workload's settings. A placeholder pool makes the file valid.
 fn without_pools(mut workload: Value) -> String {
     workload["pools"] = json!({"none": {"provider": "none", "max": 0}});
     let file = json!({"workloads": {"cluster": workload}, "providers": {"none": {"type": "kwok"}}});
@@ -90,7 +103,7 @@ fn without_pools(mut workload: Value) -> String {
     text
 }
 
-/// Gives a file that follows NodePools those of a recording. Any other file is returned as it is.
+/// Adds the NodePools of a recording to a configuration with `follow_node_pools`. Any other one is returned unchanged.
 pub fn with_node_pools(file: Configuration, recorded: Option<&Conversion>) -> Result<Configuration, String> {
     let Some(following) = &file.following else { return Ok(file) };
     let conversion = recorded
@@ -98,32 +111,37 @@ pub fn with_node_pools(file: Configuration, recorded: Option<&Conversion>) -> Re
         .ok_or("the recording has none. Use a file from `ostler init --from-karpenter`")?;
 
     let documents = load_manifests(&conversion.configuration, Path::new("converted"))
-        .map_err(|mistakes| mistakes.to_string())?;
+        .map_err(|diagnostics| diagnostics.to_string())?;
     let workload = documents.first().map(|converted| converted.object["workloads"]["cluster"].clone());
     let settings = NodePoolSettings { workload: workload.unwrap_or_default(), ..NodePoolSettings::default() };
-    following.with(&settings).map(|loaded| loaded.configuration).map_err(|mistakes| mistakes.to_string())
+    following
+        .with(&settings)
+        .map(|loaded| loaded.configuration)
+        .map_err(|diagnostics| diagnostics.to_string())
 }
 
-/// A conversion, applied to the nodes and pods of its cluster.
+/// The policy and offerings of a converted configuration, expanded for the nodes and pods of its cluster.
 #[derive(Debug)]
 pub struct Converted {
     pub from: Autoscaler,
     pub policy: Policy,
-    /// Without any, pools are found from the labels of the nodes.
+    /// If empty, the estimate derives its pools from the labels of the nodes.
     pub offerings: Vec<Offering>,
 }
 
 impl Converted {
-    /// `None` if the autoscaler has none of the nodes. With `has_own_prices`, the offerings get no built-in ones.
+    /// Loads a conversion. Returns `None` if it is from Karpenter, but no node belongs to a NodePool. With
+    /// `has_own_prices`, the offerings' built-in prices are set to zero.
     ///
-    /// The text may be from a recording, so it can name no file or variable, and no source of prices is asked.
+    /// The conversion may come from a recording, so it cannot read files or environment variables, and no prices are
+    /// fetched.
     pub fn of<'c>(
         conversion: &Conversion,
         nodes: &[&KubeNode],
         specs: impl Iterator<Item = &'c PodSpec> + Clone,
         has_own_prices: bool,
     ) -> Result<Option<Self>, String> {
-        let in_use = labels(nodes, NODE_POOL);
+        let in_use = label_values(nodes, NODE_POOL);
         if conversion.from == Autoscaler::Karpenter && in_use.is_empty() {
             return Ok(None);
         }
@@ -137,32 +155,35 @@ impl Converted {
             &no_file,
             &overrides,
         );
-        let workloads = loaded.map_err(|mistakes| mistakes.to_string())?.configuration.workloads;
+        let workloads = loaded.map_err(|diagnostics| diagnostics.to_string())?.configuration.workloads;
         let mut workload = workloads
             .into_iter()
-            .find(|one| one.policy.kubernetes().is_some())
+            .find(|workload| workload.policy.kubernetes().is_some())
             .ok_or("it has no Kubernetes cluster")?;
 
         workload.expansion.selected = workload.expansion.selected_by(specs, &DeviceClasses::default());
-        let WorkloadConfig { policy, offerings, .. } = in_zones(&workload, labels(nodes, ZONE));
+        let WorkloadConfig { policy, offerings, .. } = expand_in_zones(&workload, label_values(nodes, ZONE));
 
         let mut offerings = Vec::from_iter(offerings.into_iter().map(|configured| configured.offering));
-        if !are_known(&offerings, &in_use) {
+        if !are_types_known(&offerings, &in_use) {
             offerings.clear();
         }
         if has_own_prices {
-            offerings.iter_mut().for_each(|offering| offering.price = Price::ZERO);
+            for offering in &mut offerings {
+                offering.price = Price::ZERO;
+            }
         }
         Ok(Some(Self { from: conversion.from, policy, offerings }))
     }
 }
 
-fn labels(nodes: &[&KubeNode], key: &str) -> BTreeSet<String> {
+/// The distinct values of one label on these nodes.
+fn label_values(nodes: &[&KubeNode], key: &str) -> BTreeSet<String> {
     nodes.iter().filter_map(|node| Some(node.labels.get(key)?.to_string())).collect()
 }
 
-/// Every node class is taken to reach the zones that have nodes.
-fn in_zones(workload: &WorkloadConfig, zones: BTreeSet<String>) -> WorkloadConfig {
+/// Expands the workload's offerings, assuming that every node class can launch in all of these zones.
+fn expand_in_zones(workload: &WorkloadConfig, zones: BTreeSet<String>) -> WorkloadConfig {
     let class = NodeClass { zones, ..NodeClass::default() };
     let live = workload.expansion.pools().map(|offering| {
         let provider = &offering.pool.provider;
@@ -173,8 +194,9 @@ fn in_zones(workload: &WorkloadConfig, zones: BTreeSet<String>) -> WorkloadConfi
     workload.expanded(&live.collect(), &BTreeSet::new())
 }
 
-/// Outside of AWS, the converter knows no instance types. The types that run must then take their place.
-fn are_known(offerings: &[Offering], pools_in_use: &BTreeSet<String>) -> bool {
+/// Whether the instance types of all pools in use are known. Outside of AWS the converter knows none, and the estimate
+/// must use the types of the running nodes instead.
+fn are_types_known(offerings: &[Offering], pools_in_use: &BTreeSet<String>) -> bool {
     let (sized, unknown): (Vec<_>, Vec<_>) =
         offerings.iter().partition(|offering| !offering.resources.0.is_empty());
     !sized.is_empty() && unknown.iter().all(|offering| !pools_in_use.contains(offering.pool.name.as_str()))

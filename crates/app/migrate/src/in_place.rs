@@ -1,4 +1,7 @@
-//! A handover that keeps the nodes, for any autoscaler and in either direction.
+//! The entry point of `ostler handover` for handovers that keep the running nodes.
+//!
+//! The command prepares a handover, shows its preview, and then executes it. This module dispatches each of those steps
+//! to the code for Karpenter or Cluster Autoscaler, in either direction.
 
 use crate::cluster_autoscaler::handover as cluster_autoscaler;
 use crate::common::handover::{Halt, Ostler, Outcome, failed};
@@ -20,13 +23,14 @@ pub enum Direction {
 #[derive(Debug)]
 pub struct Request {
     pub direction: Direction,
-    /// The NodePools that change hands. If there are none, all that can.
+    /// The NodePools to hand over. If empty, all eligible NodePools are handed over.
     pub node_pools: Names,
     pub is_dry_run: bool,
+    /// The command's `--timeout`.
     pub timeout: Duration,
 }
 
-/// A handover that keeps the nodes, before its first change.
+/// A handover that has passed its checks, and has not changed the cluster yet.
 #[expect(missing_debug_implementations, reason = "a client has none")]
 pub enum Prepared {
     FromKarpenter(TakeOver),
@@ -36,27 +40,32 @@ pub enum Prepared {
 }
 
 impl Prepared {
-    /// Reads the cluster, and waits until Ostler answers or, on the way back, has stopped. `say` reports progress.
+    /// Reads the cluster, and waits until Ostler responds or, for a handover away from Ostler, has stopped.
+    /// Progress messages are passed to `report`.
     ///
     /// # Errors
     /// The new autoscaler would not take over, or the API server failed.
-    pub async fn new(request: &Request, ostler: Ostler, say: &dyn Fn(&str)) -> Result<Self, Halt> {
+    pub async fn new(request: &Request, ostler: Ostler, report: &dyn Fn(&str)) -> Result<Self, Halt> {
         if matches!(request.direction, Direction::FromKarpenter | Direction::FromClusterAutoscaler) {
-            say("waiting for Ostler to answer");
+            report("waiting for Ostler to answer");
             return Self::read(request, ostler).await;
         }
 
-        // Ostler may still change something while it stops, so the cluster is read again afterwards.
-        let way_back = Self::read(request, ostler.clone()).await?;
-        let keeps_running = matches!(&way_back, Self::ToKarpenter(handover) if !handover.ends_ostler());
+        // A dry run does not need Ostler to stop, nor does a handover after which Ostler keeps other NodePools.
+        let prepared = Self::read(request, ostler.clone()).await?;
+        let keeps_running =
+            matches!(&prepared, Self::ToKarpenter(handover) if !handover.requires_stopped_ostler());
         if request.is_dry_run || keeps_running {
-            return Ok(way_back);
+            return Ok(prepared);
         }
-        say("waiting for Ostler to stop");
+
+        // Ostler may still change the cluster while it stops, so read the cluster again afterwards.
+        report("waiting for Ostler to stop");
         ostler.until_stopped().await?;
         Self::read(request, ostler).await
     }
 
+    /// Reads the cluster, and runs the checks of the requested direction.
     async fn read(request: &Request, ostler: Ostler) -> Result<Self, Halt> {
         Ok(match request.direction {
             Direction::FromKarpenter => {
@@ -69,12 +78,12 @@ impl Prepared {
                 Self::FromClusterAutoscaler(cluster_autoscaler::Handover::prepare_takeover(ostler).await?)
             }
             Direction::ToClusterAutoscaler => {
-                Self::ToClusterAutoscaler(cluster_autoscaler::Handover::prepare_way_back(ostler).await?)
+                Self::ToClusterAutoscaler(cluster_autoscaler::Handover::prepare_give_back(ostler).await?)
             }
         })
     }
 
-    /// What would happen, for people.
+    /// The lines that show the user what the handover would do.
     pub async fn preview(&self) -> Vec<String> {
         match self {
             Self::FromKarpenter(handover) => handover.preview().await,
@@ -85,7 +94,7 @@ impl Prepared {
         }
     }
 
-    /// On the way back, it also returns the nodes to pass to [`remove_leftovers`].
+    /// Executes the handover. A handover away from Ostler also returns the nodes to pass to [`remove_leftovers`].
     ///
     /// # Errors
     /// The handover has stopped halfway. It can be repeated or reversed.
@@ -102,9 +111,9 @@ impl Prepared {
     }
 }
 
-/// Removes Ostler's taints and deletion costs after a way back. The old autoscaler works without this, so a failure is
-/// only a warning, which `say` reports.
-pub async fn remove_leftovers(connection: &Connection, released: &Released, say: &dyn Fn(&str)) {
+/// Removes Ostler's taints and pod deletion costs after a handover away from Ostler. The other autoscaler works without
+/// this cleanup, so a failure is only passed to `report` as a warning.
+pub async fn remove_leftovers(connection: &Connection, released: &Released, report: &dyn Fn(&str)) {
     let is_released = |node: &str| match released {
         Released::All => true,
         Released::Only(nodes) => nodes.contains(node),
@@ -114,6 +123,6 @@ pub async fn remove_leftovers(connection: &Connection, released: &Released, say:
         removed.map_err(failed("remove Ostler's taints and deletion costs"))
     };
     if let Err(error) = removed.await {
-        say(&format!("warning: {error}. To try again, repeat the command"));
+        report(&format!("warning: {error}. To try again, repeat the command"));
     }
 }

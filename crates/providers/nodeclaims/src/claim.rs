@@ -1,4 +1,4 @@
-//! From a launch to a NodeClaim, and back. Pure.
+//! Builds the NodeClaim for a launch, and reads a NodeClaim back as a machine. Nothing here calls the API server.
 
 use crate::node_pool::DO_NOT_REPAIR;
 use crate::origin;
@@ -7,6 +7,7 @@ use crate::template::Template;
 use kube::ResourceExt;
 use kube::api::{ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
+use ostler_config::NodeClaimsTemplate;
 use ostler_kube_client::{MACHINE, condition, created_at, is_label_value, label_value};
 use ostler_model::kube::{ARCH, EFA, HOSTNAME, INSTANCE_TYPE, NODE_POOL, OS, Taint, ZONE};
 use ostler_model::{CloudId, CloudInstance, CloudPhase, EndNotice, LaunchToken, OfferingId};
@@ -14,16 +15,19 @@ use ostler_provider::{LaunchSpec, OpenLaunch, ProviderError, tags};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-pub const POOL: &str = ostler_model::kube::OWN_POOL;
+/// The label that names the offering of a claim or node. Only Ostler's claims have it.
+pub const POOL_LABEL: &str = ostler_model::kube::OWN_POOL;
 pub const DO_NOT_DISRUPT: &str = "karpenter.sh/do-not-disrupt";
-pub const AZURE: &str = "karpenter.azure.com";
-/// The instance type of the offering in the tags. The machine may be of another.
-pub const ASKED_FOR: &str = "ostler.dev/asked-for";
-/// When Karpenter ends the machine at the latest, whatever still runs on it.
-const ENDS_AT: &str = "karpenter.sh/nodeclaim-termination-timestamp";
+/// The API group of the node classes of Karpenter's Azure provider.
+pub const AZURE_GROUP: &str = "karpenter.azure.com";
+/// The annotation with the instance type of the requested offering. The cloud may launch an alternative type.
+pub const REQUESTED_TYPE: &str = "ostler.dev/asked-for";
+/// The annotation with the time at which Karpenter terminates the machine, whatever still runs on it.
+const TERMINATION_TIMESTAMP: &str = "karpenter.sh/nodeclaim-termination-timestamp";
 
-/// The labels in the domains of Kubernetes that come from the machine. Others there, such as a node's role, are the user's.
-const OF_MACHINE: [&str; 12] = [
+/// The well-known Kubernetes labels that describe the machine. Other labels in the Kubernetes domains, such as a node's
+/// role, are set by the user.
+const MACHINE_LABELS: [&str; 12] = [
     ARCH,
     HOSTNAME,
     INSTANCE_TYPE,
@@ -38,70 +42,97 @@ const OF_MACHINE: [&str; 12] = [
     "failure-domain.beta.kubernetes.io/region",
 ];
 
+/// The API resource of NodeClaims.
 pub fn kind() -> ApiResource {
     ApiResource::from_gvk(&GroupVersionKind::gvk("karpenter.sh", "v1", "NodeClaim"))
 }
 
-/// The claim of a launch. Karpenter copies its labels, annotations and taints to the node.
-pub(crate) fn claim(
+/// Builds the claim of a launch. Karpenter copies the claim's labels, annotations and taints to the node.
+pub(crate) fn build_claim(
     site: &str,
     name: &str,
     spec: &LaunchSpec,
     token: &LaunchToken,
 ) -> Result<DynamicObject, ProviderError> {
-    let pool = spec.pool.as_str();
-    let Template { settings, alternatives, .. } = Template::read(pool, &spec.template)?;
-    let text =
-        |(key, value): (&std::sync::Arc<str>, &std::sync::Arc<str>)| (key.to_string(), value.to_string());
-    let (chosen, mut labels): (BTreeMap<_, _>, BTreeMap<_, _>) =
-        spec.labels.iter().map(text).partition(|(key, _)| is_set_by_karpenter(key));
-    labels.extend(user_labels(&spec.tags));
-    labels.insert(POOL.to_owned(), label_value(pool));
-    // Azure's provider lists only machines whose claim had this label, and Karpenter deletes an unlisted claim as soon as its node is
-    // not ready. Elsewhere, an empty label would only make Karpenter search for a NodePool without a name.
-    let node_pool =
-        chosen.get(NODE_POOL).cloned().or_else(|| (settings.node_class.group == AZURE).then(String::new));
-    labels.extend(node_pool.map(|name| (NODE_POOL.to_owned(), name)));
-    let mut annotations: BTreeMap<_, _> = settings.annotations.iter().map(text).collect();
-    // This is not a label, because AWS's provider makes a launch template for each set of labels.
+    let offering = spec.pool.as_str();
+    let Template { settings, alternatives, .. } = Template::read(offering, &spec.template)?;
+
+    // Labels that Karpenter sets itself, such as the zone, become requirements. All others are set directly.
+    let (required_labels, mut labels): (BTreeMap<_, _>, BTreeMap<_, _>) = spec
+        .labels
+        .iter()
+        .map(|(key, value)| (key.to_string(), value.to_string()))
+        .partition(|(key, _)| is_set_by_karpenter(key));
+    labels.extend(tags_as_labels(&spec.tags));
+    labels.insert(POOL_LABEL.to_owned(), label_value(offering));
+    if let Some(node_pool) = required_labels.get(NODE_POOL) {
+        labels.insert(NODE_POOL.to_owned(), node_pool.clone());
+    } else if settings.node_class.group == AZURE_GROUP {
+        // The Azure provider lists only machines whose claim had this label, and Karpenter deletes an unlisted claim as
+        // soon as its node is not ready. On other clouds, an empty label would only make Karpenter search for a
+        // NodePool without a name.
+        labels.insert(NODE_POOL.to_owned(), String::new());
+    }
+
+    let mut annotations: BTreeMap<_, _> =
+        settings.annotations.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
+    // The claim's name is not a label, because the AWS provider creates a launch template for each set of labels.
     annotations.insert(MACHINE.to_owned(), name.to_owned());
     annotations.extend(ostler_kube_client::annotations(tags::write(site, spec, token)?));
     annotations.extend([DO_NOT_DISRUPT, DO_NOT_REPAIR].map(|key| (key.to_owned(), "true".to_owned())));
-    annotations.extend(settings.node_pool.iter().flat_map(origin::hashes));
+    annotations.extend(settings.node_pool.iter().flat_map(origin::hash_annotations));
 
-    if spec.pool.presumed_pool() != pool
+    // If the pool has several offerings, `launched_offering` needs the requested type to identify an alternative.
+    if spec.pool.presumed_pool() != offering
         && !spec.instance_type.is_empty()
-        && !chosen.contains_key(INSTANCE_TYPE)
+        && !required_labels.contains_key(INSTANCE_TYPE)
     {
-        annotations.insert(ASKED_FOR.to_owned(), spec.instance_type.clone());
+        annotations.insert(REQUESTED_TYPE.to_owned(), spec.instance_type.clone());
     }
 
+    let claim_spec = claim_spec(spec, settings, &alternatives, &required_labels);
+    let mut claim = DynamicObject::new(name, &kind()).data(json!({ "spec": claim_spec }));
+    claim.metadata.labels = Some(labels);
+    claim.metadata.annotations = Some(annotations);
+    Ok(claim)
+}
+
+/// The `spec` of a claim. `alternatives` are the instance types that the cloud may launch instead of the requested one.
+fn claim_spec(
+    launch: &LaunchSpec,
+    settings: NodeClaimsTemplate,
+    alternatives: &[String],
+    required_labels: &BTreeMap<String, String>,
+) -> Value {
     let mut requirements = settings.requirements;
-    let one_of = |(key, value): (&str, &str)| json!({ "key": key, "operator": "In", "values": [value] });
-    requirements.extend(chosen.iter().map(|(key, value)| one_of((key, value))));
-    if !spec.instance_type.is_empty() && !chosen.contains_key(INSTANCE_TYPE) {
-        let types: Vec<&String> = [&spec.instance_type].into_iter().chain(&alternatives).collect();
+    for (key, value) in required_labels {
+        requirements.push(json!({ "key": key, "operator": "In", "values": [value] }));
+    }
+    if !launch.instance_type.is_empty() && !required_labels.contains_key(INSTANCE_TYPE) {
+        let types: Vec<&String> = [&launch.instance_type].into_iter().chain(alternatives).collect();
         requirements.push(json!({ "key": INSTANCE_TYPE, "operator": "In", "values": types }));
     }
-    let mut claim = json!({
+
+    let mut spec = json!({
         "nodeClassRef": settings.node_class,
         "taints": taints_json(&settings.taints),
         "startupTaints": taints_json(&settings.startup_taints),
         "expireAfter": "Never",
     });
-    if !requirements.iter().any(|one| one["key"] == INSTANCE_TYPE && one["operator"] == "In") {
-        claim["resources"] = json!({ "requests": requests(spec) });
-    } else if !spec.resources.get(EFA).is_zero() {
-        // Karpenter attaches all adapters of the type if any is requested, and otherwise none.
-        claim["resources"] = json!({ "requests": { EFA: "1" } });
+    let lists_instance_types = requirements
+        .iter()
+        .any(|requirement| requirement["key"] == INSTANCE_TYPE && requirement["operator"] == "In");
+    if !lists_instance_types {
+        spec["resources"] = json!({ "requests": resource_requests(launch) });
+    } else if !launch.resources.get(EFA).is_zero() {
+        // Karpenter attaches all Elastic Fabric Adapters of the type if any is requested, and otherwise none.
+        spec["resources"] = json!({ "requests": { EFA: "1" } });
     }
-    claim["requirements"] = requirements.into();
+    spec["requirements"] = requirements.into();
     if let Some(period) = settings.termination_grace_period {
-        claim["terminationGracePeriod"] = period.into();
+        spec["terminationGracePeriod"] = period.into();
     }
-    let mut object = DynamicObject::new(name, &kind()).data(json!({ "spec": claim }));
-    (object.metadata.labels, object.metadata.annotations) = (Some(labels), Some(annotations));
-    Ok(object)
+    spec
 }
 
 /// Taints as the Kubernetes API writes them.
@@ -117,22 +148,25 @@ fn taints_json(taints: &[Taint]) -> Vec<Value> {
     objects
 }
 
-/// Zones, instance types and the like are chosen by requirements. Any other requirement would never become a label of the node.
+/// Whether Karpenter derives this node label from the machine, as it does for the zone and the instance type.
+///
+/// A claim selects these labels through requirements. A requirement on any other key would never become a node label.
 pub fn is_set_by_karpenter(key: &str) -> bool {
     let domain = key.split_once('/').map_or("", |(domain, _)| domain);
-    OF_MACHINE.contains(&key)
+    MACHINE_LABELS.contains(&key)
         || domain.ends_with(".karpenter.sh")
         || domain.starts_with("karpenter.")
         || key.starts_with("eks.amazonaws.com/instance-")
 }
 
-fn user_labels(tags: &BTreeMap<String, String>) -> impl Iterator<Item = (String, String)> {
+/// The user's tags whose key and value are both valid in a label.
+fn tags_as_labels(tags: &BTreeMap<String, String>) -> impl Iterator<Item = (String, String)> {
     let valid = tags.iter().filter(|(key, value)| is_label_value(key) && is_label_value(value));
     valid.map(|(key, value)| (key.clone(), value.clone()))
 }
 
-/// What the machine must offer, if its type is left to Karpenter.
-fn requests(spec: &LaunchSpec) -> BTreeMap<String, String> {
+/// The resource requests from which Karpenter chooses an instance type, if the claim lists none.
+fn resource_requests(spec: &LaunchSpec) -> BTreeMap<String, String> {
     let wanted = spec.resources.iter().filter(|(name, _)| name.as_ref() != "pods");
     wanted.map(|(name, amount)| (name.to_string(), amount.to_string())).collect()
 }
@@ -147,7 +181,7 @@ pub(crate) fn is_waiting(claim: &DynamicObject) -> bool {
     !is_launched(claim) && claim.metadata.deletion_timestamp.is_none()
 }
 
-/// The launch that a claim was created for.
+/// The launch that a claim was created for. `None` if the claim belongs to another site or has damaged annotations.
 pub(crate) fn open_launch(site: &str, claim: &DynamicObject) -> Option<OpenLaunch> {
     let tagged = tags::read(site, claim.annotations())?.ok()?;
     let (instance, attempt) = &tagged.launched_for;
@@ -156,9 +190,9 @@ pub(crate) fn open_launch(site: &str, claim: &DynamicObject) -> Option<OpenLaunc
 }
 
 /// A warning about claims on Azure that were created without the NodePool label.
-pub(crate) fn unlisted_on_azure(claims: &[DynamicObject]) -> Option<String> {
+pub(crate) fn azure_label_warning(claims: &[DynamicObject]) -> Option<String> {
     let is_unlisted = |claim: &&DynamicObject| {
-        claim.data["spec"]["nodeClassRef"]["group"] == AZURE && !claim.labels().contains_key(NODE_POOL)
+        claim.data["spec"]["nodeClassRef"]["group"] == AZURE_GROUP && !claim.labels().contains_key(NODE_POOL)
     };
     let count = claims.iter().filter(is_unlisted).count();
     (count > 0).then(|| {
@@ -169,11 +203,13 @@ pub(crate) fn unlisted_on_azure(claims: &[DynamicObject]) -> Option<String> {
     })
 }
 
-/// The machine of a claim. `None` if it belongs to another site; `Some(Err)` if its annotations are damaged.
-pub(crate) fn machine(
+/// Reads a claim as a machine. `None` if it belongs to another site; `Some(Err)` if its annotations are damaged.
+///
+/// A claim that Ostler has deleted is stopping. A claim that anyone else has deleted gets a termination notice.
+pub(crate) fn to_machine(
     site: &str,
     claim: &DynamicObject,
-    is_ours_to_end: bool,
+    is_deleted_by_ostler: bool,
 ) -> Option<Result<CloudInstance, String>> {
     let tagged = match tags::read(site, claim.annotations())? {
         Ok(tagged) => tagged,
@@ -181,46 +217,56 @@ pub(crate) fn machine(
     };
     let is_ready = condition(claim, "Ready").is_some_and(|ready| ready.status == Some(true));
     let is_deleted = claim.metadata.deletion_timestamp.is_some();
-    let phase = match (is_deleted && is_ours_to_end, is_ready) {
-        (true, _) => CloudPhase::Stopping,
-        (false, true) => CloudPhase::Running,
-        (false, false) => CloudPhase::Pending,
+    let phase = if is_deleted && is_deleted_by_ostler {
+        CloudPhase::Stopping
+    } else if is_ready {
+        CloudPhase::Running
+    } else {
+        CloudPhase::Pending
     };
+    let notice = if is_deleted && !is_deleted_by_ostler { Some(termination_notice(claim)) } else { None };
+    let outdated = if renewal::expires_soon(claim, ostler_kube_client::now()) {
+        Some("its NodeClaim will soon reach its `expireAfter`".to_owned())
+    } else {
+        None
+    };
+
     let node = claim.data["status"]["nodeName"].as_str().filter(|name| !name.is_empty());
     Some(Ok(CloudInstance {
         id: CloudId::new(claim.name_any()),
         workload: tagged.workload,
-        pool: chosen_offering(claim, &tagged.pool).unwrap_or(tagged.pool),
+        pool: launched_offering(claim, &tagged.pool).unwrap_or(tagged.pool),
         launched_for: Some(tagged.launched_for),
         kind: tagged.kind,
         phase,
-        notice: (is_deleted && !is_ours_to_end).then(|| notice(claim)),
+        notice,
         slice: None,
         in_named_group: false,
         joined_as: node.map(str::to_owned),
-        outdated: renewal::expires_soon(claim, ostler_kube_client::now())
-            .then(|| "its NodeClaim will soon reach its `expireAfter`".to_owned()),
+        outdated,
         cannot_end: None,
         created_at: created_at(claim),
         address: node.unwrap_or_default().to_owned(),
     }))
 }
 
-/// The offering that the machine really is, if the claim was for another type.
-fn chosen_offering(claim: &DynamicObject, asked: &OfferingId) -> Option<OfferingId> {
-    let launched = claim.labels().get(INSTANCE_TYPE)?;
-    let first_choice = claim.annotations().get(ASKED_FOR)?;
+/// The id of the requested offering, with its instance type replaced by the one that the cloud has launched.
+/// `None` if either type is not known.
+fn launched_offering(claim: &DynamicObject, requested: &OfferingId) -> Option<OfferingId> {
+    let launched_type = claim.labels().get(INSTANCE_TYPE)?;
+    let requested_type = claim.annotations().get(REQUESTED_TYPE)?;
 
-    let pool = asked.presumed_pool();
-    let place = asked.as_str().strip_prefix(&format!("{pool}/{first_choice}-"))?;
-    Some(OfferingId::new(format!("{pool}/{launched}-{place}")))
+    let pool = requested.presumed_pool();
+    let suffix = requested.as_str().strip_prefix(&format!("{pool}/{requested_type}-"))?;
+    Some(OfferingId::new(format!("{pool}/{launched_type}-{suffix}")))
 }
 
-/// Karpenter, or a person, has deleted the claim: after a spot interruption, for example. Its node is being drained.
-fn notice(claim: &DynamicObject) -> EndNotice {
+/// The notice for a claim that Karpenter or a user has deleted, for example after a spot interruption. Karpenter is
+/// already draining the node.
+fn termination_notice(claim: &DynamicObject) -> EndNotice {
     let at = claim
         .annotations()
-        .get(ENDS_AT)
+        .get(TERMINATION_TIMESTAMP)
         .and_then(|text| text.parse().ok())
         .map(ostler_kube_client::timestamp);
     EndNotice {
@@ -263,7 +309,8 @@ mod tests {
 
     #[test]
     fn labels_of_the_cloud_become_requirements() {
-        let made = claim("cloud", "i-1-1", &spec("m7.large"), &"i-1.1".into()).expect("a good template");
+        let made =
+            build_claim("cloud", "i-1-1", &spec("m7.large"), &"i-1.1".into()).expect("a good template");
         expect![[r#"
             {
               "expireAfter": "Never",
@@ -318,35 +365,36 @@ mod tests {
             "example.k8s.io/tier",
         ];
         let spec = LaunchSpec { labels: own.map(|key| (key.into(), "yes".into())).into(), ..spec("") };
-        let made = claim("cloud", "i-1-1", &spec, &"i-1.1".into()).expect("a good template");
+        let made = build_claim("cloud", "i-1-1", &spec, &"i-1.1".into()).expect("a good template");
         assert!(own.iter().all(|key| made.labels().contains_key(*key)), "{:?}", made.labels());
         assert_eq!(made.data["spec"]["requirements"], json!([]));
     }
 
     #[test]
     fn claims_of_one_pool_have_the_same_labels_and_name_their_node() {
-        let [first, mut second] = ["i-1-1", "i-2-1"]
-            .map(|name| claim("cloud", name, &spec("m7.large"), &name.into()).expect("a good template"));
+        let [first, mut second] = ["i-1-1", "i-2-1"].map(|name| {
+            build_claim("cloud", name, &spec("m7.large"), &name.into()).expect("a good template")
+        });
         assert_eq!(first.labels(), second.labels());
         assert_eq!(second.annotations()[MACHINE], "i-2-1");
         second.data["status"] = json!({"nodeName": "ip-10-0-0-2"});
-        let joined_as = |claim| machine("cloud", claim, false).expect("ours").expect("readable").joined_as;
+        let joined_as = |claim| to_machine("cloud", claim, false).expect("ours").expect("readable").joined_as;
         assert_eq!((joined_as(&first), joined_as(&second)), (None, Some("ip-10-0-0-2".to_owned())));
     }
 
     #[test]
     fn claims_on_azure_have_the_label_by_which_machines_are_listed() {
-        let class = json!({"group": AZURE, "kind": "AKSNodeClass", "name": "default"});
+        let class = json!({"group": AZURE_GROUP, "kind": "AKSNodeClass", "name": "default"});
         let spec = LaunchSpec { template: json!({"node_class": class}), ..spec("Standard_D4s_v5") };
-        let mut made = [claim("cloud", "i-1-1", &spec, &"i-1.1".into()).expect("a good template")];
-        assert_eq!(unlisted_on_azure(&made), None);
+        let mut made = [build_claim("cloud", "i-1-1", &spec, &"i-1.1".into()).expect("a good template")];
+        assert_eq!(azure_label_warning(&made), None);
         made[0].labels_mut().remove("karpenter.sh/nodepool").expect("it has the label");
-        assert!(unlisted_on_azure(&made).is_some_and(|warning| warning.contains("deletes 1 of")));
+        assert!(azure_label_warning(&made).is_some_and(|warning| warning.contains("deletes 1 of")));
     }
 
     #[test]
     fn without_a_type_the_resources_choose_one() {
-        let made = claim("cloud", "i-1-1", &spec(""), &"i-1.1".into()).expect("a good template");
+        let made = build_claim("cloud", "i-1-1", &spec(""), &"i-1.1".into()).expect("a good template");
         assert_eq!(made.data["spec"]["resources"], json!({"requests": {"cpu": "4"}}));
     }
 }

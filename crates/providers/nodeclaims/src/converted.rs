@@ -1,12 +1,16 @@
-//! Follows the pools that were converted from NodePools: whether Karpenter still runs them, and which nodes have drifted.
+//! Tracks the pools that were converted from Karpenter NodePools.
+//!
+//! Each listing of the provider reads the NodePools. It suspends the pools that Karpenter still scales, marks drifted
+//! machines as outdated, and warns about NodePools that have two autoscalers or none.
 
 use crate::claim::kind;
 use crate::origin::{self, NodePools};
-use crate::renewal::{Drifts, OLDER_THAN_NODE_POOL, drift, is_of_the_cloud};
+use crate::renewal::{Drifts, NODE_POOL_DRIFTED, drift, is_cloud_drift};
 use crate::template::Template;
 use crate::{node_class, node_pool};
 use kube::api::{Api, DynamicObject, ListParams};
 use kube::{Client, ResourceExt};
+use ostler_config::NodePoolOrigin;
 use ostler_kube_client::{Condition, SITE, for_each_object, now, status};
 use ostler_model::kube::{CONVERTED_FROM, NODE_POOL};
 use ostler_model::{Access, PoolName, WorkloadId, counted};
@@ -17,14 +21,15 @@ use std::sync::Arc;
 
 type PoolKey = (WorkloadId, PoolName);
 
+/// The state that the provider keeps about its converted pools between listings.
 #[derive(Default)]
 pub(crate) struct ConvertedPools {
-    /// That of one offering stands for all of its pool.
+    /// The template of each converted pool, taken from one of its offerings.
     templates: Mutex<Arc<BTreeMap<PoolKey, Template>>>,
     drifts: Mutex<BTreeMap<PoolKey, Drifts>>,
-    /// As of the last listing. `None` if they cannot be read.
+    /// The NodePools from the last listing that could read them. `None` before that.
     node_pools: Mutex<Option<NodePools>>,
-    /// A shadow is meant to run beside Karpenter's own scaling.
+    /// In shadow mode, Karpenter is expected to keep scaling its NodePools.
     is_shadow: bool,
 }
 
@@ -33,24 +38,29 @@ impl ConvertedPools {
         Self { is_shadow: access == Access::ReadOnly, ..Self::default() }
     }
 
+    /// Stores the templates of the pools that name a NodePool.
     pub(crate) fn configure(&self, pools: &[ServedPool]) {
-        let converted = pools.iter().filter(|pool| pool.template.get("node_pool").is_some());
-        let by_pool: BTreeMap<PoolKey, _> =
-            converted.map(|one| ((one.workload.clone(), one.pool.presumed_pool().into()), one)).collect();
+        let by_pool: BTreeMap<PoolKey, &ServedPool> = pools
+            .iter()
+            .filter(|served| served.template.get("node_pool").is_some())
+            .map(|served| ((served.workload.clone(), served.pool.presumed_pool().into()), served))
+            .collect();
 
-        // A launch or a check reports an invalid template.
-        let read =
-            by_pool.into_iter().filter_map(|(key, one)| Some((key, Template::read("", &one.template).ok()?)));
-        *self.templates.lock() = Arc::new(read.collect());
+        // An invalid template is skipped here, because launches and checks report it.
+        let templates = by_pool
+            .into_iter()
+            .filter_map(|(key, served)| Some((key, Template::read("", &served.template).ok()?)));
+        *self.templates.lock() = Arc::new(templates.collect());
     }
 
-    pub(crate) fn vet(&self, claim: &mut DynamicObject) {
+    /// Applies [`NodePools::strip_invalid_label`] to a new claim, if the NodePools have been read.
+    pub(crate) fn strip_invalid_label(&self, claim: &mut DynamicObject) {
         if let Some(node_pools) = &*self.node_pools.lock() {
-            node_pools.vet(claim);
+            node_pools.strip_invalid_label(claim);
         }
     }
 
-    /// Tells the planner what [`Self::vet`] does until the next listing.
+    /// The labels that [`Self::strip_invalid_label`] removes until the next listing. The planner must not rely on them.
     pub(crate) fn withheld_labels(&self) -> WithheldLabels {
         let templates = self.templates.lock().clone();
         let Some(node_pools) = &*self.node_pools.lock() else { return WithheldLabels::new() };
@@ -63,26 +73,24 @@ impl ConvertedPools {
             .collect()
     }
 
-    /// Adds what the NodePools and the drift of the claims mean to the listing.
-    pub(crate) async fn review(
+    /// Reads the NodePools, and adds outdated machines, suspended pools and warnings to the listing.
+    pub(crate) async fn update_listing(
         &self,
         client: &Client,
         claims: &[DynamicObject],
         listing: &mut Listing,
     ) -> Result<(), kube::Error> {
         let templates = self.templates.lock().clone();
-        let origins = || {
-            templates.iter().filter_map(|(key, template)| Some((key, template.settings.node_pool.as_ref()?)))
-        };
         let labelled = claims.iter().filter_map(|claim| claim.labels().get(CONVERTED_FROM));
         let with_nodes: BTreeSet<&str> = labelled.map(String::as_str).collect();
         if templates.is_empty() && with_nodes.is_empty() {
             return Ok(());
         }
 
+        // Drift is reported on the claims, so it is handled even if the NodePools cannot be listed.
         let node_pools = NodePools::read(client).await;
         for (key, template) in templates.iter() {
-            self.mark_drifted(client, (key, template), node_pools.as_ref().ok(), claims, listing).await;
+            self.mark_drifted(client, key, template, node_pools.as_ref().ok(), claims, listing).await;
         }
 
         let node_pools = match node_pools {
@@ -97,7 +105,11 @@ impl ConvertedPools {
             Err(error) => return Err(error),
         };
 
-        for (key, origin) in origins() {
+        let origins: Vec<(&PoolKey, &NodePoolOrigin)> = templates
+            .iter()
+            .filter_map(|(key, template)| Some((key, template.settings.node_pool.as_ref()?)))
+            .collect();
+        for &(key, origin) in &origins {
             if runs_static_nodes(client, &node_pools, &origin.name).await? {
                 listing.suspended.insert(key.clone());
                 listing.warnings.push(format!(
@@ -107,33 +119,41 @@ impl ConvertedPools {
             }
         }
 
-        // With a converted file, both autoscalers launch until the first handover, so
-        // that pods get nodes whichever of them the user stops.
-        let converted: BTreeSet<String> = origins().map(|(_, origin)| origin.name.clone()).collect();
-        let is_following = origins().any(|(_, origin)| origin.followed);
-        let has_begun =
-            !self.is_shadow && (is_following || node_pools.among(&converted).any(node_pool::is_handed_over));
-        let karpenters = node_pools
-            .names(|pool| has_begun && !node_pool::is_static(pool) && !node_pool::is_handed_over(pool));
-        let suspended = origins().filter(|(_, origin)| karpenters.contains(&origin.name));
-        listing.suspended.extend(suspended.map(|(key, _)| key.clone()));
+        // Suspend the pools whose NodePool stays with Karpenter. With a converted file, that begins only with the first
+        // handover. Until then both autoscalers launch, so that pods get nodes whichever of them the user stops.
+        let converted: BTreeSet<String> = origins.iter().map(|(_, origin)| origin.name.clone()).collect();
+        let is_following = origins.iter().any(|(_, origin)| origin.followed);
+        let is_exclusive = !self.is_shadow
+            && (is_following || node_pools.with_names(&converted).any(node_pool::is_handed_over));
+        let left_to_karpenter = node_pools
+            .names(|pool| is_exclusive && !node_pool::is_static(pool) && !node_pool::is_handed_over(pool));
+        for &(key, origin) in &origins {
+            if left_to_karpenter.contains(&origin.name) {
+                listing.suspended.insert(key.clone());
+            }
+        }
 
-        let is_scaled =
-            |name: &str| with_nodes.contains(name) || converted.contains(name) && !karpenters.contains(name);
-        listing.warnings.extend(node_pools.rivals(|name| !self.is_shadow && is_scaled(name)));
-        listing.warnings.extend(abandoned_nodes(client, &node_pools).await);
-        listing
-            .warnings
-            .extend(templates.values().filter_map(|template| node_pools.warning(&template.settings)));
+        let is_scaled_by_ostler = |name: &str| {
+            !self.is_shadow
+                && (with_nodes.contains(name)
+                    || converted.contains(name) && !left_to_karpenter.contains(name))
+        };
+        listing.warnings.extend(node_pools.not_stopped_warnings(is_scaled_by_ostler));
+        listing.warnings.extend(unadopted_node_warnings(client, &node_pools).await);
+        for template in templates.values() {
+            listing.warnings.extend(node_pools.change_warning(&template.settings));
+        }
 
         *self.node_pools.lock() = Some(node_pools);
         Ok(())
     }
 
+    /// Marks the drifted machines of one pool as outdated, and warns about drift that a replacement may not fix.
     async fn mark_drifted(
         &self,
         client: &Client,
-        (key, template): (&PoolKey, &Template),
+        key: &PoolKey,
+        template: &Template,
         node_pools: Option<&NodePools>,
         claims: &[DynamicObject],
         listing: &mut Listing,
@@ -141,77 +161,85 @@ impl ConvertedPools {
         let Some(origin) = template.settings.node_pool.as_ref().filter(|origin| origin.renew_drifted) else {
             return;
         };
-        // Adopted nodes have no launch hash, so only Karpenter's drift shows that they are older than the NodePool. If the
-        // NodePool has changed since it was converted, new nodes would have the same drift.
-        let renews_older =
+        let (workload, pool) = key;
+
+        // Adopted nodes have no launch hash, so only Karpenter's drift shows that they are older than the NodePool. If
+        // the NodePool has changed since it was converted, new nodes would have the same drift.
+        let replaces_older_nodes =
             template.replace_outdated && node_pools.is_some_and(|pools| pools.is_unchanged(origin));
-        let heeds = |drift: &Condition| {
-            is_of_the_cloud(drift) || renews_older && drift.reason == OLDER_THAN_NODE_POOL
+        let is_fixable = |drift: &Condition| {
+            is_cloud_drift(drift) || replaces_older_nodes && drift.reason == NODE_POOL_DRIFTED
         };
 
-        let by_name: BTreeMap<String, &DynamicObject> =
+        // Pair each machine of the pool with its claim.
+        let claims_by_name: BTreeMap<String, &DynamicObject> =
             claims.iter().map(|claim| (claim.name_any(), claim)).collect();
-        let members = listing
+        let (claims, machines): (Vec<&DynamicObject>, Vec<_>) = listing
             .instances
             .iter_mut()
-            .filter(|one| one.workload == key.0 && one.pool.presumed_pool() == key.1.as_str());
-        let (claims, machines): (Vec<&DynamicObject>, Vec<_>) =
-            members.filter_map(|one| Some((*by_name.get(one.id.as_str())?, one))).unzip();
+            .filter(|machine| machine.workload == *workload && machine.pool.presumed_pool() == pool.as_str())
+            .filter_map(|machine| Some((*claims_by_name.get(machine.id.as_str())?, machine)))
+            .unzip();
 
-        let has_drift = claims.iter().filter_map(|claim| drift(claim)).any(|drift| heeds(&drift));
-        let class =
+        // Reading the node class costs API calls, and is only needed while a claim is drifted.
+        let has_drift = claims.iter().filter_map(|claim| drift(claim)).any(|drift| is_fixable(&drift));
+        let class_version =
             if has_drift { node_class::version(client, &template.settings.node_class).await } else { None };
 
-        let mut all = self.drifts.lock();
-        let drifts = all.entry(key.clone()).or_default();
-        drifts.follow(&claims, heeds, class, now());
+        let mut drifts_by_pool = self.drifts.lock();
+        let drifts = drifts_by_pool.entry(key.clone()).or_default();
+        drifts.update(&claims, is_fixable, class_version, now());
 
-        let mut unheeded = BTreeSet::new();
+        let mut ignored_reasons = BTreeSet::new();
         for (claim, machine) in claims.into_iter().zip(machines) {
-            match drifts.why_outdated(claim).or_else(|| origin::why_outdated(origin, claim)) {
-                None => unheeded.extend(drift(claim).map(|drift| drift.reason)),
-                why => machine.outdated = why,
+            if let Some(why) = drifts.why_outdated(claim).or_else(|| origin::why_outdated(origin, claim)) {
+                machine.outdated = Some(why);
+            } else if let Some(drift) = drift(claim) {
+                ignored_reasons.insert(drift.reason);
             }
         }
-
-        let warning = |reason| {
-            format!(
-                "pool {}: nodes with {reason} are not renewed, because new ones may have it too [OSTLER-P629]",
-                key.1
-            )
-        };
-        listing.warnings.extend(unheeded.into_iter().map(warning));
+        for reason in ignored_reasons {
+            listing.warnings.push(format!(
+                "pool {pool}: nodes with {reason} are not renewed, because new ones may have it too [OSTLER-P629]"
+            ));
+        }
     }
 }
 
-/// A warning for each stopped NodePool that has nodes which Ostler has not adopted. A failed list only delays it.
-async fn abandoned_nodes(client: &Client, node_pools: &NodePools) -> Vec<String> {
-    let mut by_pool: BTreeMap<String, Vec<String>> =
+/// A warning for each stopped NodePool that has nodes which Ostler has not adopted.
+async fn unadopted_node_warnings(client: &Client, node_pools: &NodePools) -> Vec<String> {
+    let mut claims_by_pool: BTreeMap<String, Vec<String>> =
         node_pools.names(node_pool::is_stopped).into_iter().map(|name| (name, Vec::new())).collect();
-    if by_pool.is_empty() {
+    if claims_by_pool.is_empty() {
         return Vec::new();
     }
 
-    let theirs = ListParams::default().labels(&format!("{NODE_POOL},!{SITE}"));
-    let _ = for_each_object(&Api::all_with(client.clone(), &kind()), theirs, |claim: DynamicObject| {
-        let names = claim.labels().get(NODE_POOL).and_then(|pool| by_pool.get_mut(pool));
-        if let Some(names) = names.filter(|_| claim.metadata.deletion_timestamp.is_none()) {
+    // An error is ignored, because it only delays the warnings until the next listing.
+    let unadopted = ListParams::default().labels(&format!("{NODE_POOL},!{SITE}"));
+    let _ = for_each_object(&Api::all_with(client.clone(), &kind()), unadopted, |claim: DynamicObject| {
+        if claim.metadata.deletion_timestamp.is_none()
+            && let Some(pool) = claim.labels().get(NODE_POOL)
+            && let Some(names) = claims_by_pool.get_mut(pool)
+        {
             names.push(claim.name_any());
         }
     })
     .await;
 
-    let warning = |(pool, claims): (&String, &Vec<String>)| {
-        Some(format!(
+    let mut warnings = Vec::new();
+    for (pool, claims) in &claims_by_pool {
+        let Some(example) = claims.first() else { continue };
+        warnings.push(format!(
             "NodePool {pool} is stopped, so no autoscaler removes the {} that Ostler has not adopted, such as nodeclaim/{}. Run \
              `ostler handover --from-karpenter --in-place {pool}` [OSTLER-P638]",
             counted(claims.len(), "node"),
-            claims.first()?
-        ))
-    };
-    by_pool.iter().filter_map(warning).collect()
+            example
+        ));
+    }
+    warnings
 }
 
+/// Whether the named NodePool is static, is not stopped, and is being managed by Karpenter.
 async fn runs_static_nodes(client: &Client, node_pools: &NodePools, name: &str) -> Result<bool, kube::Error> {
     let Some(pool) =
         node_pools.get(name).filter(|pool| node_pool::is_static(pool) && !node_pool::is_stopped(pool))
@@ -219,12 +247,13 @@ async fn runs_static_nodes(client: &Client, node_pools: &NodePools, name: &str) 
         return Ok(false);
     };
 
-    // Karpenter reports the size of each NodePool that it looks after, also while that is zero.
+    // Karpenter reports the node count of each NodePool that it manages, even if the count is zero.
     if !pool["status"]["resources"]["nodes"].is_null() {
         return Ok(true);
     }
 
-    let theirs = ListParams::default().labels(&format!("{NODE_POOL}={name}"));
-    let claims = Api::<DynamicObject>::all_with(client.clone(), &kind()).list(&theirs).await?;
+    // Without a node count, look for a claim of the NodePool that is not Ostler's.
+    let in_node_pool = ListParams::default().labels(&format!("{NODE_POOL}={name}"));
+    let claims = Api::<DynamicObject>::all_with(client.clone(), &kind()).list(&in_node_pool).await?;
     Ok(claims.iter().any(|claim| !claim.labels().contains_key(SITE)))
 }

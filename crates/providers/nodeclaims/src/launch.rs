@@ -1,4 +1,5 @@
-//! What becomes of a new claim. Karpenter launches it, or deletes it and says why in an event.
+//! Waits for the outcome of a new NodeClaim. Karpenter either launches the claim, or deletes it and records the reason
+//! in a Kubernetes event.
 
 use crate::claim::is_launched;
 use kube::api::DynamicObject;
@@ -8,87 +9,96 @@ use ostler_model::{FailureClass, Labels, Scope};
 use ostler_provider::LaunchSpec;
 use std::time::{Duration, Instant};
 
-/// Between two looks at a claim.
-const PAUSE: Duration = Duration::from_millis(250);
-/// The event may come after the claim is gone.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How long to wait for Karpenter's event, which may arrive after the claim has been deleted.
 const EVENT_DELAY: Duration = Duration::from_secs(3);
 
+/// The state of a new claim when [`wait_for_launch`] returns.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Launched,
+    /// Karpenter has deleted the claim. The string is the message of its event.
     Refused(FailureClass, String),
     /// Karpenter has deleted the claim without an event, as it does when the node class is not ready.
     Deleted,
-    /// Karpenter still tries. It may have said what the trouble is.
+    /// Karpenter is still trying. The string is the message of the `Launched` condition, and may be empty.
     Waiting(String),
 }
 
-/// Follows a claim for at most `patience`.
-pub(crate) async fn follow(
+/// Polls a claim until it is launched or deleted, or until `timeout` has passed.
+pub(crate) async fn wait_for_launch(
     claims: &Machines,
     name: &str,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Outcome, kube::Error> {
-    let deadline = Instant::now() + patience;
-    let mut last: Option<DynamicObject> = None;
+    let deadline = Instant::now() + timeout;
+    let mut last_seen: Option<DynamicObject> = None;
     loop {
         match claims.get(name).await? {
             Some(claim) if is_launched(&claim) => return Ok(Outcome::Launched),
-            Some(claim) if claim.metadata.deletion_timestamp.is_none() => last = Some(claim),
-            gone => {
-                // It was launched, and Ostler has ended it.
+            Some(claim) if claim.metadata.deletion_timestamp.is_none() => last_seen = Some(claim),
+            deleted => {
+                // If Ostler deleted the claim itself, the machine was launched and then terminated.
                 if claims.was_deleted(name).await? {
                     return Ok(Outcome::Launched);
                 }
-                let refusal = match gone.or(last) {
-                    Some(claim) => why(claims, &claim).await?,
+                let refusal = match deleted.or(last_seen) {
+                    Some(claim) => wait_for_refusal(claims, &claim).await?,
                     None => None,
                 };
-                // As long as the claim is there, the launch cannot be repeated.
+
+                // The launch cannot be retried while the deleted claim still exists.
                 while claims.was_created(name).await? && Instant::now() < deadline {
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(POLL_INTERVAL).await;
                 }
-                return Ok(
-                    refusal.map_or(Outcome::Deleted, |(class, reason)| Outcome::Refused(class, reason))
-                );
+                return Ok(match refusal {
+                    Some((class, message)) => Outcome::Refused(class, message),
+                    None => Outcome::Deleted,
+                });
             }
         }
+
         if Instant::now() >= deadline {
-            let trouble = last.as_ref().and_then(|claim| condition(claim, "Launched"));
-            return Ok(Outcome::Waiting(trouble.map(|trouble| trouble.message).unwrap_or_default()));
+            let launched = last_seen.as_ref().and_then(|claim| condition(claim, "Launched"));
+            return Ok(Outcome::Waiting(launched.map(|condition| condition.message).unwrap_or_default()));
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Why Karpenter has deleted a claim.
-async fn why(
+/// Waits for the event that explains why Karpenter deleted a claim. `None` if none arrives within [`EVENT_DELAY`].
+async fn wait_for_refusal(
     claims: &Machines,
     claim: &DynamicObject,
 ) -> Result<Option<(FailureClass, String)>, kube::Error> {
     let deadline = Instant::now() + EVENT_DELAY;
     loop {
         let events = claims.events(claim).await?;
-        if let Some(refusal) = events.iter().find_map(|(reason, message)| refusal(reason, message)) {
+        if let Some(refusal) = events.iter().find_map(|(reason, message)| parse_refusal(reason, message)) {
             return Ok(Some(refusal));
         }
         if Instant::now() >= deadline {
             return Ok(None);
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// What else a refusal covers. Karpenter also reports a lack of capacity if a claim does not suit its node class, so only a
-/// quota says something about other offerings.
-pub(crate) fn scope(class: FailureClass, spec: &LaunchSpec) -> Option<Scope> {
+/// The other offerings that would fail for the same reason, or `None` if that is not known.
+///
+/// Only an exceeded quota has a known scope. Karpenter also reports insufficient capacity when a claim does not suit
+/// its node class, so that error says nothing about other offerings.
+pub(crate) fn failure_scope(class: FailureClass, spec: &LaunchSpec) -> Option<Scope> {
     let capacity_type = spec.labels.get(CAPACITY_TYPE)?;
+    if class != FailureClass::Quota || spec.instance_type.is_empty() {
+        return None;
+    }
     let labels = Labels::from_iter([(CAPACITY_TYPE.into(), capacity_type.clone())]);
-    let is_known = class == FailureClass::Quota && !spec.instance_type.is_empty();
-    is_known.then(|| quota_scope(&spec.instance_type, &spec.resources, labels))
+    Some(quota_scope(&spec.instance_type, &spec.resources, labels))
 }
 
-fn refusal(reason: &str, message: &str) -> Option<(FailureClass, String)> {
+/// Classifies an event of a claim by its reason and message. `None` if the event does not report a failed launch.
+fn parse_refusal(reason: &str, message: &str) -> Option<(FailureClass, String)> {
     let quota_words = ["LimitExceeded", "MaxSpotInstanceCountExceeded", "QuotaExceeded", "quota"];
     let class = match reason {
         "InsufficientCapacityError" if quota_words.iter().any(|word| message.contains(word)) => {

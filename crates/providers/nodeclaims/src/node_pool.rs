@@ -1,4 +1,8 @@
-//! Reads NodePools, also stopped ones. A stopped NodePool keeps its own limits and budgets in annotations.
+//! Reads the settings of a Karpenter NodePool, and builds the patch that stops one.
+//!
+//! A handover stops a NodePool by setting a limit and its disruption budget to zero, so that Karpenter neither launches
+//! nor removes its nodes. The user's original limits and budgets are saved as JSON in annotations. In this module,
+//! `pool` is always a NodePool as JSON.
 
 pub mod budgets;
 
@@ -13,11 +17,13 @@ use ostler_model::kube::quantity::quantity;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
+/// The annotation with the original limits of a stopped NodePool.
 pub const LIMITS: &str = "ostler.dev/limits";
-/// Most limits stand in the spec as well as in [`LIMITS`]. This copy of the spec shows which of the two was edited.
+/// The annotation with the limits that the handover left in the spec. Those limits are also in [`LIMITS`], and this
+/// copy shows which of the two places was edited later.
 pub const LIMITS_AT_HANDOVER: &str = "ostler.dev/limits-at-handover";
 pub const DO_NOT_REPAIR: &str = "karpenter.sh/do-not-repair";
-/// Karpenter calls a claim drifted if it has other values of these annotations than its NodePool.
+/// Karpenter reports a claim as drifted if this annotation, or [`HASH_VERSION`], differs from that of its NodePool.
 pub const HASH: &str = "karpenter.sh/nodepool-hash";
 pub const HASH_VERSION: &str = "karpenter.sh/nodepool-hash-version";
 pub const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
@@ -26,39 +32,41 @@ pub fn api(client: kube::Client) -> Api<DynamicObject> {
     Api::all_with(client, &ApiResource::from_gvk(&GroupVersionKind::gvk("karpenter.sh", "v1", "NodePool")))
 }
 
-/// The JSON in an annotation; `None` if the annotation is missing.
-fn saved<T: DeserializeOwned>(pool: &Value, annotation: &str) -> Result<Option<T>, String> {
+/// Parses the JSON in an annotation. `None` if the annotation is missing.
+fn parse_annotation<T: DeserializeOwned>(pool: &Value, annotation: &str) -> Result<Option<T>, String> {
     let text = pool["metadata"]["annotations"][annotation].as_str();
     let parsed = text.map(serde_json::from_str).transpose();
     parsed.map_err(|error| format!("its annotation {annotation} is invalid ({error}). Correct it"))
 }
 
-/// The manifest of the last `kubectl apply`, unless that had the zeros too.
+/// The manifest of the last `kubectl apply`. `None` if there is none, or if its limit was already zero.
 fn last_applied(pool: &Value) -> Option<Value> {
-    saved(pool, LAST_APPLIED).ok().flatten().filter(|manifest| !launches_nothing(manifest))
+    parse_annotation(pool, LAST_APPLIED).ok().flatten().filter(|manifest| !launches_nothing(manifest))
 }
 
-/// The limit that stops it. A static NodePool accepts only a limit on nodes.
+/// The resource whose limit is set to zero to stop the NodePool. A static NodePool accepts only a limit on nodes.
 fn stopping_limit(pool: &Value) -> &'static str {
     if is_static(pool) { "nodes" } else { "cpu" }
 }
 
+/// Whether the NodePool has a fixed number of `replicas`, instead of scaling with pending pods.
 pub fn is_static(pool: &Value) -> bool {
     !pool["spec"]["replicas"].is_null()
 }
 
-/// Whether Karpenter neither launches nor disrupts its nodes. The NodePool may also have been stopped by hand.
+/// Whether Karpenter neither launches nor disrupts the NodePool's nodes. A user may also have stopped it by hand.
 pub fn is_stopped(pool: &Value) -> bool {
     launches_nothing(pool) && budgets::block_all(&budgets::in_spec(pool))
 }
 
-/// Whether Karpenter's limit allows no node.
+/// Whether the NodePool's limit is zero.
 pub fn launches_nothing(pool: &Value) -> bool {
     let key = stopping_limit(pool);
     quantity(key, &text(&pool["spec"]["limits"][key])) == Ok(0.0)
 }
 
-/// Whether it is Ostler's to scale. It stays so if GitOps resets its spec, until the way back removes the annotations.
+/// Whether Ostler is responsible for scaling the NodePool. This stays true if GitOps resets the spec, until a handover
+/// to Karpenter removes the annotations.
 pub fn is_handed_over(pool: &Value) -> bool {
     has_annotation(pool, LIMITS) || is_stopped(pool)
 }
@@ -67,45 +75,62 @@ pub fn has_annotation(pool: &Value, annotation: &str) -> bool {
     !pool["metadata"]["annotations"][annotation].is_null()
 }
 
-/// Why a claim with this node class must not have the NodePool's name. A static NodePool deletes claims beyond its
-/// replicas, and drift is judged by the NodePool's class.
+/// Why a claim with this node class cannot belong to the NodePool, as a phrase that follows the NodePool's name.
+/// `None` if it can.
+///
+/// A static NodePool deletes claims beyond its replicas, and Karpenter judges drift by the NodePool's node class.
 pub fn objection(pool: Option<&Value>, class: &Value) -> Option<&'static str> {
     match pool {
         None => Some("does not exist"),
         Some(pool) if !pool["metadata"]["deletionTimestamp"].is_null() => Some("is being deleted"),
         Some(pool) if is_static(pool) => Some("is static"),
         Some(pool) => {
-            let own = &pool["spec"]["template"]["spec"]["nodeClassRef"];
-            let differs = ["group", "kind", "name"].into_iter().any(|key| own[key] != class[key]);
+            let pool_class = &pool["spec"]["template"]["spec"]["nodeClassRef"];
+            let differs = ["group", "kind", "name"].into_iter().any(|key| pool_class[key] != class[key]);
             differs.then_some("has another node class")
         }
     }
 }
 
+/// The `ownerReferences` that Karpenter gives to the claims of this NodePool.
 pub fn owner_references(pool: &Value) -> Value {
-    let (name, uid) = (&pool["metadata"]["name"], &pool["metadata"]["uid"]);
+    let name = &pool["metadata"]["name"];
+    let uid = &pool["metadata"]["uid"];
     json!([{"apiVersion": "karpenter.sh/v1", "kind": "NodePool", "name": name, "uid": uid, "blockOwnerDeletion": true}])
 }
 
-/// Its own limits, never the zero that stops it. What someone has changed since it was stopped counts as its own.
+/// The limits that the user has set, without the zero that stops the NodePool. Edits since the handover are included,
+/// whether they were made in the spec or in the annotation.
 ///
 /// # Errors
-/// They are not known. The text says why, and what to do.
+/// The original limits are not known. The message says why, and what to do.
 pub fn limits(pool: &Value) -> Result<Map<String, Value>, String> {
-    let (mut limits, stopping) = (limits_in_spec(pool), stopping_limit(pool));
-    let saved_limits = match saved::<Map<String, Value>>(pool, LIMITS)? {
-        Some(saved) => saved,
+    let mut limits = limits_in_spec(pool);
+    let stopping_key = stopping_limit(pool);
+    let saved_limits = match parse_annotation::<Map<String, Value>>(pool, LIMITS)? {
+        Some(saved_limits) => saved_limits,
         None if !is_stopped(pool) => return Ok(limits),
-        None => limits_in_spec(&last_applied(pool).ok_or_else(|| unsaved("limits", LIMITS))?),
+        None => limits_in_spec(&last_applied(pool).ok_or_else(|| not_saved_error("limits", LIMITS))?),
     };
 
-    // Without the copy, a limit that stands in both places is taken from the spec, as earlier releases did.
-    let in_both = || saved_limits.clone().into_iter().filter(|(key, _)| limits.contains_key(key)).collect();
-    let unedited: Map<String, Value> = saved(pool, LIMITS_AT_HANDOVER).ok().flatten().unwrap_or_else(in_both);
-    let is_edited = |key: &&String| *key != stopping && saved_limits.get(*key) != unedited.get(*key);
-    let edited = saved_limits.keys().chain(unedited.keys()).filter(is_edited).map(String::as_str);
+    // Earlier releases wrote no `LIMITS_AT_HANDOVER`. Then a limit that is in both places is taken from the spec.
+    let at_handover: Map<String, Value> = match parse_annotation(pool, LIMITS_AT_HANDOVER) {
+        Ok(Some(at_handover)) => at_handover,
+        _ => saved_limits.clone().into_iter().filter(|(key, _)| limits.contains_key(key)).collect(),
+    };
 
-    for key in edited.chain(launches_nothing(pool).then_some(stopping)) {
+    // The annotation overrides the spec for the limits that were edited there, and for the limit that is zero.
+    let mut overridden: Vec<&str> = saved_limits
+        .keys()
+        .chain(at_handover.keys())
+        .map(String::as_str)
+        .filter(|&key| key != stopping_key && saved_limits.get(key) != at_handover.get(key))
+        .collect();
+    if launches_nothing(pool) {
+        overridden.push(stopping_key);
+    }
+
+    for key in overridden {
         let Some(limit) = saved_limits.get(key) else {
             limits.remove(key);
             continue;
@@ -116,7 +141,7 @@ pub fn limits(pool: &Value) -> Result<Map<String, Value>, String> {
     Ok(limits)
 }
 
-/// Its limits as far as they are known: without the one that stops it, if that was not saved.
+/// Like [`limits`], but falls back to the limits in the spec, without the zero that stops the NodePool.
 pub fn known_limits(pool: &Value) -> Map<String, Value> {
     limits(pool).unwrap_or_else(|_| {
         let mut limits = limits_in_spec(pool);
@@ -129,53 +154,56 @@ pub fn limits_in_spec(pool: &Value) -> Map<String, Value> {
     pool["spec"]["limits"].as_object().cloned().unwrap_or_default()
 }
 
-fn unsaved(what: &str, annotation: &str) -> String {
+/// The error message for original limits or budgets that were not saved.
+fn not_saved_error(what: &str, annotation: &str) -> String {
     format!("it was stopped without saving its {what}. Write them as JSON into its annotation {annotation}")
 }
 
-/// Why its own limits or budgets are not known.
+/// Why the NodePool's original limits or budgets are not known. `None` if both are known.
 pub fn unknown_settings(pool: &Value) -> Option<String> {
     limits(pool).err().or_else(|| budgets(pool).err())
 }
 
-/// Whether a handover has saved its settings, and its budgets can no longer be read from them.
+/// Whether a handover has annotated the NodePool, but its original budgets cannot be recovered.
 pub fn has_lost_budgets(pool: &Value) -> bool {
     (has_annotation(pool, LIMITS) || has_annotation(pool, BUDGETS)) && budgets(pool).is_err()
 }
 
-/// Whether it has a budget of no nodes for this reason at all times. Budgets that are not known forbid everything.
+/// Whether the user's budgets always forbid disruptions for a reason such as `Drifted`. Unknown budgets forbid all.
 pub fn forbids(pool: &Value, reason: &str) -> bool {
-    budgets(pool).ok().is_none_or(|own| budgets::block(&own, reason))
+    budgets(pool).ok().is_none_or(|original| budgets::block(&original, reason))
 }
 
-/// Whether Karpenter never removes its nodes, even empty ones.
+/// Whether the user's settings keep Karpenter from removing the NodePool's nodes, even empty ones.
 pub fn keeps_nodes(pool: &Value) -> bool {
     pool["spec"]["disruption"]["consolidateAfter"] == "Never" && !is_static(pool)
-        || marks_nodes(pool, DO_NOT_DISRUPT)
+        || annotates_nodes(pool, DO_NOT_DISRUPT)
         || forbids(pool, "Empty")
 }
 
-/// Whether Karpenter never replaces its unhealthy nodes.
+/// Whether the user's settings keep Karpenter from replacing the NodePool's unhealthy nodes.
 pub fn forbids_repair(pool: &Value) -> bool {
-    marks_nodes(pool, DO_NOT_REPAIR) || forbids(pool, "Unhealthy")
+    annotates_nodes(pool, DO_NOT_REPAIR) || forbids(pool, "Unhealthy")
 }
 
-pub fn marks_nodes(pool: &Value, annotation: &str) -> bool {
+/// Whether the NodePool's template sets this annotation to `true` on all of its nodes.
+pub fn annotates_nodes(pool: &Value, annotation: &str) -> bool {
     text(&pool["spec"]["template"]["metadata"]["annotations"][annotation]) == "true"
 }
 
-/// What the NodePool's manifest needs so that a GitOps controller leaves it stopped. It is a merge patch, and applying it
-/// twice saves the same. Settings that are not known are not saved, so a damaged annotation stays for its author to correct.
-pub fn patch_for_git(pool: &Value) -> Value {
+/// The merge patch that stops the NodePool and saves its original settings. GitOps users add it to their manifest.
+///
+/// The patch is idempotent. Unknown settings are not saved, so a damaged annotation stays for its author to correct.
+pub fn stop_patch(pool: &Value) -> Value {
     let mut patch = json!({"spec": spec(json!({(stopping_limit(pool)): "0"}), budgets::stopping())});
-    for (annotation, own) in [(LIMITS, limits(pool).map(Value::from)), (BUDGETS, budgets(pool))] {
-        if let Ok(own) = own {
-            patch["metadata"]["annotations"][annotation] = own.to_string().into();
-        }
+    if let Ok(limits) = limits(pool) {
+        patch["metadata"]["annotations"][LIMITS] = Value::from(limits).to_string().into();
     }
-
-    if let Some(own) = budgets(pool).ok().filter(budgets::look_like_defaulted_zero) {
-        patch["metadata"]["annotations"][BUDGETS_AT_HANDOVER] = own.to_string().into();
+    if let Ok(budgets) = budgets(pool) {
+        patch["metadata"]["annotations"][BUDGETS] = budgets.to_string().into();
+        if budgets::look_like_defaulted_zero(&budgets) {
+            patch["metadata"]["annotations"][BUDGETS_AT_HANDOVER] = budgets.to_string().into();
+        }
     }
     if let Some(others) = other_limits(pool).filter(|others| !others.is_empty()) {
         patch["metadata"]["annotations"][LIMITS_AT_HANDOVER] = Value::from(others).to_string().into();
@@ -183,13 +211,14 @@ pub fn patch_for_git(pool: &Value) -> Value {
     patch
 }
 
-/// The limits that stay in the spec of a stopped NodePool. `None` if its own limits are not known.
+/// The limits that stay unchanged in the spec when the NodePool is stopped. `None` if [`limits`] fails.
 pub fn other_limits(pool: &Value) -> Option<Map<String, Value>> {
     let mut others = limits_in_spec(pool);
     others.remove(stopping_limit(pool));
     limits(pool).is_ok().then_some(others)
 }
 
+/// The part of a NodePool's `spec` that a handover changes.
 pub fn spec(limits: Value, budgets: Value) -> Value {
     json!({"limits": limits, "disruption": {"budgets": budgets}})
 }

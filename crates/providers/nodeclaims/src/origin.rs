@@ -1,7 +1,10 @@
-//! The NodePools from which pools were converted. Ostler's claims carry their names, so that pods can select them and
-//! Karpenter reports their drift.
+//! Compares Ostler's pools with the Karpenter NodePools from which they were converted (their origins).
+//!
+//! Ostler's claims carry the NodePool's name in the label `karpenter.sh/nodepool`, so that pods can select it and
+//! Karpenter reports drift. This module decides when a claim must not have that label, and writes the warnings about
+//! NodePools that have changed or are not stopped.
 
-use crate::claim::AZURE;
+use crate::claim::AZURE_GROUP;
 use crate::node_pool::{self, HASH, HASH_VERSION};
 use crate::renewal::drift;
 use kube::ResourceExt;
@@ -14,19 +17,22 @@ use ostler_model::{Labels, Millis};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-const DRIFT_OF_AN_EDIT: [&str; 2] = ["NodePoolDrifted", "RequirementsDrifted"];
-/// A launch that was planned with the earlier settings has its claim by then, also by the clock of the API server.
+/// The reasons of the `Drifted` condition that an edit of the NodePool causes.
+const EDIT_DRIFT_REASONS: [&str; 2] = ["NodePoolDrifted", "RequirementsDrifted"];
+/// A launch that was planned before a NodePool changed has created its claim within this time, allowing for the clock
+/// skew of the API server.
 const LAUNCHED_WITHIN: Millis = Millis::secs(30);
 
-/// Why a claim of a followed pool is due for renewal. Only those from before the NodePool's last change are, so the
-/// renewals end even if new nodes drift too.
+/// Why a claim of a followed pool must be replaced after an edit of its NodePool, or `None` if it need not be.
+///
+/// Only claims from before the last edit are replaced, so that replacements end even if new nodes drift too.
 pub(crate) fn why_outdated(origin: &NodePoolOrigin, claim: &DynamicObject) -> Option<String> {
     let changed_at = timestamp(origin.changed_at.as_ref()?.parse().ok()?);
-    let reason = drift(claim).filter(|drift| DRIFT_OF_AN_EDIT.contains(&&*drift.reason))?.reason;
+    let reason = drift(claim).filter(|drift| EDIT_DRIFT_REASONS.contains(&&*drift.reason))?.reason;
     (created_at(claim)? < changed_at + LAUNCHED_WITHIN).then(|| format!("Karpenter reports {reason}"))
 }
 
-/// Whether the NodePool has changed since it was converted.
+/// Whether the NodePool's hash has changed since it was converted. Hashes of different versions are not compared.
 fn has_changed(origin: &NodePoolOrigin, pool: &Value) -> bool {
     let annotation = |key: &str| pool["metadata"]["annotations"][key].as_str();
     origin.hash.is_some()
@@ -34,6 +40,7 @@ fn has_changed(origin: &NodePoolOrigin, pool: &Value) -> bool {
         && origin.hash.as_deref() != annotation(HASH)
 }
 
+/// All NodePools of a cluster, as JSON.
 #[derive(Debug)]
 pub struct NodePools(pub Vec<Value>);
 
@@ -47,11 +54,12 @@ impl NodePools {
         self.0.iter().find(|pool| name(pool) == wanted)
     }
 
+    /// The names of the NodePools that satisfy a predicate.
     pub fn names(&self, is_wanted: impl Fn(&Value) -> bool) -> BTreeSet<String> {
         self.0.iter().filter(|pool| is_wanted(pool)).map(|pool| name(pool).to_owned()).collect()
     }
 
-    pub fn among(&self, names: &BTreeSet<String>) -> impl Iterator<Item = &Value> {
+    pub fn with_names(&self, names: &BTreeSet<String>) -> impl Iterator<Item = &Value> {
         self.0.iter().filter(|pool| names.contains(name(pool)))
     }
 
@@ -60,35 +68,39 @@ impl NodePools {
         self.get(&origin.name).is_some_and(|pool| !has_changed(origin, pool))
     }
 
-    /// The label that [`Self::vet`] will take off the claims of this template.
+    /// The label that [`Self::strip_invalid_label`] will remove from the claims of this template, if any.
     pub(crate) fn withheld_label(&self, template: &NodeClaimsTemplate) -> Option<Labels> {
         let name = template.node_pool.as_ref().filter(|origin| !origin.followed)?.name.as_str();
         node_pool::objection(self.get(name), &json!(template.node_class))?;
         Some([(NODE_POOL.into(), name.into())].into())
     }
 
-    /// Takes the NodePool's name off a new claim that must not have it.
-    pub(crate) fn vet(&self, claim: &mut DynamicObject) {
+    /// Removes the NodePool label and requirement from a new claim that [cannot belong](node_pool::membership_blocker)
+    /// to that NodePool.
+    pub(crate) fn strip_invalid_label(&self, claim: &mut DynamicObject) {
         let Some(name) = claim.labels().get(NODE_POOL) else { return };
         let class = &claim.data["spec"]["nodeClassRef"];
         if node_pool::objection(self.get(name), class).is_none() {
             return;
         }
 
-        if class["group"] == AZURE {
+        // Karpenter's Azure provider lists only machines that have the label, so there it stays with an empty value.
+        if class["group"] == AZURE_GROUP {
             claim.labels_mut().insert(NODE_POOL.to_owned(), String::new());
         } else {
             claim.labels_mut().remove(NODE_POOL);
         }
         if let Some(requirements) = claim.data["spec"]["requirements"].as_array_mut() {
-            requirements.retain(|one| one["key"] != NODE_POOL);
+            requirements.retain(|requirement| requirement["key"] != NODE_POOL);
         }
     }
 
-    /// What has become of the NodePool since it was converted.
-    pub(crate) fn warning(&self, template: &NodeClaimsTemplate) -> Option<String> {
+    /// A warning if the template's NodePool was deleted or changed after the conversion. Followed and static NodePools
+    /// get none.
+    pub(crate) fn change_warning(&self, template: &NodeClaimsTemplate) -> Option<String> {
         let origin = template.node_pool.as_ref().filter(|origin| !origin.followed)?;
-        let (name, pool) = (&origin.name, self.get(&origin.name));
+        let name = &origin.name;
+        let pool = self.get(name);
         if pool.is_some_and(node_pool::is_static) {
             return None;
         }
@@ -104,25 +116,28 @@ impl NodePools {
         })
     }
 
-    /// A warning for each NodePool that should be stopped, because Ostler scales it or has stopped it before.
-    pub(crate) fn rivals(&self, is_converted: impl Fn(&str) -> bool) -> Vec<String> {
-        let should_rest = |pool: &&Value| {
-            is_converted(name(pool)) && !node_pool::is_static(pool) || node_pool::is_handed_over(pool)
-        };
-        let warning = |pool: &Value| {
-            format!(
-                "NodePool {0} is not stopped, so Karpenter scales it too. Run `ostler handover --from-karpenter --in-place {0}`. If \
-                 GitOps manages it, then add this to its manifest: {1} [OSTLER-P627]",
-                name(pool),
-                node_pool::patch_for_git(pool)
-            )
-        };
-        self.0.iter().filter(should_rest).filter(|pool| !node_pool::is_stopped(pool)).map(warning).collect()
+    /// A warning for each NodePool that Karpenter still scales, although Ostler scales it too or has stopped it before.
+    pub(crate) fn not_stopped_warnings(&self, is_scaled_by_ostler: impl Fn(&str) -> bool) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for pool in &self.0 {
+            let should_be_stopped = is_scaled_by_ostler(name(pool)) && !node_pool::is_static(pool)
+                || node_pool::is_handed_over(pool);
+            if should_be_stopped && !node_pool::is_stopped(pool) {
+                warnings.push(format!(
+                    "NodePool {0} is not stopped, so Karpenter scales it too. Run `ostler handover --from-karpenter --in-place {0}`. If \
+                     GitOps manages it, then add this to its manifest: {1} [OSTLER-P627]",
+                    name(pool),
+                    node_pool::stop_patch(pool)
+                ));
+            }
+        }
+        warnings
     }
 }
 
-/// These are the hashes that were converted, so that a later change of the NodePool is not hidden.
-pub(crate) fn hashes(origin: &NodePoolOrigin) -> impl Iterator<Item = (String, String)> {
+/// The hash annotations of a new claim. They have the values from the time of the conversion, so that Karpenter reports
+/// a later change of the NodePool as drift.
+pub(crate) fn hash_annotations(origin: &NodePoolOrigin) -> impl Iterator<Item = (String, String)> {
     let all = [(HASH, &origin.hash), (HASH_VERSION, &origin.hash_version)];
     all.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value.clone()?)))
 }

@@ -1,8 +1,10 @@
-//! The provider contract on top of NodeClaims.
+//! Implements [`Provider`] by creating, listing and deleting Karpenter NodeClaims. Each claim is one machine.
 
-use crate::claim::{claim, is_launched, is_waiting, kind, machine, open_launch, unlisted_on_azure};
+use crate::claim::{
+    azure_label_warning, build_claim, is_launched, is_waiting, kind, open_launch, to_machine,
+};
 use crate::converted::ConvertedPools;
-use crate::launch::{Outcome, follow, scope};
+use crate::launch::{Outcome, failure_scope, wait_for_launch};
 use crate::template::Template;
 use async_trait::async_trait;
 use kube::api::{Api, DynamicObject};
@@ -18,23 +20,28 @@ use ostler_provider::{
 use std::fmt;
 use std::time::Duration;
 
-/// Karpenter itself deletes a claim that it has not launched after five minutes, and the reason with it.
+/// How long Karpenter may take to launch a claim before Ostler deletes it. After five minutes Karpenter would delete
+/// the claim itself, and the reason for the delay would be lost.
 const GIVE_UP_AFTER: Millis = Millis::secs(240);
-/// No launch waits for a claim of this age any more. It can still become a machine, so it is listed as one.
+/// The age at which no launch call waits for an unlaunched claim any more. Karpenter may still launch the claim, so
+/// it is listed as a machine from then on.
 const ABANDONED_AFTER: Millis = Millis::secs(360);
-/// Karpenter normally launches a claim within seconds.
+/// The age at which an unlaunched claim causes a warning. Karpenter normally launches a claim within seconds.
 const WARN_AFTER: Millis = Millis::secs(60);
-/// How long one call waits for Karpenter to launch a machine. It is shorter than the default of `deadlines.launch`, and
-/// the call is repeated.
-const PATIENCE: Duration = Duration::from_secs(45);
+/// How long one launch call waits for Karpenter. This is shorter than the default of `deadlines.launch`, and the call
+/// is retried.
+const LAUNCH_WAIT: Duration = Duration::from_secs(45);
 
-/// Nodes that Karpenter launches.
+/// A provider that launches machines through Karpenter.
 pub struct NodeClaimsProvider {
     config: NodeClaimsConfig,
     client: kube::Client,
+    /// The API for the NodeClaims of this provider's site.
     claims: Machines,
-    converted: ConvertedPools,
-    patience: Duration,
+    converted_pools: ConvertedPools,
+    /// [`LAUNCH_WAIT`], unless overridden.
+    launch_wait: Duration,
+    /// [`GIVE_UP_AFTER`], unless overridden.
     give_up_after: Millis,
 }
 
@@ -45,7 +52,7 @@ impl fmt::Debug for NodeClaimsProvider {
 }
 
 impl NodeClaimsProvider {
-    /// Prepares the connection. Needs a Tokio runtime. Nothing is requested yet.
+    /// Creates the Kubernetes client, without sending a request. Must be called inside a Tokio runtime.
     ///
     /// # Errors
     /// `OSTLER-P620` if the site is invalid, `OSTLER-P621` if there is no way to connect.
@@ -59,19 +66,19 @@ impl NodeClaimsProvider {
             client.map_err(|error| ProviderError::new(error.cause.class(), "OSTLER-P621", error.message))?;
         let claims = Machines::new(client.clone(), kind(), None, &config.site);
         Ok(Self {
-            converted: ConvertedPools::new(access),
+            converted_pools: ConvertedPools::new(access),
             config,
             client,
             claims,
-            patience: PATIENCE,
+            launch_wait: LAUNCH_WAIT,
             give_up_after: GIVE_UP_AFTER,
         })
     }
 
     /// Sets how long one call waits for Karpenter to launch a machine.
     #[must_use]
-    pub fn with_patience(self, patience: Duration) -> Self {
-        Self { patience, ..self }
+    pub fn with_patience(self, launch_wait: Duration) -> Self {
+        Self { launch_wait, ..self }
     }
 
     /// Sets how long Karpenter may take to launch a claim before Ostler deletes it and refuses the launch.
@@ -80,12 +87,12 @@ impl NodeClaimsProvider {
         Self { give_up_after, ..self }
     }
 
-    /// Deletes the claim of a launch if it has waited for Karpenter for this long. Returns whether it has.
-    async fn withdraw(&self, token: &LaunchToken, waited: Millis) -> Result<bool, ProviderError> {
+    /// Deletes the claim of a launch if it is unlaunched and at least `min_age` old. Returns whether it was deleted.
+    async fn delete_unlaunched(&self, token: &LaunchToken, min_age: Millis) -> Result<bool, ProviderError> {
         let name = object_name(token.as_str());
         let failed = |error| failed(&format!("delete NodeClaim {name}"), &error);
         let Some(claim) = self.claims.get(&name).await.map_err(failed)? else { return Ok(false) };
-        if !is_waiting(&claim) || age(&claim) < waited {
+        if !is_waiting(&claim) || age(&claim) < min_age {
             return Ok(false);
         }
 
@@ -104,19 +111,20 @@ impl NodeClaimsProvider {
         allowed.map_err(|error| ProviderError::new(error.cause.class(), "OSTLER-P622", error.message))
     }
 
-    /// Everything that a launch in this pool would run into, apart from the cloud.
-    async fn try_out(&self, pool: &ServedPool) -> Result<(), ProviderError> {
+    /// Checks a pool's template and node class, and submits a claim as a dry run. The cloud itself is not checked.
+    async fn dry_run_launch(&self, pool: &ServedPool) -> Result<(), ProviderError> {
         let template = Template::read(pool.pool.as_str(), &pool.template)?;
         self.check_node_class(&pool.pool, &template.settings.node_class).await?;
         let spec = LaunchSpec { instance_type: "any".to_owned(), ..pool.trial() };
-        let claim = claim(&self.config.site, "ostler-check", &spec, &"ostler-check".into())?;
+        let claim = build_claim(&self.config.site, "ostler-check", &spec, &"ostler-check".into())?;
         let accepted = self.claims.try_out(&claim).await;
         accepted.map_err(|error| failed(&format!("create NodeClaims of pool {}", pool.pool), &error))
     }
 
-    async fn check_node_class(&self, pool: &OfferingId, class: &NodeClass) -> Result<(), ProviderError> {
+    /// Fails if the node class does not exist or is not ready.
+    async fn check_node_class(&self, offering: &OfferingId, class: &NodeClass) -> Result<(), ProviderError> {
         let missing = |what: &str| {
-            let message = format!("pool {pool}: {what}; correct `template.node_class`");
+            let message = format!("pool {offering}: {what}; correct `template.node_class`");
             Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P623", message))
         };
         let group = discovery::group(&self.client, &class.group).await;
@@ -129,9 +137,9 @@ impl NodeClaimsProvider {
             Ok(Some(found)) => {
                 let unready = condition(&found, "Ready").filter(|ready| ready.status == Some(false));
                 let Some(unready) = unready else { return Ok(()) };
-                let (kind, name) = (&class.kind, &class.name);
+                let NodeClass { kind, name, .. } = class;
                 let message = format!(
-                    "pool {pool}: {kind} {name} is not ready: {}; see `kubectl describe {kind} {name}`",
+                    "pool {offering}: {kind} {name} is not ready: {}; see `kubectl describe {kind} {name}`",
                     unready.message
                 );
                 Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P623", message))
@@ -143,7 +151,7 @@ impl NodeClaimsProvider {
 }
 
 /// A warning about claims that Karpenter should have launched by now.
-fn overdue(claims: &[DynamicObject]) -> Option<String> {
+fn overdue_warning(claims: &[DynamicObject]) -> Option<String> {
     let late: Vec<_> = claims.iter().filter(|claim| is_waiting(claim) && age(claim) >= WARN_AFTER).collect();
     let example = late.first()?.name_any();
     Some(format!(
@@ -153,6 +161,7 @@ fn overdue(claims: &[DynamicObject]) -> Option<String> {
     ))
 }
 
+/// Converts the error of an API call. `what` names the call, such as "list the NodeClaims".
 fn failed(what: &str, error: &kube::Error) -> ProviderError {
     let error = KubeError::new(what, error, "the permissions in docs/providers/karpenter.md");
     let advice = if error.cause == Cause::UnknownKind { " Install Karpenter first" } else { "" };
@@ -165,9 +174,9 @@ impl Provider for NodeClaimsProvider {
         Capabilities {
             joins_by_itself: true,
             chooses_victims: false,
-            answers_within: Millis(self.patience.as_millis() as u64 + 10_000),
+            answers_within: Millis(self.launch_wait.as_millis() as u64 + 10_000),
             appears_within: Millis(0),
-            // Karpenter drains the node before it ends the machine.
+            // Karpenter drains the node before it terminates the machine.
             gone_within: Millis::secs(600),
             shows_tags: true,
             announces_ends: true,
@@ -175,7 +184,7 @@ impl Provider for NodeClaimsProvider {
     }
 
     fn configure(&self, pools: &[ServedPool]) -> Result<(), ProviderError> {
-        self.converted.configure(pools);
+        self.converted_pools.configure(pools);
         Ok(())
     }
 
@@ -183,29 +192,30 @@ impl Provider for NodeClaimsProvider {
         let claims = self.claims.list().await.map_err(|error| failed("list the NodeClaims", &error))?;
         let mut listing = Listing::default();
         for claim in claims.iter().filter(|claim| is_launched(claim) || is_waiting(claim)) {
-            // Karpenter may still refuse the claim, and only a launch can report that.
+            // Karpenter may still reject the claim, and only a launch call can report a rejection.
             if is_waiting(claim) && age(claim) < ABANDONED_AFTER {
                 listing.open_launches.extend(open_launch(&self.config.site, claim));
                 continue;
             }
 
-            let is_ours_to_end = claim.metadata.deletion_timestamp.is_some()
+            let is_deleted_by_ostler = claim.metadata.deletion_timestamp.is_some()
                 && self
                     .claims
                     .was_deleted(&claim.name_any())
                     .await
                     .map_err(|error| failed("read events", &error))?;
-            match machine(&self.config.site, claim, is_ours_to_end) {
+            match to_machine(&self.config.site, claim, is_deleted_by_ostler) {
                 Some(Ok(machine)) => listing.instances.push(machine),
                 Some(Err(reason)) => listing.skipped.push(reason),
                 None => {}
             }
         }
-        let reviewed = self.converted.review(&self.client, &claims, &mut listing).await;
-        reviewed.map_err(|error| failed("list the NodePools", &error))?;
-        listing.withheld_labels = self.converted.withheld_labels();
-        listing.warnings.extend(unlisted_on_azure(&claims));
-        listing.warnings.extend(overdue(&claims));
+
+        let updated = self.converted_pools.update_listing(&self.client, &claims, &mut listing).await;
+        updated.map_err(|error| failed("list the NodePools", &error))?;
+        listing.withheld_labels = self.converted_pools.withheld_labels();
+        listing.warnings.extend(azure_label_warning(&claims));
+        listing.warnings.extend(overdue_warning(&claims));
         listing.instances.sort_by(|a, b| a.id.cmp(&b.id));
         Ok(listing)
     }
@@ -214,14 +224,17 @@ impl Provider for NodeClaimsProvider {
         let name = object_name(token.as_str());
         let what = format!("create NodeClaim {name}");
         let failed = |error: kube::Error| failed(&what, &error);
-        let mut claim = claim(&self.config.site, &name, spec, token)?;
-        // A followed pool is at most seconds behind its NodePool, and then Karpenter must be able to report the drift.
+        let mut claim = build_claim(&self.config.site, &name, spec, token)?;
+
+        // A followed pool is at most seconds behind its NodePool. Its claims always keep the NodePool label, so that
+        // Karpenter can report their drift.
         if spec.template.get("node_pool").is_some_and(|origin| origin["followed"] != true) {
-            self.converted.vet(&mut claim);
+            self.converted_pools.strip_invalid_label(&mut claim);
         }
-        // One record must not get two machines.
+
+        // Cancel the previous attempt, so that one instance record does not get two machines.
         if spec.attempt > 1 {
-            self.withdraw(&LaunchToken::of(&spec.instance, spec.attempt - 1), Millis(0)).await?;
+            self.delete_unlaunched(&LaunchToken::of(&spec.instance, spec.attempt - 1), Millis(0)).await?;
         }
 
         if !self.claims.was_created(&name).await.map_err(failed)?
@@ -230,22 +243,21 @@ impl Provider for NodeClaimsProvider {
             let message = format!("NodeClaim {name} exists already, and is not Ostler's; delete it");
             return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P624", message));
         }
-        match follow(&self.claims, &name, self.patience).await.map_err(failed)? {
+
+        match wait_for_launch(&self.claims, &name, self.launch_wait).await.map_err(failed)? {
             Outcome::Launched => Ok(CloudId::new(name)),
             Outcome::Refused(class, reason) => {
                 let message = format!("pool {}: Karpenter cannot launch a machine: {reason}", spec.pool);
                 let error = ProviderError::new(class, "OSTLER-P625", message);
-                Err(match scope(class, spec) {
+                Err(match failure_scope(class, spec) {
                     Some(scope) => error.covering(scope),
                     None => error,
                 })
             }
             Outcome::Deleted => {
-                self.check_node_class(
-                    &spec.pool,
-                    &Template::read(spec.pool.as_str(), &spec.template)?.settings.node_class,
-                )
-                .await?;
+                // The usual cause is a node class that is not ready, which gives a more helpful error.
+                let template = Template::read(spec.pool.as_str(), &spec.template)?;
+                self.check_node_class(&spec.pool, &template.settings.node_class).await?;
                 let message = format!(
                     "pool {}: Karpenter has deleted NodeClaim {name} without a reason; see its log",
                     spec.pool
@@ -254,7 +266,7 @@ impl Provider for NodeClaimsProvider {
             }
             Outcome::Waiting(reason) => {
                 let reason = if reason.is_empty() { "is Karpenter running?" } else { &reason };
-                if self.withdraw(token, self.give_up_after).await? {
+                if self.delete_unlaunched(token, self.give_up_after).await? {
                     let message = format!(
                         "pool {}: Ostler deleted NodeClaim {name}, not launched within {}: {reason}",
                         spec.pool, self.give_up_after
@@ -270,7 +282,7 @@ impl Provider for NodeClaimsProvider {
     }
 
     async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
-        self.withdraw(&launch.token, Millis(0)).await.map(drop)
+        self.delete_unlaunched(&launch.token, Millis(0)).await.map(drop)
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
@@ -281,24 +293,25 @@ impl Provider for NodeClaimsProvider {
     }
 
     async fn check(&self, pools: &[ServedPool]) -> Vec<Problem> {
-        let listed = self.list().await.map(drop);
-        let general = match listed {
-            Ok(()) => self.check_permissions().await,
-            failed => failed,
-        };
-        if let Err(error) = general {
+        let mut access = self.list().await.map(drop);
+        if access.is_ok() {
+            access = self.check_permissions().await;
+        }
+        if let Err(error) = access {
             return vec![Problem { pool: None, error }];
         }
-        Problem::of_pools(pools.iter().map(|pool| (pool, self.try_out(pool)))).await
+        Problem::of_pools(pools.iter().map(|pool| (pool, self.dry_run_launch(pool)))).await
     }
 
     async fn check_warnings(&self, pool: &ServedPool) -> Vec<String> {
-        let alone = ConvertedPools::default();
-        alone.configure(std::slice::from_ref(pool));
+        // Use separate state, so that the check reports only this pool and does not affect later listings.
+        let single_pool = ConvertedPools::default();
+        single_pool.configure(std::slice::from_ref(pool));
 
         let mut listing = Listing::default();
-        let failure = alone.review(&self.client, &[], &mut listing).await.err();
-        listing.warnings.extend(failure.map(|error| failed("list the NodePools", &error).to_string()));
+        if let Err(error) = single_pool.update_listing(&self.client, &[], &mut listing).await {
+            listing.warnings.push(failed("list the NodePools", &error).to_string());
+        }
         listing.warnings
     }
 

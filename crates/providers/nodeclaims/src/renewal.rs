@@ -1,4 +1,8 @@
-//! Which claims are due for renewal: those that have drifted, and adopted ones that Karpenter will expire. Pure.
+//! Decides which NodeClaims must be replaced (renewed): those that have drifted, and adopted ones that will soon
+//! expire.
+//!
+//! If new claims drift for the same reason as the old ones, replacing them would never end. [`Drifts`] detects that
+//! loop, and pauses the replacements.
 
 use crate::node_class::Version;
 use kube::ResourceExt;
@@ -8,117 +12,151 @@ use ostler_model::kube::duration;
 use ostler_model::{Millis, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) const OLDER_THAN_NODE_POOL: &str = "NodePoolDrifted";
-/// A new node would differ from the NodePool in the same way, because Ostler follows its own configuration.
-const OF_THE_NODE_POOL: [&str; 3] = [OLDER_THAN_NODE_POOL, "RequirementsDrifted", "InstanceTypeNotFound"];
-/// Karpenter checks each claim at least every five minutes.
+/// The drift reason of a claim whose hash differs from that of its NodePool.
+pub(crate) const NODE_POOL_DRIFTED: &str = "NodePoolDrifted";
+/// The drift reasons that compare a claim with its NodePool. A new claim would drift in the same way, because Ostler
+/// builds it from its own configuration.
+const NODE_POOL_DRIFT_REASONS: [&str; 3] = [NODE_POOL_DRIFTED, "RequirementsDrifted", "InstanceTypeNotFound"];
+/// Karpenter has checked a new claim for drift within this time, since it checks at least every five minutes.
 const CHECKED_WITHIN: Millis = Millis::secs(600);
+/// How long replacements stay paused at most.
 const RETRY_AFTER: Millis = Millis::secs(24 * 3600);
 const HOUR: Millis = Millis::secs(3600);
 
+/// The claim's `Drifted` condition, if it is true.
 pub fn drift(claim: &DynamicObject) -> Option<Condition> {
     condition(claim, "Drifted").filter(|drifted| drifted.status == Some(true))
 }
 
-/// Such as a new image or another subnet.
-pub fn is_of_the_cloud(drift: &Condition) -> bool {
-    !OF_THE_NODE_POOL.contains(&&*drift.reason)
+/// Whether the drift comes from the cloud or the node class, such as a new image or another subnet.
+pub fn is_cloud_drift(drift: &Condition) -> bool {
+    !NODE_POOL_DRIFT_REASONS.contains(&&*drift.reason)
 }
 
-/// When Karpenter deletes the claim, whatever protects it. A claim's `expireAfter` cannot be changed.
+/// When Karpenter deletes the claim, whatever protects it, or `None` if it never expires. `expireAfter` is immutable.
 pub fn expires_at(claim: &DynamicObject) -> Option<Timestamp> {
     Some(created_at(claim)? + duration::millis(claim.data["spec"]["expireAfter"].as_str()?)?)
 }
 
-/// The renewal begins in the last tenth of a claim's life, or in its last hour, but not in its first half.
+/// Whether the claim is in the last tenth or the last hour of its lifetime. A claim never is in the first half.
+///
+/// For example, a claim that expires after 30 days is replaced from day 27 on.
 pub fn expires_soon(claim: &DynamicObject, now: Timestamp) -> bool {
-    expires_at(claim).zip(created_at(claim)).is_some_and(|(end, start)| {
-        let life = end.since(start).0;
-        end.since(now).0 <= (life / 10).max(HOUR.0).min(life / 2)
-    })
+    let Some((expiry, created)) = expires_at(claim).zip(created_at(claim)) else { return false };
+    let lifetime = expiry.since(created).0;
+    expiry.since(now).0 <= (lifetime / 10).max(HOUR.0).min(lifetime / 2)
 }
 
-/// The drifts of one pool, by their reason.
+/// Tracks the drift of one pool's claims across listings.
 #[derive(Debug, Default)]
 pub(crate) struct Drifts {
     by_reason: BTreeMap<String, Drift>,
-    /// That of the node class, when it was last read.
-    class: Option<Version>,
+    /// The version of the pool's node class when it was last read.
+    class_version: Option<Version>,
 }
 
+/// The state of the replacements for one drift reason.
 #[derive(Debug)]
 struct Drift {
-    began: Timestamp,
-    /// A claim of this time was drifted from its launch, so renewing would never end.
-    futile_since: Option<Timestamp>,
-    /// The names of the claims that had it in the last listing.
+    /// When the drift first appeared, or when the replacements last restarted.
+    started_at: Timestamp,
+    /// The creation time of the newest claim that was drifted from its launch. While this is set, no claim is replaced.
+    paused_since: Option<Timestamp>,
+    /// The names of the claims that had this drift in the last listing.
     claims: BTreeSet<String>,
 }
 
 impl Drift {
-    fn since(began: Timestamp) -> Self {
-        Self { began, futile_since: None, claims: BTreeSet::new() }
+    fn new(started_at: Timestamp) -> Self {
+        Self { started_at, paused_since: None, claims: BTreeSet::new() }
     }
 }
 
+/// A claim with a drift that a replacement should fix.
+struct DriftedClaim {
+    name: String,
+    created_at: Timestamp,
+    drift: Condition,
+}
+
 impl Drifts {
-    /// `heeds` says which drifts a renewal should end.
-    pub(crate) fn follow(
+    /// Records a listing of the pool's claims. `is_fixable` selects the drifts that a replacement should fix.
+    /// `class_version` is `None` if the node class was not read.
+    pub(crate) fn update(
         &mut self,
         claims: &[&DynamicObject],
-        heeds: impl Fn(&Condition) -> bool,
-        class: Option<Version>,
+        is_fixable: impl Fn(&Condition) -> bool,
+        class_version: Option<Version>,
         now: Timestamp,
     ) {
-        let mut drifted: Vec<_> = claims
-            .iter()
-            .filter_map(|claim| Some((drift(claim).filter(&heeds)?, created_at(claim)?, claim.name_any())))
-            .collect();
-        drifted.sort_by_key(|(drift, ..)| drift.since);
-        self.by_reason.retain(|reason, _| drifted.iter().any(|(drift, ..)| drift.reason == *reason));
-
-        let sound: Vec<&DynamicObject> =
-            claims.iter().copied().filter(|claim| drift(claim).is_none()).collect();
-        self.notice_changes(&sound, class, now);
-
-        for (drift, created, name) in drifted {
-            let since = drift.since.unwrap_or(now);
-            let known = self.by_reason.entry(drift.reason).or_insert_with(|| Drift::since(since));
-            known.claims.insert(name);
-            if created > known.began && since.since(created) < CHECKED_WITHIN {
-                known.futile_since = known.futile_since.max(Some(created));
-            }
-        }
-
-        let launches = sound.into_iter().filter_map(created_at);
-        let newest_sound = launches.filter(|&created| now.since(created) >= CHECKED_WITHIN).max();
-        for known in self.by_reason.values_mut() {
-            if known
-                .futile_since
-                .is_some_and(|since| Some(since) < newest_sound || now.since(since) >= RETRY_AFTER)
+        let mut drifted = Vec::new();
+        for claim in claims {
+            if let Some(drift) = drift(claim).filter(&is_fixable)
+                && let Some(created_at) = created_at(claim)
             {
-                (known.began, known.futile_since) = (now, None);
+                drifted.push(DriftedClaim { name: claim.name_any(), created_at, drift });
+            }
+        }
+        drifted.sort_by_key(|claim| claim.drift.since);
+        self.by_reason.retain(|reason, _| drifted.iter().any(|claim| claim.drift.reason == *reason));
+
+        let undrifted: Vec<&DynamicObject> =
+            claims.iter().copied().filter(|claim| drift(claim).is_none()).collect();
+        self.restart_after_change(&undrifted, class_version, now);
+
+        // Pause if a claim was created after the drift appeared, and drifted at its first check.
+        for DriftedClaim { name, created_at, drift } in drifted {
+            let drifted_at = drift.since.unwrap_or(now);
+            let state = self.by_reason.entry(drift.reason).or_insert_with(|| Drift::new(drifted_at));
+            state.claims.insert(name);
+            if created_at > state.started_at && drifted_at.since(created_at) < CHECKED_WITHIN {
+                state.paused_since = state.paused_since.max(Some(created_at));
+            }
+        }
+
+        // Resume once a later claim has passed Karpenter's check, or after a day.
+        let creation_times = undrifted.into_iter().filter_map(created_at);
+        let newest_checked = creation_times.filter(|&created| now.since(created) >= CHECKED_WITHIN).max();
+        for state in self.by_reason.values_mut() {
+            if let Some(paused_since) = state.paused_since
+                && (Some(paused_since) < newest_checked || now.since(paused_since) >= RETRY_AFTER)
+            {
+                state.started_at = now;
+                state.paused_since = None;
             }
         }
     }
 
-    /// After a rollback or another change, young claims drift although they were sound at their launch. Such a change shows
-    /// in the node class, or in a drifted claim that is sound again.
-    fn notice_changes(&mut self, sound: &[&DynamicObject], class: Option<Version>, now: Timestamp) {
-        let has_other_class = class.is_some() && self.class.is_some() && class != self.class;
-        self.class = class.or(self.class.take());
+    /// Restarts the replacements if the node class has changed, or if a drifted claim is no longer drifted.
+    ///
+    /// After a rollback or another change, young claims drift although they were correct at their launch. That must not
+    /// count as an endless loop.
+    fn restart_after_change(
+        &mut self,
+        undrifted: &[&DynamicObject],
+        class_version: Option<Version>,
+        now: Timestamp,
+    ) {
+        let has_class_changed =
+            class_version.is_some() && self.class_version.is_some() && class_version != self.class_version;
+        if class_version.is_some() {
+            self.class_version = class_version;
+        }
 
-        for known in self.by_reason.values_mut() {
-            let earlier = std::mem::take(&mut known.claims);
-            if has_other_class || sound.iter().any(|claim| earlier.contains(&claim.name_any())) {
-                *known = Drift::since(now);
+        for state in self.by_reason.values_mut() {
+            let previously_drifted = std::mem::take(&mut state.claims);
+            if has_class_changed
+                || undrifted.iter().any(|claim| previously_drifted.contains(&claim.name_any()))
+            {
+                *state = Drift::new(now);
             }
         }
     }
 
+    /// Why the claim must be replaced. `None` if it has no fixable drift, or the replacements are paused.
     pub(crate) fn why_outdated(&self, claim: &DynamicObject) -> Option<String> {
         let reason = drift(claim)?.reason;
-        self.by_reason.get(&reason)?.futile_since.is_none().then(|| format!("Karpenter reports {reason}"))
+        self.by_reason.get(&reason)?.paused_since.is_none().then(|| format!("Karpenter reports {reason}"))
     }
 }
 
@@ -142,7 +180,7 @@ mod tests {
     }
 
     fn due(drifts: &mut Drifts, claims: &[&DynamicObject], minute: u64) -> usize {
-        drifts.follow(claims, is_of_the_cloud, None, at(minute));
+        drifts.update(claims, is_cloud_drift, None, at(minute));
         claims.iter().filter_map(|claim| drifts.why_outdated(claim)).count()
     }
 
@@ -198,7 +236,7 @@ mod tests {
         let mut drifts = Drifts::default();
         let mut is_due = |generation: Option<i64>, minute| {
             let class = generation.map(|_| Version { generation, ids: BTreeSet::new() });
-            drifts.follow(&[&old, &bad], is_of_the_cloud, class, at(minute));
+            drifts.update(&[&old, &bad], is_cloud_drift, class, at(minute));
             drifts.why_outdated(&bad).is_some()
         };
         assert_eq!([is_due(Some(2), 23), is_due(None, 24), is_due(Some(3), 25)], [false, false, true]);

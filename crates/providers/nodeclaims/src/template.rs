@@ -1,4 +1,4 @@
-//! The template of a pool: the user's settings, and two keys that the daemon adds to them.
+//! Parses the `template` of a pool: the user's settings, and two keys that the daemon adds for the provider.
 
 use ostler_config::NodeClaimsTemplate;
 use ostler_model::{FailureClass, Offering};
@@ -8,16 +8,18 @@ use serde_json::Value;
 const ALTERNATIVES: &str = "alternatives";
 const REPLACE_OUTDATED: &str = "replace_outdated";
 
+/// The parsed template of a pool.
 #[derive(Debug)]
 pub(crate) struct Template {
     pub(crate) settings: NodeClaimsTemplate,
     /// Other instance types that the cloud may launch. [`allow_alternatives`] sets them.
     pub(crate) alternatives: Vec<String>,
-    /// Whether the pool's workload has `replace_outdated`. The function [`replace_outdated`] sets this.
+    /// Whether the pool's workload has `replace_outdated`. [`enable_replace_outdated`] sets this.
     pub(crate) replace_outdated: bool,
 }
 
 impl Template {
+    /// Parses a template. `pool` is only used in the error message.
     pub(crate) fn read(pool: &str, template: &Value) -> Result<Self, ProviderError> {
         let mut settings = template.clone();
         if let Some(settings) = settings.as_object_mut() {
@@ -37,7 +39,8 @@ impl Template {
     }
 }
 
-/// Lets the cloud take one of these offerings instead, if it has more capacity there.
+/// Allows the cloud to launch one of these offerings instead of the requested one, if that has more capacity. Only the
+/// labels that all of the offerings share stay in the launch.
 pub fn allow_alternatives(spec: &mut LaunchSpec, alternatives: &[Offering]) {
     if alternatives.is_empty() {
         return;
@@ -46,7 +49,7 @@ pub fn allow_alternatives(spec: &mut LaunchSpec, alternatives: &[Offering]) {
     spec.template[ALTERNATIVES] = alternatives.iter().map(|other| other.instance_type.as_str()).collect();
 }
 
-/// Tells the provider that the workload of a pool with this template has `replace_outdated`.
+/// Records in a pool's template that its workload has the setting `replace_outdated`.
 pub fn replace_outdated(template: &mut Value) {
     if let Some(template) = template.as_object_mut() {
         template.insert(REPLACE_OUTDATED.to_owned(), true.into());

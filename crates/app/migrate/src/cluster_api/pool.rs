@@ -1,6 +1,9 @@
-//! One MachineDeployment or MachineSet as a pool.
+//! Converts one MachineDeployment or MachineSet to a pool of `ostler.yaml`.
+//!
+//! The pool's size, resources, labels and taints come from Cluster Autoscaler's annotations on the object, from its
+//! machine template, and from the status of its infrastructure template.
 
-use crate::common::convert::{Invalid, duration, number, percent, seconds, taint_text};
+use crate::common::convert::{Invalid, format_duration, number, parse_percent, parse_seconds, taint_text};
 use ostler_kube_client::fields::{name, text};
 use ostler_kube_client::taint;
 use ostler_model::kube::quantity::quantity;
@@ -8,8 +11,9 @@ use ostler_model::kube::{ARCH, OS, ZONE};
 use ostler_provider_cluster_api::place::MACHINE_SET;
 use serde_json::{Map, Value, json};
 
+/// The prefix of the annotations that describe a new node, which Cluster Autoscaler needs to scale from zero.
 const CAPACITY_PREFIX: &str = "capacity.cluster-autoscaler.kubernetes.io/";
-const CAPACITIES: [&str; 10] = [
+const KNOWN_CAPACITIES: [&str; 10] = [
     "cpu",
     "memory",
     "ephemeral-disk",
@@ -21,19 +25,21 @@ const CAPACITIES: [&str; 10] = [
     "labels",
     "taints",
 ];
+/// The prefix of the annotations that override Cluster Autoscaler's flags for one group.
 const OPTION_PREFIX: &str = "cluster.x-k8s.io/autoscaling-options-";
-const OPTIONS: [&str; 5] = [
+const KNOWN_OPTIONS: [&str; 5] = [
     "scaledownutilizationthreshold",
     "scaledowngpuutilizationthreshold",
     "scaledownunneededtime",
     "scaledownunreadytime",
     "maxnodeprovisiontime",
 ];
-/// The longest `scale_down.unneeded` and `scale_down.unready`, and the default of the second.
+/// The largest value of `scale_down.unneeded` and `scale_down.unready`, in seconds.
 const DAY: u64 = 24 * 3600;
-const UNREADY: u64 = 20 * 60;
-/// Labels of machines that Cluster API copies to their nodes have one of these prefixes, or a subdomain of it.
-const COPIED: [&str; 3] =
+/// The default of `scale_down.unready`, in seconds.
+const DEFAULT_UNREADY: u64 = 20 * 60;
+/// Cluster API copies a machine's labels to its node if they are in one of these domains or their subdomains.
+const PROPAGATED_DOMAINS: [&str; 3] =
     ["node-role.kubernetes.io", "node-restriction.kubernetes.io", "node.cluster.x-k8s.io"];
 /// Each resource: its name in Kubernetes, in the annotations, and in OpenShift's older annotations.
 const RESOURCES: [(&str, &str, &str); 4] = [
@@ -43,65 +49,84 @@ const RESOURCES: [(&str, &str, &str); 4] = [
     ("pods", "maxPods", "maxPods"),
 ];
 
-/// The object that is being converted.
+/// The minimum and maximum number of machines in a group.
+#[derive(Clone, Copy)]
+pub(super) struct Bounds {
+    min: u32,
+    max: u32,
+}
+
+/// The MachineDeployment, MachineSet or MachinePool that is being converted.
 pub(super) struct Group<'a, 'n> {
+    /// The index of the object in `objects`.
     pub(super) index: usize,
     pub(super) object: &'a Value,
     pub(super) api_group: &'a str,
-    /// Its infrastructure template may be among them.
+    /// The converter's whole input, which may contain the group's infrastructure template.
     pub(super) objects: &'a [Value],
     pub(super) notes: &'n mut Vec<String>,
 }
 
 impl<'a> Group<'a, '_> {
+    /// Adds a note about this group for the user.
     pub(super) fn note(&mut self, what: &str) {
         self.notes.push(format!("{} {}: {what}", text(&self.object["kind"]), name(self.object)));
     }
 
     pub(super) fn invalid(&self, field: &str, problem: &str) -> Invalid {
-        Invalid::new((self.index, self.object), field, problem)
+        Invalid::new(self.index, self.object, field, problem)
     }
 
-    /// Reads an annotation. An error of `read` continues a sentence that begins with its name.
+    /// Parses an annotation. `None` if it is missing or blank. An error of `parse` is a phrase that follows its name.
     fn annotation<T>(
         &self,
         key: &str,
-        read: impl Fn(&str) -> Result<T, String>,
+        parse: impl Fn(&str) -> Result<T, String>,
     ) -> Result<Option<T>, Invalid> {
-        let given =
-            Some(&self.object["metadata"]["annotations"][key]).filter(|value| !value.is_null()).map(text);
-        let read = given.filter(|text| !text.trim().is_empty()).map(|text| read(text.trim())).transpose();
-        read.map_err(|why| self.invalid(&format!("/metadata/annotations/{}", key.replace('/', "~1")), &why))
+        let value = &self.object["metadata"]["annotations"][key];
+        if value.is_null() {
+            return Ok(None);
+        }
+        let written = text(value);
+        if written.trim().is_empty() {
+            return Ok(None);
+        }
+        parse(written.trim())
+            .map(Some)
+            .map_err(|why| self.invalid(&format!("/metadata/annotations/{}", key.replace('/', "~1")), &why))
     }
 
+    /// Parses the annotation with this name after [`CAPACITY_PREFIX`].
     fn capacity<T>(
         &self,
         name: &str,
-        read: impl Fn(&str) -> Result<T, String>,
+        parse: impl Fn(&str) -> Result<T, String>,
     ) -> Result<Option<T>, Invalid> {
-        self.annotation(&format!("{CAPACITY_PREFIX}{name}"), read)
+        self.annotation(&format!("{CAPACITY_PREFIX}{name}"), parse)
     }
 
-    /// Its minimum and maximum; `None`, with a note, if Cluster Autoscaler does not scale it.
-    pub(super) fn bounds(&mut self) -> Result<Option<(u32, u32)>, Invalid> {
+    /// Reads the group's size limits. Returns `None`, and adds a note, if Cluster Autoscaler does not scale the group.
+    pub(super) fn bounds(&mut self) -> Result<Option<Bounds>, Invalid> {
         let key = |which: &str| format!("{}/cluster-api-autoscaler-node-group-{which}-size", self.api_group);
-        let min = self.annotation(&key("min"), whole)?;
-        let at_least_min = |text: &str| {
-            whole(text).and_then(|max| {
-                if min > Some(max) { Err("is below the minimum".to_owned()) } else { Ok(max) }
-            })
-        };
-        let bounds = min.zip(self.annotation(&key("max"), at_least_min)?);
-        if bounds.is_none() {
+        let min = self.annotation(&key("min"), parse_count)?;
+        let max = self.annotation(&key("max"), |text| {
+            let max = parse_count(text)?;
+            if min > Some(max) { Err("is below the minimum".to_owned()) } else { Ok(max) }
+        })?;
+
+        let Some((min, max)) = min.zip(max) else {
             self.note("it is left out, because it lacks the annotations for its minimum and maximum. Cluster Autoscaler does not scale it either");
-        }
-        Ok(bounds)
+            return Ok(None);
+        };
+        Ok(Some(Bounds { min, max }))
     }
 
-    pub(super) fn pool(&mut self, (min, max): (u32, u32)) -> Result<Value, Invalid> {
+    /// Builds the pool's section of the configuration.
+    pub(super) fn build_pool(&mut self, Bounds { min, max }: Bounds) -> Result<Value, Invalid> {
         let key = if self.object["kind"] == MACHINE_SET { "machine_set" } else { "machine_deployment" };
         let mut pool =
             json!({ "provider": "machines", "min": min, "max": max, "template": {(key): name(self.object)} });
+
         let resources = self.resources()?;
         if !(resources.contains_key("cpu") && resources.contains_key("memory")) {
             self.note(
@@ -109,7 +134,10 @@ impl<'a> Group<'a, '_> {
             );
         }
         let limits = self.capacity("csi-driver", |text| {
-            pairs(text)?.into_iter().map(|(driver, limit)| Ok((driver, whole(&limit)?.into()))).collect()
+            parse_pairs(text)?
+                .into_iter()
+                .map(|(driver, limit)| Ok((driver, parse_count(&limit)?.into())))
+                .collect()
         })?;
         let sections: [(&str, Map<String, Value>); 4] = [
             ("scale_down", self.scale_down(resources.keys().any(|name| name.contains("gpu")))?),
@@ -120,88 +148,124 @@ impl<'a> Group<'a, '_> {
         for (name, section) in sections.into_iter().filter(|(_, section)| !section.is_empty()) {
             pool[name] = section.into();
         }
+
         let taints = self.taints()?;
         if !taints.is_empty() {
             pool["taints"] = taints.into();
         }
-        if let Some(timeout) = self.annotation(&format!("{OPTION_PREFIX}maxnodeprovisiontime"), seconds)? {
-            pool["start_timeout"] = duration(timeout);
+        if let Some(timeout) =
+            self.annotation(&format!("{OPTION_PREFIX}maxnodeprovisiontime"), parse_seconds)?
+        {
+            pool["start_timeout"] = format_duration(timeout);
         }
+        self.note_unknown_annotations();
+        Ok(pool)
+    }
+
+    fn note_unknown_annotations(&mut self) {
         for key in self.object["metadata"]["annotations"].as_object().into_iter().flat_map(Map::keys) {
             let is_unknown = |prefix: &str, known: &[&str]| {
                 key.strip_prefix(prefix).is_some_and(|name| !known.contains(&name))
             };
-            if is_unknown(CAPACITY_PREFIX, &CAPACITIES) || is_unknown(OPTION_PREFIX, &OPTIONS) {
+            if is_unknown(CAPACITY_PREFIX, &KNOWN_CAPACITIES) || is_unknown(OPTION_PREFIX, &KNOWN_OPTIONS) {
                 self.note(&format!("the annotation {key} is left out, because Ostler has no such setting"));
             }
         }
-        Ok(pool)
     }
 
-    /// What the infrastructure template says about new machines. Not all infrastructure providers fill it in.
-    fn machine(&self) -> &'a Value {
+    /// The status of the infrastructure template, which describes new machines. `null` if the template is missing, or
+    /// its infrastructure provider does not fill in the status.
+    fn infrastructure_status(&self) -> &'a Value {
         let reference = &self.object["spec"]["template"]["spec"]["infrastructureRef"];
-        let is_it = |one: &&Value| one["kind"] == reference["kind"] && reference["name"] == name(one);
-        self.objects.iter().find(is_it).map_or(&Value::Null, |template| &template["status"])
+        let is_template =
+            |object: &&Value| object["kind"] == reference["kind"] && reference["name"] == name(object);
+        self.objects.iter().find(is_template).map_or(&Value::Null, |template| &template["status"])
     }
 
-    /// The annotations take precedence over the infrastructure, as for Cluster Autoscaler.
+    /// The resources of a new node. As in Cluster Autoscaler, annotations override the infrastructure template.
     fn resources(&self) -> Result<Map<String, Value>, Invalid> {
-        let reported = self.machine()["capacity"].as_object().into_iter().flatten();
-        let mut found: Map<String, Value> =
+        let reported = self.infrastructure_status()["capacity"].as_object().into_iter().flatten();
+        let mut resources: Map<String, Value> =
             reported.map(|(name, amount)| (name.clone(), number(&text(amount)))).collect();
-        let older = |name: &str| format!("{}/{name}", self.api_group);
-        for (name, annotated, openshift) in RESOURCES {
-            let amount = |text: &str| quantity(name, text).map(|_| number(text));
+
+        let legacy_key = |name: &str| format!("{}/{name}", self.api_group);
+        for (name, capacity_name, legacy_name) in RESOURCES {
+            let parse_amount = |text: &str| quantity(name, text).map(|_| number(text));
+            // OpenShift's older annotation for memory is a number of mebibytes.
             let unit = if name == "memory" { "Mi" } else { "" };
-            let fallback = self.annotation(&older(openshift), |text| amount(&format!("{text}{unit}")))?;
-            found.extend(
-                self.capacity(annotated, amount)?.or(fallback).map(|amount| (name.to_owned(), amount)),
-            );
+            let legacy =
+                self.annotation(&legacy_key(legacy_name), |text| parse_amount(&format!("{text}{unit}")))?;
+            if let Some(amount) = self.capacity(capacity_name, parse_amount)?.or(legacy) {
+                resources.insert(name.to_owned(), amount);
+            }
         }
-        if let Some(count) = self.capacity("gpu-count", whole)?.or(self.annotation(&older("GPU"), whole)?) {
-            let plain = |text: &str| Ok(text.to_owned());
-            // With DRA, pods claim devices of a class, which the common drivers name after themselves.
-            let class = self
-                .capacity("dra-driver", plain)?
-                .map(|driver| format!("deviceclass.resource.kubernetes.io/{driver}"));
-            let names: Vec<String> = class.into_iter().chain(self.capacity("gpu-type", plain)?).collect();
-            let names = if names.is_empty() { vec!["nvidia.com/gpu".to_owned()] } else { names };
-            found.extend(names.into_iter().map(|name| (name, count.into())));
+
+        if let Some(count) =
+            self.capacity("gpu-count", parse_count)?.or(self.annotation(&legacy_key("GPU"), parse_count)?)
+        {
+            for name in self.gpu_resource_names()? {
+                resources.insert(name, count.into());
+            }
         }
-        found.retain(|_, amount| *amount != 0);
-        Ok(found)
+        resources.retain(|_, amount| *amount != 0);
+        Ok(resources)
     }
 
-    /// What the nodes will be labelled with.
+    /// The resource names under which pods can request the group's GPUs.
+    fn gpu_resource_names(&self) -> Result<Vec<String>, Invalid> {
+        let as_string = |text: &str| Ok(text.to_owned());
+        let mut names = Vec::new();
+        // With Dynamic Resource Allocation, pods claim devices of a class. Common drivers name it after themselves.
+        if let Some(driver) = self.capacity("dra-driver", as_string)? {
+            names.push(format!("deviceclass.resource.kubernetes.io/{driver}"));
+        }
+        if let Some(gpu_type) = self.capacity("gpu-type", as_string)? {
+            names.push(gpu_type);
+        }
+        if names.is_empty() {
+            names.push("nvidia.com/gpu".to_owned());
+        }
+        Ok(names)
+    }
+
+    /// The labels of a new node. Later sources override earlier ones.
     fn labels(&self) -> Result<Map<String, Value>, Invalid> {
-        let (node, template) = (&self.machine()["nodeInfo"], &self.object["spec"]["template"]);
-        let of_system = [
-            (ARCH, &node["architecture"]),
-            (OS, &node["operatingSystem"]),
+        let node_info = &self.infrastructure_status()["nodeInfo"];
+        let template = &self.object["spec"]["template"];
+        let mut labels = Map::new();
+
+        let well_known = [
+            (ARCH, &node_info["architecture"]),
+            (OS, &node_info["operatingSystem"]),
             (ZONE, &template["spec"]["failureDomain"]),
         ];
-        let of_system =
-            of_system.into_iter().filter(|(_, value)| value.as_str().is_some_and(|value| !value.is_empty()));
-        let of_machine = template["metadata"]["labels"].as_object().into_iter().flatten();
-        let copied = of_machine.filter(|(name, _)| is_copied(name));
-        // OpenShift copies all of these.
-        let of_node = template["spec"]["metadata"]["labels"].as_object().into_iter().flatten();
-        let declared = of_system.chain(copied.chain(of_node).map(|(name, value)| (name.as_str(), value)));
-        let declared = declared.map(|(name, value)| (name.to_owned(), text(value)));
-        Ok(declared
-            .chain(self.capacity("labels", pairs)?.unwrap_or_default())
-            .map(|(name, value)| (name, value.into()))
-            .collect())
+        for (name, value) in well_known {
+            if value.as_str().is_some_and(|value| !value.is_empty()) {
+                labels.insert(name.to_owned(), text(value).into());
+            }
+        }
+        for (name, value) in template["metadata"]["labels"].as_object().into_iter().flatten() {
+            if is_propagated(name) {
+                labels.insert(name.clone(), text(value).into());
+            }
+        }
+        // OpenShift copies all labels in the machine's `spec.metadata` to the node.
+        for (name, value) in template["spec"]["metadata"]["labels"].as_object().into_iter().flatten() {
+            labels.insert(name.clone(), text(value).into());
+        }
+        for (name, value) in self.capacity("labels", parse_pairs)?.unwrap_or_default() {
+            labels.insert(name, value.into());
+        }
+        Ok(labels)
     }
 
+    /// The taints from the annotation and from the machine template, sorted and without duplicates.
     fn taints(&self) -> Result<Vec<String>, Invalid> {
-        let read = |one: &str| {
-            taint(one)
-                .map(|_| one.to_owned())
-                .ok_or_else(|| format!("has `{one}`, which is not `KEY=VALUE:Effect`"))
+        let validate = |item: &str| match taint(item) {
+            Some(_) => Ok(item.to_owned()),
+            None => Err(format!("has `{item}`, which is not `KEY=VALUE:Effect`")),
         };
-        let annotated = self.capacity("taints", |text| items(text).map(read).collect())?;
+        let annotated = self.capacity("taints", |text| items(text).map(validate).collect())?;
         let mut taints: Vec<String> = annotated.unwrap_or_default();
         taints.extend(
             self.object["spec"]["template"]["spec"]["taints"]
@@ -215,53 +279,64 @@ impl<'a> Group<'a, '_> {
         Ok(taints)
     }
 
+    /// The pool's `scale_down` section.
     fn scale_down(&mut self, has_gpus: bool) -> Result<Map<String, Value>, Invalid> {
-        let plain = self.annotation(&format!("{OPTION_PREFIX}scaledownutilizationthreshold"), percent)?;
+        let general =
+            self.annotation(&format!("{OPTION_PREFIX}scaledownutilizationthreshold"), parse_percent)?;
         let for_gpus =
-            self.annotation(&format!("{OPTION_PREFIX}scaledowngpuutilizationthreshold"), percent)?;
+            self.annotation(&format!("{OPTION_PREFIX}scaledowngpuutilizationthreshold"), parse_percent)?;
+        let threshold = if has_gpus { for_gpus.or(general) } else { general.or(for_gpus) };
+
         let mut section = Map::new();
         // Consolidation would also remove nodes above the threshold, which Cluster Autoscaler never does.
-        if let Some(threshold) = if has_gpus { for_gpus.or(plain) } else { plain.or(for_gpus) } {
+        if let Some(threshold) = threshold {
             section.insert("utilization_threshold".to_owned(), threshold.into());
             section.insert("consolidate".to_owned(), false.into());
         }
-        match self.annotation(&format!("{OPTION_PREFIX}scaledownunneededtime"), seconds)? {
+        match self.annotation(&format!("{OPTION_PREFIX}scaledownunneededtime"), parse_seconds)? {
             Some(time) if time > DAY => {
                 self.note("`scale_down.unneeded` is at most a day, less than its own time, so its nodes are never removed");
                 section.insert("enabled".to_owned(), false.into());
             }
-            time => section.extend(time.map(|time| ("unneeded".to_owned(), duration(time)))),
+            Some(time) => {
+                section.insert("unneeded".to_owned(), format_duration(time));
+            }
+            None => {}
         }
         Ok(section)
     }
 
-    /// Ostler has one such time for all pools, so only one that is longer than the default counts.
-    pub(super) fn unready(&mut self) -> Result<Option<u64>, Invalid> {
-        let Some(time) = self.annotation(&format!("{OPTION_PREFIX}scaledownunreadytime"), seconds)? else {
+    /// The group's time after which an unready node is removed. Ostler has one `scale_down.unready` for all pools, so a
+    /// time below the default is raised to the default.
+    pub(super) fn unready_seconds(&mut self) -> Result<Option<u64>, Invalid> {
+        let Some(time) = self.annotation(&format!("{OPTION_PREFIX}scaledownunreadytime"), parse_seconds)?
+        else {
             return Ok(None);
         };
         self.note("`scale_down.unready` applies to all pools, so it is the longest of their times, from 20 minutes to a day");
-        Ok(Some(time.clamp(UNREADY, DAY)))
+        Ok(Some(time.clamp(DEFAULT_UNREADY, DAY)))
     }
 }
 
-fn is_copied(label: &str) -> bool {
+/// Whether Cluster API copies this label from a machine to its node.
+fn is_propagated(label: &str) -> bool {
     let domain = label.split_once('/').map_or("", |(domain, _)| domain);
-    COPIED
-        .iter()
-        .any(|copied| domain.strip_suffix(copied).is_some_and(|rest| rest.is_empty() || rest.ends_with('.')))
+    PROPAGATED_DOMAINS.iter().any(|propagated| {
+        domain.strip_suffix(propagated).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
+    })
 }
 
-fn whole(text: &str) -> Result<u32, String> {
+fn parse_count(text: &str) -> Result<u32, String> {
     text.parse().map_err(|_| format!("has `{text}`, which is not a whole number"))
 }
 
+/// The non-empty items of a comma-separated list.
 fn items(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
-/// `a=1,b=2`
-fn pairs(text: &str) -> Result<Vec<(String, String)>, String> {
+/// Parses a list such as `a=1,b=2`.
+fn parse_pairs(text: &str) -> Result<Vec<(String, String)>, String> {
     let pair = |item: &str| {
         let (key, value) =
             item.split_once('=').ok_or_else(|| format!("has `{item}`, which is not `KEY=VALUE`"))?;

@@ -1,3 +1,5 @@
+//! Tests the conversion of MachineDeployments and MachineSets to a configuration.
+
 use super::*;
 use expect_test::expect;
 use ostler_config::KubeConnection;

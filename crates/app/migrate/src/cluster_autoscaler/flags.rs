@@ -1,25 +1,28 @@
-//! The command line of Cluster Autoscaler.
+//! Parses Cluster Autoscaler's flags from the `command` and `args` of its container.
 
 use ostler_kube_client::fields::text;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// The values of all references to variables together. Linux allows a command line of about this size.
+/// The most bytes that references to variables may expand to in total. Linux allows a command line of about this size.
 const EXPANDED_BYTES_MAX: usize = 2 * 1024 * 1024;
 
-/// The values of each flag. Reading a flag removes it, so that the rest can be reported.
+/// The values of each flag, by its name without dashes in front. Reading a flag removes it, so that the unconverted
+/// flags can be reported.
 #[derive(Debug, Default)]
 pub(crate) struct Flags(BTreeMap<String, Vec<String>>);
 
 impl Flags {
-    /// The error says which reference to a variable cannot be resolved.
-    pub(crate) fn of(container: &Value) -> Result<Self, String> {
+    /// Parses the flags of a container. Fails if its references to variables are nested or expand to too much text.
+    pub(crate) fn parse(container: &Value) -> Result<Self, String> {
         let variables = variables(container);
-        let mut room = EXPANDED_BYTES_MAX;
-        let written = ["command", "args"].iter().filter_map(|key| container[key].as_array()).flatten();
-        let mut words: Vec<String> =
-            written.map(|word| expand(&text(word), &variables, &mut room)).collect::<Result<_, _>>()?;
+        let mut bytes_left = EXPANDED_BYTES_MAX;
+        let mut words = Vec::new();
+        for word in ["command", "args"].iter().filter_map(|key| container[key].as_array()).flatten() {
+            words.push(expand(&text(word), &variables, &mut bytes_left)?);
+        }
 
+        // With `sh -c SCRIPT`, the flags are in the script.
         if let [_shell, option, script] = &words[..]
             && option == "-c"
         {
@@ -30,6 +33,7 @@ impl Flags {
                 .collect();
         }
 
+        // A flag is `--name=value`, `--name value`, or `--name` for true. A negative number is a value.
         let is_flag = |word: &String| word.starts_with('-') && word.parse::<i64>().is_err();
         let mut flags = Self::default();
         let mut words = words.into_iter().peekable();
@@ -43,36 +47,42 @@ impl Flags {
         Ok(flags)
     }
 
+    /// Removes a flag, and returns all of its values in order.
     pub(crate) fn take_all(&mut self, name: &str) -> Vec<String> {
         self.0.remove(name).unwrap_or_default()
     }
 
-    /// The last one counts.
+    /// Removes a flag, and returns its last value.
     pub(crate) fn take(&mut self, name: &str) -> Option<String> {
         self.take_all(name).pop()
     }
 
+    /// The names of the flags that have not been read.
     pub(crate) fn rest(&self) -> impl Iterator<Item = &str> {
         self.0.keys().map(String::as_str)
     }
 }
 
-/// Replaces each `$(NAME)` once. Variables that refer to each other could double the text with every step, so they are refused.
-fn expand(word: &str, variables: &BTreeMap<&str, &str>, room: &mut usize) -> Result<String, String> {
+/// Replaces each `$(NAME)` of a known variable once, and subtracts the inserted bytes from `bytes_left`.
+///
+/// Nested references are an error, because variables that refer to each other could double the text with every step.
+fn expand(word: &str, variables: &BTreeMap<&str, &str>, bytes_left: &mut usize) -> Result<String, String> {
     let mut parts = word.split("$(");
     let mut expanded = parts.next().unwrap_or_default().to_owned();
     let mut is_in_reference = false;
 
     for part in parts {
-        let Some((name, rest)) = reference(part, variables) else {
+        let Some((name, rest)) = split_reference(part, variables) else {
             is_in_reference = part.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c));
             expanded.extend(["$(", part]);
             continue;
         };
 
         let value = variables[name];
-        *room = room.checked_sub(value.len()).ok_or("its variables make its command line too long")?;
-        if is_in_reference || value.split("$(").skip(1).any(|part| reference(part, variables).is_some()) {
+        *bytes_left =
+            bytes_left.checked_sub(value.len()).ok_or("its variables make its command line too long")?;
+        if is_in_reference || value.split("$(").skip(1).any(|part| split_reference(part, variables).is_some())
+        {
             return Err(format!(
                 "its command line has nested references to variables at $({name}); write the value out"
             ));
@@ -82,18 +92,18 @@ fn expand(word: &str, variables: &BTreeMap<&str, &str>, room: &mut usize) -> Res
     Ok(expanded)
 }
 
-/// The variable that the text after a `$(` names, and what follows the `)`.
-fn reference<'t>(text: &'t str, variables: &BTreeMap<&str, &str>) -> Option<(&'t str, &'t str)> {
+/// Splits the text after a `$(` into the variable's name and the text after the `)`. `None` if the variable is unknown.
+fn split_reference<'t>(text: &'t str, variables: &BTreeMap<&str, &str>) -> Option<(&'t str, &'t str)> {
     text.split_once(')').filter(|(name, _)| variables.contains_key(name))
 }
 
-/// Those whose value stands in the manifest.
+/// The container's environment variables that have a literal `value`.
 pub(crate) fn variables(container: &Value) -> BTreeMap<&str, &str> {
     container["env"]
         .as_array()
         .into_iter()
         .flatten()
-        .filter_map(|one| one["name"].as_str().zip(one["value"].as_str()))
+        .filter_map(|variable| variable["name"].as_str().zip(variable["value"].as_str()))
         .collect()
 }
 
@@ -105,7 +115,7 @@ mod tests {
     fn nodes(argument: &str, variables: &[(String, String)]) -> Result<Option<String>, String> {
         let env: Vec<Value> =
             variables.iter().map(|(name, value)| json!({"name": name, "value": value})).collect();
-        Ok(Flags::of(&json!({"args": [format!("--nodes={argument}")], "env": env}))?.take("nodes"))
+        Ok(Flags::parse(&json!({"args": [format!("--nodes={argument}")], "env": env}))?.take("nodes"))
     }
 
     #[test]

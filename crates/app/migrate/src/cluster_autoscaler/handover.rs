@@ -1,12 +1,14 @@
-//! Stops Cluster Autoscaler, or starts it again. The nodes stay, because both autoscalers use the same groups.
+//! Hands a cluster over from Cluster Autoscaler to Ostler by scaling its Deployment to zero, and back. The nodes keep
+//! running, because both autoscalers use the same Auto Scaling groups. A takeover also turns on the groups' scale-in
+//! protection, so that AWS does not choose which instances to terminate.
 //!
-//! The first write saves the old state on the Deployment, and the last write of the way back removes it. So either direction
-//! can go on wherever the other has stopped.
+//! The first write of a takeover saves the old state in an annotation of the Deployment, and the last write of the
+//! reverse handover removes it. So either direction can continue wherever the other was interrupted.
 
 use crate::cluster_autoscaler::installation::{Installation, objects};
 use crate::common::handover::{
-    Disown, Forecast, Halt, Ostler, Outcome, failed, placement_warning, removals, section, stranded_pods,
-    unless_gone, write_and_disown,
+    Disown, Forecast, Halt, Ostler, Outcome, failed, ignore_not_found, placement_warning, removals, section,
+    stranded_pods, write_and_disown,
 };
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -23,40 +25,49 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
-const SAVED: &str = "ostler.dev/before-handover";
+/// The annotation of the Deployment that holds the [`SavedState`].
+const SAVED_STATE: &str = "ostler.dev/before-handover";
 const TO_BE_DELETED: &str = "ToBeDeletedByClusterAutoscaler";
+/// The taints that Cluster Autoscaler puts on nodes that it is removing, or may remove.
 const TAINTS: [&str; 2] = [TO_BE_DELETED, "DeletionCandidateOfClusterAutoscaler"];
-const POLL: Duration = Duration::from_secs(1);
-/// Ostler adopts an instance once that is ten minutes old, and sees it with its next listing.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Ostler adopts an instance at the first listing after the instance has become ten minutes old.
 const ADOPTED_WITHIN: Millis = Millis::secs(660);
 const REFRESH_WARNING: &str = "Warning: by default, an instance refresh waits an hour for protected instances, and then fails. \
     Start it with the preference ScaleInProtectedInstances=Refresh.";
 
-/// The state before the switch. Its names are released.
+/// The state before the takeover. Other releases read it, so the serialized names must not change.
 #[derive(Debug, Serialize, Deserialize)]
-struct Saved {
+struct SavedState {
     replicas: u64,
+    /// The scale-in protection of each Auto Scaling group, by its name.
     groups: BTreeMap<String, Protection>,
 }
 
+/// The scale-in protection of an Auto Scaling group.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Protection {
-    of_new_instances: bool,
-    /// The instances that differed from that.
+    /// The group's `NewInstancesProtectedFromScaleIn`.
+    #[serde(rename = "of_new_instances")]
+    protects_new_instances: bool,
+    /// The ids of the instances whose own protection differs from that of new instances.
     exceptions: BTreeSet<String>,
 }
 
-/// A handover that has been checked, and has changed nothing yet.
+/// A handover that has passed its checks, and has not changed anything yet.
 #[expect(missing_debug_implementations, reason = "a client has none")]
 pub struct Handover {
     ostler: Ostler,
     installation: Installation,
-    saved: Option<Saved>,
-    /// What it will do, for people.
+    /// The state that an earlier takeover has saved, if any.
+    saved: Option<SavedState>,
+    /// The lines that show the user what the handover would do.
     pub preview: Vec<String>,
 }
 
 impl Handover {
+    /// Checks that Ostler has a pool for each of Cluster Autoscaler's groups, and builds the preview.
+    ///
     /// # Errors
     /// A permission is missing, no Ostler would take over, or a server failed.
     pub async fn prepare_takeover(ostler: Ostler) -> Result<Self, Halt> {
@@ -72,27 +83,29 @@ impl Handover {
             )));
         }
 
-        let groups = || handover.installation.groups.iter();
+        let groups = &handover.installation.groups;
+        let unprotected: Vec<String> =
+            groups.iter().filter(|group| needs_protection(group)).map(|group| group.name.clone()).collect();
+        let refresh_warning =
+            if unprotected.is_empty() { Vec::new() } else { vec![REFRESH_WARNING.to_owned()] };
         let due = nodes.iter().filter_map(|(node, prospect)| match prospect {
             Prospect::Managed { removal, .. } => Some(format!("node/{node}: {}", removal.as_ref()?)),
             Prospect::Refused(_) => None,
         });
         handover.preview = [
-            vec![format!("Deployment to scale to 0: {}", handover.title())],
+            vec![format!("Deployment to scale to 0: {}", handover.deployment_name())],
             section(
                 "Its groups",
-                groups()
+                groups
+                    .iter()
                     .map(|group| format!("{}: {}", group.name, counted(group.instances.len(), "instance"))),
             ),
             vec![format!(
                 "Ostler manages {} so far. It adopts an instance once that is ten minutes old.",
                 counted(nodes.len(), "node")
             )],
-            section(
-                "Groups to protect from scale-in",
-                groups().filter(|group| lacks_protection(group)).map(|group| group.name.clone()),
-            ),
-            Vec::from_iter(groups().any(lacks_protection).then(|| REFRESH_WARNING.to_owned())),
+            section("Groups to protect from scale-in", unprotected),
+            refresh_warning,
             removals("Ostler", due),
             stranded_pods(&forecast.coverage.stranded),
             Vec::from_iter(placement_warning(handover.ostler.client(), &forecast).await),
@@ -101,21 +114,26 @@ impl Handover {
         Ok(handover)
     }
 
+    /// Builds the preview of a handover back to Cluster Autoscaler.
+    ///
     /// # Errors
     /// A permission is missing, or a server failed.
-    pub async fn prepare_way_back(ostler: Ostler) -> Result<Self, Halt> {
+    pub async fn prepare_give_back(ostler: Ostler) -> Result<Self, Halt> {
         let mut handover = Self::read(ostler).await?;
 
-        let changed =
-            handover.installation.groups.iter().filter(|group| {
-                handover.was_protected_since(group) || !handover.to_unprotect(group).is_empty()
-            });
+        let changed = handover.installation.groups.iter().filter(|group| {
+            handover.was_protected_by_takeover(group) || !handover.instances_to_unprotect(group).is_empty()
+        });
         let line = |group: &Group| {
-            format!("{}: {}", group.name, counted(handover.to_unprotect(group).len(), "instance"))
+            format!("{}: {}", group.name, counted(handover.instances_to_unprotect(group).len(), "instance"))
         };
         handover.preview = [
             section("Scale-in protection to remove", changed.map(line)),
-            vec![format!("Deployment to scale to {}: {}", handover.old_replicas(), handover.title())],
+            vec![format!(
+                "Deployment to scale to {}: {}",
+                handover.old_replicas(),
+                handover.deployment_name()
+            )],
         ]
         .concat();
         Ok(handover)
@@ -127,11 +145,13 @@ impl Handover {
     /// Cluster Autoscaler does not stop in time, or the API server failed.
     pub async fn take_over(self, timeout: Duration) -> Result<Outcome, Halt> {
         let Installation { account, groups, .. } = &self.installation;
-        let present = Saved {
+
+        // A repeated takeover keeps the state that the first one has saved.
+        let current = SavedState {
             replicas: self.old_replicas(),
-            groups: groups.iter().map(|group| (group.name.clone(), protection(group))).collect(),
+            groups: groups.iter().map(|group| (group.name.clone(), current_protection(group))).collect(),
         };
-        self.scale(0, Some(self.saved.as_ref().unwrap_or(&present)), Disown::Metadata).await?;
+        self.scale(0, Some(self.saved.as_ref().unwrap_or(&current)), Disown::Metadata).await?;
 
         let deadline = Instant::now() + timeout;
         while self.has_pods().await? || !self.clear_taints().await? {
@@ -140,32 +160,35 @@ impl Handover {
                     "the pods or the taints of Cluster Autoscaler are not gone in time".to_owned(),
                 ));
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
 
+        // Protect only the groups whose earlier state is saved, so that every change can be reverted.
         let mut unprotected = Vec::new();
         let is_saved =
             |group: &Group| self.saved.as_ref().is_none_or(|saved| saved.groups.contains_key(&group.name));
-        for group in groups.iter().filter(|group| lacks_protection(group) && is_saved(group)) {
-            let failure = account.protect_new_instances(group, true).await.err();
-            unprotected.extend(failure.map(|error| format!("{}: {error}", group.name)));
+        for group in groups.iter().filter(|group| needs_protection(group) && is_saved(group)) {
+            if let Err(error) = account.protect_new_instances(group, true).await {
+                unprotected.push(format!("{}: {error}", group.name));
+            }
         }
 
         Ok(Outcome {
             summary: "Cluster Autoscaler is stopped. If GitOps manages it, set its replicas to 0 there too."
                 .to_owned(),
-            problems: self.ostlers_problems().await?,
+            problems: self.verify_ostler_took_over().await?,
             advice: section("These groups stay without protection, as under Cluster Autoscaler", unprotected),
         })
     }
 
+    /// The names of the groups for which Ostler has no working pool.
     fn unserved_groups(&self, forecast: &Forecast) -> Vec<&str> {
         let names = self.installation.groups.iter().map(|group| group.name.as_str());
         names.filter(|name| !forecast.coverage.groups.contains(*name)).collect()
     }
 
-    /// The groups that Ostler does not scale, and their nodes that it should have adopted by now.
-    async fn ostlers_problems(&self) -> Result<BTreeMap<String, String>, Halt> {
+    /// Returns the groups that Ostler does not scale, and the nodes that it should have adopted by now but has not.
+    async fn verify_ostler_took_over(&self) -> Result<BTreeMap<String, String>, Halt> {
         let forecast = self.ostler.forecast(BTreeSet::new()).await?;
         let mut problems = BTreeMap::new();
         for group in self.unserved_groups(&forecast) {
@@ -176,8 +199,8 @@ impl Handover {
         for node in nodes.map_err(failed("list the nodes"))? {
             let is_member =
                 |id: &str| self.installation.groups.iter().any(|group| group.instances.contains_key(id));
-            if instance_of(&node).is_some_and(is_member)
-                && is_settled(&node)
+            if instance_id(&node).is_some_and(is_member)
+                && should_be_adopted(&node)
                 && !forecast.manages(&node.name_any())
             {
                 let why = "Ostler has not adopted it; see `ostler status`".to_owned();
@@ -192,7 +215,7 @@ impl Handover {
     /// # Errors
     /// AWS or the API server failed.
     pub async fn give_back(self) -> Result<Outcome, Halt> {
-        // The cluster must have an autoscaler even if AWS refuses the rest.
+        // Start Cluster Autoscaler first, so that the cluster has an autoscaler even if a call to AWS fails.
         self.scale(self.old_replicas(), self.saved.as_ref(), Disown::Everything).await?;
 
         let Installation { account, groups, .. } = &self.installation;
@@ -203,12 +226,13 @@ impl Handover {
                     group.name
                 ))
             };
-            if self.was_protected_since(group) {
+            if self.was_protected_by_takeover(group) {
                 account.protect_new_instances(group, false).await.map_err(failed)?;
             }
-            account.unprotect(group, &self.to_unprotect(group)).await.map_err(failed)?;
+            account.unprotect(group, &self.instances_to_unprotect(group)).await.map_err(failed)?;
         }
 
+        // Remove the saved state only now that everything is restored.
         self.scale(self.old_replicas(), None, Disown::Everything).await?;
 
         let patch = json!({"spec": {"replicas": self.old_replicas()}});
@@ -220,8 +244,11 @@ impl Handover {
             ),
             ..Outcome::default()
         };
-        if !self.becomes_ready().await? {
-            let why = format!("no pod of Cluster Autoscaler is ready; see the Deployment {}", self.title());
+        if !self.wait_until_ready().await? {
+            let why = format!(
+                "no pod of Cluster Autoscaler is ready; see the Deployment {}",
+                self.deployment_name()
+            );
             outcome
                 .problems
                 .extend(groups.iter().map(|group| (format!("group {}", group.name), why.clone())));
@@ -229,13 +256,14 @@ impl Handover {
         Ok(outcome)
     }
 
-    /// A Deployment without a status shows neither, and gets the benefit of the doubt.
-    async fn becomes_ready(&self) -> Result<bool, Halt> {
-        let deadline = Instant::now() + self.ostler.patience();
+    /// Waits until the Deployment has a ready pod, and returns whether it has. One without a status counts as ready.
+    async fn wait_until_ready(&self) -> Result<bool, Halt> {
+        let deadline = Instant::now() + self.ostler.response_timeout();
         loop {
-            let own = ListParams::default()
+            let selector = ListParams::default()
                 .fields(&format!("metadata.name={}", name(&self.installation.deployment)));
-            let mut found = self.deployments().list(&own).await.map_err(failed("list the Deployments"))?;
+            let mut found =
+                self.deployments().list(&selector).await.map_err(failed("list the Deployments"))?;
             let Some(Deployment { metadata, status, .. }) = found.items.pop() else { return Ok(false) };
             let Some(status) = status else { return Ok(true) };
 
@@ -245,18 +273,21 @@ impl Handover {
             if Instant::now() >= deadline {
                 return Ok(false);
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
+    /// Finds the installation and its saved state, and checks the user's permissions.
     async fn read(ostler: Ostler) -> Result<Self, Halt> {
         let installation = Installation::find(&objects(ostler.client()).await?, Access::ReadWrite)
             .await
             .map_err(Halt::Refused)?;
-        let annotation = installation.deployment["metadata"]["annotations"][SAVED].as_str();
+        let annotation = installation.deployment["metadata"]["annotations"][SAVED_STATE].as_str();
         let saved = annotation.map(serde_json::from_str).transpose();
         let saved = saved.map_err(|error| {
-            Halt::Refused(format!("the annotation {SAVED} of its Deployment is damaged ({error}); remove it"))
+            Halt::Refused(format!(
+                "the annotation {SAVED_STATE} of its Deployment is damaged ({error}); remove it"
+            ))
         })?;
 
         let handover = Self { ostler, installation, saved, preview: Vec::new() };
@@ -282,7 +313,8 @@ impl Handover {
         self.installation.deployment["metadata"]["namespace"].as_str().unwrap_or_default()
     }
 
-    fn title(&self) -> String {
+    /// The `NAMESPACE/NAME` of the Deployment.
+    fn deployment_name(&self) -> String {
         format!("{}/{}", self.namespace(), name(&self.installation.deployment))
     }
 
@@ -290,28 +322,32 @@ impl Handover {
         self.installation.deployment["spec"]["replicas"].as_u64().unwrap_or(1)
     }
 
+    /// The replicas to restore: the saved number, or else the current one, but at least one.
     fn old_replicas(&self) -> u64 {
         self.saved.as_ref().map_or(self.replicas().max(1), |saved| saved.replicas)
     }
 
-    fn was_protected_since(&self, group: &Group) -> bool {
+    /// Whether the group protects new instances now, but did not before the takeover. Always false for EKS's groups.
+    fn was_protected_by_takeover(&self, group: &Group) -> bool {
         let before = self.saved.as_ref().and_then(|saved| saved.groups.get(&group.name));
         group.protects_new_instances
             && !group.is_managed
-            && before.is_some_and(|before| !before.of_new_instances)
+            && before.is_some_and(|before| !before.protects_new_instances)
     }
 
-    /// After a switch by hand, nothing was saved, and all protection in a protecting group is taken for Ostler's.
-    fn to_unprotect<'g>(&self, group: &'g Group) -> Vec<&'g str> {
-        let by_hand = (self.saved.is_none() && self.replicas() == 0 && group.protects_new_instances)
-            .then(Protection::default);
-        let Some(before) =
-            self.saved.as_ref().and_then(|saved| saved.groups.get(&group.name)).or(by_hand.as_ref())
-        else {
-            return Vec::new();
+    /// The ids of the group's instances that have been protected from scale-in since the takeover.
+    fn instances_to_unprotect<'g>(&self, group: &'g Group) -> Vec<&'g str> {
+        // If the user stopped Cluster Autoscaler by hand, nothing was saved. In a group that protects new instances,
+        // all protection is then assumed to be Ostler's.
+        let unprotected = Protection::default();
+        let before = match &self.saved {
+            Some(saved) => saved.groups.get(&group.name),
+            None if self.replicas() == 0 && group.protects_new_instances => Some(&unprotected),
+            None => None,
         };
+        let Some(before) = before else { return Vec::new() };
 
-        let was_protected = |id: &String| before.of_new_instances != before.exceptions.contains(id);
+        let was_protected = |id: &String| before.protects_new_instances != before.exceptions.contains(id);
         group
             .instances
             .iter()
@@ -320,8 +356,9 @@ impl Handover {
             .collect()
     }
 
-    async fn scale(&self, replicas: u64, saved: Option<&Saved>, disown: Disown) -> Result<(), Halt> {
-        let annotations = json!({SAVED: saved.map(|saved| json!(saved).to_string())});
+    /// Sets the Deployment's replicas and its saved state in one patch. `None` removes the saved state.
+    async fn scale(&self, replicas: u64, saved: Option<&SavedState>, disown: Disown) -> Result<(), Halt> {
+        let annotations = json!({SAVED_STATE: saved.map(|saved| json!(saved).to_string())});
         let patch = json!({"metadata": {"annotations": annotations}, "spec": {"replicas": replicas}});
 
         let written =
@@ -329,6 +366,7 @@ impl Handover {
         Ok(written.map_err(failed("scale Cluster Autoscaler"))?)
     }
 
+    /// Whether a pod of Cluster Autoscaler is still running.
     async fn has_pods(&self) -> Result<bool, Halt> {
         let labels = self.installation.deployment["spec"]["template"]["metadata"]["labels"]
             .as_object()
@@ -341,14 +379,14 @@ impl Handover {
         Ok(!pods.map_err(failed("list the pods of Cluster Autoscaler"))?.items.is_empty())
     }
 
-    /// Returns `false` if a node has changed meanwhile, so that this must be repeated.
+    /// Removes Cluster Autoscaler's taints from all nodes. Returns `false` if a patch conflicted and must be retried.
     async fn clear_taints(&self) -> Result<bool, Halt> {
         let nodes: Api<Node> = Api::all(self.client());
         let mut is_complete = true;
 
         for node in list_all(&nodes, ListParams::default()).await.map_err(failed("list the nodes"))? {
-            let Some(patch) = without_taints(&node) else { continue };
-            match unless_gone(
+            let Some(patch) = untaint_patch(&node) else { continue };
+            match ignore_not_found(
                 nodes.patch(&node.name_any(), &PatchParams::default(), &Patch::Merge(patch)).await,
             ) {
                 Err(error) if status(&error) == Some(409) => is_complete = false,
@@ -359,40 +397,47 @@ impl Handover {
     }
 }
 
-fn instance_of(node: &Node) -> Option<&str> {
+/// The node's EC2 instance id, which is the last part of its provider id.
+fn instance_id(node: &Node) -> Option<&str> {
     node.spec.as_ref()?.provider_id.as_deref()?.rsplit('/').next()
 }
 
-/// Whether it is ready, and old enough to be adopted.
-fn is_settled(node: &Node) -> bool {
+/// Whether the node is ready, and old enough that Ostler should have adopted it.
+fn should_be_adopted(node: &Node) -> bool {
     let mut conditions = node.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    let is_ready = conditions.any(|one| one.type_ == "Ready" && one.status == "True");
+    let is_ready = conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True");
     is_ready && node.creation_timestamp().is_some_and(|at| now().since(timestamp(at.0)) >= ADOPTED_WITHIN)
 }
 
-/// EKS owns the groups of managed node groups, and its updates expect them as they are.
-fn lacks_protection(group: &Group) -> bool {
+/// Whether a takeover should turn on the group's scale-in protection. The groups of EKS managed node groups are not
+/// changed, because EKS owns them and its updates expect their settings.
+fn needs_protection(group: &Group) -> bool {
     !group.is_managed && !group.protects_new_instances
 }
 
-fn protection(group: &Group) -> Protection {
+/// The group's scale-in protection as it is now, to be saved before a takeover changes it.
+fn current_protection(group: &Group) -> Protection {
     let exceptions =
         group.instances.iter().filter(|(_, is_protected)| **is_protected != group.protects_new_instances);
     Protection {
-        of_new_instances: group.protects_new_instances,
+        protects_new_instances: group.protects_new_instances,
         exceptions: exceptions.map(|(id, _)| id.clone()).collect(),
     }
 }
 
-fn without_taints(node: &Node) -> Option<Value> {
-    let (theirs, others): (Vec<_>, Vec<_>) =
+/// The patch that removes Cluster Autoscaler's taints from a node. `None` if the node has none of them.
+fn untaint_patch(node: &Node) -> Option<Value> {
+    let (removed, kept): (Vec<_>, Vec<_>) =
         node.spec.as_ref()?.taints.as_ref()?.iter().partition(|taint| TAINTS.contains(&&*taint.key));
-    let mut patch =
-        json!({"metadata": {"resourceVersion": node.resource_version()}, "spec": {"taints": others}});
+    if removed.is_empty() {
+        return None;
+    }
 
-    // Cluster Autoscaler cordons a node together with this taint.
-    if theirs.iter().any(|taint| taint.key == TO_BE_DELETED) {
+    let mut patch =
+        json!({"metadata": {"resourceVersion": node.resource_version()}, "spec": {"taints": kept}});
+    // Cluster Autoscaler cordons a node when it adds this taint.
+    if removed.iter().any(|taint| taint.key == TO_BE_DELETED) {
         patch["spec"]["unschedulable"] = false.into();
     }
-    (!theirs.is_empty()).then_some(patch)
+    Some(patch)
 }

@@ -1,4 +1,4 @@
-//! Cluster Autoscaler's Deployment, and the groups that it scales.
+//! Finds Cluster Autoscaler's Deployment in the cluster, and the AWS Auto Scaling groups that its flags select.
 
 use crate::cluster_autoscaler::flags::{Flags, variables};
 use k8s_openapi::api::apps::v1::Deployment;
@@ -11,20 +11,22 @@ use ostler_model::Access;
 use ostler_provider_aws::{Account, Group};
 use serde_json::{Value, json};
 
-pub(crate) const PRIORITIES: &str = "cluster-autoscaler-priority-expander";
+/// The name of the ConfigMap of the priority expander.
+pub(crate) const PRIORITY_CONFIG_MAP: &str = "cluster-autoscaler-priority-expander";
 
+/// One installation of Cluster Autoscaler on AWS.
 #[derive(Debug)]
 pub(crate) struct Installation {
     pub(crate) deployment: Value,
-    /// Without those that choose the groups.
+    /// The flags that remain after those for the cloud provider and the groups have been read.
     pub(crate) flags: Flags,
     pub(crate) region: String,
     pub(crate) account: Account,
-    /// With the bounds of `--nodes` in place of their own.
+    /// The groups that Cluster Autoscaler scales. A `--nodes` flag narrows the minimum and maximum of its group.
     pub(crate) groups: Vec<Group>,
 }
 
-/// Cluster Autoscaler's Deployments and their priorities, and all nodes.
+/// Reads the Deployments that run Cluster Autoscaler, their priority expander ConfigMaps, and all nodes, as JSON.
 ///
 /// # Errors
 /// The API server refused or did not answer.
@@ -34,16 +36,24 @@ pub async fn objects(client: &Client) -> Result<Vec<Value>, KubeError> {
     };
 
     let mut objects = Vec::new();
-    let keep = |one: Deployment| objects.extend(Some(json!(one)).filter(|one| container(one).is_some()));
-    for_each_object(&Api::all(client.clone()), ListParams::default(), keep)
-        .await
-        .map_err(failed("deployments"))?;
+    for_each_object(&Api::all(client.clone()), ListParams::default(), |deployment: Deployment| {
+        let deployment = json!(deployment);
+        if container(&deployment).is_some() {
+            objects.push(deployment);
+        }
+    })
+    .await
+    .map_err(failed("deployments"))?;
 
+    // The ConfigMap is in the namespace that `--namespace` names. It is optional, so errors are ignored.
     for deployment in objects.clone() {
-        let namespace = container(&deployment).and_then(|one| Flags::of(one).ok()?.take("namespace"));
-        let maps: Api<ConfigMap> =
+        let namespace =
+            container(&deployment).and_then(|container| Flags::parse(container).ok()?.take("namespace"));
+        let config_maps: Api<ConfigMap> =
             Api::namespaced(client.clone(), namespace.as_deref().unwrap_or("kube-system"));
-        objects.extend(maps.get(PRIORITIES).await.map(|map| json!(map)));
+        if let Ok(config_map) = config_maps.get(PRIORITY_CONFIG_MAP).await {
+            objects.push(json!(config_map));
+        }
     }
 
     let nodes =
@@ -52,25 +62,32 @@ pub async fn objects(client: &Client) -> Result<Vec<Value>, KubeError> {
     Ok(objects)
 }
 
+/// The container that runs Cluster Autoscaler. `None` if the object is not a Deployment with such a container.
 pub(crate) fn container(deployment: &Value) -> Option<&Value> {
-    let is_named = |path: &Value| {
-        text(path)
-            .rsplit('/')
-            .next()
-            .and_then(|last| last.split([':', '@']).next())
-            .is_some_and(|name| name.ends_with("cluster-autoscaler"))
-    };
-    let containers = deployment["spec"]["template"]["spec"]["containers"]
-        .as_array()
-        .filter(|_| deployment["kind"] == "Deployment")?;
-    containers.iter().find(|one| is_named(&one["image"]) || is_named(&one["command"][0]))
+    if deployment["kind"] != "Deployment" {
+        return None;
+    }
+    let containers = deployment["spec"]["template"]["spec"]["containers"].as_array()?;
+    containers
+        .iter()
+        .find(|container| names_autoscaler(&container["image"]) || names_autoscaler(&container["command"][0]))
+}
+
+/// Whether an image or a command path ends in `cluster-autoscaler`, ignoring any tag or digest.
+fn names_autoscaler(path: &Value) -> bool {
+    text(path)
+        .rsplit('/')
+        .next()
+        .and_then(|last| last.split([':', '@']).next())
+        .is_some_and(|name| name.ends_with("cluster-autoscaler"))
 }
 
 impl Installation {
+    /// Finds the only Cluster Autoscaler among the objects, and reads its groups from AWS.
     pub(crate) async fn find(objects: &[Value], access: Access) -> Result<Self, String> {
         let found: Vec<_> = objects.iter().filter_map(|object| Some((object, container(object)?))).collect();
         let (deployment, container) = match found[..] {
-            [one] => one,
+            [only] => only,
             [] => return Err("no Deployment runs Cluster Autoscaler".to_owned()),
             _ => {
                 let names: Vec<&str> = found.iter().map(|(deployment, _)| name(deployment)).collect();
@@ -81,7 +98,7 @@ impl Installation {
             }
         };
 
-        let mut flags = Flags::of(container)?;
+        let mut flags = Flags::parse(container)?;
         match flags.take("cloud-provider").as_deref() {
             None | Some("aws") => {}
             Some("clusterapi") => {
@@ -95,7 +112,7 @@ impl Installation {
         let region = region(container, objects)
             .ok_or("neither its Deployment nor a node names the region; set AWS_REGION")?;
         let account = Account::open(&region, access).map_err(|error| error.to_string())?;
-        let groups = chosen(account.groups().await.map_err(|error| error.to_string())?, &mut flags)?;
+        let groups = select_groups(account.groups().await.map_err(|error| error.to_string())?, &mut flags)?;
         if groups.is_empty() {
             return Err(format!(
                 "its flags match no Auto Scaling group in {region}. Are your credentials for the right account?"
@@ -105,35 +122,38 @@ impl Installation {
     }
 }
 
+/// The AWS region from the container's environment, or else from a node's label, or else from this process's
+/// environment.
 fn region(container: &Value, objects: &[Value]) -> Option<String> {
     const NAMES: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
     let declared = NAMES.into_iter().find_map(|name| variables(container).get(name).copied());
-    let of_nodes =
+    let from_nodes =
         objects.iter().find_map(|node| node["metadata"]["labels"]["topology.kubernetes.io/region"].as_str());
     let region = declared
-        .or(of_nodes)
+        .or(from_nodes)
         .map(str::to_owned)
         .or_else(|| NAMES.into_iter().find_map(|name| std::env::var(name).ok()));
 
-    // It becomes a part of the host to which signed requests go.
+    // The region becomes a part of the host name to which signed requests are sent, so reject any other characters.
     region
         .filter(|region| !region.is_empty() && region.chars().all(|c| c.is_ascii_alphanumeric() || c == '-'))
 }
 
-fn chosen(mut all: Vec<Group>, flags: &mut Flags) -> Result<Vec<Group>, String> {
-    let mut chosen = Vec::new();
+/// Selects the groups that `--nodes` names, and those that have the tags of `--node-group-auto-discovery`.
+fn select_groups(mut all: Vec<Group>, flags: &mut Flags) -> Result<Vec<Group>, String> {
+    let mut selected = Vec::new();
     for value in flags.take_all("nodes") {
         let (min, max, name) =
-            bounds_and_name(&value).ok_or_else(|| format!("--nodes={value} is not MIN:MAX:NAME"))?;
-        let at = all
+            parse_nodes_flag(&value).ok_or_else(|| format!("--nodes={value} is not MIN:MAX:NAME"))?;
+        let index = all
             .iter()
             .position(|group| group.name == name)
             .ok_or_else(|| format!("--nodes={value} names no Auto Scaling group"))?;
 
-        let mut group = all.remove(at);
+        let mut group = all.remove(index);
         group.max = max.min(group.max);
         group.min = min.max(group.min).min(group.max);
-        chosen.push(group);
+        selected.push(group);
     }
 
     let discoveries = flags.take_all("node-group-auto-discovery");
@@ -142,20 +162,22 @@ fn chosen(mut all: Vec<Group>, flags: &mut Flags) -> Result<Vec<Group>, String> 
         let list = value
             .strip_prefix("asg:tag=")
             .ok_or_else(|| format!("--node-group-auto-discovery={value} does not begin with asg:tag="))?;
-        tags.push(list.split(',').map(|tag| tag.split_once('=').unwrap_or((tag, ""))).collect::<Vec<_>>());
+        tags.extend(list.split(',').map(|tag| tag.split_once('=').unwrap_or((tag, ""))));
     }
 
-    // Cluster Autoscaler merges the tags of several such flags, so a group needs all of them.
-    let has = |group: &Group, &(key, value): &(&str, &str)| {
-        group.tags.get(key).is_some_and(|own| value.is_empty() || own == value)
+    // Cluster Autoscaler merges the tags of all discovery flags, so a group needs every one of them. A tag without a
+    // value matches any value.
+    let has_tag = |group: &Group, &(key, value): &(&str, &str)| {
+        group.tags.get(key).is_some_and(|actual| value.is_empty() || actual == value)
     };
-    chosen.extend(
-        all.into_iter().filter(|group| !tags.is_empty() && tags.iter().flatten().all(|tag| has(group, tag))),
-    );
-    Ok(chosen)
+    if !tags.is_empty() {
+        selected.extend(all.into_iter().filter(|group| tags.iter().all(|tag| has_tag(group, tag))));
+    }
+    Ok(selected)
 }
 
-fn bounds_and_name(value: &str) -> Option<(i64, i64, &str)> {
+/// Parses the `MIN:MAX:NAME` of a `--nodes` flag.
+fn parse_nodes_flag(value: &str) -> Option<(i64, i64, &str)> {
     let mut parts = value.splitn(3, ':');
     Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?, parts.next()?))
 }

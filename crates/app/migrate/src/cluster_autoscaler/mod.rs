@@ -1,6 +1,7 @@
-//! The switch from Cluster Autoscaler on EKS, and back. `docs/guides/cluster-autoscaler.md` is for users.
+//! Migration from Cluster Autoscaler on EKS, and back. The user's guide is `docs/guides/cluster-autoscaler.md`.
 //!
-//! `installation.rs` finds its Deployment and its groups. [`convert`] converts them, and [`handover`] stops or starts it.
+//! `installation.rs` finds Cluster Autoscaler's Deployment and its Auto Scaling groups. [`convert`] turns them into a
+//! configuration, and [`handover`] stops or starts the Deployment.
 
 pub mod convert;
 mod flags;

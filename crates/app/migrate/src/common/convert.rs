@@ -1,4 +1,5 @@
-//! What the converters of `ostler init` share: their results, and how they write values.
+//! The result and error types of the converters behind `ostler init`, and helpers that translate Kubernetes values
+//! (taints, durations, fractions) into the notation of `ostler.yaml`.
 
 use ostler_kube_client::fields::{name, text};
 use ostler_model::kube::duration;
@@ -9,14 +10,14 @@ use serde_json::Value;
 pub struct Converted {
     /// The text of `ostler.yaml`, which has the notes as comments.
     pub text: String,
-    /// What was not converted, or not exactly.
+    /// One message for each setting that was left out or only approximated.
     pub notes: Vec<String>,
 }
 
 impl Converted {
-    /// Puts the notes between the comments at the top and the settings.
+    /// Assembles the file from its header comment, the notes as comments, and the YAML of the settings.
     pub fn new(header: &str, notes: &[String], settings: &str) -> Self {
-        // A name with a line break must not end its comment.
+        // Notes contain object names. A line break in a name would end the YAML comment.
         let is_break = |c: char| c.is_control() || matches!(c, '\u{2028}' | '\u{2029}');
         let notes: Vec<String> = notes.iter().map(|note| note.replace(is_break, " ")).collect();
         let title = if notes.is_empty() { "" } else { "#\n# Not converted, or not exactly:\n" };
@@ -25,44 +26,45 @@ impl Converted {
     }
 }
 
-/// An object that cannot be converted.
+/// The error for a Kubernetes object that cannot be converted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Invalid {
-    /// Its place among the objects that the converter was given.
+    /// The index of the object in the converter's input.
     pub object: usize,
-    /// The field, as a JSON pointer.
+    /// The invalid field, as a JSON pointer.
     pub field: String,
-    /// The object, the field and what is wrong with it.
+    /// A message that names the object, the field and the problem.
     pub message: String,
 }
 
 impl Invalid {
-    /// `problem` continues a sentence that begins with the field's name.
-    pub fn new((object, value): (usize, &Value), field: &str, problem: &str) -> Self {
-        let kind = value["kind"].as_str().unwrap_or("object");
+    /// `problem` is a phrase that follows the field's name, such as "must be a list".
+    pub fn new(index: usize, object: &Value, field: &str, problem: &str) -> Self {
+        let kind = object["kind"].as_str().unwrap_or("object");
         let path = field.trim_start_matches('/').replace('/', ".").replace("~1", "/");
-        let subject = format!("{kind} {}", name(value));
-        Self { object, field: field.to_owned(), message: format!("{}: {path} {problem}", subject.trim_end()) }
+        let subject = format!("{kind} {}", name(object));
+        let message = format!("{}: {path} {problem}", subject.trim_end());
+        Self { object: index, field: field.to_owned(), message }
     }
 }
 
-/// `KEY=VALUE:Effect`, from a taint in an object.
+/// Formats a taint from a Kubernetes object as `KEY=VALUE:Effect`, or as `KEY:Effect` if it has no value.
 pub fn taint_text(taint: &Value) -> String {
     let field = |key: &str| if taint[key].is_null() { String::new() } else { text(&taint[key]) };
     let value = if field("value").is_empty() { String::new() } else { format!("={}", field("value")) };
     format!("{}{value}:{}", field("key"), field("effect"))
 }
 
-/// A whole number is written without quotes.
+/// Converts text to a JSON number if it is a whole number, and otherwise to a JSON string.
 pub fn number(text: &str) -> Value {
     text.parse::<u64>().map_or_else(|_| text.into(), Value::from)
 }
 
-/// Reads a duration as Go writes it, such as `1h30m`, and rounds it up to seconds.
+/// Parses a Go duration, such as `1h30m`, and rounds it up to whole seconds.
 ///
 /// # Errors
-/// It is invalid or ambiguous. The text continues a sentence that begins with the name of the field.
-pub fn seconds(text: &str) -> Result<u64, String> {
+/// The duration is invalid or ambiguous. The message is a phrase that follows the name of the field.
+pub fn parse_seconds(text: &str) -> Result<u64, String> {
     if let Some(nanos) = duration::nanos(text) {
         return Ok(u64::try_from(nanos.div_ceil(1_000_000_000)).unwrap_or(u64::MAX));
     }
@@ -79,19 +81,19 @@ pub fn seconds(text: &str) -> Result<u64, String> {
     })
 }
 
-/// Reads a share such as `0.5`, and rounds it down to percent.
+/// Parses a fraction such as `0.5`, and rounds it down to a whole percentage.
 ///
 /// # Errors
-/// It is invalid. The text continues a sentence that begins with the name of the field.
-pub fn percent(text: &str) -> Result<u64, String> {
+/// The text is not a number from 0 to 1. The message is a phrase that follows the name of the field.
+pub fn parse_percent(text: &str) -> Result<u64, String> {
     match text.parse::<f64>() {
         Ok(share @ 0.0..=1.0) => Ok((share * 100.0 + 1e-9) as u64),
         _ => Err(format!("is `{text}`, but must be a share from 0 to 1, such as `0.5` for 50%")),
     }
 }
 
-/// A duration as `ostler.yaml` has it, in its largest whole unit.
-pub fn duration(seconds: u64) -> Value {
+/// Formats a duration for `ostler.yaml` in the largest unit that divides it: 7200 is `2h`, and 5400 is `90min`.
+pub fn format_duration(seconds: u64) -> Value {
     let units = [(3600, "h"), (60, "min")];
     let (size, unit) =
         units.into_iter().find(|(size, _)| seconds > 0 && seconds.is_multiple_of(*size)).unwrap_or((1, "s"));
@@ -118,12 +120,12 @@ mod tests {
         assert!(["", "-1", "NaN", "inf", "4 cores"].iter().all(|text| quantity("cpu", text).is_err()));
 
         assert_eq!(
-            ["1h30m", "0s", "0", "1.5h", "720h0m0s"].map(seconds),
+            ["1h30m", "0s", "0", "1.5h", "720h0m0s"].map(parse_seconds),
             [5400, 0, 0, 5400, 2_592_000].map(Ok)
         );
-        assert!(seconds("5M").expect_err("two readings").contains("minutes or months"));
-        assert!(seconds("30").expect_err("two readings").contains("`30s` or `30m`"));
-        assert!(["", "h", "30d", "1h30", "-1h", "Never"].iter().all(|text| seconds(text).is_err()));
+        assert!(parse_seconds("5M").expect_err("two readings").contains("minutes or months"));
+        assert!(parse_seconds("30").expect_err("two readings").contains("`30s` or `30m`"));
+        assert!(["", "h", "30d", "1h30", "-1h", "Never"].iter().all(|text| parse_seconds(text).is_err()));
     }
 
     #[test]
@@ -149,10 +151,10 @@ mod tests {
             ("1000000000000h", 3_600_000_000_000_000),
             ("99999999999999999999999999h", u64::MAX),
         ] {
-            assert_eq!(seconds(text), Ok(expected), "{text}");
+            assert_eq!(parse_seconds(text), Ok(expected), "{text}");
         }
         for text in ["Never", "00", "1d", "1H", "1h 30m", "1.2.3s", ".s", "1e3s", "-0s", "1min", " 1s"] {
-            assert!(seconds(text).is_err(), "{text}");
+            assert!(parse_seconds(text).is_err(), "{text}");
         }
     }
 

@@ -1,4 +1,4 @@
-//! What the migrations from all autoscalers share.
+//! Code that the migrations from Karpenter, Cluster Autoscaler and Cluster API share.
 
 pub mod convert;
 pub mod handover;

@@ -1,6 +1,7 @@
-//! What the pods of a cluster expect of its next autoscaler.
+//! Surveys the pods of a cluster for two things that a converted configuration must cover: the schedulers that they
+//! use, and the NodePools that they select.
 
-use k8s_openapi::api::core::v1::{NodeSelectorTerm, Pod, PodSpec};
+use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use kube::ResourceExt;
 use kube::api::{Api, ListParams};
 use ostler_kube_client::{Connection, for_each_object};
@@ -8,17 +9,19 @@ use ostler_model::kube::{KubePolicy, NODE_POOL};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The most workloads that a warning lists by name.
 const NAMED_MAX: usize = 20;
 
+/// The schedulers and NodePools that the pods of a cluster depend on.
 #[derive(Debug, Default)]
 pub struct Survey {
     schedulers: BTreeSet<String>,
-    /// The workloads that run only on some NodePools, and these NodePools.
-    tied: BTreeMap<String, BTreeSet<String>>,
+    /// For each workload (`NAMESPACE/NAME`) that can run only on certain NodePools, the names of those NodePools.
+    required_node_pools: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Survey {
-    /// It is empty if the pods cannot be listed.
+    /// Lists all pods of the cluster. The survey is empty if they cannot be listed.
     pub async fn of(connection: &Connection) -> Self {
         let mut survey = Self::default();
         let Ok(client) = connection.client() else { return survey };
@@ -26,20 +29,25 @@ impl Survey {
         let pods = Api::all(client);
         let listed = for_each_object(&pods, ListParams::default(), |pod: Pod| {
             let Some(spec) = &pod.spec else { return };
-            survey.schedulers.extend(spec.scheduler_name.clone());
-            survey.tied.extend(node_pools(spec).map(|pools| (workload(&pod), pools)));
+            if let Some(scheduler) = &spec.scheduler_name {
+                survey.schedulers.insert(scheduler.clone());
+            }
+            if let Some(node_pools) = required_node_pools(spec) {
+                survey.required_node_pools.insert(workload_name(&pod), node_pools);
+            }
         });
         if listed.await.is_ok() { survey } else { Self::default() }
     }
 
-    /// Karpenter and Cluster Autoscaler launch nodes for pods of any scheduler, so a converted workload lists them all.
+    /// Sets `schedulers` of a converted workload, with a note, if pods use a scheduler that Ostler ignores by default.
+    /// Karpenter and Cluster Autoscaler launch nodes for the pods of any scheduler.
     pub fn add_schedulers(&self, workload: &mut Value, notes: &mut Vec<String>) {
-        let usual = KubePolicy::default();
+        let default_policy = KubePolicy::default();
         let others: Vec<&str> = self
             .schedulers
             .iter()
             .map(String::as_str)
-            .filter(|name| !usual.follows_scheduler(name))
+            .filter(|name| !default_policy.follows_scheduler(name))
             .collect();
         if others.is_empty() {
             return;
@@ -47,13 +55,13 @@ impl Survey {
 
         notes.push(format!("Pods also use these schedulers: {}. Ostler assumes that they have the filters of the default one", others.join(", ")));
         workload["schedulers"] =
-            json!(usual.schedulers.iter().map(|name| &**name).chain(others).collect::<Vec<_>>());
+            json!(default_policy.schedulers.iter().map(|name| &**name).chain(others).collect::<Vec<_>>());
     }
 
-    /// A warning about the workloads that select none of these NodePools, but others.
+    /// A warning about the workloads that require a NodePool, but accept none of the `served` ones.
     pub fn tied_to_others(&self, served: &BTreeSet<String>) -> Option<String> {
         let mut names: Vec<String> = self
-            .tied
+            .required_node_pools
             .iter()
             .filter(|(_, pools)| pools.is_disjoint(served))
             .map(|(name, _)| name.clone())
@@ -73,8 +81,8 @@ impl Survey {
     }
 }
 
-/// `None` if the pod can also run outside of NodePools.
-fn node_pools(spec: &PodSpec) -> Option<BTreeSet<String>> {
+/// The NodePools to which a pod's node selector or required node affinity restricts it. `None` if it is not restricted.
+fn required_node_pools(spec: &PodSpec) -> Option<BTreeSet<String>> {
     if let Some(name) = spec.node_selector.as_ref().and_then(|selector| selector.get(NODE_POOL)) {
         return Some([name.clone()].into());
     }
@@ -86,20 +94,22 @@ fn node_pools(spec: &PodSpec) -> Option<BTreeSet<String>> {
         .as_ref()?
         .required_during_scheduling_ignored_during_execution
         .as_ref()?;
-    let named = |term: &NodeSelectorTerm| {
-        term.match_expressions
-            .as_ref()?
+
+    // The terms are alternatives, so a single term without a NodePool lifts the restriction.
+    let mut names = BTreeSet::new();
+    for term in &required.node_selector_terms {
+        let expressions = term.match_expressions.as_ref()?;
+        let on_node_pool = expressions
             .iter()
-            .find(|one| one.key == NODE_POOL && one.operator == "In")?
-            .values
-            .clone()
-    };
-    let of_terms: Vec<Vec<String>> = required.node_selector_terms.iter().map(named).collect::<Option<_>>()?;
-    Some(of_terms.into_iter().flatten().collect())
+            .find(|expression| expression.key == NODE_POOL && expression.operator == "In")?;
+        names.extend(on_node_pool.values.clone()?);
+    }
+    Some(names)
 }
 
-/// A Deployment names its ReplicaSets after itself and a hash.
-fn workload(pod: &Pod) -> String {
+/// The `NAMESPACE/NAME` of the pod's owner, or of the pod if it has none. Removing the template hash from the name of a
+/// ReplicaSet gives the name of its Deployment.
+fn workload_name(pod: &Pod) -> String {
     let owner = pod.owner_references().first().map_or_else(|| pod.name_any(), |owner| owner.name.clone());
     let hash = pod.labels().get("pod-template-hash");
     let name = hash.and_then(|hash| owner.strip_suffix(&format!("-{hash}"))).unwrap_or(&owner);

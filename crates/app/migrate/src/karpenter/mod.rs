@@ -1,7 +1,7 @@
-//! Migration from Karpenter. `docs/providers/karpenter.md` is for users.
+//! Migration from Karpenter. The user's guide is `docs/providers/karpenter.md`.
 //!
-//! [`convert`] turns NodePools into a configuration, [`follow`] repeats that whenever they change, and [`handover`] moves
-//! their nodes to Ostler or back.
+//! [`convert`] turns NodePools into a configuration, [`follow`] repeats that whenever they change, and [`handover`]
+//! moves their nodes to Ostler or back.
 
 pub mod convert;
 pub mod follow;

@@ -1,17 +1,19 @@
-//! What the disruption budgets of a NodePool mean, and where its own budgets are while it is stopped.
+//! Interprets the disruption budgets of a NodePool, and recovers the user's original budgets while it is stopped.
 //!
-//! The API server adds defaults to a budget, and those change with Karpenter's CRD. So a stopped NodePool is recognized
-//! by what its budgets allow, and not by the text that Ostler wrote.
+//! A handover stops a NodePool with a budget of zero nodes. The API server adds defaults to that budget, which change
+//! with Karpenter's CRD. So a stopped NodePool is recognized by what its budgets allow, and not by their exact JSON.
 
-use super::{has_annotation, is_handed_over, last_applied, saved, unsaved};
+use super::{has_annotation, is_handed_over, last_applied, not_saved_error, parse_annotation};
 use ostler_kube_client::fields::text;
 use serde_json::{Map, Value, json};
 
+/// The annotation with the original budgets of a stopped NodePool.
 pub const BUDGETS: &str = "ostler.dev/budgets";
-/// A copy of [`BUDGETS`], written only if the user's own budgets look like the zero with its defaults. It shows that they
-/// were not overwritten.
+/// A copy of [`BUDGETS`] that confirms that the user chose those budgets. It is written only if they look like Ostler's
+/// zero budget with the API server's defaults.
 pub const BUDGETS_AT_HANDOVER: &str = "ostler.dev/budgets-at-handover";
-/// The value of [`BUDGETS`] after a way back that found no saved budgets. It shows that the zero is still not the user's.
+/// The value of [`BUDGETS`] after a handover to Karpenter that found no saved budgets. It records that the zero budget
+/// in the spec is still Ostler's.
 pub const LOST: &str = "lost";
 /// Since Karpenter 1.16, the API server gives these reasons to every budget that has none.
 pub const DEFAULT_REASONS: [&str; 3] = ["Empty", "Drifted", "Underutilized"];
@@ -21,6 +23,7 @@ pub fn stopping() -> Value {
     json!([{"nodes": "0"}])
 }
 
+/// The budgets in the spec, or Karpenter's default if there are none.
 pub(super) fn in_spec(pool: &Value) -> Value {
     match &pool["spec"]["disruption"]["budgets"] {
         Value::Null => json!([{"nodes": "10%"}]),
@@ -28,6 +31,7 @@ pub(super) fn in_spec(pool: &Value) -> Value {
     }
 }
 
+/// Whether a budget allows `0` or `0%` of the nodes.
 pub fn is_zero(budget: &Value) -> bool {
     text(&budget["nodes"]).trim_end_matches('%').parse() == Ok(0)
 }
@@ -54,24 +58,25 @@ pub(super) fn block_all(budgets: &Value) -> bool {
     DEFAULT_REASONS.iter().all(|reason| block(budgets, reason))
 }
 
-/// Whether the budgets in the spec are the zero of a handover, and so not the user's.
+/// Whether a handover has replaced the user's budgets in the spec with the zero budget.
 fn are_replaced(pool: &Value) -> bool {
     block_all(&in_spec(pool)) && (is_handed_over(pool) || has_annotation(pool, BUDGETS))
 }
 
-/// The NodePool's own budgets, never the zero that stops it.
+/// The budgets that the user has set, even while the spec has the zero budget of a handover.
 ///
 /// # Errors
-/// They are not known. The text says why, and what to do.
+/// The original budgets are not known. The message says why, and what to do.
 pub fn budgets(pool: &Value) -> Result<Value, String> {
     if !are_replaced(pool) {
         return Ok(in_spec(pool));
     }
     if pool["metadata"]["annotations"][BUDGETS] == LOST {
-        return Err(unsaved("budgets", BUDGETS));
+        return Err(not_saved_error("budgets", BUDGETS));
     }
     if budgets_may_be_overwritten(pool) {
-        let hint = applied(pool).map(|budgets| format!(" Its last `kubectl apply` had {budgets}."));
+        let hint =
+            last_applied_budgets(pool).map(|budgets| format!(" Its last `kubectl apply` had {budgets}."));
         return Err(format!(
             "its saved budgets are lost: its annotation {BUDGETS} has only a copy of the zero that stops it.{} Write its own \
              budgets there as JSON ({} if it really allows no disruption)",
@@ -80,14 +85,14 @@ pub fn budgets(pool: &Value) -> Result<Value, String> {
         ));
     }
 
-    match saved::<Vec<Map<String, Value>>>(pool, BUDGETS)? {
+    match parse_annotation::<Vec<Map<String, Value>>>(pool, BUDGETS)? {
         Some(budgets) => Ok(json!(budgets)),
-        None => applied(pool).ok_or_else(|| unsaved("budgets", BUDGETS)),
+        None => last_applied_budgets(pool).ok_or_else(|| not_saved_error("budgets", BUDGETS)),
     }
 }
 
-/// The user's own budgets in the manifest of the last `kubectl apply`.
-fn applied(pool: &Value) -> Option<Value> {
+/// The user's budgets in the manifest of the last `kubectl apply`. `None` if that manifest was already stopped.
+fn last_applied_budgets(pool: &Value) -> Option<Value> {
     last_applied(pool).filter(|manifest| !are_replaced(manifest)).as_ref().map(in_spec)
 }
 
@@ -97,17 +102,17 @@ pub(super) fn look_like_defaulted_zero(budgets: &Value) -> bool {
     is_one_zero && block_all(budgets) && *budgets != stopping()
 }
 
-/// Whether the saved budgets are a copy of the zero in the spec, with nothing to show that the user chose them.
+/// Whether the saved budgets equal the zero budget in the spec, and nothing confirms that the user chose them.
 ///
-/// Ostler 0.6.0 took its own zero for an edit once the API server had added defaults to it, and saved it over the user's
-/// budgets. It never did that to a zero without defaults, so a saved `[{"nodes":"0"}]` is always the user's.
+/// Once the API server had added defaults to the zero budget, Ostler 0.6.0 mistook it for an edit and saved it over the
+/// user's budgets. That never happened without defaults, so a saved `[{"nodes":"0"}]` is always the user's.
 pub fn budgets_may_be_overwritten(pool: &Value) -> bool {
-    let Ok(Some(budgets)) = saved::<Value>(pool, BUDGETS) else { return false };
+    let Ok(Some(budgets)) = parse_annotation::<Value>(pool, BUDGETS) else { return false };
     if !look_like_defaulted_zero(&budgets) || budgets != in_spec(pool) {
         return false;
     }
 
-    let is_confirmed = saved(pool, BUDGETS_AT_HANDOVER) == Ok(Some(budgets));
-    let was_applied = applied(pool).is_some_and(|applied| block_all(&applied));
+    let is_confirmed = parse_annotation(pool, BUDGETS_AT_HANDOVER) == Ok(Some(budgets));
+    let was_applied = last_applied_budgets(pool).is_some_and(|budgets| block_all(&budgets));
     !is_confirmed && !was_applied
 }

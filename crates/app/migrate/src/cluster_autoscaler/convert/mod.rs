@@ -1,4 +1,5 @@
-//! An `ostler.yaml` from Cluster Autoscaler's flags and its groups. Whatever has no counterpart gets a note.
+//! Converts Cluster Autoscaler's flags and Auto Scaling groups to an `ostler.yaml`. Each setting without a counterpart
+//! gets a note for the user.
 
 mod pool;
 mod priorities;
@@ -22,7 +23,7 @@ const HEADER: &str = "\
 # docs/guides/cluster-autoscaler.md shows how to switch with `ostler handover`, and how to go back.
 ";
 
-/// Ostler needs these, and the policy in Cluster Autoscaler's manual lacks them.
+/// The IAM permissions that Ostler needs, and that the policy in Cluster Autoscaler's documentation lacks.
 const MISSING_PERMISSIONS: [&str; 5] = [
     "autoscaling:SetInstanceProtection",
     "ec2:CreateTags",
@@ -31,33 +32,34 @@ const MISSING_PERMISSIONS: [&str; 5] = [
     "ec2:DescribeSpotInstanceRequests",
 ];
 
-/// Converts the Deployment among the objects. Its groups are read from AWS.
+/// Converts the Cluster Autoscaler Deployment among the objects. Its groups are read from AWS.
 ///
 /// # Errors
-/// There is not exactly one such Deployment, it scales no group of AWS, or AWS cannot be asked.
+/// There is not exactly one Cluster Autoscaler, it scales no Auto Scaling group, or a call to AWS has failed.
 pub async fn configuration(objects: &[Value], pods: &Survey) -> Result<Converted, String> {
     let Installation { deployment, mut flags, region, account, groups } =
         Installation::find(objects, Access::ReadOnly).await?;
     let mut notes = Vec::new();
 
+    // These flags become settings of the pools. All others belong to the workload.
     let startup_taints = [flags.take_all("startup-taint"), flags.take_all("ignore-taint")].concat();
     let gpu_threshold = flags.take("scale-down-gpu-utilization-threshold");
-    let mut workload = settings::of_workload(flags, &mut notes);
-    let priorities = (workload["expander"] == "priority").then(|| Priorities::read(objects, &mut notes));
+    let mut workload = settings::convert_flags(flags, &mut notes);
+    let priorities =
+        if workload["expander"] == "priority" { Some(Priorities::read(objects, &mut notes)) } else { None };
 
     let mut pools = Map::new();
     for group in &groups {
         let failed = |error| format!("Auto Scaling group {}: {error}", group.name);
         let managed = account.node_group(group).await.map_err(failed)?;
         let hardware = account.hardware(group).await.map_err(failed)?;
-        let name = unused_name(
-            &pools,
-            managed
-                .as_ref()
-                .map(|one| &one.nodegroup_name)
-                .or(group.tags.get("alpha.eksctl.io/nodegroup-name"))
-                .unwrap_or(&group.name),
-        );
+
+        // Prefer the name of the EKS or eksctl node group, which is the name that the user chose.
+        let preferred_name = match &managed {
+            Some(node_group) => &node_group.nodegroup_name,
+            None => group.tags.get("alpha.eksctl.io/nodegroup-name").unwrap_or(&group.name),
+        };
+        let name = unused_name(&pools, preferred_name);
 
         let source = pool::Source {
             group,
@@ -68,7 +70,7 @@ pub async fn configuration(objects: &[Value], pods: &Survey) -> Result<Converted
         };
         let mut pool = source.convert(&startup_taints, gpu_threshold.as_deref());
         if let Some(priorities) = &priorities {
-            pool["priority"] = priorities.of(&group.name).into();
+            pool["priority"] = priorities.for_group(&group.name).into();
         }
         pools.insert(name, pool);
     }
@@ -77,14 +79,15 @@ pub async fn configuration(objects: &[Value], pods: &Survey) -> Result<Converted
     workload["cluster_autoscaler"] = json!({"namespace": namespace, "name": name(&deployment)});
     pods.add_schedulers(&mut workload, &mut notes);
 
-    let of_eks = groups
-        .iter()
-        .any(|group| group.is_managed)
-        .then_some(". It also needs eks:DescribeNodegroup, which some roles lack");
+    let eks_remark = if groups.iter().any(|group| group.is_managed) {
+        ". It also needs eks:DescribeNodegroup, which some roles lack"
+    } else {
+        ""
+    };
     notes.push(format!(
         "Beyond Cluster Autoscaler's documented IAM policy, Ostler needs {}{}. Grant these before the switch; docs/providers/aws.md has the policy",
         MISSING_PERMISSIONS.join(", "),
-        of_eks.unwrap_or_default()
+        eks_remark
     ));
     notes.push(
         "Unlike Cluster Autoscaler, Ostler lets Jobs finish. See `scale_down.let_jobs_finish`".to_owned(),
@@ -97,15 +100,17 @@ pub async fn configuration(objects: &[Value], pods: &Survey) -> Result<Converted
     Ok(Converted::new(HEADER, &notes, &settings))
 }
 
-/// The settings of the workload alone, which need no cloud. `None` if no Deployment runs Cluster Autoscaler.
+/// Converts only the workload's settings, which needs no access to AWS. `None` if no Deployment runs Cluster
+/// Autoscaler.
 ///
 /// # Errors
 /// Its flags cannot be read.
 pub fn workload_settings(objects: &[Value]) -> Result<Option<Value>, String> {
-    let flags = objects.iter().find_map(container).map(Flags::of).transpose()?;
-    Ok(flags.map(|flags| settings::of_workload(flags, &mut Vec::new())))
+    let flags = objects.iter().find_map(container).map(Flags::parse).transpose()?;
+    Ok(flags.map(|flags| settings::convert_flags(flags, &mut Vec::new())))
 }
 
+/// A pool name that is a valid label value and is not in use yet: `wanted`, or else `wanted-2`, `wanted-3` and so on.
 fn unused_name(pools: &Map<String, Value>, wanted: &str) -> String {
     let base = label_value(&wanted.chars().take(58).collect::<String>());
     let numbered = (2..).map(|number| format!("{base}-{number}"));

@@ -1,29 +1,32 @@
-//! What the handovers from Karpenter and from Cluster Autoscaler have in common.
+//! Code that the handovers from Karpenter and from Cluster Autoscaler share: the client for the running Ostler, the
+//! result and error types, and the formatting of previews.
 
-mod answer;
-mod ask;
+mod client;
 mod ownership;
 mod placement;
 mod predecessor;
+mod response;
 
-pub use answer::{Answer, Coverage, Stranded};
-pub use ask::{Forecast, Ostler, Reply, Shadow};
+pub use client::{Forecast, Ostler, Reply, Shadow};
 pub use ownership::{Disown, write_and_disown};
 pub use placement::{is_ostler, placement_warning};
 pub use predecessor::Predecessor;
+pub use response::{Answer, Coverage, Stranded};
 
 use ostler_kube_client::{KubeError, status};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A list of pods is for a person to read, so it ends after this many lines.
+/// The most items that a [`short_section`] shows.
 const LINES_MAX: usize = 20;
 
-/// Why a handover does not go on.
+/// Why a handover has stopped.
 #[derive(Debug, thiserror::Error)]
 pub enum Halt {
+    /// A precondition is not met, for example because no Ostler is running.
     #[error("{0}")]
     Refused(String),
+    /// A call to the API server or to AWS has failed.
     #[error("{0}")]
     Failed(String),
 }
@@ -37,31 +40,36 @@ impl From<KubeError> for Halt {
 /// The result of a handover that keeps the nodes.
 #[derive(Debug, Default)]
 pub struct Outcome {
-    /// What was done, for people.
+    /// A sentence that tells the user what was done.
     pub summary: String,
-    /// What does not have exactly one autoscaler now, such as `nodeclaim/general-x7k2p`, each with the reason.
+    /// The objects that now have no autoscaler or two, such as `nodeclaim/general-x7k2p`, each with the reason.
     pub problems: BTreeMap<String, String>,
-    /// Further lines for people.
+    /// Further lines to print, such as the patches for GitOps.
     pub advice: Vec<String>,
 }
 
-/// How long to wait for an autoscaler's answer, given the command's `--timeout`.
-pub fn patience(timeout: Duration) -> Duration {
+/// How long to wait for an autoscaler's response, given the command's `--timeout`.
+pub fn response_timeout(timeout: Duration) -> Duration {
     timeout.clamp(Duration::from_secs(15), Duration::from_secs(60))
 }
 
-/// Explains a failed call of a handover.
+/// Returns a function for `map_err` that adds context to a failed API call. `what` names the call, such as "list pods".
 pub fn failed(what: &str) -> impl Fn(kube::Error) -> KubeError {
     move |error| KubeError::new(what, &error, "the permissions that the manual lists for `ostler handover`")
 }
 
+/// Treats "404 Not Found" as success.
+///
 /// # Errors
-/// Any other than that the object does not exist.
-pub fn unless_gone<T>(result: Result<T, kube::Error>) -> Result<(), kube::Error> {
-    result.map(drop).or_else(|error| if status(&error) == Some(404) { Ok(()) } else { Err(error) })
+/// The call has failed for any other reason.
+pub fn ignore_not_found<T>(result: Result<T, kube::Error>) -> Result<(), kube::Error> {
+    match result {
+        Err(error) if status(&error) != Some(404) => Err(error),
+        _ => Ok(()),
+    }
 }
 
-/// A title and its items, for people. There is nothing without items.
+/// Formats a title and its indented items as lines of output. Returns no lines if there are no items.
 pub fn section(title: &str, items: impl IntoIterator<Item = String>) -> Vec<String> {
     let mut lines: Vec<String> =
         items.into_iter().map(|item| format!("  {}", item.replace(char::is_control, " "))).collect();
@@ -81,17 +89,18 @@ pub fn short_section(title: &str, mut items: Vec<String>) -> Vec<String> {
     section(title, items)
 }
 
-/// The section about what the new owner would do at once. Each item names a node and the reason.
+/// The preview section about the nodes that the new autoscaler would remove at once. Each item names a node and a
+/// reason.
 pub fn removals(owner: &str, items: impl IntoIterator<Item = String>) -> Vec<String> {
     let lines = section(&format!("{owner} would then remove or replace, within the budgets"), items);
     if lines.is_empty() { vec![format!("No node is due for removal under {owner}.")] } else { lines }
 }
 
-/// The section about pods that would stay pending if they had to start again.
+/// The preview section about pods that would stay pending if they were recreated.
 pub fn stranded_pods<'s>(pods: impl IntoIterator<Item = &'s Stranded>) -> Vec<String> {
-    let line = |one: &Stranded| match one.alike {
-        0 => format!("pod/{}: {}", one.pod, one.why),
-        alike => format!("pod/{} and {alike} like it: {}", one.pod, one.why),
+    let line = |stranded: &Stranded| match stranded.alike {
+        0 => format!("pod/{}: {}", stranded.pod, stranded.why),
+        others => format!("pod/{} and {others} like it: {}", stranded.pod, stranded.why),
     };
     short_section("Pods that could get no new node", pods.into_iter().map(line).collect())
 }

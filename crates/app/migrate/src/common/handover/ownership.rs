@@ -1,5 +1,7 @@
-//! Kubernetes records who last changed each field, and refuses a server-side apply that would overwrite someone else's
-//! change. A handover edits the user's own objects, so it gives up its ownership of those fields afterwards.
+//! Patches an object without becoming the field manager of the patched fields.
+//!
+//! Kubernetes records in `managedFields` who last changed each field, and rejects a server-side apply that would
+//! overwrite another manager's change. A handover edits the user's own objects, so it gives up that ownership again.
 
 use kube::api::{Api, Patch, PatchParams};
 use kube::{Resource, ResourceExt};
@@ -8,33 +10,35 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::fmt::Debug;
 
-const MANAGER: &str = "ostler-handover";
-/// Controllers write the status of an object right after its change.
-const TRIES: usize = 5;
+const FIELD_MANAGER: &str = "ostler-handover";
+/// How often the update of `managedFields` is tried. It can conflict with a controller that writes the object's status
+/// right after the patch.
+const ATTEMPTS: usize = 5;
 
-/// Which of the written fields are given up.
+/// Which of the patched fields the handover gives up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Disown {
-    /// The spec stays protected, so that an old manifest conflicts instead of starting the old autoscaler.
+    /// The handover keeps owning the spec, so that applying an old manifest conflicts instead of restarting the old
+    /// autoscaler.
     Metadata,
     Everything,
 }
 
-/// Applies a merge patch.
+/// Applies a merge patch, and then removes the handover from the object's `managedFields`.
 ///
 /// # Errors
-/// The patch has failed. Fields that cannot be given up only need `--force-conflicts` later, so that is no error.
+/// The patch has failed. A failure to give up ownership is ignored, since it only requires `--force-conflicts` later.
 pub async fn write_and_disown<K: Resource + Clone + DeserializeOwned + Debug>(
     objects: &Api<K>,
     name: &str,
     patch: &Value,
     disown: Disown,
 ) -> Result<(), kube::Error> {
-    let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+    let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
     let mut object = objects.patch(name, &params, &Patch::Merge(patch)).await?;
 
-    for _ in 0..TRIES {
-        let Some(managers) = without_ours(json!(object.managed_fields()), disown) else { break };
+    for _ in 0..ATTEMPTS {
+        let Some(managers) = without_handover(json!(object.managed_fields()), disown) else { break };
         let patch =
             json!({"metadata": {"resourceVersion": object.resource_version(), "managedFields": managers}});
 
@@ -48,15 +52,20 @@ pub async fn write_and_disown<K: Resource + Clone + DeserializeOwned + Debug>(
     Ok(())
 }
 
-/// `None` if there is nothing to give up.
-fn without_ours(mut managers: Value, disown: Disown) -> Option<Value> {
+/// Removes the handover's ownership from a `managedFields` list. `None` if there is nothing to remove.
+fn without_handover(mut managers: Value, disown: Disown) -> Option<Value> {
     let entries = managers.as_array_mut()?;
-    let ours = entries.iter().position(|entry| entry["manager"] == MANAGER)?;
+    let index = entries.iter().position(|entry| entry["manager"] == FIELD_MANAGER)?;
 
     match disown {
-        Disown::Metadata => drop(entries[ours]["fieldsV1"].as_object_mut()?.remove("f:metadata")?),
-        Disown::Everything => drop(entries.remove(ours)),
+        Disown::Metadata => {
+            entries[index]["fieldsV1"].as_object_mut()?.remove("f:metadata")?;
+        }
+        Disown::Everything => {
+            entries.remove(index);
+        }
     }
+
     // The API server ignores an empty list, and clears the managers for a list with one empty entry.
     if entries.is_empty() {
         entries.push(json!({}));

@@ -1,10 +1,10 @@
-//! The Deployment of the autoscaler from which Ostler takes over.
+//! Lets the daemon check whether the autoscaler that Ostler replaces, such as Cluster Autoscaler, is still running.
 
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::api::Api;
 use ostler_kube_client::{Connection, KubeError};
 
-/// A Deployment that Ostler only reads.
+/// The Deployment of the previous autoscaler. Ostler only reads it.
 #[derive(Debug, Clone)]
 pub struct Predecessor {
     deployments: Api<Deployment>,
@@ -12,13 +12,15 @@ pub struct Predecessor {
 }
 
 impl Predecessor {
+    /// Creates the client, without sending a request.
+    ///
     /// # Errors
     /// There is no way to connect.
     pub fn new(connection: &Connection, namespace: &str, name: &str) -> Result<Self, KubeError> {
         Ok(Self { deployments: Api::namespaced(connection.client()?, namespace), name: name.to_owned() })
     }
 
-    /// Whether it wants pods, or still has some. One that does not exist has none.
+    /// Whether the Deployment has desired or existing replicas. A Deployment that does not exist has none.
     ///
     /// # Errors
     /// The API server refused or did not answer.
@@ -28,8 +30,8 @@ impl Predecessor {
             found.map_err(|error| KubeError::new("read its Deployment", &error, "to get deployments"))?;
         let Some(Deployment { spec, status, .. }) = found else { return Ok(false) };
 
-        let wanted = spec.replicas.unwrap_or(1);
+        let desired = spec.replicas.unwrap_or(1);
         let present = status.and_then(|status| status.replicas).unwrap_or(0);
-        Ok(wanted > 0 || present > 0)
+        Ok(desired > 0 || present > 0)
     }
 }

@@ -1,7 +1,8 @@
-//! Karpenter's disruption budgets as Ostler's.
+//! Converts Karpenter's disruption budgets to Ostler's `scale_down.budgets`, and their cron schedules to weekly
+//! windows.
 
 use super::Source;
-use crate::common::convert::{Invalid, duration};
+use crate::common::convert::{Invalid, format_duration};
 use ostler_kube_client::fields::text;
 use ostler_kube_client::label_value;
 use ostler_model::kube::CONVERTED_FROM;
@@ -10,15 +11,17 @@ use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
 const DAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
+/// Each of Karpenter's disruption reasons, with Ostler's name for it.
 const REASONS: [(&str, &str); 4] =
     [("Empty", "empty"), ("Underutilized", "underused"), ("Drifted", "outdated"), ("Unhealthy", "unready")];
-/// Each start of a schedule becomes a budget. With more starts a day, the budget always applies.
+/// The most start times a day that are converted, each to one budget. A budget with more starts always applies.
 const STARTS_MAX: usize = 24;
+const BUDGETS_POINTER: &str = "/spec/disruption/budgets";
 
-/// The budgets of one NodePool, apart from those that forbid consolidation for good: these become settings of its pool.
-pub(super) fn of_pool(source: &mut Source<'_>) -> Result<Vec<Value>, Invalid> {
-    const AT: &str = "/spec/disruption/budgets";
-    source.list(AT)?;
+/// Converts the budgets of one NodePool. Permanent zero budgets are left out, because they become settings of the pool.
+pub(super) fn convert(source: &mut Source<'_>) -> Result<Vec<Value>, Invalid> {
+    // Called only to check that the field is a list.
+    source.list(BUDGETS_POINTER)?;
     let budgets = match node_pool::budgets(source.object) {
         Ok(budgets) => budgets,
         Err(why) => {
@@ -26,78 +29,104 @@ pub(super) fn of_pool(source: &mut Source<'_>) -> Result<Vec<Value>, Invalid> {
             return Ok(Vec::new());
         }
     };
+
     let mut converted = Vec::new();
-    for (n, budget) in budgets.as_array().into_iter().flatten().enumerate() {
-        let at = |field: &str| format!("{AT}/{n}/{field}");
-        let nodes = if budget["nodes"].is_null() { "10%".to_owned() } else { text(&budget["nodes"]) };
-        let is_valid = nodes.strip_suffix('%').map_or(nodes.parse::<u32>().is_ok(), |share| {
-            share.parse::<u8>().is_ok_and(|share| share <= 100)
-        });
-        if !is_valid || !budget.is_object() {
-            return Err(source
-                .invalid(&at("nodes"), "must be a number of nodes or a percentage, such as `5` or `10%`"));
-        }
-        for key in super::unknown(budget, &["nodes", "reasons", "schedule", "duration"]) {
-            if !is_field_of_crd(source.object, key) {
-                return Err(source.invalid(&at(key), "is not a field of a budget"));
-            }
-            source.note(&format!("`{key}` of a budget is left out, because Ostler does not know it"));
-        }
-        let mut ours = json!({ "nodes": nodes });
-        let reason =
-            |reason: &Value| REASONS.iter().find(|(theirs, _)| reason == theirs).map(|(_, ours)| *ours);
-        let reasons: Option<BTreeSet<&str>> = match &budget["reasons"] {
-            Value::Null => Some(BTreeSet::new()),
-            reasons => reasons.as_array().and_then(|reasons| reasons.iter().map(reason).collect()),
-        };
-        let reasons = reasons.ok_or_else(|| {
-            source.invalid(&at("reasons"), "must be a list of Empty, Underutilized, Drifted and Unhealthy")
-        })?;
-        if !node_pool::is_for_all_reasons(budget) {
-            ours["reasons"] = json!(reasons);
-        }
-        if budget["schedule"].is_null() {
-            converted.extend((!node_pool::is_zero(budget) && nodes != "100%").then_some(ours));
-            continue;
-        }
-        let lasts = source.seconds(&at("duration"), &budget["duration"])?;
-        let lasts = lasts.ok_or_else(|| source.invalid(&at("schedule"), "needs a `duration`"))?;
-        let schedule = text(&budget["schedule"]);
-        let Some(Schedule { starts, days, is_exact }) = Schedule::read(&schedule) else {
-            source.note(&format!(
-                "Ostler has no schedule like `{schedule}`, so the budget with `nodes: {nodes}` always applies"
-            ));
-            converted.push(ours);
-            continue;
-        };
-        if !is_exact {
-            source.note(&format!("Ostler's schedules have no dates, so the budget with `nodes: {nodes}` at `{schedule}` applies on more days"));
-        }
-        if !days.is_empty() {
-            ours["days"] = json!(days);
-        }
-        ours["lasts"] = duration(lasts);
-        for start in starts {
-            ours["from"] = start.into();
-            converted.push(ours.clone());
-        }
+    for (index, budget) in budgets.as_array().into_iter().flatten().enumerate() {
+        converted.extend(convert_budget(source, index, budget)?);
     }
-    // No setting of a pool forbids only repairs, so this takes a budget.
+
+    // No setting of a pool forbids only repairs, so that needs a budget.
     if node_pool::forbids_repair(source.object) && !node_pool::keeps_nodes(source.object) {
         converted.push(json!({ "nodes": "0", "reasons": ["unready"] }));
     }
     Ok(converted)
 }
 
-/// Whether an API server has returned a budget with this field. It drops the fields that its CRD lacks, so this one is no
-/// typo, and may be a default of a newer Karpenter.
+/// Converts one of Karpenter's budgets. A scheduled budget becomes one budget for each start time.
+fn convert_budget(source: &mut Source<'_>, index: usize, budget: &Value) -> Result<Vec<Value>, Invalid> {
+    let pointer = |field: &str| format!("{BUDGETS_POINTER}/{index}/{field}");
+
+    let nodes = if budget["nodes"].is_null() { "10%".to_owned() } else { text(&budget["nodes"]) };
+    if !is_count_or_percentage(&nodes) || !budget.is_object() {
+        return Err(source
+            .invalid(&pointer("nodes"), "must be a number of nodes or a percentage, such as `5` or `10%`"));
+    }
+    for key in super::unknown_keys(budget, &["nodes", "reasons", "schedule", "duration"]) {
+        if !is_field_of_crd(source.object, key) {
+            return Err(source.invalid(&pointer(key), "is not a field of a budget"));
+        }
+        source.note(&format!("`{key}` of a budget is left out, because Ostler does not know it"));
+    }
+
+    let mut converted = json!({ "nodes": nodes });
+    let reasons = convert_reasons(&budget["reasons"]).ok_or_else(|| {
+        source.invalid(&pointer("reasons"), "must be a list of Empty, Underutilized, Drifted and Unhealthy")
+    })?;
+    if !node_pool::is_for_all_reasons(budget) {
+        converted["reasons"] = json!(reasons);
+    }
+
+    if budget["schedule"].is_null() {
+        // A zero budget becomes settings of the pool, and a budget of 100% restricts nothing.
+        let is_needed = !node_pool::is_zero(budget) && nodes != "100%";
+        return Ok(if is_needed { vec![converted] } else { Vec::new() });
+    }
+
+    let seconds = source.seconds(&pointer("duration"), &budget["duration"])?;
+    let seconds = seconds.ok_or_else(|| source.invalid(&pointer("schedule"), "needs a `duration`"))?;
+    let schedule = text(&budget["schedule"]);
+    let Some(Schedule { starts, days, is_exact }) = Schedule::parse(&schedule) else {
+        source.note(&format!(
+            "Ostler has no schedule like `{schedule}`, so the budget with `nodes: {nodes}` always applies"
+        ));
+        return Ok(vec![converted]);
+    };
+    if !is_exact {
+        source.note(&format!("Ostler's schedules have no dates, so the budget with `nodes: {nodes}` at `{schedule}` applies on more days"));
+    }
+    if !days.is_empty() {
+        converted["days"] = json!(days);
+    }
+    converted["lasts"] = format_duration(seconds);
+
+    let mut windows = Vec::new();
+    for start in starts {
+        converted["from"] = start.into();
+        windows.push(converted.clone());
+    }
+    Ok(windows)
+}
+
+fn is_count_or_percentage(nodes: &str) -> bool {
+    match nodes.strip_suffix('%') {
+        Some(percent) => percent.parse::<u8>().is_ok_and(|percent| percent <= 100),
+        None => nodes.parse::<u32>().is_ok(),
+    }
+}
+
+/// Ostler's names for the `reasons` of a budget. `None` if the field is not a list of known reasons.
+fn convert_reasons(reasons: &Value) -> Option<BTreeSet<&'static str>> {
+    let mut converted = BTreeSet::new();
+    if reasons.is_null() {
+        return Some(converted);
+    }
+    for reason in reasons.as_array()? {
+        let (_, ostler_name) = REASONS.iter().find(|(karpenter_name, _)| reason == karpenter_name)?;
+        converted.insert(*ostler_name);
+    }
+    Some(converted)
+}
+
+/// Whether the NodePool is from an API server, and has a budget with this field. The API server drops the fields that
+/// its CRD lacks, so the field is not a typo, and may be a default of a newer Karpenter.
 fn is_field_of_crd(node_pool: &Value, field: &str) -> bool {
     let mut budgets = node_pool["spec"]["disruption"]["budgets"].as_array().into_iter().flatten();
     !node_pool["metadata"]["uid"].is_null() && budgets.any(|budget| !budget[field].is_null())
 }
 
-/// The budgets of a workload. Each applies only to the nodes of its own pool.
-pub(super) fn of_workload(pools: &[(String, Vec<Value>)]) -> Map<String, Value> {
+/// Merges the budgets of all pools into the workload's `scale_down.budgets`. Each budget is named `POOL-N`, and gets a
+/// label selector for the nodes of its pool.
+pub(super) fn workload_section(pools: &[(String, Vec<Value>)]) -> Map<String, Value> {
     let mut named = Map::new();
     for (name, budgets) in pools {
         for (n, mut budget) in (1..).zip(budgets.iter().cloned()) {
@@ -108,18 +137,20 @@ pub(super) fn of_workload(pools: &[(String, Vec<Value>)]) -> Map<String, Value> 
     named
 }
 
-/// A cron expression, such as `0 9 * * mon-fri`.
+/// A cron expression, such as `0 9 * * mon-fri`, as a weekly schedule.
 #[derive(Debug, PartialEq, Eq)]
 struct Schedule {
+    /// The start times, as `HH:MM`.
     starts: Vec<String>,
-    /// None is every day.
+    /// The days of the week. An empty list means every day.
     days: Vec<&'static str>,
-    /// If not, it names months or days of the month, and `days` has more days than it does.
+    /// False if the expression names months or days of the month. The weekly schedule then starts on more days.
     is_exact: bool,
 }
 
 impl Schedule {
-    fn read(text: &str) -> Option<Self> {
+    /// `None` if the expression is invalid, or starts more than [`STARTS_MAX`] times a day.
+    fn parse(text: &str) -> Option<Self> {
         let text = match text {
             "@hourly" => "0 * * * *",
             "@daily" | "@midnight" => "0 0 * * *",
@@ -130,30 +161,39 @@ impl Schedule {
         let [minutes, hours, dates, months, days] = text.split_whitespace().collect::<Vec<_>>()[..] else {
             return None;
         };
-        let (minutes, hours, days) =
-            (field(minutes, 59, &[])?, field(hours, 23, &[])?, field(days, 7, &DAYS)?);
-        let starts =
-            hours.iter().flat_map(|hour| minutes.iter().map(move |minute| format!("{hour:02}:{minute:02}")));
-        let starts: Vec<String> = starts.collect();
-        let is_any = |field: &str| matches!(field, "*" | "?");
-        // Cron starts on a day that matches either the date or the day of the week.
-        let days: BTreeSet<usize> = days.into_iter().filter(|_| is_any(dates)).map(|day| day % 7).collect();
-        let days = days.iter().filter(|_| days.len() < 7).map(|day| DAYS[*day]).collect();
-        (starts.len() <= STARTS_MAX).then_some(Self {
-            starts,
-            days,
-            is_exact: is_any(dates) && is_any(months),
-        })
+        let minutes = parse_cron_field(minutes, 59, &[])?;
+        let hours = parse_cron_field(hours, 23, &[])?;
+        let weekdays = parse_cron_field(days, 7, &DAYS)?;
+
+        let starts: Vec<String> = hours
+            .iter()
+            .flat_map(|hour| minutes.iter().map(move |minute| format!("{hour:02}:{minute:02}")))
+            .collect();
+        if starts.len() > STARTS_MAX {
+            return None;
+        }
+
+        // Cron starts on a day that matches either the date or the day of the week, so with a date any weekday can
+        // match. Both 0 and 7 are Sunday.
+        let is_wildcard = |field: &str| matches!(field, "*" | "?");
+        let weekdays: BTreeSet<usize> = weekdays.into_iter().map(|day| day % 7).collect();
+        let days = if is_wildcard(dates) && weekdays.len() < 7 {
+            weekdays.iter().map(|day| DAYS[*day]).collect()
+        } else {
+            Vec::new()
+        };
+        Some(Self { starts, days, is_exact: is_wildcard(dates) && is_wildcard(months) })
     }
 }
 
-/// The numbers of a field such as `*/15` or `mon-wed,6`.
-fn field(text: &str, last: usize, names: &[&str]) -> Option<BTreeSet<usize>> {
+/// Expands a cron field such as `*/15` or `mon-wed,6`. `last` is the largest value, and `names` are the names of the
+/// values from 0 on. `None` if the field is invalid or matches nothing.
+fn parse_cron_field(text: &str, last: usize, names: &[&str]) -> Option<BTreeSet<usize>> {
     let number = |text: &str| {
         let named = names.iter().position(|name| name.eq_ignore_ascii_case(text));
         named.or_else(|| text.parse().ok().filter(|number| *number <= last))
     };
-    let mut found = BTreeSet::new();
+    let mut values = BTreeSet::new();
     for part in text.split(',') {
         let (range, step) = part.split_once('/').map_or((part, None), |(range, step)| (range, Some(step)));
         let (from, to) = match range.split_once('-') {
@@ -164,9 +204,9 @@ fn field(text: &str, last: usize, names: &[&str]) -> Option<BTreeSet<usize>> {
         let step: usize = step.unwrap_or("1").parse().ok().filter(|step| *step > 0)?;
         // Only days wrap around, as in `fri-mon`.
         let to = if to < from { to + names.len() } else { to };
-        found.extend((from..=to).step_by(step));
+        values.extend((from..=to).step_by(step));
     }
-    (!found.is_empty()).then_some(found)
+    (!values.is_empty()).then_some(values)
 }
 
 #[cfg(test)]
@@ -175,8 +215,10 @@ mod tests {
 
     #[test]
     fn schedules_become_windows() {
-        let read =
-            |text| Schedule::read(text).map(|one| (one.starts.join(" "), one.days.join(" "), one.is_exact));
+        let read = |text| {
+            Schedule::parse(text)
+                .map(|parsed| (parsed.starts.join(" "), parsed.days.join(" "), parsed.is_exact))
+        };
         for (text, starts, days, is_exact) in [
             ("30 9 * * mon-wed,6", "09:30", "mon tue wed sat", true),
             ("0 22 * * FRI-MON", "22:00", "sun mon fri sat", true),

@@ -1,4 +1,4 @@
-//! The kubelet settings of a node class as the `kubelet` of a pool.
+//! Converts the `kubelet` settings of a Karpenter node class to the `kubelet` section of a pool.
 
 use crate::common::convert::number;
 use ostler_catalogue::{DISK, Kubelet, Reserved, Threshold};
@@ -6,19 +6,19 @@ use ostler_kube_client::fields::text;
 use ostler_model::kube::quantity::quantity;
 use serde_json::Value;
 
-/// What changes a node's allocatable resources. Soft eviction thresholds do not.
+/// The kubelet settings that reduce a node's allocatable resources. Soft eviction thresholds do not, and are ignored.
 #[derive(Default)]
-pub(super) struct Converted {
+pub(super) struct KubeletConversion {
     pub(super) kubelet: Kubelet,
-    /// The same as the section of a pool, or `null` if nothing is set.
+    /// The same settings as the `kubelet` section of a pool, or `null` if none is set.
     pub(super) section: Value,
-    /// The settings whose values are not plain quantities, such as expressions.
+    /// The names of the settings that are skipped because their values are not plain quantities, such as expressions.
     pub(super) left_out: Vec<String>,
 }
 
-/// `family` is the family of the node class's images.
-pub(super) fn convert(settings: &Value, family: &str) -> Converted {
-    let mut converted = Converted::default();
+/// Converts `spec.kubelet` of a node class. `family` is the class's AMI family in lower case.
+pub(super) fn convert(settings: &Value, family: &str) -> KubeletConversion {
+    let mut converted = KubeletConversion::default();
     converted.kubelet = Kubelet {
         kube_reserved: converted.add_reservation(settings, "kubeReserved", "kube_reserved"),
         system_reserved: converted.add_reservation(settings, "systemReserved", "system_reserved"),
@@ -40,27 +40,29 @@ pub(super) fn convert(settings: &Value, family: &str) -> Converted {
     converted
 }
 
-impl Converted {
-    fn add_reservation(&mut self, settings: &Value, theirs: &str, ours: &str) -> Reserved {
+impl KubeletConversion {
+    /// Converts the reservation in the kubelet's `field`, and writes it to the pool's `setting`.
+    fn add_reservation(&mut self, settings: &Value, field: &str, setting: &str) -> Reserved {
         let mut reserved = Reserved::default();
         for resource in ["cpu", "memory", DISK] {
-            let Some(written) = settings[theirs].get(resource).map(text) else { continue };
+            let Some(written) = settings[field].get(resource).map(text) else { continue };
             let Ok(amount) = quantity(resource, &written) else {
-                self.left_out.push(format!("{theirs}.{resource}"));
+                self.left_out.push(format!("{field}.{resource}"));
                 continue;
             };
 
             reserved.set(resource, amount);
-            self.section[ours][resource] = number(&written);
+            self.section[setting][resource] = number(&written);
         }
         reserved
     }
 
-    fn add_threshold(&mut self, settings: &Value, signal: &str, ours: &str) -> Option<Threshold> {
+    /// Converts the hard eviction threshold for `signal`, and writes it to the pool's `setting`.
+    fn add_threshold(&mut self, settings: &Value, signal: &str, setting: &str) -> Option<Threshold> {
         let written = text(settings["evictionHard"].get(signal)?);
         let threshold = Threshold::read(&written);
         match threshold {
-            Some(_) => self.section[ours] = written.into(),
+            Some(_) => self.section[setting] = written.into(),
             None => self.left_out.push(format!("evictionHard.{signal}")),
         }
         threshold

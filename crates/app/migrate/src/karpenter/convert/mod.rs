@@ -1,6 +1,7 @@
-//! An `ostler.yaml` from NodePools. Pure, apart from [`node_pools`] and [`objects`].
+//! Converts Karpenter's NodePools to an `ostler.yaml`. Only [`node_pools`] and [`objects`] call the API server.
 //!
-//! Whatever has no exact counterpart is converted in the way that removes fewer nodes, and gets a note.
+//! A setting without an exact counterpart is converted in the way that removes fewer nodes, and gets a note for the
+//! user.
 
 mod budget;
 mod kubelet;
@@ -12,10 +13,10 @@ pub(crate) mod requirement;
 mod tests;
 mod types;
 
-pub(crate) use pool::{NODES_MAX, is_of_cloud};
+pub(crate) use pool::{NODES_MAX, is_cloud_label};
 pub use types::InstanceTypes;
 
-use crate::common::convert::{Converted, Invalid, seconds};
+use crate::common::convert::{Converted, Invalid, parse_seconds};
 use crate::common::survey::Survey;
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ListParams};
@@ -29,8 +30,8 @@ use std::collections::BTreeSet;
 
 /// NVIDIA's label with the number of time slices of each GPU.
 pub(crate) const GPU_REPLICAS: &str = "nvidia.com/gpu.replicas";
-/// The fields that are converted, by the object that has them.
-const FIELDS: [(&str, &[&str]); 5] = [
+/// The fields of a NodePool that the converter knows, by the JSON pointer of their parent.
+const KNOWN_FIELDS: [(&str, &[&str]); 5] = [
     ("/spec", &["template", "disruption", "limits", "weight", "replicas"]),
     ("/spec/disruption", &["consolidationPolicy", "consolidateAfter", "budgets"]),
     ("/spec/template", &["metadata", "spec"]),
@@ -45,7 +46,7 @@ const HEADER: &str = "\
 # docs/providers/karpenter.md shows how to switch with `ostler handover`, and how to go back.
 ";
 
-/// All NodePools, as the API server has them.
+/// Lists all NodePools as JSON.
 ///
 /// # Errors
 /// There is no connection, no Karpenter, or no permission.
@@ -54,36 +55,42 @@ pub async fn node_pools(connection: &Connection) -> Result<Vec<Value>, KubeError
         ostler_provider_nodeclaims::node_pool::api(connection.client()?).list(&ListParams::default()).await;
     let found = found
         .map_err(|error| KubeError::new("list the NodePools", &error, "to list nodepools.karpenter.sh"))?;
-    let typed = |mut pool: Value| {
-        (pool["apiVersion"], pool["kind"]) = ("karpenter.sh/v1".into(), "NodePool".into());
-        pool
-    };
-    Ok(found.items.iter().map(|pool| typed(json!(pool))).collect())
+
+    let mut pools = Vec::new();
+    for item in &found.items {
+        // The items of a list may lack their type, by which the converter recognizes NodePools.
+        let mut pool = json!(item);
+        pool["apiVersion"] = "karpenter.sh/v1".into();
+        pool["kind"] = "NodePool".into();
+        pools.push(pool);
+    }
+    Ok(pools)
 }
 
-/// All NodePools, and as far as they can be read, their node classes, Karpenter's Service and the nodes with time slices.
+/// Reads the input of [`configuration`]: all NodePools, their node classes, Karpenter's Service, and the nodes with GPU
+/// time slicing. Only the NodePools are required; other objects that cannot be read are left out.
 ///
 /// # Errors
 /// As for [`node_pools`].
 pub async fn objects(connection: &Connection) -> Result<Vec<Value>, KubeError> {
-    let (mut objects, client) = (node_pools(connection).await?, connection.client()?);
+    let mut objects = node_pools(connection).await?;
+    let client = connection.client()?;
+
     let classes = objects.iter().map(|pool| &pool["spec"]["template"]["spec"]["nodeClassRef"]);
     let classes: BTreeSet<_> = classes.filter_map(|class| NodeClass::deserialize(class).ok()).collect();
     for class in &classes {
-        objects.extend(
-            ostler_provider_nodeclaims::node_class::read(client.clone(), class)
-                .await
-                .map(|found| json!(found)),
-        );
+        if let Some(found) = ostler_provider_nodeclaims::node_class::read(client.clone(), class).await {
+            objects.push(json!(found));
+        }
     }
 
     objects.extend(crate::karpenter::service::find(&client).await.ok().flatten());
-    let sliced = Api::<Node>::all(client).list(&ListParams::default().labels(GPU_REPLICAS)).await;
-    objects.extend(sliced.into_iter().flatten().map(|node| json!(node)));
+    let time_sliced = Api::<Node>::all(client).list(&ListParams::default().labels(GPU_REPLICAS)).await;
+    objects.extend(time_sliced.into_iter().flatten().map(|node| json!(node)));
     Ok(objects)
 }
 
-/// Converts the NodePools among the objects; `None` if there are none.
+/// Converts the NodePools among the objects. `None` if there are none. `types` is the user's `--instance-types`.
 ///
 /// # Errors
 /// A NodePool is invalid, ambiguous, or of an older version.
@@ -92,11 +99,16 @@ pub fn configuration(
     types: Option<&InstanceTypes>,
     pods: &Survey,
 ) -> Result<Option<Converted>, Invalid> {
-    let (mut pools, mut budgets, mut notes) = (Map::new(), Vec::new(), Vec::new());
+    let mut pools = Map::new();
+    let mut budgets = Vec::new();
+    let mut notes = Vec::new();
     let mut are_built_in = true;
     for (index, object) in objects.iter().enumerate() {
+        if !text(&object["apiVersion"]).starts_with("karpenter.sh/") {
+            continue;
+        }
         let mut source = Source { index, object, is_followed: false, notes: &mut notes };
-        match object["kind"].as_str().filter(|_| text(&object["apiVersion"]).starts_with("karpenter.sh/")) {
+        match object["kind"].as_str() {
             Some("NodePool" | "Provisioner") => source.check(&pools)?,
             Some("NodeOverlay") => {
                 source.note(
@@ -106,31 +118,38 @@ pub fn configuration(
             }
             _ => continue,
         }
-        let (own, pool) = (budget::of_pool(&mut source)?, pool::pool(&mut source, types, objects)?);
+
+        let pool_budgets = budget::convert(&mut source)?;
+        let pool = pool::convert(&mut source, types, objects)?;
         are_built_in &= offerings::is_on_aws(object);
+        // A pool that never removes nodes needs no budgets.
         if pool["scale_down"]["enabled"] != false {
-            budgets.push((name(object).to_owned(), own));
+            budgets.push((name(object).to_owned(), pool_budgets));
         }
         pools.insert(name(object).to_owned(), pool);
     }
     if pools.is_empty() {
         return Ok(None);
     }
-    let named = pools
+
+    let served = pools
         .values()
         .filter_map(|pool| pool["labels"][ostler_model::kube::NODE_POOL].as_str().map(str::to_owned));
-    notes.extend(pods.tied_to_others(&named.collect()).map(|warning| format!("Workloads: {warning}")));
+    if let Some(warning) = pods.tied_to_others(&served.collect()) {
+        notes.push(format!("Workloads: {warning}"));
+    }
 
     let mut workload = workload(pools, &budgets);
     pods.add_schedulers(&mut workload, &mut notes);
     notes.push("Unlike Karpenter, Ostler lets Jobs finish and keeps pods without a controller. See `scale_down.let_jobs_finish` and `uncontrolled`".to_owned());
+
     let mut settings = String::from("workloads:\n  cluster:\n");
     write_settings(&mut settings, &workload, 4);
-    settings.push_str(&types::provider(types, are_built_in, objects, &mut notes));
+    settings.push_str(&types::provider_section(types, are_built_in, objects, &mut notes));
     Ok(Some(Converted::new(HEADER, &notes, &settings)))
 }
 
-/// The section of a workload with these pools, and the budgets of each.
+/// Builds the workload's section of the configuration from the pools, and the budgets of each pool by its name.
 pub(crate) fn workload(pools: Map<String, Value>, budgets: &[(String, Vec<Value>)]) -> Value {
     let has_weight = pools.values().any(|pool| !pool["priority"].is_null());
     let mut workload = json!({
@@ -139,7 +158,7 @@ pub(crate) fn workload(pools: Map<String, Value>, budgets: &[(String, Vec<Value>
         "buy_for_preferences": true,
         "pools": pools,
     });
-    let budgets = budget::of_workload(budgets);
+    let budgets = budget::workload_section(budgets);
     // Karpenter moves pods whatever volumes they have.
     workload["scale_down"]["local_storage"] = true.into();
     if !budgets.is_empty() {
@@ -148,7 +167,8 @@ pub(crate) fn workload(pools: Map<String, Value>, budgets: &[(String, Vec<Value>
     workload
 }
 
-/// The pool and the budgets of a NodePool that Ostler follows. `objects` are its node class and its nodes.
+/// Converts one NodePool for `follow_node_pools`, and returns its pool and its budgets. `objects` are its node class
+/// and the nodes with GPU time slicing, and `table` is the provider's table of instance types.
 pub(crate) fn followed(
     node_pool: &Value,
     objects: &[Value],
@@ -156,43 +176,46 @@ pub(crate) fn followed(
     notes: &mut Vec<String>,
 ) -> Result<(Value, Vec<Value>), String> {
     let types =
-        table.map(|text| InstanceTypes::of_provider(text, offerings::is_on_aws(node_pool))).transpose()?;
+        table.map(|text| InstanceTypes::from_provider(text, offerings::is_on_aws(node_pool))).transpose()?;
     let mut source = Source { index: 0, object: node_pool, is_followed: true, notes };
-    let mut convert = || {
-        source.check(&Map::new())?;
-        Ok((budget::of_pool(&mut source)?, pool::pool(&mut source, types.as_ref(), objects)?))
-    };
 
+    // The caller's warning already names the NodePool.
     let prefix = format!("NodePool {}: ", name(node_pool));
-    let (budgets, mut pool) =
-        convert().map_err(|invalid: Invalid| invalid.message.replacen(&prefix, "", 1))?;
+    let without_name = |invalid: Invalid| invalid.message.replacen(&prefix, "", 1);
+
+    source.check(&Map::new()).map_err(without_name)?;
+    let budgets = budget::convert(&mut source).map_err(without_name)?;
+    let mut pool = pool::convert(&mut source, types.as_ref(), objects).map_err(without_name)?;
     pool["template"]["node_pool"]["followed"] = true.into();
     Ok((pool, budgets))
 }
 
-/// The object that is being converted. Fields are named by JSON pointers.
+/// The object that is being converted, with accessors that name its fields by JSON pointers.
 struct Source<'a> {
+    /// The index of the object in the converter's input.
     index: usize,
     object: &'a Value,
-    /// Its settings replace earlier ones while the pool has nodes.
+    /// Whether Ostler follows the NodePool. The result then replaces earlier settings while the pool has nodes.
     is_followed: bool,
     notes: &'a mut Vec<String>,
 }
 
 impl<'a> Source<'a> {
+    /// The value of a field, or `null` if it is missing.
     fn at(&self, field: &str) -> &'a Value {
         self.object.pointer(field).unwrap_or(&Value::Null)
     }
 
     fn invalid(&self, field: &str, problem: &str) -> Invalid {
-        Invalid::new((self.index, self.object), field, problem)
+        Invalid::new(self.index, self.object, field, problem)
     }
 
+    /// Adds a note about this object for the user.
     fn note(&mut self, what: &str) {
         self.notes.push(format!("{} {}: {what}", text(&self.object["kind"]), name(self.object)));
     }
 
-    /// Each item with its pointer.
+    /// The items of a list field, each with its JSON pointer. A missing field has no items.
     fn list(&self, field: &str) -> Result<Vec<(String, &'a Value)>, Invalid> {
         match self.at(field) {
             Value::Null => Ok(Vec::new()),
@@ -203,19 +226,24 @@ impl<'a> Source<'a> {
         }
     }
 
+    /// Reads a field that is a whole number. `None` if it is missing.
     fn count(&self, field: &str) -> Result<Option<u64>, Invalid> {
-        let given = Some(self.at(field)).filter(|value| !value.is_null());
-        given
-            .map(|value| value.as_u64().ok_or_else(|| self.invalid(field, "must be a whole number")))
-            .transpose()
+        let value = self.at(field);
+        if value.is_null() {
+            return Ok(None);
+        }
+        value.as_u64().map(Some).ok_or_else(|| self.invalid(field, "must be a whole number"))
     }
 
+    /// Parses `value` as a duration in seconds, and names `field` in an error. `None` if the value is `null`.
     fn seconds(&self, field: &str, value: &Value) -> Result<Option<u64>, Invalid> {
-        let given = Some(value).filter(|value| !value.is_null());
-        given.map(|value| seconds(&text(value)).map_err(|why| self.invalid(field, &why))).transpose()
+        if value.is_null() {
+            return Ok(None);
+        }
+        parse_seconds(&text(value)).map(Some).map_err(|why| self.invalid(field, &why))
     }
 
-    /// Refuses what is no NodePool of today's Karpenter, and notes the fields that Ostler does not know.
+    /// Checks that the object is a v1 NodePool whose name is not among the `earlier` pools, and notes unknown fields.
     fn check(&mut self, earlier: &Map<String, Value>) -> Result<(), Invalid> {
         if self.object["apiVersion"] != "karpenter.sh/v1" {
             return Err(self.invalid("/apiVersion", "must be karpenter.sh/v1; upgrade Karpenter first"));
@@ -227,11 +255,11 @@ impl<'a> Source<'a> {
             }
             _ => {}
         }
-        for (parent, known) in FIELDS {
+        for (parent, known) in KNOWN_FIELDS {
             if !matches!(self.at(parent), Value::Null | Value::Object(_)) {
                 return Err(self.invalid(parent, "must have fields"));
             }
-            for key in unknown(self.at(parent), known) {
+            for key in unknown_keys(self.at(parent), known) {
                 self.note(&format!(
                     "{}.{key} is left out, because Ostler does not know it",
                     parent[1..].replace('/', ".")
@@ -242,6 +270,7 @@ impl<'a> Source<'a> {
     }
 }
 
-fn unknown<'a>(object: &'a Value, known: &'a [&str]) -> impl Iterator<Item = &'a str> {
+/// The keys of a JSON object that are not in `known`.
+fn unknown_keys<'a>(object: &'a Value, known: &'a [&str]) -> impl Iterator<Item = &'a str> {
     object.as_object().into_iter().flat_map(Map::keys).map(String::as_str).filter(|key| !known.contains(key))
 }

@@ -1,55 +1,70 @@
-//! What a node class says about the disk, the pods and the kubelet of its nodes.
+//! Converts the settings of a Karpenter node class that affect a node's allocatable resources: the disk, the pod limit
+//! and the kubelet's reservations.
 
 use super::Source;
-use super::kubelet::{Converted, convert};
+use super::kubelet::{KubeletConversion, convert};
 use ostler_catalogue::{DISK, Kubelet};
 use ostler_kube_client::fields::{name, text};
 use ostler_model::kube::quantity::quantity;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 const GIB: f64 = (1 << 30) as f64;
 
+/// The `spec` of the NodePool's node class, if that is among the objects.
 fn spec<'o>(source: &Source<'_>, objects: &'o [Value]) -> Option<&'o Value> {
-    let wanted = source.at("/spec/template/spec/nodeClassRef");
-    let is_it = |object: &&Value| object["kind"] == wanted["kind"] && wanted["name"] == name(object);
-    objects.iter().find(is_it).map(|object| &object["spec"])
+    let reference = source.at("/spec/template/spec/nodeClassRef");
+    let class = objects
+        .iter()
+        .find(|object| object["kind"] == reference["kind"] && reference["name"] == name(object))?;
+    Some(&class["spec"])
 }
 
+/// Whether the node class selects any capacity reservations.
 pub(super) fn has_reservations(source: &Source<'_>, objects: &[Value]) -> bool {
     spec(source, objects).is_some_and(|spec| !spec["capacityReservationSelectorTerms"][0].is_null())
 }
 
+/// The kubelet settings of the node class, or the defaults if it is not among the objects.
 pub(super) fn kubelet(source: &Source<'_>, objects: &[Value]) -> Kubelet {
     let Some(spec) = spec(source, objects) else { return Kubelet::default() };
-    convert(&spec["kubelet"], &family(spec)).kubelet
+    convert(&spec["kubelet"], &ami_family(spec)).kubelet
 }
 
 /// Sets `resources`, `local_disks` and `kubelet` of a pool from its node class, if that is in `objects`.
 pub(super) fn apply(source: &mut Source<'_>, objects: &[Value], pool: &mut Value) {
-    let wanted = source.at("/spec/template/spec/nodeClassRef");
-    let (kind, class) = (text(&wanted["kind"]), text(&wanted["name"]));
+    let reference = source.at("/spec/template/spec/nodeClassRef");
+    let kind = text(&reference["kind"]);
+    let class = text(&reference["name"]);
     let Some(spec) = spec(source, objects) else {
         return source.note(&format!(
             "{kind} {class} was not found, so the default disk and pod limit are assumed. If it has others, set `resources` of the pool"
         ));
     };
-    let is_windows = family(spec).starts_with("windows");
-    let (bytes, pods) = match &*kind {
-        "EC2NodeClass" => (ec2_disk(spec), spec["kubelet"]["maxPods"].as_u64().or(is_windows.then_some(110))),
-        "AKSNodeClass" => {
-            (Some(spec["osDiskSizeGB"].as_f64().unwrap_or(128.0) * 1e9), spec["maxPods"].as_u64())
-        }
-        _ => (size(&spec["ephemeralStorage"]["size"]), None),
+
+    let disk_bytes = match &*kind {
+        "EC2NodeClass" => ec2_disk_bytes(spec),
+        "AKSNodeClass" => Some(spec["osDiskSizeGB"].as_f64().unwrap_or(128.0) * 1e9),
+        _ => parse_size(&spec["ephemeralStorage"]["size"]),
     };
-    let Converted { kubelet, section, left_out } = convert(&spec["kubelet"], &family(spec));
+    let max_pods = match &*kind {
+        "EC2NodeClass" => ec2_max_pods(spec),
+        "AKSNodeClass" => spec["maxPods"].as_u64(),
+        _ => None,
+    };
+    let KubeletConversion { kubelet, section, left_out } = convert(&spec["kubelet"], &ami_family(spec));
 
     let mut resources = Map::new();
-    let usable = bytes.map(|bytes| kubelet.usable_disk(bytes as u64) >> 20);
-    resources.extend(usable.map(|mebibytes| match mebibytes % 1024 {
-        0 => (DISK.to_owned(), json!(format!("{}Gi", mebibytes / 1024))),
-        _ => (DISK.to_owned(), json!(format!("{mebibytes}Mi"))),
-    }));
-    resources.extend(pods.map(|pods| ("pods".to_owned(), pods.into())));
+    if let Some(disk_bytes) = disk_bytes {
+        let mebibytes = kubelet.usable_disk(disk_bytes as u64) >> 20;
+        let usable = match mebibytes % 1024 {
+            0 => format!("{}Gi", mebibytes / 1024),
+            _ => format!("{mebibytes}Mi"),
+        };
+        resources.insert(DISK.to_owned(), usable.into());
+    }
+    if let Some(max_pods) = max_pods {
+        resources.insert("pods".to_owned(), max_pods.into());
+    }
     if !resources.is_empty() {
         pool["resources"] = resources.into();
     }
@@ -68,29 +83,40 @@ pub(super) fn apply(source: &mut Source<'_>, objects: &[Value], pool: &mut Value
     }
 }
 
-fn size(value: &Value) -> Option<f64> {
+/// Parses a disk size such as `100Gi` into bytes.
+fn parse_size(value: &Value) -> Option<f64> {
     quantity(DISK, value.as_str()?).ok()
 }
 
-/// The family of its images in lower case, such as `al2023`.
-fn family(spec: &Value) -> String {
+/// The AMI family of an EC2NodeClass in lower case, such as `al2023`. It is `custom` if the class names none.
+fn ami_family(spec: &Value) -> String {
     let aliases =
         spec["amiSelectorTerms"].as_array().into_iter().flatten().filter_map(|term| term["alias"].as_str());
     let named = spec["amiFamily"].as_str().into_iter().chain(aliases).next().unwrap_or("custom");
     named.split('@').next().unwrap_or_default().to_lowercase()
 }
 
-/// The size of the volume on which the kubelet keeps its data; `None` if that is the usual one.
-fn ec2_disk(spec: &Value) -> Option<f64> {
-    let (family, volumes) =
-        (family(spec), spec["blockDeviceMappings"].as_array().map_or(&[][..], Vec::as_slice));
+/// The pod limit of an EC2NodeClass. `None` if it depends on the instance type.
+fn ec2_max_pods(spec: &Value) -> Option<u64> {
+    let default = if ami_family(spec).starts_with("windows") { Some(110) } else { None };
+    spec["kubelet"]["maxPods"].as_u64().or(default)
+}
+
+/// The size in bytes of the volume on which the kubelet keeps its data. `None` if Ostler's default size applies.
+fn ec2_disk_bytes(spec: &Value) -> Option<f64> {
+    let volumes = spec["blockDeviceMappings"].as_array().map_or(&[][..], Vec::as_slice);
     let named = |device: &str| volumes.iter().find(|volume| volume["deviceName"] == device);
-    let (volume, usual) = match &*family {
+    let (volume, default_size) = match &*ami_family(spec) {
         "custom" => (volumes.last(), None),
         "bottlerocket" => (named("/dev/xvdb"), None),
         windows if windows.starts_with("windows") => (named("/dev/sda1"), Some(50.0 * GIB)),
         _ => (named("/dev/xvda"), None),
     };
+
+    // A volume with `rootVolume` takes precedence over the AMI family's device.
     let root = volumes.iter().find(|volume| volume["rootVolume"] == true);
-    root.into_iter().chain(volume).find_map(|volume| size(&volume["ebs"]["volumeSize"])).or(usual)
+    root.into_iter()
+        .chain(volume)
+        .find_map(|volume| parse_size(&volume["ebs"]["volumeSize"]))
+        .or(default_size)
 }

@@ -1,4 +1,4 @@
-//! What a NodePool's requirements will expand to, and what is worth a note about that.
+//! Finds the instance types that a NodePool's requirements allow, and adds notes about what is not known of them.
 
 use super::Source;
 use super::types::InstanceTypes;
@@ -10,12 +10,14 @@ use ostler_model::Resources;
 use ostler_model::kube::INSTANCE_TYPE;
 use std::collections::BTreeSet;
 
-/// Whether Ostler knows the types of this NodePool's cloud.
+/// Whether the NodePool launches EC2 instances. Those are the only instance types that Ostler has built in.
 pub(super) fn is_on_aws(node_pool: &serde_json::Value) -> bool {
     AWS.iter().any(|group| node_pool["spec"]["template"]["spec"]["nodeClassRef"]["group"] == *group)
 }
 
-/// The offerings at today's prices. Adds the requirements that make Ostler choose among the same machines as Karpenter.
+/// Returns the offerings that the NodePool allows, at the current prices. The result is empty if they are not known.
+///
+/// If there are offerings, `requirements` is extended so that Ostler chooses among the same machines as Karpenter.
 pub(super) fn offerings(
     source: &mut Source<'_>,
     types: Option<&InstanceTypes>,
@@ -23,21 +25,41 @@ pub(super) fn offerings(
     kubelet: Kubelet,
     requirements: &mut Vec<Requirement>,
 ) -> Vec<PricedType> {
-    let table = types.filter(|types| types.is_choice());
-    let mut all = requirements.clone();
-    // If nothing is said, Karpenter prefers reserved and then spot machines, while Ostler takes neither.
-    let spot = table.is_none_or(|table| table.prices.has_spot()).then_some("spot");
-    let preferred: Vec<&str> = spot.into_iter().chain(has_reservations.then_some("reserved")).collect();
-    if all.iter().all(|one| one.key != CAPACITY_TYPE) && !preferred.is_empty() {
-        all.push(Requirement::new(CAPACITY_TYPE, Operator::In, ["on-demand"].into_iter().chain(preferred)));
+    let table = types.filter(|types| types.restricts_types());
+
+    // Without a requirement on the capacity type, Karpenter prefers reserved and then spot machines. Ostler would use
+    // neither, so add the requirement.
+    let mut preferred = Vec::new();
+    if table.is_none_or(|table| table.prices.has_spot()) {
+        preferred.push("spot");
     }
-    let own = types.map(|types| types.prices.clone()).unwrap_or_default();
-    let catalogue =
-        Catalogue { is_ec2: is_on_aws(source.object) && table.is_none(), own, ..Catalogue::default() };
+    if has_reservations {
+        preferred.push("reserved");
+    }
+    let mut extended = requirements.clone();
+    if extended.iter().all(|requirement| requirement.key != CAPACITY_TYPE) && !preferred.is_empty() {
+        extended.push(Requirement::new(
+            CAPACITY_TYPE,
+            Operator::In,
+            ["on-demand"].into_iter().chain(preferred),
+        ));
+    }
+
+    let prices = types.map(|types| types.prices.clone()).unwrap_or_default();
+    let catalogue = Catalogue {
+        is_ec2: is_on_aws(source.object) && table.is_none(),
+        own: prices,
+        ..Catalogue::default()
+    };
     let shape = Shape::Node { fixed: Resources::default(), local_disks: false, kubelet };
-    let wish = Wish { requirements: all, shape, by_zone: true, ..Wish::default() };
-    let undecided = catalogue.undecided(&wish);
-    if let Some(requirement) = undecided.first().filter(|_| is_on_aws(source.object)) {
+    let query = Wish { requirements: extended, shape, by_zone: true, ..Wish::default() };
+
+    // A requirement may name a label that the catalogue does not know. On AWS, the pool then gets no offerings. On
+    // other clouds, the user can add the label to the table.
+    let undecided = catalogue.undecided(&query);
+    if let Some(requirement) = undecided.first()
+        && is_on_aws(source.object)
+    {
         source.note(&format!("it is not known which instance types meet {requirement}"));
         return Vec::new();
     }
@@ -47,41 +69,47 @@ pub(super) fn offerings(
             requirement.key
         ));
     }
-    let found = match catalogue.candidates(&wish) {
-        Ok(found) => found,
+
+    let candidates = match catalogue.candidates(&query) {
+        Ok(candidates) => candidates,
         Err(Excluded::NoTypes) => return Vec::new(),
         Err(excluded) => {
             source.note(&excluded.to_string());
             return Vec::new();
         }
     };
-    *requirements = wish.requirements;
-    let names: BTreeSet<&str> = found.iter().map(|one| &*one.machine.name).collect();
-    let is_narrow =
-        listed(requirements, INSTANCE_TYPE).is_some_and(|all| all.iter().all(|name| names.contains(name)));
-    if table.is_some()
-        && !is_narrow
-        && !source.at("/spec/template/spec/nodeClassRef/group").eq(ostler_provider_nodeclaims::claim::AZURE)
-    {
+    *requirements = query.requirements;
+
+    // Restrict the pool to the types in the user's table, unless its requirements already do that, or it is on Azure.
+    let names: BTreeSet<&str> = candidates.iter().map(|offering| &*offering.machine.name).collect();
+    let is_restricted = listed(requirements, INSTANCE_TYPE)
+        .is_some_and(|allowed| allowed.iter().all(|name| names.contains(name)));
+    let is_on_azure =
+        source.at("/spec/template/spec/nodeClassRef/group") == ostler_provider_nodeclaims::claim::AZURE_GROUP;
+    if table.is_some() && !is_restricted && !is_on_azure {
         requirements.push(Requirement::new(INSTANCE_TYPE, Operator::In, names));
     }
-    review(source, &found, table.is_some());
-    found
+    note_missing_data(source, &candidates, table.is_some());
+    candidates
 }
 
-fn review(source: &mut Source<'_>, found: &[PricedType], is_table: bool) {
-    if is_table && found.iter().all(|one| one.identity.zone.is_empty()) {
+/// Adds notes about zones, reservation sizes and accelerators that are not known for these offerings.
+fn note_missing_data(source: &mut Source<'_>, candidates: &[PricedType], is_from_table: bool) {
+    if is_from_table && candidates.iter().all(|offering| offering.identity.zone.is_empty()) {
         source.note(
             "--instance-types has no zones, so Ostler takes them from the node class or from the cluster",
         );
     }
-    if found.iter().any(|one| one.identity.capacity == Capacity::Reserved) {
+    if candidates.iter().any(|offering| offering.identity.capacity == Capacity::Reserved) {
         source.note(
             "the size of its capacity reservations is not known. Ostler uses each until Karpenter refuses it",
         );
     }
-    let unknown: BTreeSet<&str> =
-        found.iter().filter(|one| one.machine.has_unknown_devices()).map(|one| &*one.machine.name).collect();
+    let unknown: BTreeSet<&str> = candidates
+        .iter()
+        .filter(|offering| offering.machine.has_unknown_devices())
+        .map(|offering| &*offering.machine.name)
+        .collect();
     if let Some(first) = unknown.first() {
         let more = if unknown.len() > 1 { format!(" and {} more", unknown.len() - 1) } else { String::new() };
         source.note(&format!(

@@ -1,9 +1,10 @@
-//! One NodePool as a pool.
+//! Converts one Karpenter NodePool to a pool of `ostler.yaml`: its launch template, offerings, size limits, taints,
+//! scale-down settings and labels.
 
 use super::offerings::offerings;
 use super::types::InstanceTypes;
 use super::{Source, node_class, requirement};
-use crate::common::convert::{Invalid, duration, number, taint_text};
+use crate::common::convert::{Invalid, format_duration, number, taint_text};
 use ostler_catalogue::{
     AWS, CAPACITY_TYPE, Operator, PricedType, Requirement, allow, describes_type, listed,
 };
@@ -22,11 +23,13 @@ use std::collections::BTreeSet;
 const NODES_DEFAULT: u64 = 1000;
 /// The most nodes that Kubernetes supports in a cluster.
 pub(crate) const NODES_MAX: u64 = 5000;
-/// Labels that a cloud sets, outside the domains of Kubernetes and Karpenter.
+/// The prefixes of labels that a cloud sets, outside of the domains of Kubernetes and Karpenter.
 const CLOUD_LABELS: [&str; 3] = ["eks.amazonaws.com/", "kubernetes.azure.com/", "topology.k8s.aws/"];
+/// A day in seconds.
 const DAY: u64 = 24 * 3600;
 
-pub(super) fn pool(
+/// Returns the pool's section. `objects` may contain the NodePool's node class and nodes.
+pub(super) fn convert(
     source: &mut Source<'_>,
     types: Option<&InstanceTypes>,
     objects: &[Value],
@@ -35,16 +38,22 @@ pub(super) fn pool(
     let mut pool = json!({ "provider": "karpenter", "template": template(source)? });
     let has_reservations = node_class::has_reservations(source, objects);
     let kubelet = node_class::kubelet(source, objects);
+
     let earlier_notes = source.notes.len();
-    let mut found = offerings(source, types, has_reservations, kubelet, &mut requirements);
-    if source.is_followed && found.is_empty() {
-        let why = source.notes.last().and_then(|note| note.split_once(": ")).map_or("", |(_, why)| why);
-        let advice = "no instance types of this cloud are known; set `prices` of the provider";
-        let why = if source.notes.len() > earlier_notes { why } else { advice };
+    let mut candidates = offerings(source, types, has_reservations, kubelet, &mut requirements);
+    // A followed NodePool without offerings is an error, so that the pool keeps its last valid settings. If the search
+    // has added a note, that note is the reason.
+    if source.is_followed && candidates.is_empty() {
+        let why = if source.notes.len() > earlier_notes {
+            source.notes.last().and_then(|note| note.split_once(": ")).map_or("", |(_, why)| why)
+        } else {
+            "no instance types of this cloud are known; set `prices` of the provider"
+        };
         return Err(source.invalid("/spec/template/spec/requirements", &format!("allow no machine: {why}")));
     }
-    size(source, &mut found, &mut pool)?;
-    if found.is_empty() {
+    set_size(source, &mut candidates, &mut pool)?;
+
+    if candidates.is_empty() {
         source.note("it has no offerings, so Ostler cannot launch its nodes. Pass --instance-types with types that it allows, or add `resources`");
         if !requirements.is_empty() {
             pool["template"]["requirements"] = requirement::to_json(&requirements);
@@ -56,94 +65,159 @@ pub(super) fn pool(
             pool["time_slices"] = slices.into();
         }
     }
+
     if let Some(weight) = source.count("/spec/weight")? {
         pool["priority"] = weight.into();
         if !pool["limits"].is_null() {
             source.note("it has a weight and a limit. If these stand for a Savings Plan or Reserved Instances, add `prepaid: true`; see docs/guides/machines.md");
         }
     }
-    for (theirs, ours) in [("taints", "taints"), ("startupTaints", "startup_taints")] {
-        let mut taints = Vec::new();
-        for (at, one) in source.list(&format!("/spec/template/spec/{theirs}"))? {
-            taints.push(taint_text(one));
-            taint(&taint_text(one))
-                .ok_or_else(|| source.invalid(&at, "needs a `key`, and an `effect` such as NoSchedule"))?;
-        }
-        if !taints.is_empty() {
-            pool[ours] = taints.into();
-        }
-    }
-    removal(source, &mut pool)?;
-    pool["labels"] = labels(source, &requirements, found.is_empty()).into();
+    set_taints(source, &mut pool)?;
+    set_scale_down(source, &mut pool)?;
+    pool["labels"] = labels(source, &requirements, !candidates.is_empty()).into();
     Ok(pool)
 }
 
-/// Only the NodePool's nodes show how the device plugin is set up.
+/// Sets `taints` and `startup_taints`.
+fn set_taints(source: &Source<'_>, pool: &mut Value) -> Result<(), Invalid> {
+    for (field, setting) in [("taints", "taints"), ("startupTaints", "startup_taints")] {
+        let mut taints = Vec::new();
+        for (pointer, object) in source.list(&format!("/spec/template/spec/{field}"))? {
+            let formatted = taint_text(object);
+            if taint(&formatted).is_none() {
+                return Err(source.invalid(&pointer, "needs a `key`, and an `effect` such as NoSchedule"));
+            }
+            taints.push(formatted);
+        }
+        if !taints.is_empty() {
+            pool[setting] = taints.into();
+        }
+    }
+    Ok(())
+}
+
+/// The smallest number of time slices per GPU on the NodePool's nodes, if that is above one. Only the nodes' labels
+/// show how the device plugin is configured.
 fn time_slices(source: &Source<'_>, objects: &[Value]) -> Option<u32> {
-    let nodes =
-        objects.iter().filter(|object| object["kind"] == "Node").map(|node| &node["metadata"]["labels"]);
-    let own = nodes.filter(|labels| labels[NODE_POOL] == name(source.object));
-    own.filter_map(|labels| text(&labels[super::GPU_REPLICAS]).parse().ok())
+    objects
+        .iter()
+        .filter(|object| object["kind"] == "Node")
+        .map(|node| &node["metadata"]["labels"])
+        .filter(|labels| labels[NODE_POOL] == name(source.object))
+        .filter_map(|labels| text(&labels[super::GPU_REPLICAS]).parse().ok())
         .min()
         .filter(|&slices| slices > 1)
 }
 
-/// Sets `min`, `max` and `limits`, and drops offerings of which the limits do not allow a single machine.
-fn size(source: &mut Source<'_>, offerings: &mut Vec<PricedType>, pool: &mut Value) -> Result<(), Invalid> {
+/// One of a NodePool's `limits`.
+struct Limit {
+    resource: String,
+    /// The quantity as the NodePool has it, such as `64Gi`.
+    written: String,
+    amount: f64,
+}
+
+/// Parses the limits that the user has set. Adds a note if a stopped NodePool has lost some of them.
+fn read_limits(source: &mut Source<'_>) -> Result<Vec<Limit>, Invalid> {
     if !matches!(source.at("/spec/limits"), Value::Null | Value::Object(_)) {
         return Err(source.invalid("/spec/limits", "must be resources and their quantities"));
     }
     if let Err(why) = node_pool::limits(source.object) {
         source.note(&format!("its limits are not all known, because {why}, and convert it again"));
     }
+
     let mut limits = Vec::new();
     for (resource, limit) in node_pool::known_limits(source.object) {
-        let at = format!("/spec/limits/{}", resource.replace('/', "~1"));
-        let amount = quantity(&resource, &text(&limit)).map_err(|why| source.invalid(&at, &why))?;
-        limits.push((resource, text(&limit), amount));
+        let pointer = format!("/spec/limits/{}", resource.replace('/', "~1"));
+        let written = text(&limit);
+        let amount = quantity(&resource, &written).map_err(|why| source.invalid(&pointer, &why))?;
+        limits.push(Limit { resource, written, amount });
     }
-    let capacity = |one: &PricedType, resource: &str| one.machine.capacity().get(resource).to_f64();
-    let had_any = !offerings.is_empty();
-    let has = |resource: &str| offerings.iter().any(|one| capacity(one, resource) > 0.0);
-    let counted: BTreeSet<String> =
-        limits.iter().map(|(resource, ..)| resource.clone()).filter(|one| has(one)).collect();
+    Ok(limits)
+}
+
+/// The amount of a resource that a whole machine has, before the kubelet's reservations.
+fn capacity(offering: &PricedType, resource: &str) -> f64 {
+    offering.machine.capacity().get(resource).to_f64()
+}
+
+/// Sets `limits`, and returns the upper bounds on the number of nodes that they imply.
+///
+/// Unless the NodePool is followed, this also drops the offerings of which a single machine would exceed a limit.
+fn set_limits(
+    source: &mut Source<'_>,
+    offerings: &mut Vec<PricedType>,
+    pool: &mut Value,
+) -> Result<Vec<u64>, Invalid> {
+    let limits = read_limits(source)?;
+    let offered_resources: BTreeSet<String> = limits
+        .iter()
+        .map(|limit| limit.resource.clone())
+        .filter(|resource| offerings.iter().any(|offering| capacity(offering, resource) > 0.0))
+        .collect();
+
+    let had_offerings = !offerings.is_empty();
     if !source.is_followed {
-        offerings.retain(|one| limits.iter().all(|(resource, _, amount)| capacity(one, resource) <= *amount));
+        offerings.retain(|offering| {
+            limits.iter().all(|limit| capacity(offering, &limit.resource) <= limit.amount)
+        });
     }
-    if had_any && offerings.is_empty() {
+    if had_offerings && offerings.is_empty() {
         source.note("its limits do not allow a single node");
     }
+
     let mut bounds = Vec::new();
-    for (resource, written, amount) in limits {
-        let smallest = offerings.iter().map(|one| capacity(one, &resource)).reduce(f64::min);
+    for Limit { resource, written, amount } in limits {
         if resource == "nodes" {
             bounds.push(amount as u64);
             if source.is_followed {
                 pool["limits"]["resources"]["nodes"] = (amount as u64).into();
             }
-        } else if matches!(&*resource, "cpu" | "memory") || counted.contains(&resource) {
+        } else if matches!(&*resource, "cpu" | "memory") || offered_resources.contains(&resource) {
             pool["limits"]["resources"][&resource] = number(&written);
-            bounds.extend(
-                smallest.filter(|size| *size > 0.0).map(|size| ((amount / size) as u64).min(NODES_MAX)),
-            );
+            // For example, a limit of 100 CPUs allows at most 25 nodes if the smallest offering has 4.
+            let smallest = offerings.iter().map(|offering| capacity(offering, &resource)).reduce(f64::min);
+            if let Some(size) = smallest
+                && size > 0.0
+            {
+                bounds.push(((amount / size) as u64).min(NODES_MAX));
+            }
         } else {
             source.note(&format!("its limit of {written} {resource} is left out, because no offering is known to have that resource"));
         }
     }
+    Ok(bounds)
+}
+
+/// Sets `limits` and `max`, and for a static NodePool also `min` and `renewal_room`.
+fn set_size(
+    source: &mut Source<'_>,
+    offerings: &mut Vec<PricedType>,
+    pool: &mut Value,
+) -> Result<(), Invalid> {
+    let mut bounds = set_limits(source, offerings, pool)?;
     let replicas = source.count("/spec/replicas")?;
-    // A lower maximum removes nodes, while a lower limit of a NodePool only stops launches.
+
+    // Lowering `max` removes nodes, while lowering a NodePool's limit only stops launches. So the limits of a followed
+    // NodePool must not lower `max`.
     if source.is_followed {
         let nodes = pool["limits"]["resources"]["nodes"].as_u64();
         bounds = vec![replicas.zip(nodes).map_or(NODES_MAX, |(replicas, nodes)| replicas.max(nodes))];
     }
-    // Ostler renews one node of a pool at a time, so one spare place is enough.
-    bounds.extend(replicas.map(|replicas| replicas.saturating_add(replicas.min(1))));
-    let max = bounds.into_iter().min().unwrap_or_else(|| {
-        source.note(&format!(
-            "nothing limits its number of nodes, but a pool needs a maximum: it is {NODES_DEFAULT}"
-        ));
-        NODES_DEFAULT
-    });
+    // Ostler replaces one node of a pool at a time, so a static pool needs room for one extra node.
+    if let Some(replicas) = replicas {
+        bounds.push(replicas.saturating_add(replicas.min(1)));
+    }
+
+    let max = match bounds.into_iter().min() {
+        Some(max) => max,
+        None => {
+            source.note(&format!(
+                "nothing limits its number of nodes, but a pool needs a maximum: it is {NODES_DEFAULT}"
+            ));
+            NODES_DEFAULT
+        }
+    };
     pool["max"] = max.into();
     if let Some(replicas) = replicas {
         pool["min"] = replicas.min(max).into();
@@ -158,6 +232,7 @@ fn size(source: &mut Source<'_>, offerings: &mut Vec<PricedType>, pool: &mut Val
     Ok(())
 }
 
+/// Builds the pool's `template`, from which the `nodeclaims` provider creates NodeClaims.
 fn template(source: &mut Source<'_>) -> Result<Value, Invalid> {
     const CLASS: &str = "/spec/template/spec/nodeClassRef";
     let mut template = json!({});
@@ -171,9 +246,9 @@ fn template(source: &mut Source<'_>) -> Result<Value, Invalid> {
     }
 
     template["node_pool"]["name"] = name(source.object).into();
-    for (ours, theirs) in [("hash", node_pool::HASH), ("hash_version", node_pool::HASH_VERSION)] {
-        if let Some(value) = source.at("/metadata/annotations").get(theirs) {
-            template["node_pool"][ours] = text(value).into();
+    for (setting, annotation) in [("hash", node_pool::HASH), ("hash_version", node_pool::HASH_VERSION)] {
+        if let Some(value) = source.at("/metadata/annotations").get(annotation) {
+            template["node_pool"][setting] = text(value).into();
         }
     }
     if node_pool::forbids(source.object, "Drifted") {
@@ -192,16 +267,21 @@ fn template(source: &mut Source<'_>) -> Result<Value, Invalid> {
     Ok(template)
 }
 
-/// Sets `scale_down` and `max_age`. What Ostler cannot say exactly, it reads in the way that removes fewer nodes.
-fn removal(source: &mut Source<'_>, pool: &mut Value) -> Result<(), Invalid> {
-    const AFTER: &str = "/spec/disruption/consolidateAfter";
+/// Reads a duration in seconds, or `default` if the field is missing. `None` if the field is `Never`.
+fn seconds_or_never(source: &Source<'_>, field: &str, default: u64) -> Result<Option<u64>, Invalid> {
+    let value = source.at(field);
+    if value == "Never" {
+        return Ok(None);
+    }
+    Ok(Some(source.seconds(field, value)?.unwrap_or(default)))
+}
+
+/// Sets `scale_down` and `max_age`. A setting without an exact counterpart is converted so that fewer nodes are
+/// removed.
+fn set_scale_down(source: &mut Source<'_>, pool: &mut Value) -> Result<(), Invalid> {
     const POLICY: &str = "/spec/disruption/consolidationPolicy";
-    const EXPIRY: &str = "/spec/template/spec/expireAfter";
-    let or_never = |at: &str, default: u64| match source.at(at) {
-        never if never == "Never" => Ok(None),
-        value => source.seconds(at, value).map(|seconds| Some(seconds.unwrap_or(default))),
-    };
-    let (after, expiry) = (or_never(AFTER, 0)?, or_never(EXPIRY, 30 * DAY)?);
+    let consolidate_after = seconds_or_never(source, "/spec/disruption/consolidateAfter", 0)?;
+    let expire_after = seconds_or_never(source, "/spec/template/spec/expireAfter", 30 * DAY)?;
     let is_static = !pool["min"].is_null();
     let empty_only = match source.at(POLICY).as_str() {
         Some("WhenEmpty") => true,
@@ -214,43 +294,52 @@ fn removal(source: &mut Source<'_>, pool: &mut Value) -> Result<(), Invalid> {
             return Err(source.invalid(POLICY, "must be WhenEmpty, WhenEmptyOrUnderutilized or Balanced"));
         }
     };
-    let keeps_used = empty_only || is_static || node_pool::forbids(source.object, "Underutilized");
-    let is_too_long = !is_static && after.is_some_and(|after| after > DAY);
+    let keeps_nonempty_nodes = empty_only || is_static || node_pool::forbids(source.object, "Underutilized");
+
+    // Disable scale-down if Karpenter never removes the nodes, or if Ostler could only remove them too eagerly.
+    let is_too_long =
+        !is_static && consolidate_after.is_some_and(|consolidate_after| consolidate_after > DAY);
     if is_too_long {
         source.note("`scale_down.unneeded` is at most a day, less than its `consolidateAfter`, so its nodes are never removed");
-    } else if !keeps_used && after.is_some() && node_pool::forbids(source.object, "Empty") {
+    } else if !keeps_nonempty_nodes
+        && consolidate_after.is_some()
+        && node_pool::forbids(source.object, "Empty")
+    {
         source.note(
             "Ostler cannot keep empty nodes while it removes underused ones, so its nodes are never removed",
         );
     }
     if is_too_long || node_pool::keeps_nodes(source.object) {
         pool["scale_down"] = json!({ "enabled": false });
-        if let Some(expiry) = expiry {
+        if let Some(expire_after) = expire_after {
             source.note(&format!(
                 "its nodes are never removed, so they do not expire after {}",
-                text(&duration(expiry))
+                text(&format_duration(expire_after))
             ));
         }
         return Ok(());
     }
-    match after.unwrap_or_default() {
-        _ if is_static => {}
-        0 => source.note(
-            "its `consolidateAfter` is Karpenter's default of 0s, so Ostler's own default applies, which evicts fewer pods. To \
-             remove nodes at once, set `scale_down.unneeded: 0s`",
-        ),
-        seconds => pool["scale_down"]["unneeded"] = duration(seconds),
+
+    if !is_static {
+        match consolidate_after.unwrap_or_default() {
+            0 => source.note(
+                "its `consolidateAfter` is Karpenter's default of 0s, so Ostler's own default applies, which evicts fewer pods. To \
+                 remove nodes at once, set `scale_down.unneeded: 0s`",
+            ),
+            seconds => pool["scale_down"]["unneeded"] = format_duration(seconds),
+        }
     }
-    if keeps_used {
+    if keeps_nonempty_nodes {
         pool["scale_down"]["utilization_threshold"] = 0.into();
         pool["scale_down"]["consolidate"] = false.into();
     }
-    if let Some(expiry) = expiry {
-        let age = expiry.clamp(60, 3650 * DAY);
-        if age != expiry {
+
+    if let Some(expire_after) = expire_after {
+        let age = expire_after.clamp(60, 3650 * DAY);
+        if age != expire_after {
             source.note("`max_age` is between a minute and ten years, so it differs from its `expireAfter`");
         }
-        pool["max_age"] = duration(age);
+        pool["max_age"] = format_duration(age);
         if is_static && pool["renewal_room"].is_null() {
             pool["drain_first"] = true.into();
             source.note("its `limits.nodes` leave no room for a replacement, so a node is drained before its replacement is launched");
@@ -260,12 +349,12 @@ fn removal(source: &mut Source<'_>, pool: &mut Value) -> Result<(), Invalid> {
 }
 
 /// Whether Karpenter or the cloud gives nodes this label.
-pub(crate) fn is_of_cloud(key: &str) -> bool {
+pub(crate) fn is_cloud_label(key: &str) -> bool {
     is_set_by_karpenter(key) || CLOUD_LABELS.iter().any(|prefix| key.starts_with(prefix))
 }
 
-/// The labels of all nodes. `is_plain`: the pool has no offerings, which would get labels from its requirements.
-fn labels(source: &mut Source<'_>, requirements: &[Requirement], is_plain: bool) -> Map<String, Value> {
+/// The labels that all of the pool's nodes have. Adds a note for each requirement whose label pods cannot select.
+fn labels(source: &mut Source<'_>, requirements: &[Requirement], has_offerings: bool) -> Map<String, Value> {
     let declared = source.at("/spec/template/metadata/labels").as_object().into_iter().flatten();
     let mut labels: Map<String, Value> =
         declared.map(|(key, value)| (key.clone(), text(value).into())).collect();
@@ -273,23 +362,38 @@ fn labels(source: &mut Source<'_>, requirements: &[Requirement], is_plain: bool)
     if !node_pool::is_static(source.object) {
         labels.insert(NODE_POOL.to_owned(), label_value(name(source.object)).into());
     }
-    for key in requirements.iter().map(|one| &*one.key).collect::<BTreeSet<_>>() {
-        let is_of_cloud = is_of_cloud(key);
-        let is_offered = !is_plain && (describes_type(key) || [ZONE, CAPACITY_TYPE].contains(&key));
-        match listed(requirements, key).as_deref() {
-            _ if is_offered || labels.contains_key(key) => {}
-            Some([value]) if is_set_by_karpenter(key) || !is_of_cloud => {
-                drop(labels.insert(key.to_owned(), (*value).into()))
-            }
-            Some(_) if key == OS && allow(requirements, OS, "linux") => {
-                source.note("it allows several operating systems, but its pool has only Linux nodes");
-            }
-            _ if [OS, ARCH].contains(&key) || describes_type(key) => {}
-            _ if !is_of_cloud && !is_plain => {}
-            _ if requirements.iter().any(|one| one.key == key && one.operator == Operator::DoesNotExist) => {}
-            _ => source.note(&format!(
+
+    for key in requirements.iter().map(|requirement| &*requirement.key).collect::<BTreeSet<_>>() {
+        // Each offering has its own value for the labels of the instance type, the zone and the capacity type.
+        let is_set_by_offerings =
+            has_offerings && (describes_type(key) || [ZONE, CAPACITY_TYPE].contains(&key));
+        if is_set_by_offerings || labels.contains_key(key) {
+            continue;
+        }
+
+        // A requirement with a single value becomes a label, unless only the cloud can set that label.
+        let values = listed(requirements, key);
+        if let Some([value]) = values.as_deref()
+            && (is_set_by_karpenter(key) || !is_cloud_label(key))
+        {
+            labels.insert(key.to_owned(), (*value).into());
+            continue;
+        }
+        if values.is_some() && key == OS && allow(requirements, OS, "linux") {
+            source.note("it allows several operating systems, but its pool has only Linux nodes");
+            continue;
+        }
+
+        let describes_machine = [OS, ARCH].contains(&key) || describes_type(key);
+        // A pool with offerings chooses a value for a custom label when a pod selects one.
+        let is_chosen_per_pod = has_offerings && !is_cloud_label(key);
+        let is_forbidden = requirements
+            .iter()
+            .any(|requirement| requirement.key == key && requirement.operator == Operator::DoesNotExist);
+        if !describes_machine && !is_chosen_per_pod && !is_forbidden {
+            source.note(&format!(
                 "pods that select {key} get no node. Add the label to the pool, or a pool for each value"
-            )),
+            ));
         }
     }
     labels

@@ -1,4 +1,4 @@
-//! The requirements of a NodePool.
+//! Parses the `requirements` of a NodePool, and writes them back as JSON for a pool.
 
 use super::Source;
 use crate::common::convert::Invalid;
@@ -6,41 +6,44 @@ use ostler_catalogue::{Operator, Requirement};
 use ostler_kube_client::fields::text;
 use serde_json::{Value, json};
 
+/// Reads and validates the NodePool's requirements. Adds a note for `minValues`, which Ostler does not support.
 pub(super) fn read(source: &mut Source<'_>) -> Result<Vec<Requirement>, Invalid> {
-    let mut all = Vec::new();
-    for (at, one) in source.list("/spec/template/spec/requirements")? {
-        let key = one["key"].as_str().ok_or_else(|| source.invalid(&at, "has no `key`"))?;
-        source.list(&format!("{at}/values"))?;
-        let Some(requirement) = of(one) else {
+    let mut requirements = Vec::new();
+    for (pointer, item) in source.list("/spec/template/spec/requirements")? {
+        let key = item["key"].as_str().ok_or_else(|| source.invalid(&pointer, "has no `key`"))?;
+        // Called only to check that `values` is a list.
+        source.list(&format!("{pointer}/values"))?;
+        let Some(requirement) = parse(item) else {
             let names = Operator::ALL.map(|(name, _)| name).join(", ");
-            return Err(source.invalid(&format!("{at}/operator"), &format!("must be one of {names}")));
+            return Err(source.invalid(&format!("{pointer}/operator"), &format!("must be one of {names}")));
         };
         if let Some(wanted) = requirement.lacks() {
             let problem = format!("must have {wanted} for `{}`", requirement.operator.name());
-            return Err(source.invalid(&format!("{at}/values"), &problem));
+            return Err(source.invalid(&format!("{pointer}/values"), &problem));
         }
-        if !one["minValues"].is_null() {
+        if !item["minValues"].is_null() {
             source.note(&format!("`minValues` of {key} is left out. Ostler names the cheapest offerings, and tries others if they are refused"));
         }
-        all.push(requirement);
+        requirements.push(requirement);
     }
-    Ok(all)
+    Ok(requirements)
 }
 
-/// `None` if it has no key, or an unknown operator.
-pub(crate) fn of(written: &Value) -> Option<Requirement> {
+/// Parses one requirement. `None` if it has no key, or an unknown operator.
+pub(crate) fn parse(written: &Value) -> Option<Requirement> {
     let (_, operator) = Operator::ALL.into_iter().find(|(name, _)| written["operator"] == *name)?;
     let values = written["values"].as_array().into_iter().flatten().map(text);
     Some(Requirement::new(written["key"].as_str()?, operator, values))
 }
 
 pub(super) fn to_json(requirements: &[Requirement]) -> Value {
-    let one = |requirement: &Requirement| {
-        let mut json = json!({"key": requirement.key, "operator": requirement.operator.name()});
+    let mut objects = Vec::new();
+    for requirement in requirements {
+        let mut object = json!({"key": requirement.key, "operator": requirement.operator.name()});
         if !requirement.values.is_empty() {
-            json["values"] = json!(requirement.values);
+            object["values"] = json!(requirement.values);
         }
-        json
-    };
-    requirements.iter().map(one).collect()
+        objects.push(object);
+    }
+    objects.into()
 }

@@ -1,4 +1,4 @@
-//! NodePools become a configuration that Ostler accepts.
+//! Tests that NodePools are converted to a configuration that Ostler accepts.
 
 use crate::common::convert::Converted;
 use crate::karpenter::convert::{InstanceTypes, configuration};

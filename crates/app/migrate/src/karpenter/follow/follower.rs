@@ -1,7 +1,10 @@
-//! From looks at a cluster to configurations. Pure.
+//! Turns observations of the NodePools into Ostler's configuration, without doing IO.
+//!
+//! A NodePool is converted whenever its inputs change. If the conversion fails, its pool keeps the last valid settings.
+//! The pool of a deleted NodePool launches nothing, and is removed only after its last machine.
 
-use super::memory::{Good, Memory, State};
-use super::reader::{Class, Fleet, Look, class_of};
+use super::memory::{Memory, State, ValidSettings};
+use super::reader::{ClassLookup, Fleet, Look, class_reference};
 use crate::karpenter::convert;
 use ostler_config::{Configuration, Diagnostics, NodePoolSettings, Severity};
 use ostler_kube_client::fields::{name, text};
@@ -11,37 +14,42 @@ use ostler_provider_nodeclaims::{node_class, node_pool};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-/// A configuration has at most so many pools with `requirements`.
+/// The most pools with `requirements` that a configuration may have.
 const POOLS_MAX: usize = 200;
-/// A launch that began before its NodePool was deleted has a NodeClaim by then.
+/// How long a deleted NodePool is kept at least. By then, a launch that began before the deletion has its NodeClaim.
 const FORGET_AFTER: Millis = Millis::secs(60);
 
-/// The NodePools of one cluster, and the file that adds to them.
+/// Combines the NodePools of one cluster with the configuration file that adds to them.
 #[derive(Debug, Clone)]
 pub struct Follower {
     file: Configuration,
     memory: Memory,
-    /// The NodePools of the last good list. `None` before the first.
+    /// The NodePools of the last successful listing, apart from deleted ones. `None` before the first.
     listed: Option<BTreeMap<String, Attempt>>,
-    /// Why the last list failed.
+    /// Why the last listing failed. `None` if it succeeded.
     failure: Option<String>,
+    /// When each remembered NodePool was first found to be deleted.
     deleted_since: BTreeMap<String, Timestamp>,
+    /// Ostler's machines by the name of their NodePool, as they were last listed.
     fleets: BTreeMap<String, Fleet>,
     prices_url: Option<String>,
+    /// The status of each node class, by the JSON text of its `nodeClassRef`.
     node_classes: BTreeMap<String, ostler_catalogue::NodeClass>,
 }
 
-/// The last conversion of a NodePool.
+/// The last attempt to convert a NodePool.
 #[derive(Debug, Clone)]
 struct Attempt {
-    /// What it was made from.
+    /// The [`conversion_input`]. The NodePool is converted again only when this changes.
     input: Value,
+    /// Why the conversion failed. `None` if it succeeded.
     problem: Option<String>,
-    /// Why it was converted without its budgets.
+    /// Why the NodePool's budgets are not known, if they are not.
     unknown_budgets: Option<String>,
 }
 
 impl Follower {
+    /// Creates a follower from the configuration file and the settings that an earlier run has stored.
     pub fn new(file: Configuration, memory: Memory) -> Self {
         Self {
             file,
@@ -55,181 +63,206 @@ impl Follower {
         }
     }
 
-    /// The same follower with another file. The next look converts all NodePools again.
+    /// A copy of the follower with another configuration file. Its next update converts all NodePools again.
     #[must_use]
     pub fn with_file(&self, file: Configuration) -> Self {
-        let mut other = Self { file, ..self.clone() };
-        other.listed.iter_mut().flatten().for_each(|(_, attempt)| attempt.input = Value::Null);
-        other
+        let mut follower = Self { file, ..self.clone() };
+        for attempt in follower.listed.iter_mut().flat_map(BTreeMap::values_mut) {
+            attempt.input = Value::Null;
+        }
+        follower
     }
 
+    /// The last valid settings of each NodePool, which the caller should store for the next run.
     pub const fn memory(&self) -> &Memory {
         &self.memory
     }
 
-    /// Whether the next look must list Ostler's NodeClaims, because some may have no NodePool.
+    /// Whether the next poll must list Ostler's NodeClaims, because some of them may have no NodePool.
     pub fn needs_fleets(&self) -> bool {
         self.listed.is_none() || !self.deleted_since.is_empty() || self.orphans().next().is_some()
     }
 
-    /// Takes in a look. Returns the notes of the converter on the NodePools that have changed.
-    pub fn take(&mut self, look: &Look, now: Timestamp) -> Vec<String> {
-        self.failure = look.failure().map(str::to_owned);
-        self.prices_url = look.prices_url.clone();
-        if let Some(fleets) = &look.fleets {
+    /// Applies an observation. Returns the converter's notes on the NodePools that have changed.
+    pub fn take(&mut self, observation: &Look, now: Timestamp) -> Vec<String> {
+        self.failure = observation.failure().map(str::to_owned);
+        self.prices_url = observation.prices_url.clone();
+        if let Some(fleets) = &observation.fleets {
             self.fleets = fleets.clone();
         }
-        let Ok(node_pools) = &look.node_pools else { return Vec::new() };
+        let Ok(node_pools) = &observation.node_pools else { return Vec::new() };
 
         let mut earlier = self.listed.take().unwrap_or_default();
-        let (mut listed, mut notes) = (BTreeMap::new(), Vec::new());
-        for node_pool in node_pools.iter().filter(|one| state(one) != State::Deleted) {
-            let input = input(node_pool, look);
-            let same = earlier.remove(name(node_pool)).filter(|attempt| attempt.input == input);
-            let attempt = same.unwrap_or_else(|| Attempt {
-                problem: self.convert(node_pool, look, now, &mut notes).err(),
-                unknown_budgets: node_pool::budgets(node_pool).err(),
-                input,
-            });
+        let mut listed = BTreeMap::new();
+        let mut notes = Vec::new();
+        for node_pool in node_pools.iter().filter(|node_pool| state(node_pool) != State::Deleted) {
+            let input = conversion_input(node_pool, observation);
+            let attempt = match earlier.remove(name(node_pool)) {
+                Some(attempt) if attempt.input == input => attempt,
+                _ => Attempt {
+                    problem: self.convert(node_pool, observation, now, &mut notes).err(),
+                    unknown_budgets: node_pool::budgets(node_pool).err(),
+                    input,
+                },
+            };
             listed.insert(name(node_pool).to_owned(), attempt);
         }
 
-        for (key, class) in &look.classes {
-            if let Class::Found(class) = class {
-                self.node_classes.insert(key.clone(), node_class::of_status(&class["status"]));
+        // A node class that cannot be read now keeps its earlier status, as long as a NodePool refers to it.
+        for (key, class) in &observation.classes {
+            if let ClassLookup::Found(class) = class {
+                self.node_classes.insert(key.clone(), node_class::from_status(&class["status"]));
             }
         }
-        self.node_classes.retain(|key, _| look.classes.contains_key(key));
+        self.node_classes.retain(|key, _| observation.classes.contains_key(key));
 
-        for (own, good) in &mut self.memory.0 {
-            good.state = node_pools.iter().find(|one| name(one) == own).map_or(State::Deleted, state);
+        for (pool_name, settings) in &mut self.memory.0 {
+            let node_pool = node_pools.iter().find(|node_pool| name(node_pool) == pool_name);
+            settings.state = node_pool.map_or(State::Deleted, state);
         }
-        self.forget_deleted(&listed, look, now);
+        self.forget_deleted(&listed, observation, now);
         self.listed = Some(listed);
         notes
     }
 
-    /// Replaces the last good settings of a NodePool, or says why it cannot.
+    /// Converts a NodePool, and remembers the result as its last valid settings. After an error, those are unchanged.
     fn convert(
         &mut self,
         node_pool: &Value,
-        look: &Look,
+        observation: &Look,
         now: Timestamp,
         notes: &mut Vec<String>,
     ) -> Result<(), String> {
         let Some(following) = &self.file.following else { return Ok(()) };
-        let (name, reference) = (name(node_pool), class_of(node_pool));
+        let name = name(node_pool);
+        let reference = class_reference(node_pool);
         let last = self.memory.0.get(name);
         if last.is_none() && self.memory.0.len() >= POOLS_MAX {
             return Err(format!("Ostler follows at most {POOLS_MAX} NodePools"));
         }
+
+        // The conversion fails if the user's limits or budgets are not known, with one exception. A saved zero budget
+        // may be the user's own, and the last valid budgets could then remove nodes against their will. That NodePool
+        // is converted without budgets, which keeps all of its nodes.
         node_pool::limits(node_pool)?;
-        // A saved zero may also be the user's own, so the last good budgets could remove nodes against their will. Such a
-        // NodePool is converted without budgets, which keeps all of its nodes.
         if !node_pool::budgets_may_be_overwritten(node_pool) {
             node_pool::budgets(node_pool)?;
         }
 
-        let about_class =
+        let class_error =
             |why: &str| format!("{} {} {why}", text(&reference["kind"]), text(&reference["name"]));
-        let class = match look.classes.get(&reference.to_string()) {
-            Some(Class::Found(class)) => Some(class.clone()),
-            Some(Class::Unknown(why)) => return Err(about_class(why)),
-            Some(Class::Absent(why)) if last.is_some_and(|last| last.has_class) => {
-                return Err(about_class(why));
+        let class = match observation.classes.get(&reference.to_string()) {
+            Some(ClassLookup::Found(class)) => Some(class.clone()),
+            Some(ClassLookup::Unknown(why)) => return Err(class_error(why)),
+            // If the class was readable before, keep the settings from it instead of falling back to defaults.
+            Some(ClassLookup::Absent(why)) if last.is_some_and(|last| last.has_class) => {
+                return Err(class_error(why));
             }
             // Karpenter can launch with a node class that Ostler may not read.
-            Some(Class::Absent(_)) | None => None,
+            Some(ClassLookup::Absent(_)) | None => None,
         };
 
         let has_class = class.is_some();
-        let objects: Vec<Value> = class.into_iter().chain(look.nodes.iter().cloned()).collect();
-        let mut own_notes = Vec::new();
+        let objects: Vec<Value> = class.into_iter().chain(observation.nodes.iter().cloned()).collect();
+        let mut new_notes = Vec::new();
         let (mut pool, budgets) =
-            convert::followed(node_pool, &objects, following.prices(&self.file), &mut own_notes)?;
+            convert::followed(node_pool, &objects, following.prices(&self.file), &mut new_notes)?;
 
         let template = node_pool["spec"]["template"].clone();
         let mut changed_at = None;
         if let Some(last) = last {
-            // Karpenter writes the hash of a new template a moment later.
+            // Karpenter writes the hash of a new template a moment later, so a new hash also counts as a change.
             let hash = |pool: &Value| pool["template"]["node_pool"]["hash"].clone();
             let has_changed = last.template != template || hash(&last.pool) != hash(&pool);
-            changed_at = if has_changed { time(now) } else { last.changed_at.clone() };
+            changed_at = if has_changed { format_time(now) } else { last.changed_at.clone() };
 
-            // Only nodes show the time slices, and the pool may have none at the moment.
-            let has_nodes = look.nodes.iter().any(|node| node["metadata"]["labels"][NODE_POOL] == name);
-            if let Some(slices) = last.pool.get("time_slices").filter(|_| !has_nodes && !has_changed) {
+            // Only nodes show the GPU time slices, so keep the earlier value while the pool has none.
+            let has_nodes =
+                observation.nodes.iter().any(|node| node["metadata"]["labels"][NODE_POOL] == name);
+            if !has_nodes
+                && !has_changed
+                && let Some(slices) = last.pool.get("time_slices")
+            {
                 pool["time_slices"] = slices.clone();
             }
         }
 
-        let alone = convert::workload(
+        // Validate this pool alone with the file, so that an error is attributed to its NodePool.
+        let workload = convert::workload(
             Map::from_iter([(name.to_owned(), pool.clone())]),
             &[(name.to_owned(), budgets.clone())],
         );
         following
-            .with(&NodePoolSettings { workload: alone, ..NodePoolSettings::default() })
-            .map_err(|all| first_error(&all))?;
+            .with(&NodePoolSettings { workload, ..NodePoolSettings::default() })
+            .map_err(|diagnostics| first_error(&diagnostics))?;
 
         self.memory.0.insert(
             name.to_owned(),
-            Good { pool, budgets, template, has_class, state: state(node_pool), changed_at },
+            ValidSettings { pool, budgets, template, has_class, state: state(node_pool), changed_at },
         );
-        notes.extend(own_notes);
+        notes.extend(new_notes);
         Ok(())
     }
 
-    /// A pool is removed only on the evidence of a list that has other NodePools, and only after its last machine.
-    fn forget_deleted(&mut self, listed: &BTreeMap<String, Attempt>, look: &Look, now: Timestamp) {
+    /// Removes the settings of NodePools that were deleted at least [`FORGET_AFTER`] ago, and have no machines left.
+    fn forget_deleted(&mut self, listed: &BTreeMap<String, Attempt>, observation: &Look, now: Timestamp) {
         let deleted = self.memory.0.keys().filter(|name| !listed.contains_key(*name));
         self.deleted_since =
             deleted.map(|name| (name.clone(), *self.deleted_since.get(name).unwrap_or(&now))).collect();
 
-        let Some(fleets) = look.fleets.as_ref().filter(|_| !listed.is_empty()) else { return };
-        self.deleted_since.retain(|name, since| {
-            let stays = fleets.contains_key(name) || now.since(*since) < FORGET_AFTER;
-            if !stays {
-                self.memory.0.remove(name);
+        // An empty listing is not trusted as evidence that all NodePools were deleted.
+        if listed.is_empty() {
+            return;
+        }
+        let Some(fleets) = &observation.fleets else { return };
+        for (name, since) in std::mem::take(&mut self.deleted_since) {
+            if fleets.contains_key(&name) || now.since(since) < FORGET_AFTER {
+                self.deleted_since.insert(name, since);
+            } else {
+                self.memory.0.remove(&name);
             }
-            stays
-        });
+        }
     }
 
-    /// Machines of NodePools whose settings Ostler has never had, or has lost.
+    /// The machines of NodePools whose settings Ostler has never had, or has lost.
     fn orphans(&self) -> impl Iterator<Item = (&String, &Fleet)> {
         self.fleets.iter().filter(|(name, _)| !self.memory.0.contains_key(*name))
     }
 
+    /// Whether the NodePool is deleted. Before the first listing, this relies on the stored state.
     fn is_deleted(&self, name: &str) -> bool {
         match &self.listed {
             Some(listed) => !listed.contains_key(name),
-            None => self.memory.0.get(name).is_some_and(|good| good.state == State::Deleted),
+            None => self.memory.0.get(name).is_some_and(|settings| settings.state == State::Deleted),
         }
     }
 
-    /// What the NodePools say now. The configuration changes only if this or the file does.
+    /// The current settings from all NodePools. The configuration changes only if these or the file change.
     pub fn settings(&self) -> NodePoolSettings {
-        let (mut pools, mut budgets) = (Map::new(), Vec::new());
-        for (name, good) in &self.memory.0 {
-            let mut pool = good.pool.clone();
-            let is_current =
-                self.listed.as_ref().and_then(|all| all.get(name)).is_some_and(|one| one.problem.is_none());
-            match &good.changed_at {
-                // With older settings, a new node would have drifted too.
-                _ if !is_current => pool["template"]["node_pool"]["renew_drifted"] = false.into(),
-                Some(at) => pool["template"]["node_pool"]["changed_at"] = at.as_str().into(),
-                None => {}
+        let mut pools = Map::new();
+        let mut budgets = Vec::new();
+        for (name, settings) in &self.memory.0 {
+            let mut pool = settings.pool.clone();
+            let attempt = self.listed.as_ref().and_then(|listed| listed.get(name));
+            let is_current = attempt.is_some_and(|attempt| attempt.problem.is_none());
+            if !is_current {
+                // A node that is launched with outdated settings would drift too, so replace none.
+                pool["template"]["node_pool"]["renew_drifted"] = false.into();
+            } else if let Some(changed_at) = &settings.changed_at {
+                pool["template"]["node_pool"]["changed_at"] = changed_at.as_str().into();
             }
             pools.insert(name.clone(), pool);
-            budgets.push((name.clone(), good.budgets.clone()));
+            budgets.push((name.clone(), settings.budgets.clone()));
         }
 
+        // Machines without known settings get a placeholder pool, which removes at most one node at a time.
         for (name, fleet) in self.orphans() {
-            pools.insert(name.clone(), pool_of_orphans(name, fleet, self.is_deleted(name)));
+            pools.insert(name.clone(), placeholder_pool(name, fleet, self.is_deleted(name)));
             budgets.push((name.clone(), vec![json!({"nodes": "1"})]));
         }
 
-        let with_karpenter = self.memory.0.iter().filter(|(_, good)| good.state == State::WithKarpenter);
+        let with_karpenter =
+            self.memory.0.iter().filter(|(_, settings)| settings.state == State::WithKarpenter);
         NodePoolSettings {
             with_karpenter: with_karpenter.map(|(name, _)| name.clone()).collect(),
             closed: pools
@@ -248,37 +281,41 @@ impl Follower {
         }
     }
 
+    /// The warnings for `ostler status` about failed listings, invalid NodePools and deleted NodePools.
     fn warnings(&self) -> Vec<String> {
-        let mut all = Vec::new();
+        let mut warnings = Vec::new();
         if let Some(why) = &self.failure {
-            all.push(format!("The NodePools keep their last good settings: {why} [OSTLER-P630]"));
+            warnings.push(format!("The NodePools keep their last good settings: {why} [OSTLER-P630]"));
         }
-        let Some(listed) = &self.listed else { return all };
+        let Some(listed) = &self.listed else { return warnings };
 
         for (name, attempt) in listed {
             let Some(why) = attempt.problem.as_ref().or(attempt.unknown_budgets.as_ref()) else { continue };
-            let meanwhile = if attempt.problem.is_none() {
+            let consequence = if attempt.problem.is_none() {
                 "keeps all of its nodes"
             } else if self.memory.0.contains_key(name) {
                 "keeps its last good settings"
             } else {
                 "gets no node from Ostler"
             };
-            all.push(format!("NodePool {name} {meanwhile} until this is corrected: {why} [OSTLER-P631]"));
+            warnings
+                .push(format!("NodePool {name} {consequence} until this is corrected: {why} [OSTLER-P631]"));
         }
         for (name, fleet) in self.fleets.iter().filter(|(name, _)| self.is_deleted(name)) {
-            all.push(format!(
+            warnings.push(format!(
                 "NodePool {name} was deleted, so Ostler launches nothing for it, and removes only its empty nodes. It still has {}. \
                  Restore it, or move their pods with `ostler drain` [OSTLER-P632]",
                 counted(fleet.size, "node")
             ));
         }
         if listed.is_empty() && self.failure.is_none() {
-            all.push("The cluster has no NodePool, so Ostler launches nothing for them. Create or restore one [OSTLER-P632]".to_owned());
+            warnings.push("The cluster has no NodePool, so Ostler launches nothing for them. Create or restore one [OSTLER-P632]".to_owned());
         }
-        all
+        warnings
     }
 
+    /// The file's configuration, merged with the current settings from the NodePools.
+    ///
     /// # Errors
     /// The NodePools together contradict the file.
     pub fn configuration(&self) -> Result<Configuration, String> {
@@ -286,7 +323,7 @@ impl Follower {
         following
             .with(&self.settings())
             .map(|loaded| loaded.configuration)
-            .map_err(|mistakes| mistakes.to_string())
+            .map_err(|diagnostics| diagnostics.to_string())
     }
 }
 
@@ -297,14 +334,14 @@ fn state(node_pool: &Value) -> State {
     if node_pool::is_handed_over(node_pool) { State::HandedOver } else { State::WithKarpenter }
 }
 
-/// All that the conversion of a NodePool depends on. Its status changes with every node, and is left out.
-fn input(node_pool: &Value, look: &Look) -> Value {
-    let class = match look.classes.get(&class_of(node_pool).to_string()) {
-        Some(Class::Found(class)) => json!({"spec": class["spec"]}),
-        Some(Class::Absent(why) | Class::Unknown(why)) => json!(why),
+/// Everything that the conversion of a NodePool depends on. The status is left out, because it changes with every node.
+fn conversion_input(node_pool: &Value, observation: &Look) -> Value {
+    let class = match observation.classes.get(&class_reference(node_pool).to_string()) {
+        Some(ClassLookup::Found(class)) => json!({"spec": class["spec"]}),
+        Some(ClassLookup::Absent(why) | ClassLookup::Unknown(why)) => json!(why),
         None => Value::Null,
     };
-    let nodes = look
+    let nodes = observation
         .nodes
         .iter()
         .map(|node| &node["metadata"]["labels"])
@@ -312,26 +349,28 @@ fn input(node_pool: &Value, look: &Look) -> Value {
     json!([node_pool["spec"], node_pool["metadata"]["annotations"], class, nodes.collect::<Vec<_>>()])
 }
 
-/// It has the offerings of its machines, so that these do not count as those of a removed pool. A NodePool that still exists
-/// may want to keep even its empty nodes.
-fn pool_of_orphans(name: &str, fleet: &Fleet, is_deleted: bool) -> Value {
+/// A placeholder pool for machines whose NodePool has no known settings. It allows every instance type, so that the
+/// machines are not treated as those of a removed pool.
+fn placeholder_pool(name: &str, fleet: &Fleet, is_deleted: bool) -> Value {
     let mut pool = json!({
         "max": convert::NODES_MAX,
         "requirements": [],
         "labels": {CONVERTED_FROM: label_value(name), NODE_POOL: label_value(name)},
         "template": {"node_class": fleet.node_class, "node_pool": {"name": name, "followed": true}},
     });
+    // A NodePool that still exists may be configured to keep even its empty nodes.
     if !is_deleted {
         pool["scale_down"]["enabled"] = false.into();
     }
     pool
 }
 
-fn first_error(mistakes: &Diagnostics) -> String {
-    let first = mistakes.all.iter().find(|one| one.severity == Severity::Error);
-    first.map_or_else(|| mistakes.to_string(), |error| error.message.clone())
+fn first_error(diagnostics: &Diagnostics) -> String {
+    let first = diagnostics.all.iter().find(|diagnostic| diagnostic.severity == Severity::Error);
+    first.map_or_else(|| diagnostics.to_string(), |error| error.message.clone())
 }
 
-fn time(at: Timestamp) -> Option<String> {
+/// Formats a timestamp in RFC 3339, rounded down to seconds.
+fn format_time(at: Timestamp) -> Option<String> {
     Some(k8s_openapi::jiff::Timestamp::from_second((at.0 / 1000).cast_signed()).ok()?.to_string())
 }

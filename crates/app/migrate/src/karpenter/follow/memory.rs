@@ -1,30 +1,35 @@
-//! The last good settings of each NodePool. They are stored, so that they outlast a restart.
+//! The last valid settings of each followed NodePool, and the JSON format in which they are stored across restarts.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
+/// The version of the stored format.
 const FORMAT: u32 = 1;
 
-/// What a follower must not forget.
+/// The last valid settings of each NodePool, by its name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Memory(pub(super) BTreeMap<String, Good>);
+pub struct Memory(pub(super) BTreeMap<String, ValidSettings>);
 
-/// The last good settings of one NodePool.
+/// The result of the last successful conversion of one NodePool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Good {
+pub(super) struct ValidSettings {
+    /// The pool's section of the configuration.
     pub(super) pool: Value,
+    /// The pool's entries in `scale_down.budgets`.
     pub(super) budgets: Vec<Value>,
     /// The NodePool's `spec.template`, from which nodes can drift.
     pub(super) template: Value,
     /// Whether the node class could be read.
     pub(super) has_class: bool,
-    /// As of the last good list.
+    /// The NodePool's state in the last successful listing.
     pub(super) state: State,
-    /// When Ostler last saw the template change. It has not if this is `None`, so following alone renews no node.
+    /// When Ostler last saw the template change, in RFC 3339. `None` if it never has, so that starting to follow a
+    /// NodePool replaces no node.
     pub(super) changed_at: Option<String>,
 }
 
+/// Which autoscaler scales a NodePool, if it still exists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum State {
@@ -33,6 +38,7 @@ pub(super) enum State {
     Deleted,
 }
 
+/// The stored document. The pools are parsed only after the format has been checked.
 #[derive(Deserialize)]
 struct Stored {
     format: u32,
@@ -41,22 +47,25 @@ struct Stored {
 }
 
 impl Memory {
+    /// Parses the stored JSON.
+    ///
     /// # Errors
-    /// The text is damaged, or of a newer release.
+    /// The text is damaged, or was written by a newer release.
     pub fn read(text: &str) -> Result<Self, String> {
         let stored: Stored = serde_json::from_str(text).map_err(|error| error.to_string())?;
         if stored.format != FORMAT {
             return Err(format!("it has format {}, which this release does not know", stored.format));
         }
 
-        let all: BTreeMap<String, Good> =
+        let pools: BTreeMap<String, ValidSettings> =
             serde_json::from_value(stored.node_pools).map_err(|error| error.to_string())?;
-        match all.iter().find(|(_, good)| !good.pool["template"]["node_pool"].is_object()) {
+        match pools.iter().find(|(_, settings)| !settings.pool["template"]["node_pool"].is_object()) {
             Some((name, _)) => Err(format!("pool {name} has no template")),
-            None => Ok(Self(all)),
+            None => Ok(Self(pools)),
         }
     }
 
+    /// Serializes the settings for storage.
     pub fn text(&self) -> String {
         serde_json::json!({"format": FORMAT, "node_pools": self.0}).to_string()
     }

@@ -1,7 +1,7 @@
-//! Makes a configuration of the NodePools again and again, as they change.
+//! Implements `follow_node_pools`: keeps Ostler's configuration in sync with Karpenter's NodePools as they change.
 //!
-//! A [`Reader`] takes a [`Look`] at the cluster. A [`Follower`] converts each NodePool by itself, so that a bad one keeps its
-//! last good settings while the others go on changing. Only the reader does IO.
+//! A [`Reader`] polls the cluster and returns an [`Observation`]. A [`Follower`] converts each NodePool separately, so
+//! that an invalid one keeps its last valid settings while the others are still updated. Only the reader does IO.
 
 mod follower;
 mod memory;

@@ -1,7 +1,8 @@
-//! Reads the NodePools, and what else their conversion depends on.
+//! Polls the API server for the NodePools and the other inputs of their conversion: node classes, GPU time slicing,
+//! the URL of Karpenter's prices, and Ostler's own NodeClaims.
 
 use crate::karpenter::convert::{self, GPU_REPLICAS};
-use crate::karpenter::service::{self, USUAL_URL};
+use crate::karpenter::service::{self, DEFAULT_METRICS_URL};
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use kube::{Client, ResourceExt};
@@ -12,45 +13,52 @@ use ostler_model::kube::{CONVERTED_FROM, NODE_POOL, label_value};
 use ostler_provider::tags;
 use ostler_provider_nodeclaims::claim;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-/// Between two searches for Karpenter's Service and for nodes with time slices, which are costly in a large cluster.
-const SEARCH_EVERY: Duration = Duration::from_secs(20);
-/// For the NodePools, and for each other kind.
-const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+/// The interval between searches for Karpenter's Service and for nodes with GPU time slicing, which are costly in a
+/// large cluster.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(20);
+/// The timeout of each stage of a poll: the NodeClaims, the NodePools, all node classes, and the search.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 const PERMISSIONS: &str = "the permissions in docs/providers/karpenter.md";
 
-/// What the cluster had at one time.
+/// The result of one poll of the cluster.
 #[derive(Debug, Clone)]
 pub struct Look {
+    /// All NodePools, or the reason why they could not be listed.
     pub(super) node_pools: Result<Vec<Value>, String>,
-    /// By the `nodeClassRef` of a NodePool, as JSON.
-    pub(super) classes: BTreeMap<String, Class>,
-    /// The labels of nodes with time slices.
+    /// The node classes of the NodePools. The key is the JSON text of [`class_reference`].
+    pub(super) classes: BTreeMap<String, ClassLookup>,
+    /// The nodes with GPU time slicing, reduced to the labels of their NodePool and slice count, without duplicates.
     pub(super) nodes: Vec<Value>,
+    /// The URL of Karpenter's metrics. `None` if Karpenter exports no prices, or no search has finished yet.
     pub(super) prices_url: Option<String>,
-    /// Ostler's machines by their NodePool, if they were listed.
+    /// Ostler's machines by the name of their NodePool. `None` if this poll did not list them.
     pub(super) fleets: Option<BTreeMap<String, Fleet>>,
 }
 
+/// The result of reading a node class. Each string is a phrase that follows the name of the class in a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Class {
+pub(super) enum ClassLookup {
     Found(Value),
-    /// It does not exist, or Ostler may not read it. The text continues a sentence that begins with its name.
+    /// The class does not exist, or Ostler may not read it.
     Absent(String),
-    /// The API server has failed, so it is not known which.
+    /// The API server has failed, so it is not known whether the class exists.
     Unknown(String),
 }
 
 /// Ostler's machines of one NodePool.
 #[derive(Debug, Clone)]
 pub(super) struct Fleet {
+    /// The number of machines.
     pub(super) size: usize,
+    /// The `nodeClassRef` of the first of their NodeClaims.
     pub(super) node_class: Value,
 }
 
-pub(super) fn class_of(node_pool: &Value) -> Value {
+/// The group, kind and name of a NodePool's node class.
+pub(super) fn class_reference(node_pool: &Value) -> Value {
     let reference = &node_pool["spec"]["template"]["spec"]["nodeClassRef"];
     json!({"group": reference["group"], "kind": reference["kind"], "name": reference["name"]})
 }
@@ -62,22 +70,23 @@ impl Look {
     }
 }
 
-/// Looks at one cluster again and again.
+/// Polls one cluster, and caches what rarely changes.
 #[expect(missing_debug_implementations, reason = "a client has none")]
 pub struct Reader {
     connection: Connection,
     client: Client,
     site: String,
     workload: WorkloadId,
-    /// The kinds of node classes, by their group and name.
+    /// The discovered API resources of node classes, by their group and kind.
     kinds: BTreeMap<[String; 2], ApiResource>,
+    /// When [`Self::search`] last ran. The next two fields are its results.
     searched_at: Option<Instant>,
     nodes: Vec<Value>,
     prices_url: Option<String>,
 }
 
 impl Reader {
-    /// Needs a Tokio runtime. Nothing is requested yet.
+    /// Creates the client, without sending a request. Must be called inside a Tokio runtime.
     ///
     /// # Errors
     /// There is no way to connect.
@@ -95,38 +104,50 @@ impl Reader {
         })
     }
 
-    /// `with_fleets` also lists Ostler's NodeClaims.
+    /// Polls the cluster once. With `with_fleets`, it also lists Ostler's NodeClaims.
     ///
     /// # Errors
-    /// These cannot be listed. Any other failure is part of the look.
+    /// The NodeClaims cannot be listed. Any other failure is recorded in the observation.
     pub async fn look(&mut self, with_fleets: bool) -> Result<Look, String> {
-        let fleets = if with_fleets { Some(in_time(self.fleets()).await?) } else { None };
+        let fleets = if with_fleets { Some(with_timeout(self.list_fleets()).await?) } else { None };
         let listed = async { convert::node_pools(&self.connection).await.map_err(|error| error.to_string()) };
-        let node_pools = in_time(listed).await;
+        let node_pools = with_timeout(listed).await;
 
         let mut classes = BTreeMap::new();
-        let deadline = tokio::time::Instant::now() + ANSWER_WITHIN;
-        let references: BTreeMap<String, Value> =
-            node_pools.iter().flatten().map(class_of).map(|one| (one.to_string(), one)).collect();
+        let deadline = tokio::time::Instant::now() + READ_TIMEOUT;
+        let references: BTreeMap<String, Value> = node_pools
+            .iter()
+            .flatten()
+            .map(class_reference)
+            .map(|reference| (reference.to_string(), reference))
+            .collect();
         for (key, reference) in references {
-            let class = tokio::time::timeout_at(deadline, self.class(&reference)).await;
-            classes
-                .insert(key, class.unwrap_or_else(|_| Class::Unknown("cannot be read in time".to_owned())));
+            let class = tokio::time::timeout_at(deadline, self.read_class(&reference)).await;
+            classes.insert(
+                key,
+                class.unwrap_or_else(|_| ClassLookup::Unknown("cannot be read in time".to_owned())),
+            );
         }
 
-        if self.searched_at.is_none_or(|at| at.elapsed() >= SEARCH_EVERY) {
+        if self.searched_at.is_none_or(|at| at.elapsed() >= SEARCH_INTERVAL) {
             self.searched_at = Some(Instant::now());
-            let _ = tokio::time::timeout(ANSWER_WITHIN, self.search()).await; // what was found before stays
+            // After a timeout, the results of the previous search stay valid.
+            let _ = tokio::time::timeout(READ_TIMEOUT, self.search()).await;
         }
-        // Only the provider for AWS exports prices.
-        let has_prices = node_pools.as_ref().map_or(true, |all| {
-            all.is_empty() || all.iter().any(|one| class_of(one)["kind"] == "EC2NodeClass")
-        });
-        let prices_url = self.prices_url.clone().filter(|_| has_prices);
+
+        // Only Karpenter's AWS provider exports prices. Assume AWS while there is no NodePool that shows the cloud.
+        let has_prices = match &node_pools {
+            Ok(pools) => {
+                pools.is_empty() || pools.iter().any(|pool| class_reference(pool)["kind"] == "EC2NodeClass")
+            }
+            Err(_) => true,
+        };
+        let prices_url = if has_prices { self.prices_url.clone() } else { None };
         Ok(Look { node_pools, classes, nodes: self.nodes.clone(), prices_url, fleets })
     }
 
-    async fn fleets(&self) -> Result<BTreeMap<String, Fleet>, String> {
+    /// Counts the workload's NodeClaims in each pool that was converted from a NodePool.
+    async fn list_fleets(&self) -> Result<BTreeMap<String, Fleet>, String> {
         let claims = Machines::new(self.client.clone(), claim::kind(), None, &self.site).list().await;
         let claims =
             claims.map_err(|error| KubeError::new("list the NodeClaims", &error, PERMISSIONS).to_string())?;
@@ -138,62 +159,80 @@ impl Reader {
             if tagged.workload == self.workload
                 && claim.labels().get(CONVERTED_FROM) == Some(&label_value(pool))
             {
-                let first = || Fleet { size: 0, node_class: claim.data["spec"]["nodeClassRef"].clone() };
-                fleets.entry(pool.to_owned()).or_insert_with(first).size += 1;
+                let fleet = fleets.entry(pool.to_owned()).or_insert_with(|| Fleet {
+                    size: 0,
+                    node_class: claim.data["spec"]["nodeClassRef"].clone(),
+                });
+                fleet.size += 1;
             }
         }
         Ok(fleets)
     }
 
-    async fn class(&mut self, reference: &Value) -> Class {
-        let read = match self.kind(reference).await {
+    async fn read_class(&mut self, reference: &Value) -> ClassLookup {
+        let read = match self.discover_kind(reference).await {
             Ok(Some(kind)) => {
                 Api::<DynamicObject>::all_with(self.client.clone(), &kind)
                     .get(&text(&reference["name"]))
                     .await
             }
-            Ok(None) => return Class::Absent("is of a kind that the cluster does not have".to_owned()),
+            Ok(None) => return ClassLookup::Absent("is of a kind that the cluster does not have".to_owned()),
             Err(error) => Err(error),
         };
 
         match read {
-            Ok(class) => Class::Found(json!(class)),
-            Err(error) if status(&error) == Some(404) => Class::Absent("does not exist".to_owned()),
+            Ok(class) => ClassLookup::Found(json!(class)),
+            Err(error) if status(&error) == Some(404) => ClassLookup::Absent("does not exist".to_owned()),
             Err(error) if status(&error) == Some(403) => {
-                Class::Absent(format!("cannot be read without {PERMISSIONS}"))
+                ClassLookup::Absent(format!("cannot be read without {PERMISSIONS}"))
             }
-            Err(error) => Class::Unknown(format!("cannot be read: {}", ostler_kube_client::reason(&error))),
+            Err(error) => {
+                ClassLookup::Unknown(format!("cannot be read: {}", ostler_kube_client::reason(&error)))
+            }
         }
     }
 
-    async fn kind(&mut self, reference: &Value) -> Result<Option<ApiResource>, kube::Error> {
+    /// The API resource of a node class, from the cache or from discovery. `None` if the cluster has no such kind.
+    async fn discover_kind(&mut self, reference: &Value) -> Result<Option<ApiResource>, kube::Error> {
         let key = ["group", "kind"].map(|key| text(&reference[key]));
         if !self.kinds.contains_key(&key) {
             let group = match kube::discovery::group(&self.client, &key[0]).await {
                 Err(kube::Error::Discovery(_)) => return Ok(None),
                 group => group?,
             };
-            self.kinds.extend(group.recommended_kind(&key[1]).map(|(kind, _)| (key.clone(), kind)));
+            if let Some((kind, _)) = group.recommended_kind(&key[1]) {
+                self.kinds.insert(key.clone(), kind);
+            }
         }
         Ok(self.kinds.get(&key).cloned())
     }
 
+    /// Updates the URL of Karpenter's metrics and the nodes with GPU time slicing. A failure keeps the earlier results.
     async fn search(&mut self) {
-        match service::find(&self.client).await {
-            Ok(Some(service)) => self.prices_url = service::metrics_url(&service),
-            Ok(None) | Err(_) => _ = self.prices_url.get_or_insert_with(|| USUAL_URL.to_owned()),
+        if let Ok(Some(service)) = service::find(&self.client).await {
+            self.prices_url = service::metrics_url(&service);
+        } else if self.prices_url.is_none() {
+            self.prices_url = Some(DEFAULT_METRICS_URL.to_owned());
         }
 
-        let sliced = ListParams::default().labels(GPU_REPLICAS).match_any();
-        let Ok(nodes) = Api::<Node>::all(self.client.clone()).list(&sliced).await else { return };
-        let essence = |node: &Node| [NODE_POOL, GPU_REPLICAS].map(|key| node.labels().get(key).cloned());
-        let kinds: std::collections::BTreeSet<_> = nodes.iter().map(essence).collect();
-        let node = |[pool, slices]: [Option<String>; 2]| json!({"kind": "Node", "metadata": {"labels": {NODE_POOL: pool, GPU_REPLICAS: slices}}});
-        self.nodes = kinds.into_iter().map(node).collect();
+        let time_sliced = ListParams::default().labels(GPU_REPLICAS).match_any();
+        let Ok(nodes) = Api::<Node>::all(self.client.clone()).list(&time_sliced).await else { return };
+
+        // Keep only the two labels that the conversion uses, so that other changes of the nodes do not trigger one.
+        let distinct: BTreeSet<[Option<String>; 2]> = nodes
+            .iter()
+            .map(|node| [NODE_POOL, GPU_REPLICAS].map(|key| node.labels().get(key).cloned()))
+            .collect();
+        self.nodes = distinct
+            .into_iter()
+            .map(|[pool, slices]| json!({"kind": "Node", "metadata": {"labels": {NODE_POOL: pool, GPU_REPLICAS: slices}}}))
+            .collect();
     }
 }
 
-async fn in_time<T>(request: impl Future<Output = Result<T, String>>) -> Result<T, String> {
-    let late = || Err(format!("the API server has not answered within {} s", ANSWER_WITHIN.as_secs()));
-    tokio::time::timeout(ANSWER_WITHIN, request).await.unwrap_or_else(|_| late())
+async fn with_timeout<T>(request: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+    match tokio::time::timeout(READ_TIMEOUT, request).await {
+        Ok(result) => result,
+        Err(_) => Err(format!("the API server has not answered within {} s", READ_TIMEOUT.as_secs())),
+    }
 }

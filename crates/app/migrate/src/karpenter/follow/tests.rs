@@ -1,4 +1,6 @@
-use super::reader::{Class, class_of};
+//! Tests how the configuration follows NodePools that change, become invalid or are deleted.
+
+use super::reader::{ClassLookup, class_reference};
 use super::*;
 use crate::karpenter::service;
 use ostler_config::{Configuration, NodePoolSettings, WorkloadConfig};
@@ -13,7 +15,7 @@ const FILE: &str = "workloads: {cluster: {kind: kubernetes, follow_node_pools: t
 
 impl Look {
     /// A cluster that has only these objects.
-    fn of(objects: &[Value]) -> Self {
+    fn from_objects(objects: &[Value]) -> Self {
         let of_kind = |kind: &Value| {
             objects.iter().filter(|object| object["kind"] == *kind).cloned().collect::<Vec<_>>()
         };
@@ -23,12 +25,12 @@ impl Look {
                 of_kind(&reference["kind"]).into_iter().find(|class| reference["name"] == name(class));
             (
                 reference.to_string(),
-                found.map_or_else(|| Class::Absent("does not exist".to_owned()), Class::Found),
+                found.map_or_else(|| ClassLookup::Absent("does not exist".to_owned()), ClassLookup::Found),
             )
         };
 
         Self {
-            classes: node_pools.iter().map(class_of).map(class).collect(),
+            classes: node_pools.iter().map(class_reference).map(class).collect(),
             node_pools: Ok(node_pools),
             nodes: of_kind(&"Node".into()),
             prices_url: objects.iter().find_map(service::metrics_url),
@@ -39,7 +41,7 @@ impl Look {
 
 fn configuration(file: &Configuration, objects: &[Value]) -> Result<Configuration, String> {
     let mut follower = Follower::new(file.clone(), Memory::default());
-    follower.take(&Look::of(objects), Timestamp::default());
+    follower.take(&Look::from_objects(objects), Timestamp::default());
     follower.configuration()
 }
 
@@ -160,13 +162,17 @@ fn mistakes_in_the_file_are_found_without_a_cluster() {
 #[test]
 fn a_bad_node_pool_does_not_hold_up_the_others() {
     let mut follower = Follower::new(file(""), Memory::default());
-    follower
-        .take(&Look::of(&cluster(&[node_pool("a", "m7i.large"), node_pool("b", "m7i.large")])), minute(0));
+    follower.take(
+        &Look::from_objects(&cluster(&[node_pool("a", "m7i.large"), node_pool("b", "m7i.large")])),
+        minute(0),
+    );
 
     let mut bad = node_pool("a", "c7i.large");
     bad["spec"]["template"]["spec"]["taints"] = json!([{"key": "no-effect"}]);
-    follower
-        .take(&Look::of(&cluster(&[bad, node_pool("b", "c7i.large"), node_pool("c", "none")])), minute(1));
+    follower.take(
+        &Look::from_objects(&cluster(&[bad, node_pool("b", "c7i.large"), node_pool("c", "none")])),
+        minute(1),
+    );
 
     let all = follower.configuration().unwrap();
     assert_eq!(
@@ -186,7 +192,7 @@ fn only_a_list_with_other_node_pools_removes_a_pool() {
     let mut follower = Follower::new(file(""), Memory::default());
     let mut after = |names: &[&str], at| {
         let node_pools: Vec<Value> = names.iter().map(|name| node_pool(name, "m7i.large")).collect();
-        follower.take(&Look::of(&cluster(&node_pools)), minute(at));
+        follower.take(&Look::from_objects(&cluster(&node_pools)), minute(at));
         let NodePoolSettings { workload, closed, .. } = follower.settings();
         (workload["pools"].as_object().unwrap().len(), closed.len())
     };
@@ -201,7 +207,7 @@ fn only_a_list_with_other_node_pools_removes_a_pool() {
 fn only_an_edit_of_the_template_renews_nodes() {
     let mut follower = Follower::new(file(""), Memory::default());
     let mut changed_at = |node_pool: &Value, at| {
-        follower.take(&Look::of(&cluster(std::slice::from_ref(node_pool))), minute(at));
+        follower.take(&Look::from_objects(&cluster(std::slice::from_ref(node_pool))), minute(at));
         follower.settings().workload["pools"]["a"]["template"]["node_pool"]["changed_at"].clone()
     };
 
@@ -298,9 +304,9 @@ fn an_upgrade_of_the_crd_changes_no_setting() {
         earlier["spec"]["disruption"]["budgets"] = json!([{"nodes": "0"}]);
 
         let mut follower = Follower::new(file(""), Memory::default());
-        follower.take(&Look::of(&cluster(&[earlier])), minute(0));
+        follower.take(&Look::from_objects(&cluster(&[earlier])), minute(0));
         let before = follower.settings();
-        follower.take(&Look::of(&cluster(&[upgraded])), minute(1));
+        follower.take(&Look::from_objects(&cluster(&[upgraded])), minute(1));
         assert_eq!(follower.settings(), before);
         assert!(before.warnings.is_empty(), "{:?}", before.warnings);
     }
@@ -311,7 +317,10 @@ fn a_node_pool_with_overwritten_budgets_gets_nodes_keeps_them_and_is_reported() 
     let zero = json!([{"nodes": "0", "reasons": ["Empty", "Drifted", "Underutilized"]}]);
     let mut follower = Follower::new(file(""), Memory::default());
     for instance_type in ["m7i.large", "r7i.large"] {
-        follower.take(&Look::of(&cluster(&[stopped_with_default_reasons(instance_type, &zero)])), minute(0));
+        follower.take(
+            &Look::from_objects(&cluster(&[stopped_with_default_reasons(instance_type, &zero)])),
+            minute(0),
+        );
         let workload = follower.configuration().unwrap().workloads.remove(0);
         assert_eq!(pool(&workload, "general").instance_type, instance_type);
         assert!(workload.policy.kubernetes().unwrap().pools.values().all(|rules| rules.keep));

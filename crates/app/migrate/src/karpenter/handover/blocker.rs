@@ -1,11 +1,11 @@
-//! Reasons to leave a node alone that do not depend on the new autoscaler.
+//! Finds the reasons why a handover must not drain a node, whichever autoscaler takes over.
 //!
-//! A pod must pass [the gate](ostler_model::kube::Pod::eviction_blocker), as in any drain by choice, and also the further
-//! conditions of a handover.
+//! Each pod must pass [the eviction rules](ostler_model::kube::Pod::eviction_blocker) of any voluntary drain, and also
+//! the stricter conditions of a handover.
 
 use super::Handover;
-use super::old::Old;
-use super::pods::{self, Replicas, controller, controller_name, full_name, is_leaving, is_ostler};
+use super::old_node::OldNode;
+use super::pods::{self, Replicas, controller, controller_name, full_name, is_ostler, is_terminating};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::DynamicObject;
 use kube::{Client, ResourceExt};
@@ -21,75 +21,88 @@ use ostler_workload_kubernetes::map::SCALE_DOWN_DISABLED;
 use serde_json::Value;
 
 /// The prefixes of the annotations that restrict evictions.
-const PREFIXES: [&str; 3] = ["ostler.dev", "karpenter.sh", "cluster-autoscaler.kubernetes.io"];
-pub(super) const OUR_HOLD: &str = "ostler.dev/do-not-disrupt";
+const ANNOTATION_PREFIXES: [&str; 3] = ["ostler.dev", "karpenter.sh", "cluster-autoscaler.kubernetes.io"];
+pub(super) const OSTLER_DO_NOT_DISRUPT: &str = "ostler.dev/do-not-disrupt";
 
-/// Nobody forces a handover, and it cannot ask a Ray worker to leave. So it disturbs no more than a drain that saves money.
+/// A handover is voluntary, and cannot ask a Ray worker to move. So it may disrupt no more than a drain that saves
+/// money.
 pub(super) const MOTIVE: Motive = Motive::Saving;
 
-/// Ostler's default rules, except that pods with local storage move. They do under Karpenter, and in a converted configuration.
+/// Ostler's default drain settings, except that pods with local storage are evicted. Karpenter evicts those pods, and
+/// so does a converted configuration.
 pub(super) fn drain_settings() -> Settings {
     let defaults = Settings::default();
     Settings { rules: DrainRules { evict_local_storage: true, ..defaults.rules }, ..defaults }
 }
 
-pub(super) async fn of_node(
+/// The first reason why the node must not be drained, or `None` if it may be. `pools` are all NodePools.
+pub(super) async fn find(
     client: &Client,
     options: &Handover,
-    old: &Old,
+    old_node: &OldNode,
     claim: &DynamicObject,
     pools: &[Value],
 ) -> Result<Option<String>, KubeError> {
-    if let Some(why) = annotated(options, old) {
+    if let Some(why) = annotation_blocker(options, old_node) {
         return Ok(Some(why));
     }
-    let evictable = match evictable(client, options, &old.pods).await {
+    let evictable = match evictable(client, options, &old_node.pods).await {
         Ok(evictable) => evictable,
         Err(why) => return Ok(Some(why)),
     };
-    if !old.pods.is_empty()
-        && let Some(why) = of_pool(options, claim, pools)
+    if !old_node.pods.is_empty()
+        && let Some(why) = node_pool_blocker(options, claim, pools)
     {
         return Ok(Some(why));
     }
 
-    let namespaces = old.pods.iter().filter_map(ResourceExt::namespace).collect();
-    let neighbours = pods::in_namespaces(client, &namespaces).await?;
-    if let Some(why) = of_controllers(client, &old.pods, &neighbours).await {
+    let namespaces = old_node.pods.iter().filter_map(ResourceExt::namespace).collect();
+    let namespace_pods = pods::in_namespaces(client, &namespaces).await?;
+    if let Some(why) = controller_blocker(client, &old_node.pods, &namespace_pods).await {
         return Ok(Some(why));
     }
 
-    // The drain would wait for another replica in vain, after it has evicted the node's other pods.
-    let last =
-        last_ready_replica(&evictable, &pods::as_cluster(&neighbours), &drain_settings(), MOTIVE, now());
+    // Check this before the drain starts. Otherwise it would evict the other pods, and then wait in vain for a replica.
+    let last = last_ready_replica(
+        &evictable,
+        &pods::to_cluster_facts(&namespace_pods),
+        &drain_settings(),
+        MOTIVE,
+        now(),
+    );
     Ok(last.map(|pod| format!("{pod} is the only ready replica of its app")))
 }
 
-fn annotated(options: &Handover, old: &Old) -> Option<String> {
-    // Ostler's nodes all have Karpenter's annotation, which only keeps Karpenter away.
-    let mut holds = [OUR_HOLD]
-        .into_iter()
-        .chain(SCALE_DOWN_DISABLED.iter().copied())
-        .chain((!options.is_back).then_some(DO_NOT_DISRUPT));
-    let annotations = old.node.as_ref()?.annotations();
-    let key = holds.find(|key| annotations.get(*key).is_some_and(|value| value == "true"))?;
+/// The reason if the node has an annotation that protects it.
+fn annotation_blocker(options: &Handover, old_node: &OldNode) -> Option<String> {
+    let mut keys = vec![OSTLER_DO_NOT_DISRUPT];
+    keys.extend(SCALE_DOWN_DISABLED.iter().copied());
+    // Karpenter's annotation does not count on Ostler's nodes, which all have it to keep Karpenter from disrupting
+    // them.
+    if !options.is_back {
+        keys.push(DO_NOT_DISRUPT);
+    }
+
+    let annotations = old_node.node.as_ref()?.annotations();
+    let key = keys.into_iter().find(|key| annotations.get(*key).is_some_and(|value| value == "true"))?;
     Some(format!("its node has the annotation {key}"))
 }
 
-fn of_pool(options: &Handover, claim: &DynamicObject, pools: &[Value]) -> Option<String> {
-    let own = claim.labels().get(if options.is_back { CONVERTED_FROM } else { NODE_POOL })?;
-    let pool = pools.iter().find(|pool| name(pool) == own)?;
+/// The reason if the claim's NodePool forbids consolidation, and `--all` does not override that.
+fn node_pool_blocker(options: &Handover, claim: &DynamicObject, pools: &[Value]) -> Option<String> {
+    let pool_name = claim.labels().get(if options.is_back { CONVERTED_FROM } else { NODE_POOL })?;
+    let pool = pools.iter().find(|pool| name(pool) == pool_name)?;
     let is_protected = node_pool::keeps_nodes(pool)
         || node_pool::forbids(pool, "Underutilized")
         || pool["spec"]["disruption"]["consolidationPolicy"] == "WhenEmpty";
     (is_protected && !options.all).then(|| {
         format!(
-            "NodePool {own} does not let pods be moved; --all moves them, within their disruption budgets"
+            "NodePool {pool_name} does not let pods be moved; --all moves them, within their disruption budgets"
         )
     })
 }
 
-/// The pods as a drain sees them, if all of them may be evicted. The error names the first one that must stay.
+/// Converts the pods for the evictor, if all of them may be evicted. The error explains the first pod that must stay.
 pub(super) async fn evictable(
     client: &Client,
     options: &Handover,
@@ -102,51 +115,63 @@ pub(super) async fn evictable(
     Ok(evictable)
 }
 
-/// `None` if the pod has ended.
-async fn evictable_pod(client: &Client, pod: &Pod, is_back: bool) -> Result<Option<DrainPod>, String> {
-    // Ostler's annotation on its own pods keeps it from evicting itself. Here, another replica does its work meanwhile.
+/// Like [`evictable`] for one pod. `None` if the pod has terminated.
+async fn evictable_pod(
+    client: &Client,
+    pod: &Pod,
+    is_to_karpenter: bool,
+) -> Result<Option<DrainPod>, String> {
+    // Ostler's own pods are annotated so that it does not evict itself. A handover may evict them, because another
+    // replica keeps scaling meanwhile.
     let mut pod = pod.clone();
-    if !is_back && is_ostler(&pod) {
-        pod.annotations_mut().remove(OUR_HOLD);
+    if !is_to_karpenter && is_ostler(&pod) {
+        pod.annotations_mut().remove(OSTLER_DO_NOT_DISRUPT);
     }
     let name = full_name(&pod);
     let facts = pods::facts(&pod).map_err(|why| format!("pod {name} cannot be read: {why}"))?;
     let Some(facts) = facts else { return Ok(None) };
 
-    // A handover starts no successor ahead, so a pod that asks for one moves only if it has other replicas.
+    // A handover cannot start a surge replica, so a pod that requires one is evicted only if it has other replicas.
     let mut surge = None;
     if facts.surge.is_some() && facts.is_ready {
-        let has_others = pods::replicas(client, &pod).await.is_some_and(|replicas| replicas.wanted > 1);
-        surge = (!has_others).then_some(Surge::Impossible);
+        let has_other_replicas =
+            pods::replicas(client, &pod).await.is_some_and(|replicas| replicas.desired > 1);
+        if !has_other_replicas {
+            surge = Some(Surge::Impossible);
+        }
     }
-    let mapped = facts.for_a_drain(surge);
+    let drain_pod = facts.for_a_drain(surge);
 
-    if !is_leaving(&pod)
-        && let Some(why) = further_condition(&pod, &mapped, is_back)
+    if !is_terminating(&pod)
+        && let Some(why) = handover_blocker(&pod, &drain_pod, is_to_karpenter)
     {
         return Err(format!("pod {name} {why}"));
     }
-    match drain_settings().objection(&mapped, MOTIVE, false, now()) {
-        None => Ok(Some(mapped)),
-        Some(_) if mapped.spec.group.is_some() && mapped.pod.eviction.on_completion => {
+    match drain_settings().objection(&drain_pod, MOTIVE, false, now()) {
+        None => Ok(Some(drain_pod)),
+        Some(_) if drain_pod.spec.group.is_some() && drain_pod.pod.eviction.on_completion => {
             Err(format!("pod {name} belongs to a PodGroup, whose other pods would probably restart with it"))
         }
         Some(why) => Err(why),
     }
 }
 
-/// Why a handover leaves a pod alone even if the gate allows its eviction.
-fn further_condition(pod: &Pod, mapped: &DrainPod, is_back: bool) -> Option<&'static str> {
-    // The annotations of all autoscalers count, and so does a time limit or a window that would allow an eviction now.
-    let restricts = |(key, value): (&String, &String)| match key.split_once('/') {
-        Some((prefix, name)) if PREFIXES.contains(&prefix) => match name {
+/// Whether a pod annotation of any autoscaler restricts evictions. A time limit or a disruption window counts even if
+/// it would allow an eviction now.
+fn restricts_eviction(key: &str, value: &str) -> bool {
+    match key.split_once('/') {
+        Some((prefix, name)) if ANNOTATION_PREFIXES.contains(&prefix) => match name {
             "do-not-disrupt" => value != "false",
             "safe-to-evict" => value != "true",
             name => name == "disruption-window",
         },
         _ => false,
-    };
-    if pod.annotations().iter().any(restricts) {
+    }
+}
+
+/// Why a handover does not evict a pod that a normal drain might, as a phrase that follows the pod's name.
+fn handover_blocker(pod: &Pod, drain_pod: &DrainPod, is_to_karpenter: bool) -> Option<&'static str> {
+    if pod.annotations().iter().any(|(key, value)| restricts_eviction(key, value)) {
         return Some("has an annotation that restricts evictions");
     }
 
@@ -155,28 +180,30 @@ fn further_condition(pod: &Pod, mapped: &DrainPod, is_back: bool) -> Option<&'st
     if owner.kind == "Job" {
         return Some("belongs to a Job that has not finished");
     }
-    if mapped.pod.eviction.runs_once {
+    if drain_pod.pod.eviction.runs_once {
         return Some("runs only once, because its restartPolicy is not Always");
     }
 
-    if !is_back && pod.annotations().contains_key("ostler.dev/no-scale-up") {
+    if !is_to_karpenter && pod.annotations().contains_key("ostler.dev/no-scale-up") {
         return Some("would get no node, because it has the annotation ostler.dev/no-scale-up");
     }
     None
 }
 
-/// The first pod that would not be back, to judge by the other pods of its controller. `neighbours` includes those.
-async fn of_controllers(client: &Client, pods: &[Pod], neighbours: &[Pod]) -> Option<String> {
-    for pod in pods::examples(pods) {
-        if let Some(Replicas { wanted, created }) = pods::replicas(client, pod).await
-            && created < wanted
+/// The reason if a controller already misses pods and so may not recreate an evicted one, or if a pod is the only ready
+/// Ostler. `namespace_pods` are all pods in the namespaces of `pods`.
+async fn controller_blocker(client: &Client, pods: &[Pod], namespace_pods: &[Pod]) -> Option<String> {
+    for pod in pods::one_per_controller(pods) {
+        if let Some(Replicas { desired, created }) = pods::replicas(client, pod).await
+            && created < desired
         {
-            let (owner, pod) = (controller_name(pod), full_name(pod));
+            let owner = controller_name(pod);
+            let pod = full_name(pod);
             return Some(format!(
-                "{owner} has only {created} of its {wanted} pods, so it may not create pod {pod} again"
+                "{owner} has only {created} of its {desired} pods, so it may not create pod {pod} again"
             ));
         }
-        if is_ostler(pod) && !pods::has_stand_in(pod, neighbours) {
+        if is_ostler(pod) && !pods::has_ready_sibling(pod, namespace_pods) {
             return Some(format!(
                 "pod {} is the only Ostler that is ready, so nobody would launch a node for it. Run two replicas, or move it yourself",
                 full_name(pod)

@@ -1,10 +1,12 @@
-//! Carries out the steps of the common [`Evictor`] on some nodes, and waits until the evicted pods have been replaced.
+//! Drains a batch of nodes for a handover. It runs the same [`Evictor`] as the daemon, and waits until the evicted pods
+//! have been replaced.
 //!
-//! The nodes are cordoned, and get none of the marks of the daemon's drains. A running daemon would take those for its own.
+//! The nodes are only cordoned. They do not get the daemon's drain annotations, because a running daemon would mistake
+//! them for its own drains.
 
-use super::old::{Old, cordon};
-use super::pods::{self, are_siblings, controller_name, full_name, is_leaving, is_ostler, is_ready};
-use super::{Handover, POLL, blocker, failed};
+use super::old_node::{OldNode, cordon};
+use super::pods::{self, are_siblings, controller_name, full_name, is_ostler, is_ready, is_terminating};
+use super::{Handover, POLL_INTERVAL, blocker, failed};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::Api;
 use kube::{Client, ResourceExt};
@@ -15,15 +17,22 @@ use ostler_workload_kubernetes::map::Facts;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// How a drain ended.
-pub(super) enum Drain {
+/// How the drain of a batch ended.
+pub(super) enum DrainOutcome {
+    /// The nodes are empty, and all evicted pods have been replaced.
     Done,
-    /// A pod stays, but all evicted pods run. Other nodes can be tried.
+    /// A pod could not be evicted, but all evicted pods have been replaced. The handover can continue with other nodes.
     Refused(String),
+    /// The handover must stop, for example because an evicted pod was not replaced in time.
     Failed(String),
 }
 
-pub(super) async fn drain(client: &Client, options: &Handover, batch: &[Old]) -> Result<Drain, KubeError> {
+/// Cordons and drains the nodes. The caller must uncordon them unless the outcome is [`DrainOutcome::Done`].
+pub(super) async fn drain(
+    client: &Client,
+    options: &Handover,
+    batch: &[OldNode],
+) -> Result<DrainOutcome, KubeError> {
     let timeout = Millis(u64::try_from(options.timeout.as_millis()).unwrap_or(u64::MAX));
     let settings = Settings { timeout, ..blocker::drain_settings() };
 
@@ -33,7 +42,7 @@ pub(super) async fn drain(client: &Client, options: &Handover, batch: &[Old]) ->
 
     let mut drainer = Drainer::new(client, options, settings, batch);
     loop {
-        if let Some(outcome) = drainer.round().await? {
+        if let Some(outcome) = drainer.run_round().await? {
             return Ok(outcome);
         }
     }
@@ -45,177 +54,187 @@ struct Drainer<'a> {
     options: &'a Handover,
     settings: Settings,
     evictor: Evictor,
-    /// What the daemon would write on each node.
-    marks: BTreeMap<NodeId, Marks>,
-    /// The namespaces of all pods that were seen on the nodes.
+    /// The drain annotations of each node. The daemon would write them to the node, but here they stay in memory.
+    annotations: BTreeMap<NodeId, Marks>,
+    /// The namespaces of all pods that were observed on the nodes.
     namespaces: BTreeSet<String>,
-    /// The pods whose eviction was accepted, or that were gone already.
+    /// The pods whose eviction was accepted, or that were already deleted.
     evicted: Vec<Pod>,
-    /// The pods of each controller, as they were before the first of them was evicted.
-    before: Vec<Pod>,
-    /// The unique ids of the pods whose eviction the API server has refused.
+    /// All pods of each affected controller, as they were before the first of them was evicted.
+    baseline: Vec<Pod>,
+    /// The UIDs of the pods whose eviction the API server has refused.
     refused: BTreeSet<String>,
-    /// Why a pod must stay. From then on, nothing is evicted.
-    protection: Option<String>,
-    /// The timeout runs from the last eviction, because pods may have to leave one after another.
+    /// Why a pod must stay. Once this is set, nothing more is evicted.
+    blocked_by: Option<String>,
+    /// The timeout restarts with each eviction, because pods may have to move one after another.
     deadline: Timestamp,
 }
 
-/// What one round has read.
+/// The pods that one round of the drain has read.
 struct Observation {
     /// All pods in [`Drainer::namespaces`].
     pods: Vec<Pod>,
-    /// The pods that keep the nodes: those that must move, and evicted ones that have not stopped yet.
+    /// The pods that keep the nodes from being empty: those that must move, and evicted ones that are still
+    /// terminating.
     on_nodes: Vec<Pod>,
+    /// The evictor's input for each node whose pods may all be evicted.
     drains: Vec<ostler_drain::Drain>,
 }
 
 impl<'a> Drainer<'a> {
-    fn new(client: &'a Client, options: &'a Handover, settings: Settings, batch: &[Old]) -> Self {
+    fn new(client: &'a Client, options: &'a Handover, settings: Settings, batch: &[OldNode]) -> Self {
         let deadline = now() + settings.timeout;
-        // Without `began`, the evictor leaves DaemonSets and load balancers alone. Karpenter sees to both when it deletes
-        // the NodeClaim. Nor does it wait for an idle Ray worker to leave by itself.
-        let marks = Marks { motive: blocker::MOTIVE, until: deadline, ..Marks::default() };
+        // Without `started_at`, the evictor ignores DaemonSet pods and load balancers, which Karpenter handles when it
+        // deletes the NodeClaim. The evictor also does not wait for an idle Ray worker to exit by itself.
+        let annotations = Marks { motive: blocker::MOTIVE, until: deadline, ..Marks::default() };
         Self {
             client,
             options,
             settings,
             evictor: Evictor::default(),
-            marks: batch
+            annotations: batch
                 .iter()
-                .filter_map(Old::name)
-                .map(|node| (NodeId::new(node), marks.clone()))
+                .filter_map(OldNode::name)
+                .map(|node| (NodeId::new(node), annotations.clone()))
                 .collect(),
             namespaces: BTreeSet::new(),
             evicted: Vec::new(),
-            before: Vec::new(),
+            baseline: Vec::new(),
             refused: BTreeSet::new(),
-            protection: None,
+            blocked_by: None,
             deadline,
         }
     }
 
-    /// Reads the pods and evicts those that are due. Returns the outcome once there is one.
-    async fn round(&mut self) -> Result<Option<Drain>, KubeError> {
-        let Some(seen) = self.observe().await? else { return Ok(None) };
+    /// Reads the pods and evicts those that are due. Returns `None` while the drain continues.
+    async fn run_round(&mut self) -> Result<Option<DrainOutcome>, KubeError> {
+        let Some(observation) = self.observe().await? else { return Ok(None) };
         let now = now();
 
         let mut is_empty = false;
         let mut cancelled = None;
-        if self.protection.is_none() {
-            let mut facts = pods::as_cluster(&seen.pods);
+        if self.blocked_by.is_none() {
+            let mut facts = pods::to_cluster_facts(&observation.pods);
             pods::add_budgets(self.client, &self.namespaces, &mut facts).await;
-            let is_stopping = seen.on_nodes.iter().any(is_leaving);
-            is_empty = !is_stopping
-                && survey(&seen.drains, &facts, &self.settings, now).iter().all(Survey::is_empty);
+            let has_terminating_pods = observation.on_nodes.iter().any(is_terminating);
+            is_empty = !has_terminating_pods
+                && survey(&observation.drains, &facts, &self.settings, now).iter().all(Survey::is_empty);
 
             let evicted_before = self.evicted.len();
-            cancelled = self.step(&seen, &facts, now).await?;
+            cancelled = self.step(&observation, &facts, now).await?;
             if now < self.deadline {
-                // The evictor has given up early, because new pods keep starting on a node.
-                self.protection = cancelled.take();
+                // The evictor may cancel early, because new pods keep starting on a node. Evict nothing more then.
+                self.blocked_by = cancelled.take();
             }
             if self.evicted.len() > evicted_before {
-                // The evictor takes a part of the pods in each step, so the next one follows at once.
+                // The evictor evicts only some of the pods in each step, so run the next step without a pause.
                 self.deadline = now + self.settings.timeout;
                 return Ok(None);
             }
         }
 
-        // A node returns to service only when the evicted pods run again, or when the time is up.
-        let is_over = now >= self.deadline;
-        if is_empty || is_over || self.protection.is_some() {
-            match missing(self.client, self.options, &self.evicted, (&self.before, &seen.pods)).await {
-                None if is_empty => return Ok(Some(Drain::Done)),
-                None => return Ok(Some(Drain::Refused(self.why_not_empty(&seen, cancelled)))),
-                Some(why) if is_over => {
-                    let reasons: Vec<String> = self.protection.take().into_iter().chain([why]).collect();
-                    return Ok(Some(Drain::Failed(reasons.join(", and "))));
+        // Before a node is deleted or uncordoned, wait until the evicted pods have been replaced or the time is up.
+        let is_timed_out = now >= self.deadline;
+        if is_empty || is_timed_out || self.blocked_by.is_some() {
+            match self.missing_replacement(&observation.pods).await {
+                None if is_empty => return Ok(Some(DrainOutcome::Done)),
+                None => return Ok(Some(DrainOutcome::Refused(self.why_not_empty(&observation, cancelled)))),
+                Some(why) if is_timed_out => {
+                    let reasons: Vec<String> = self.blocked_by.take().into_iter().chain([why]).collect();
+                    return Ok(Some(DrainOutcome::Failed(reasons.join(", and "))));
                 }
                 Some(_) => {}
             }
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         Ok(None)
     }
 
-    /// The nodes are read last, so that the gate sees a pod as it is just before its eviction. Returns `None` if they have
-    /// pods of a namespace that was not read.
+    /// Reads the pods of the known namespaces, and then those of the nodes, so that the eviction rules see each pod as
+    /// it is just before its eviction. Returns `None` if a node has pods of a new namespace, which the next call reads.
     async fn observe(&mut self) -> Result<Option<Observation>, KubeError> {
         let pods = pods::in_namespaces(self.client, &self.namespaces).await?;
-        let mut seen = Observation { pods, on_nodes: Vec::new(), drains: Vec::new() };
+        let mut observation = Observation { pods, on_nodes: Vec::new(), drains: Vec::new() };
 
-        for (node, marks) in &self.marks {
+        for (node, annotations) in &self.annotations {
             let mut on_node = pods::all_on_node(self.client, node.as_str()).await?;
             on_node.retain(|pod| pods::must_move(pod) || self.has_evicted(pod));
 
             match blocker::evictable(self.client, self.options, &on_node).await {
-                Ok(pods) => seen.drains.push(ostler_drain::Drain {
+                Ok(pods) => observation.drains.push(ostler_drain::Drain {
                     node: node.clone(),
-                    marks: marks.clone(),
+                    marks: annotations.clone(),
                     is_silent: false,
                     is_held: false,
                     pods,
                     unreadable: None,
                 }),
-                Err(why) => _ = self.protection.get_or_insert(why),
+                Err(why) => {
+                    self.blocked_by.get_or_insert(why);
+                }
             }
-            seen.on_nodes.extend(on_node);
+            observation.on_nodes.extend(on_node);
         }
 
         // A pod may have been created between the two reads.
-        for pod in &seen.on_nodes {
-            if !seen.pods.iter().any(|listed| listed.metadata.uid == pod.metadata.uid) {
-                seen.pods.push(pod.clone());
+        for pod in &observation.on_nodes {
+            if !observation.pods.iter().any(|listed| listed.metadata.uid == pod.metadata.uid) {
+                observation.pods.push(pod.clone());
             }
         }
 
-        let known = self.namespaces.len();
-        self.namespaces.extend(seen.on_nodes.iter().filter_map(ResourceExt::namespace));
-        Ok((self.namespaces.len() == known).then_some(seen))
+        let known_namespaces = self.namespaces.len();
+        self.namespaces.extend(observation.on_nodes.iter().filter_map(ResourceExt::namespace));
+        if self.namespaces.len() > known_namespaces {
+            return Ok(None);
+        }
+        Ok(Some(observation))
     }
 
-    /// Carries out one step of the evictor. Returns the reason if that gives up.
+    /// Executes one step of the evictor. Returns the reason if the evictor cancels the drain.
     async fn step(
         &mut self,
-        seen: &Observation,
+        observation: &Observation,
         facts: &Facts,
         now: Timestamp,
     ) -> Result<Option<String>, KubeError> {
-        let permits: Permits = self.marks.keys().map(|node| (node.clone(), EndCause::Asked)).collect();
-        for step in self.evictor.step(&self.settings, seen.drains.clone(), facts, &permits, true, now) {
-            let answer = match &step {
-                Step::Evict { pod, .. } => self.evict(&pod.pod.uid, seen).await?,
+        let permits: Permits = self.annotations.keys().map(|node| (node.clone(), EndCause::Asked)).collect();
+        for step in self.evictor.step(&self.settings, observation.drains.clone(), facts, &permits, true, now)
+        {
+            let response = match &step {
+                Step::Evict { pod, .. } => self.evict(&pod.pod.uid, observation).await?,
                 Step::Mark { node, marks } => {
-                    self.marks.insert(node.clone(), marks.clone());
+                    self.annotations.insert(node.clone(), marks.clone());
                     Answer::Accepted
                 }
                 Step::Cancel { why, .. } => return Ok(Some(why.clone())),
-                // Only an idle Ray worker gets here, and it is evicted instead.
+                // This step is only for an idle Ray worker, which a handover evicts instead.
                 Step::AskToLeave { .. } => continue,
             };
-            self.evictor.note(&step, answer, now);
+            self.evictor.note(&step, response, now);
         }
         Ok(None)
     }
 
-    async fn evict(&mut self, uid: &str, seen: &Observation) -> Result<Answer, KubeError> {
-        let Some(pod) = seen.on_nodes.iter().find(|pod| pod.uid().as_deref() == Some(uid)) else {
+    /// Calls the Eviction API for one pod, and returns the response for the evictor.
+    async fn evict(&mut self, uid: &str, observation: &Observation) -> Result<Answer, KubeError> {
+        let Some(pod) = observation.on_nodes.iter().find(|pod| pod.uid().as_deref() == Some(uid)) else {
             return Ok(Answer::Gone);
         };
-        let retry = |why: String| Answer::Refused { why, retry_after: Some(Millis::secs(POLL.as_secs())) };
+        let retry =
+            |why: String| Answer::Refused { why, retry_after: Some(Millis::secs(POLL_INTERVAL.as_secs())) };
 
-        // The evictor keeps one of several replicas ready, but it would evict an Ostler that has become the only one.
-        if is_ostler(pod) && !pods::has_stand_in(pod, &seen.pods) {
+        // The evictor keeps one of several replicas ready, but would evict an Ostler that has become the only replica.
+        if is_ostler(pod) && !pods::has_ready_sibling(pod, &observation.pods) {
             return Ok(retry("it is the only Ostler that is ready".to_owned()));
         }
 
         let api: Api<Pod> = Api::namespaced(self.client.clone(), &pod.namespace().unwrap_or_default());
-        let answer = match evict(&api, &pod.name_any(), uid).await {
+        let response = match evict(&api, &pod.name_any(), uid).await {
             Ok(()) => Answer::Accepted,
             Err(error) => match status(&error) {
                 Some(404 | 409) => Answer::Gone,
-                // Its disruption budget allows nothing (429), or it has two budgets (500).
+                // The pod's PodDisruptionBudget allows no disruption (429), or the pod has two budgets (500).
                 Some(429 | 500) => {
                     self.refused.insert(uid.to_owned());
                     return Ok(retry(reason(&error)));
@@ -224,78 +243,95 @@ impl<'a> Drainer<'a> {
             },
         };
 
-        if !self.before.iter().any(|other| are_siblings(pod, other)) {
-            self.before.extend(seen.pods.iter().filter(|other| are_siblings(pod, other)).cloned());
+        // At the first eviction of a controller's pod, remember all of its pods as the state to return to.
+        if !self.baseline.iter().any(|other| are_siblings(pod, other)) {
+            self.baseline.extend(observation.pods.iter().filter(|other| are_siblings(pod, other)).cloned());
         }
         if !self.has_evicted(pod) {
             self.evicted.push(pod.clone());
         }
-        Ok(answer)
+        Ok(response)
     }
 
     fn has_evicted(&self, pod: &Pod) -> bool {
         self.evicted.iter().any(|evicted| evicted.metadata.uid == pod.metadata.uid)
     }
 
-    fn why_not_empty(&self, seen: &Observation, cancelled: Option<String>) -> String {
-        if let Some(why) = &self.protection {
+    /// Explains why the nodes still have pods. `cancelled` is the evictor's reason for cancelling the drain, if it has.
+    fn why_not_empty(&self, observation: &Observation, cancelled: Option<String>) -> String {
+        if let Some(why) = &self.blocked_by {
             return why.clone();
         }
         let is_refused = |pod: &&Pod| pod.uid().is_some_and(|uid| self.refused.contains(&uid));
-        let refused = seen.on_nodes.iter().find(is_refused);
+        let refused = observation.on_nodes.iter().find(is_refused);
         if refused.is_none()
             && let Some(why) = cancelled
         {
             return why;
         }
         if refused.is_none()
-            && let Some(pod) = seen.on_nodes.iter().find(|pod| is_leaving(pod))
+            && let Some(pod) = observation.on_nodes.iter().find(|pod| is_terminating(pod))
         {
             return format!(
                 "pod {} did not leave in time; it is still stopping, so try a longer --timeout",
                 full_name(pod)
             );
         }
-        let pod = refused.or(seen.on_nodes.first()).map(full_name).unwrap_or_default();
+        let pod = refused.or(observation.on_nodes.first()).map(full_name).unwrap_or_default();
         format!("pod {pod} did not leave in time; see its disruption budget")
+    }
+
+    /// Describes the first controller that has not replaced its evicted pods. `None` if all of them have.
+    ///
+    /// A controller must have as many pods and as many ready pods as before the drain, unless it has been scaled down.
+    async fn missing_replacement(&self, current: &[Pod]) -> Option<String> {
+        for evicted in pods::one_per_controller(&self.evicted) {
+            let before = PodCounts::new(evicted, &self.baseline);
+            let after = PodCounts::new(evicted, current);
+            if after.existing >= before.existing && after.ready >= before.ready {
+                continue;
+            }
+
+            let desired =
+                pods::replicas(self.client, evicted).await.map_or(u64::MAX, |replicas| replicas.desired);
+            let owner = controller_name(evicted);
+            if after.existing < before.existing.min(desired) {
+                return Some(format!(
+                    "{owner} has not created its evicted pods again. Its events may name a quota or an admission policy"
+                ));
+            }
+            if after.ready < before.ready.min(desired) {
+                // The newest unready pod is most likely the replacement.
+                let unready = current
+                    .iter()
+                    .filter(|pod| are_siblings(evicted, pod) && !is_terminating(pod) && !is_ready(pod));
+                let pod = full_name(unready.max_by_key(|pod| pod.creation_timestamp()).unwrap_or(evicted));
+                let advice = if self.options.is_back {
+                    "its events and Karpenter's log".to_owned()
+                } else {
+                    format!("its events and `ostler explain {pod}`")
+                };
+                return Some(format!("pod {pod} of {owner} is not ready in time; see {advice}"));
+            }
+        }
+        None
     }
 }
 
-/// What is not back yet. A controller must have as many pods as before and as many ready ones, unless it has been scaled down.
-async fn missing(
-    client: &Client,
-    options: &Handover,
-    moving: &[Pod],
-    (before, now): (&[Pod], &[Pod]),
-) -> Option<String> {
-    for example in pods::examples(moving) {
-        let count = |pods: &[Pod], counts: fn(&Pod) -> bool| {
-            pods.iter().filter(|pod| are_siblings(example, pod) && counts(pod)).count() as u64
-        };
-        let lacks =
-            |counts: fn(&Pod) -> bool, most: u64| count(now, counts) < count(before, counts).min(most);
-        let exists = |pod: &Pod| !is_leaving(pod);
-        if !lacks(exists, u64::MAX) && !lacks(is_ready, u64::MAX) {
-            continue;
-        }
-        let most = pods::replicas(client, example).await.map_or(u64::MAX, |replicas| replicas.wanted);
-        let owner = controller_name(example);
-        if lacks(exists, most) {
-            return Some(format!(
-                "{owner} has not created its evicted pods again. Its events may name a quota or an admission policy"
-            ));
-        }
-        if lacks(is_ready, most) {
-            let unready =
-                now.iter().filter(|pod| are_siblings(example, pod) && exists(pod) && !is_ready(pod));
-            let pod = full_name(unready.max_by_key(|pod| pod.creation_timestamp()).unwrap_or(example));
-            let advice = if options.is_back {
-                "its events and Karpenter's log".to_owned()
-            } else {
-                format!("its events and `ostler explain {pod}`")
-            };
-            return Some(format!("pod {pod} of {owner} is not ready in time; see {advice}"));
+/// The numbers of pods of one controller.
+struct PodCounts {
+    /// The pods that are not terminating.
+    existing: u64,
+    ready: u64,
+}
+
+impl PodCounts {
+    /// Counts those of `pods` that have the same controller as `example`.
+    fn new(example: &Pod, pods: &[Pod]) -> Self {
+        let siblings = pods.iter().filter(|pod| are_siblings(example, pod));
+        Self {
+            existing: siblings.clone().filter(|pod| !is_terminating(pod)).count() as u64,
+            ready: siblings.filter(|pod| is_ready(pod)).count() as u64,
         }
     }
-    None
 }

@@ -1,32 +1,35 @@
-//! Moves a cluster from Karpenter's NodePools to Ostler, or back. [`in_place`] keeps the nodes. The rest replaces them.
+//! Hands a cluster over from Karpenter's NodePools to Ostler, or back. [`in_place`] keeps the running nodes. This file
+//! implements the handover that replaces them.
 //!
-//! No pod is evicted unless it will be created again (`blocker`), and Ostler (`ostler`) or Karpenter (`karpenter`) will have a node for it.
-//! A NodeClaim is deleted only when its pods run elsewhere (`drain`). Until then its node is only cordoned, so every failure can be undone.
+//! It first stops or restores the NodePools, and then drains the old autoscaler's nodes in batches. A pod is evicted
+//! only if its controller will recreate it (`blocker`), and the new autoscaler will have a node for it (`ostler_check`,
+//! `karpenter_check`). A NodeClaim is deleted only when its pods run elsewhere (`drain`). Until then its node is only
+//! cordoned, so every failure can be undone.
 
 mod blocker;
 mod drain;
 pub mod in_place;
-mod karpenter;
-mod old;
-mod ostler;
+mod karpenter_check;
+mod old_node;
+mod ostler_check;
 mod pods;
+mod replacement;
 mod stop;
-mod successor;
 mod switch;
 #[cfg(test)]
 mod tests;
 
 pub use switch::Names;
 
-use crate::common::handover::{Halt, Ostler, Reply, failed, section, unless_gone};
-use drain::Drain;
+use crate::common::handover::{Halt, Ostler, Reply, failed, ignore_not_found, section};
+use drain::DrainOutcome;
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams};
 use kube::{Client, ResourceExt};
-use old::{Old, cordon};
+use old_node::{OldNode, cordon};
 use ostler_kube_client::{Connection, KubeError};
 use ostler_model::counted;
 use ostler_model::kube::{HandoverQuestion, HandoverVerdict, NODE_POOL};
-use ostler_provider_nodeclaims::claim::{POOL, kind};
+use ostler_provider_nodeclaims::claim::{POOL_LABEL, kind};
 use ostler_provider_nodeclaims::node_pool;
 use ostler_provider_nodeclaims::origin::NodePools;
 use serde_json::Value;
@@ -34,70 +37,73 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
-const POLL: Duration = Duration::from_secs(1);
-/// A new node may take this long even if `--timeout` is shorter.
-const PATIENCE_FOR_NODES: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The least time to wait for a replacement node, even if `--timeout` is shorter.
+const NODE_WAIT_MIN: Duration = Duration::from_secs(60);
 const INTERRUPTED: &str = "interrupted";
 
-/// What to tell a user who is left with stopped NodePools.
+/// The advice after a handover that has failed and left NodePools stopped.
 pub const WAY_BACK: &str = "The NodePools are stopped, so Karpenter launches no nodes. To restore them, run `ostler handover --to-karpenter --keep-nodes`";
 
-/// What to do.
+/// The options of a handover that replaces the nodes.
 #[derive(Debug, Clone, Copy)]
 pub struct Handover {
-    /// From Ostler to Karpenter, instead of the other way.
+    /// Whether the handover is from Ostler to Karpenter, instead of from Karpenter to Ostler.
     pub is_back: bool,
-    /// Change only the NodePools.
+    /// Only stop or restore the NodePools, and drain no node.
     pub keep_nodes: bool,
     /// Also drain the nodes of NodePools that forbid consolidation.
     pub all: bool,
-    /// Nodes that are drained at the same time.
+    /// How many nodes are drained at the same time.
     pub parallel: usize,
-    /// How long their pods may take to run elsewhere.
+    /// How long evicted pods may take to become ready elsewhere.
     pub timeout: Duration,
 }
 
-/// How far it came.
+/// The result of a handover that replaces the nodes.
 #[derive(Debug, Default)]
 pub struct Outcome {
-    /// Nodes that are gone.
+    /// The number of nodes that were removed.
     pub retired: usize,
-    /// The NodeClaims that are left, each with the reason.
+    /// The old autoscaler's NodeClaims that still exist, each with the reason.
     pub left: BTreeMap<String, String>,
-    /// Why it did not try all of them.
+    /// Why the handover ended early. `None` if it has tried every node.
     pub stopped: Option<String>,
-    /// NodePools are stopped, by this handover or an earlier one.
+    /// Whether any NodePool is stopped, by this handover or an earlier one.
     pub has_stopped_pools: bool,
-    /// The NodePools that do not have exactly one autoscaler, each with the reason.
+    /// The NodePools that have no autoscaler or two, each with the reason.
     pub problems: BTreeMap<String, String>,
-    /// The way back could not restore the budgets of a NodePool, which is among the problems.
+    /// Whether the budgets of a NodePool could not be restored. That NodePool is also listed in `problems`.
     pub has_lost_budgets: bool,
-    /// Further lines for people.
+    /// Further lines to print, such as the patches for GitOps.
     pub advice: Vec<String>,
-    /// It was a way back after which Ostler keeps other NodePools.
+    /// Whether only some NodePools were given back to Karpenter, so that Ostler keeps running for the others.
     pub is_partial: bool,
 }
 
-/// One run of a handover.
+/// The state of a handover in progress.
 struct Run<'a> {
     options: Handover,
     client: Client,
     ostler: Ostler,
-    /// The NodePools that change hands.
-    chosen: Names,
-    /// On the way back, Ostler's nodes go even if they have no NodePool.
+    /// The NodePools that are handed over.
+    selected: Names,
+    /// Whether all of Ostler's nodes are drained, even those that belong to no NodePool.
     takes_all_nodes: bool,
     claims: Api<DynamicObject>,
-    say: &'a dyn Fn(&str),
+    /// Prints a progress message.
+    report: &'a dyn Fn(&str),
     outcome: Outcome,
+    /// The names of the NodeClaims that this run has deleted.
     deleted: BTreeSet<String>,
 }
 
+/// A future that completes when the user presses Ctrl-C.
 type Interrupt<'a> = Pin<&'a mut dyn Future<Output = ()>>;
 
 impl Handover {
-    /// Stops or restores the NodePools, and then retires the other side's nodes. Repeating it continues where it was.
-    /// Without `names`, it takes all NodePools that it can.
+    /// Stops or restores the NodePools, and then drains and deletes the old autoscaler's nodes. A repeated call resumes
+    /// an unfinished handover. If `names` is empty, all eligible NodePools are handed over.
     ///
     /// # Errors
     /// The API server refused or did not answer.
@@ -105,18 +111,18 @@ impl Handover {
         &self,
         connection: &Connection,
         names: &Names,
-        say: &dyn Fn(&str),
+        report: &dyn Fn(&str),
         interrupt: impl Future<Output = ()>,
     ) -> Result<Outcome, Halt> {
         let client = connection.client()?;
         let mut run = Run {
             options: *self,
             ostler: Ostler::of(&client, if self.keep_nodes { Duration::ZERO } else { self.timeout }),
-            chosen: Names::new(),
+            selected: Names::new(),
             takes_all_nodes: self.is_back && names.is_empty(),
             claims: Api::all_with(client.clone(), &kind()),
             client,
-            say,
+            report,
             outcome: Outcome::default(),
             deleted: BTreeSet::new(),
         };
@@ -130,99 +136,113 @@ impl Handover {
 }
 
 impl Run<'_> {
+    /// Runs all steps of the handover, and records their results in `self.outcome`.
     async fn hand_over(&mut self, names: &Names, mut interrupt: Interrupt<'_>) -> Result<(), Halt> {
-        let Handover { is_back, keep_nodes, .. } = self.options;
         let pools = switch::read(&self.client).await?;
-        self.outcome.has_stopped_pools = !is_back && pools.0.iter().any(node_pool::is_handed_over);
+        self.outcome.has_stopped_pools =
+            !self.options.is_back && pools.0.iter().any(node_pool::is_handed_over);
 
         let prepared = tokio::select! {
             prepared = self.prepare(&pools, names) => prepared,
             () = &mut interrupt => Err(Halt::Refused(INTERRUPTED.to_owned())),
         };
+        // A refusal is a normal outcome, which lists the nodes that are left. Only a failed API call is an error.
         match prepared {
             Ok(()) => {}
             Err(Halt::Refused(why)) => {
                 self.outcome.stopped = Some(why);
-                return Ok(self.conclude(interrupt).await?);
+                return Ok(self.finish(interrupt).await?);
             }
             Err(failed) => return Err(failed),
         }
 
-        let first = self.old_claims().await?;
-        if is_back {
-            self.restore().await?
+        let initial_claims = self.old_claims().await?;
+        if self.options.is_back {
+            self.restore_node_pools().await?;
         } else {
-            self.stop().await?
+            self.stop_node_pools().await?;
         }
 
-        while !keep_nodes && self.outcome.stopped.is_none() {
-            let all = self.old_claims().await?;
-            if is_back && all.keys().any(|claim| !first.contains_key(claim)) {
+        while !self.options.keep_nodes && self.outcome.stopped.is_none() {
+            // If Ostler keeps creating claims, draining its nodes would never end.
+            let claims = self.old_claims().await?;
+            if self.options.is_back && claims.keys().any(|claim| !initial_claims.contains_key(claim)) {
                 self.outcome.stopped = Some("Ostler is still launching nodes; stop it first".to_owned());
                 break;
             }
+
             let batch = tokio::select! {
-                batch = self.choose(&all, &pools.0) => Some(batch?),
+                batch = self.next_batch(&claims, &pools.0) => Some(batch?),
                 () = &mut interrupt => None,
             };
             match batch {
                 None => self.outcome.stopped = Some(INTERRUPTED.to_owned()),
                 Some(batch) if batch.is_empty() => break,
-                Some(batch) => self.retire(batch, &all, interrupt.as_mut()).await?,
+                Some(batch) => self.remove_batch(batch, &claims, interrupt.as_mut()).await?,
             }
         }
-        if is_back {
-            successor::release(&self.client).await?;
+
+        if self.options.is_back {
+            replacement::remove_protection(&self.client).await?;
         }
-        Ok(self.conclude(interrupt).await?)
+        Ok(self.finish(interrupt).await?)
     }
 
-    /// Chooses the NodePools, and makes sure that Ostler runs or has stopped.
+    /// Selects the NodePools. If nodes will be drained, it also checks that Ostler is running (to take over) or has
+    /// stopped (to give all NodePools back).
     async fn prepare(&mut self, pools: &NodePools, names: &Names) -> Result<(), Halt> {
-        self.chosen = switch::choose(pools, names)?;
+        self.selected = switch::select(pools, names)?;
         if self.options.is_back && pools.0.is_empty() {
             return Err(Halt::Refused("there is no NodePool that could take over".to_owned()));
         }
 
         self.outcome.is_partial =
-            self.options.is_back && !pools.names(node_pool::is_handed_over).is_subset(&self.chosen);
+            self.options.is_back && !pools.names(node_pool::is_handed_over).is_subset(&self.selected);
         if self.options.keep_nodes || self.outcome.is_partial {
             return Ok(());
         }
         if self.options.is_back {
-            (self.say)("waiting for Ostler to stop");
+            (self.report)("waiting for Ostler to stop");
             return self.ostler.until_stopped().await;
         }
 
-        (self.say)("waiting for Ostler to answer");
-        let reply = self.ostler.ask_anywhere(&HandoverQuestion::default()).await?;
+        (self.report)("waiting for Ostler to answer");
+        let reply = self.ostler.send_to_any_node(&HandoverQuestion::default()).await?;
         if let HandoverVerdict::Held(why) = reply.verdict() {
             return Err(Halt::Refused(why));
         }
         if matches!(reply, Reply::NoNode) {
-            (self.say)("the cluster has no node through which Ostler could be asked; make sure that it runs");
+            (self.report)(
+                "the cluster has no node through which Ostler could be asked; make sure that it runs",
+            );
         }
 
-        // Pools that were written by hand name no NodePool. Then only the question about each node shows what they cover.
-        let served = reply.coverage().map(|coverage| &coverage.node_pools & &self.chosen).unwrap_or_default();
+        // Without names, hand over only the NodePools for which Ostler has a pool. If there are none, the pools were
+        // written by hand. Then all NodePools stay selected, and only the check of each node shows what the pools
+        // cover.
+        let served =
+            reply.coverage().map(|coverage| &coverage.node_pools & &self.selected).unwrap_or_default();
         if names.is_empty() && !served.is_empty() {
-            let others = &self.chosen - &served;
+            let others = &self.selected - &served;
             self.outcome.advice =
                 section("Ostler has no pool for these NodePools, so they stay as they are", others);
-            self.chosen = served;
+            self.selected = served;
         }
         Ok(())
     }
 
-    async fn stop(&mut self) -> Result<(), KubeError> {
-        self.outcome.has_stopped_pools |= !self.chosen.is_empty();
-        self.outcome.advice.extend(switch::stop(&self.client, &self.chosen).await?);
-        self.chosen.iter().for_each(|name| (self.say)(&format!("NodePool {name} is stopped")));
+    /// Stops the selected NodePools, and checks that Ostler has taken them over.
+    async fn stop_node_pools(&mut self) -> Result<(), KubeError> {
+        self.outcome.has_stopped_pools |= !self.selected.is_empty();
+        self.outcome.advice.extend(switch::stop(&self.client, &self.selected).await?);
+        for name in &self.selected {
+            (self.report)(&format!("NodePool {name} is stopped"));
+        }
 
-        let checked = switch::ostlers_problems(&self.ostler, &self.chosen).await;
-        for (pool, why) in self.tolerate(checked)? {
+        let checked = switch::verify_ostler_took_over(&self.ostler, &self.selected).await;
+        for (pool, why) in self.warn_if_keeping_nodes(checked)? {
             if why == switch::NO_POOL && !self.options.keep_nodes {
-                (self.say)(&format!(
+                (self.report)(&format!(
                     "warning: no pool of Ostler is made from {pool}, so other pools must suit its pods"
                 ));
             } else {
@@ -232,12 +252,13 @@ impl Run<'_> {
         Ok(())
     }
 
-    async fn restore(&mut self) -> Result<(), KubeError> {
-        let restored = switch::restore(&self.client, &self.chosen).await?;
+    /// Restores the selected NodePools, and checks that Karpenter has taken them over.
+    async fn restore_node_pools(&mut self) -> Result<(), KubeError> {
+        let restored = switch::restore(&self.client, &self.selected).await?;
         for name in restored.patches.keys() {
             let remark =
                 if restored.without_budgets.contains(name) { ", except for its budgets" } else { "" };
-            (self.say)(&format!("NodePool {name} is restored{remark}"));
+            (self.report)(&format!("NodePool {name} is restored{remark}"));
         }
         self.outcome.has_lost_budgets = !restored.without_budgets.is_empty();
         if let Some(failure) = restored.failure {
@@ -245,44 +266,52 @@ impl Run<'_> {
         }
 
         self.outcome.advice.extend(restored.advice());
-        self.outcome.problems =
-            switch::karpenters_problems(&self.client, &self.chosen, &restored, self.ostler.patience())
-                .await?;
+        self.outcome.problems = switch::verify_karpenter_took_over(
+            &self.client,
+            &self.selected,
+            &restored,
+            self.ostler.response_timeout(),
+        )
+        .await?;
         if self.options.keep_nodes || self.outcome.is_partial {
-            let checked = switch::Remainder::of(&self.ostler, &self.chosen).await;
-            let remainder = self.tolerate(checked)?;
-            self.outcome.problems.extend(remainder.problems);
+            let checked = switch::OstlerState::check(&self.ostler, &self.selected).await;
+            let ostler_state = self.warn_if_keeping_nodes(checked)?;
+            self.outcome.problems.extend(ostler_state.problems);
         }
         Ok(())
     }
 
-    /// `--keep-nodes` is the last resort, so it must work even if Ostler cannot be asked.
-    fn tolerate<T: Default>(&self, checked: Result<T, KubeError>) -> Result<T, KubeError> {
+    /// With `--keep-nodes`, turns a failed check into a warning. That option is the last resort, so it must work even
+    /// if Ostler cannot be queried.
+    fn warn_if_keeping_nodes<T: Default>(&self, checked: Result<T, KubeError>) -> Result<T, KubeError> {
         match checked {
             Err(error) if self.options.keep_nodes => {
-                (self.say)(&format!("warning: the result is not checked: {error}"));
+                (self.report)(&format!("warning: the result is not checked: {error}"));
                 Ok(T::default())
             }
             checked => checked,
         }
     }
 
-    /// The claims of the side that hands over, by name.
+    /// Lists the old autoscaler's NodeClaims in the selected NodePools, by name.
     async fn old_claims(&self) -> Result<BTreeMap<String, DynamicObject>, KubeError> {
-        let selector = if self.options.is_back { POOL.to_owned() } else { format!("{NODE_POOL},!{POOL}") };
+        let selector =
+            if self.options.is_back { POOL_LABEL.to_owned() } else { format!("{NODE_POOL},!{POOL_LABEL}") };
         let listed = self.claims.list(&ListParams::default().labels(&selector)).await;
         let listed = listed.map_err(failed("list the NodeClaims"))?;
-        let is_chosen =
-            |claim: &DynamicObject| self.takes_all_nodes || self.chosen.contains(switch::origin_of(claim));
-        Ok(listed.into_iter().filter(is_chosen).map(|claim| (claim.name_any(), claim)).collect())
+        let is_selected = |claim: &DynamicObject| {
+            self.takes_all_nodes || self.selected.contains(switch::node_pool_name(claim))
+        };
+        Ok(listed.into_iter().filter(is_selected).map(|claim| (claim.name_any(), claim)).collect())
     }
 
-    /// The next nodes to drain. There are none if all have been tried, or if nobody would launch a node.
-    async fn choose(
+    /// Picks up to `parallel` nodes whose pods can move, and records why the skipped nodes stay. The batch is empty if
+    /// all nodes have been tried, or if the new autoscaler launches no nodes.
+    async fn next_batch(
         &mut self,
         claims: &BTreeMap<String, DynamicObject>,
         pools: &[Value],
-    ) -> Result<Vec<Old>, KubeError> {
+    ) -> Result<Vec<OldNode>, KubeError> {
         let mut batch = Vec::new();
         for (name, claim) in claims {
             if batch.len() == self.options.parallel {
@@ -291,18 +320,29 @@ impl Run<'_> {
             if self.deleted.contains(name) || self.outcome.left.contains_key(name) {
                 continue;
             }
-            let old = Old::of(&self.client, claim).await?;
-            let verdict = match blocker::of_node(&self.client, &self.options, &old, claim, pools).await? {
-                Some(why) => HandoverVerdict::Unplaced(why),
-                None if old.pods.is_empty() => HandoverVerdict::Placed,
-                None if self.options.is_back => {
-                    karpenter::judge(&self.client, &self.chosen, &old, self.ostler.patience()).await?
-                }
-                None => ostler::judge(&self.ostler, &old, &batch).await?,
+
+            let old_node = OldNode::read(&self.client, claim).await?;
+            let blocker = blocker::find(&self.client, &self.options, &old_node, claim, pools).await?;
+            let verdict = if let Some(why) = blocker {
+                HandoverVerdict::Unplaced(why)
+            } else if old_node.pods.is_empty() {
+                HandoverVerdict::Placed
+            } else if self.options.is_back {
+                karpenter_check::check_placement(
+                    &self.client,
+                    &self.selected,
+                    &old_node,
+                    self.ostler.response_timeout(),
+                )
+                .await?
+            } else {
+                ostler_check::check_placement(&self.ostler, &old_node, &batch).await?
             };
             match verdict {
-                HandoverVerdict::Placed => batch.push(old),
-                HandoverVerdict::Unplaced(why) => drop(self.outcome.left.insert(name.clone(), why)),
+                HandoverVerdict::Placed => batch.push(old_node),
+                HandoverVerdict::Unplaced(why) => {
+                    self.outcome.left.insert(name.clone(), why);
+                }
                 HandoverVerdict::Held(why) => {
                     self.outcome.stopped = Some(why);
                     return Ok(Vec::new());
@@ -312,65 +352,75 @@ impl Run<'_> {
         Ok(batch)
     }
 
-    /// Drains the nodes, and deletes their claims. If that fails, they return to service.
-    async fn retire(
+    /// Drains the nodes and deletes their claims. If the drain fails or is interrupted, the nodes are uncordoned.
+    async fn remove_batch(
         &mut self,
-        batch: Vec<Old>,
+        batch: Vec<OldNode>,
         claims: &BTreeMap<String, DynamicObject>,
         interrupt: Interrupt<'_>,
     ) -> Result<(), KubeError> {
         let drained = tokio::select! {
             drained = self.launch_and_drain(&batch, claims) => drained,
-            () = interrupt => Ok(Drain::Failed(INTERRUPTED.to_owned())),
+            () = interrupt => Ok(DrainOutcome::Failed(INTERRUPTED.to_owned())),
         };
-        if !matches!(drained, Ok(Drain::Done)) {
+        if !matches!(drained, Ok(DrainOutcome::Done)) {
             cordon(&self.client, &batch, false).await?;
         }
         match drained? {
-            Drain::Done => {
-                for old in batch {
-                    let gone = self.claims.delete(&old.claim, &DeleteParams::default()).await.map(drop);
-                    unless_gone(gone).map_err(failed("delete a NodeClaim"))?;
-                    self.deleted.insert(old.claim);
+            DrainOutcome::Done => {
+                for old_node in batch {
+                    let result =
+                        self.claims.delete(&old_node.claim, &DeleteParams::default()).await.map(drop);
+                    ignore_not_found(result).map_err(failed("delete a NodeClaim"))?;
+                    self.deleted.insert(old_node.claim);
                 }
             }
-            Drain::Refused(why) => {
-                self.outcome.left.extend(batch.into_iter().map(|old| (old.claim, why.clone())))
+            DrainOutcome::Refused(why) => {
+                self.outcome.left.extend(batch.into_iter().map(|old_node| (old_node.claim, why.clone())))
             }
-            Drain::Failed(why) => self.outcome.stopped = Some(why),
+            DrainOutcome::Failed(why) => self.outcome.stopped = Some(why),
         }
         Ok(())
     }
 
+    /// Gets replacement nodes from the new autoscaler, and then drains the batch.
     async fn launch_and_drain(
         &self,
-        batch: &[Old],
+        batch: &[OldNode],
         claims: &BTreeMap<String, DynamicObject>,
-    ) -> Result<Drain, KubeError> {
-        let limit = self.options.timeout.max(PATIENCE_FOR_NODES);
-        let busy: Vec<_> =
-            batch.iter().filter(|old| !old.pods.is_empty()).map(|old| &claims[&old.claim]).collect();
-        busy.iter()
-            .for_each(|claim| (self.say)(&format!("making room for the pods of {}", claim.name_any())));
-
-        if !self.options.is_back {
-            match ostler::launch_first(&self.ostler.within(limit), batch).await? {
-                HandoverVerdict::Placed => {}
-                HandoverVerdict::Unplaced(why) => return Ok(Drain::Refused(why)),
-                HandoverVerdict::Held(why) => return Ok(Drain::Failed(why)),
-            }
-        } else if !successor::launch(&self.client, &busy, Instant::now() + limit).await? {
-            (self.say)("no node could be launched ahead, so the pods wait for Karpenter to launch one");
+    ) -> Result<DrainOutcome, KubeError> {
+        let timeout = self.options.timeout.max(NODE_WAIT_MIN);
+        let nonempty: Vec<_> = batch
+            .iter()
+            .filter(|old_node| !old_node.pods.is_empty())
+            .map(|old_node| &claims[&old_node.claim])
+            .collect();
+        for claim in &nonempty {
+            (self.report)(&format!("making room for the pods of {}", claim.name_any()));
         }
 
-        for old in batch {
-            (self.say)(&format!("draining {}, which has {}", old.claim, counted(old.pods.len(), "pod")));
+        if !self.options.is_back {
+            match ostler_check::launch_replacements(&self.ostler.with_timeout(timeout), batch).await? {
+                HandoverVerdict::Placed => {}
+                HandoverVerdict::Unplaced(why) => return Ok(DrainOutcome::Refused(why)),
+                HandoverVerdict::Held(why) => return Ok(DrainOutcome::Failed(why)),
+            }
+        } else if !replacement::launch(&self.client, &nonempty, Instant::now() + timeout).await? {
+            (self.report)("no node could be launched ahead, so the pods wait for Karpenter to launch one");
+        }
+
+        for old_node in batch {
+            (self.report)(&format!(
+                "draining {}, which has {}",
+                old_node.claim,
+                counted(old_node.pods.len(), "pod")
+            ));
         }
         drain::drain(&self.client, &self.options, batch).await
     }
 
-    /// Waits until the deleted claims are gone, and notes which claims are left.
-    async fn conclude(&mut self, mut interrupt: Interrupt<'_>) -> Result<(), KubeError> {
+    /// Waits until the deleted claims have disappeared, and records the remaining claims in the outcome.
+    async fn finish(&mut self, mut interrupt: Interrupt<'_>) -> Result<(), KubeError> {
         let deadline = Instant::now() + self.options.timeout;
         let mut remaining = self.old_claims().await?;
         while self.outcome.stopped.is_none()
@@ -378,11 +428,12 @@ impl Run<'_> {
             && remaining.keys().any(|claim| self.deleted.contains(claim))
         {
             tokio::select! {
-                () = tokio::time::sleep(POLL) => {}
+                () = tokio::time::sleep(POLL_INTERVAL) => {}
                 () = &mut interrupt => break,
             }
             remaining = self.old_claims().await?;
         }
+
         self.outcome.retired = self.deleted.iter().filter(|claim| !remaining.contains_key(*claim)).count();
         self.outcome.left.retain(|claim, _| remaining.contains_key(claim));
         for claim in remaining.into_keys() {

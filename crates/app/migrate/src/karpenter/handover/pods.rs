@@ -1,4 +1,4 @@
-//! Pods and their controllers.
+//! Helpers with which a handover lists pods, reads their controllers, and converts them to the daemon's model.
 
 use super::failed;
 pub(super) use crate::common::handover::is_ostler;
@@ -13,29 +13,34 @@ use ostler_workload_kubernetes::map::{self, Facts, Key, PodFacts, Release};
 use serde_json::json;
 use std::collections::BTreeSet;
 
-pub(super) const ALIVE: &str = "status.phase!=Succeeded,status.phase!=Failed";
+/// A field selector for the pods that have not terminated.
+pub(super) const NOT_TERMINATED: &str = "status.phase!=Succeeded,status.phase!=Failed";
+/// The annotations that the kubelet sets on the mirror pod of a static pod.
 const MIRROR_ANNOTATIONS: [&str; 2] = ["kubernetes.io/config.source", "kubernetes.io/config.mirror"];
 
-/// What a controller says of its number of pods.
+/// The replica counts of a controller.
 pub(super) struct Replicas {
-    pub(super) wanted: u64,
+    /// `spec.replicas`.
+    pub(super) desired: u64,
+    /// `status.replicas`.
     pub(super) created: u64,
 }
 
-/// The pods that must move if the node goes.
+/// Lists the pods that need another node if this one is removed.
 pub(super) async fn on_node(client: &Client, node: &str) -> Result<Vec<Pod>, KubeError> {
     let mut pods = all_on_node(client, node).await?;
     pods.retain(must_move);
     Ok(pods)
 }
 
-/// All pods of the node that have not ended.
+/// Lists all pods of the node that have not terminated.
 pub(super) async fn all_on_node(client: &Client, node: &str) -> Result<Vec<Pod>, KubeError> {
-    let here = ListParams::default().fields(&format!("spec.nodeName={node},{ALIVE}"));
-    Ok(Api::all(client.clone()).list(&here).await.map_err(failed("list pods"))?.items)
+    let selector = ListParams::default().fields(&format!("spec.nodeName={node},{NOT_TERMINATED}"));
+    Ok(Api::all(client.clone()).list(&selector).await.map_err(failed("list pods"))?.items)
 }
 
-/// Whether it would need another node if its own were removed. A pod that cannot be read counts, so that it is not overlooked.
+/// Whether the pod needs another node if its own is removed. A pod that cannot be parsed counts, so that a drain does
+/// not overlook it.
 pub(super) fn must_move(pod: &Pod) -> bool {
     match facts(pod) {
         Ok(Some(facts)) => facts.for_a_drain(None).pod.is_movable(),
@@ -44,9 +49,10 @@ pub(super) fn must_move(pod: &Pod) -> bool {
     }
 }
 
-/// The pod as the daemon reads it, or `None` if it has ended. Versions of Kubernetes differ in nothing that is used here.
+/// Parses a pod as the daemon does. `None` if it has terminated. The Kubernetes release is assumed to be the newest,
+/// since a handover uses nothing in which releases differ.
 pub(super) fn facts(pod: &Pod) -> Result<Option<PodFacts>, String> {
-    // A manifest that was copied from a static pod has the annotations of a mirror pod. A real one is owned by its node.
+    // A manifest that was copied from a static pod has the annotations of a mirror pod, but is not owned by a Node.
     let mut pod = pod.clone();
     if controller(&pod).is_none_or(|owner| owner.kind != "Node") {
         pod.annotations_mut().retain(|key, _| !MIRROR_ANNOTATIONS.contains(&key.as_str()));
@@ -54,8 +60,8 @@ pub(super) fn facts(pod: &Pod) -> Result<Option<PodFacts>, String> {
     map::pod(json!(pod), Release::NEWEST)
 }
 
-/// The cluster in which a drain counts the ready replicas of each app.
-pub(super) fn as_cluster(pods: &[Pod]) -> Facts {
+/// Builds the cluster state from which the evictor counts the ready replicas of each app.
+pub(super) fn to_cluster_facts(pods: &[Pod]) -> Facts {
     let mut cluster = Facts::default();
     for pod in pods {
         cluster.pods.set(key(pod), Ok(facts(pod).unwrap_or_default()));
@@ -63,9 +69,11 @@ pub(super) fn as_cluster(pods: &[Pod]) -> Facts {
     cluster
 }
 
-/// Adds the PodDisruptionBudgets of these namespaces. They keep a node on which evicted pods have started again.
+/// Adds the PodDisruptionBudgets of these namespaces to the cluster state. The evictor uses them to cancel the drain of
+/// a node on which evicted pods have started again.
 ///
-/// A handover does not require the permission to list them, since the API server applies them to each eviction anyway.
+/// Errors are ignored, so a handover needs no permission to list budgets. The API server enforces them on each
+/// eviction.
 pub(super) async fn add_budgets(client: &Client, namespaces: &BTreeSet<String>, cluster: &mut Facts) {
     for namespace in namespaces {
         let api = Api::<PodDisruptionBudget>::namespaced(client.clone(), namespace);
@@ -80,7 +88,7 @@ fn key(object: &impl ResourceExt) -> Key {
     (object.namespace().unwrap_or_default().into(), object.name_any().into())
 }
 
-/// All pods of these namespaces that have not ended.
+/// Lists all pods of these namespaces that have not terminated.
 pub(super) async fn in_namespaces(
     client: &Client,
     namespaces: &BTreeSet<String>,
@@ -88,12 +96,15 @@ pub(super) async fn in_namespaces(
     let mut found = Vec::new();
     for namespace in namespaces {
         let pods = Api::<Pod>::namespaced(client.clone(), namespace);
-        found.extend(pods.list(&ListParams::default().fields(ALIVE)).await.map_err(failed("list pods"))?);
+        found.extend(
+            pods.list(&ListParams::default().fields(NOT_TERMINATED)).await.map_err(failed("list pods"))?,
+        );
     }
     Ok(found)
 }
 
-/// `None` if the pod's controller is not one of those of Kubernetes that keep a number of pods, or cannot be read.
+/// Reads the replica counts of the pod's ReplicaSet, StatefulSet or ReplicationController. `None` if the pod has no
+/// controller of these kinds, or if it cannot be read.
 pub(super) async fn replicas(client: &Client, pod: &Pod) -> Option<Replicas> {
     let owner = controller(pod)?;
     let group = match (&*owner.api_version, &*owner.kind) {
@@ -105,7 +116,7 @@ pub(super) async fn replicas(client: &Client, pod: &Pod) -> Option<Replicas> {
     let owners: Api<DynamicObject> = Api::namespaced_with(client.clone(), &pod.namespace()?, &kind);
     let found = owners.get(&owner.name).await.ok()?.data;
     Some(Replicas {
-        wanted: found["spec"]["replicas"].as_u64()?,
+        desired: found["spec"]["replicas"].as_u64()?,
         created: found["status"]["replicas"].as_u64()?,
     })
 }
@@ -114,35 +125,45 @@ pub(super) fn controller(pod: &Pod) -> Option<&OwnerReference> {
     pod.owner_references().iter().find(|owner| owner.controller == Some(true))
 }
 
-/// One pod of each controller.
-pub(super) fn examples(pods: &[Pod]) -> Vec<&Pod> {
-    let mut seen = BTreeSet::new();
-    pods.iter().filter(|pod| seen.insert(controller(pod).map(|owner| owner.uid.clone()))).collect()
+/// The first pod of each controller. All pods without a controller count as one group.
+pub(super) fn one_per_controller(pods: &[Pod]) -> Vec<&Pod> {
+    let mut controllers = BTreeSet::new();
+    let mut representatives = Vec::new();
+    for pod in pods {
+        if controllers.insert(controller(pod).map(|owner| &owner.uid)) {
+            representatives.push(pod);
+        }
+    }
+    representatives
 }
 
-pub(super) fn are_siblings(one: &Pod, other: &Pod) -> bool {
-    controller(one).map(|owner| &owner.uid) == controller(other).map(|owner| &owner.uid)
+/// Whether two pods have the same controller, or both have none.
+pub(super) fn are_siblings(pod: &Pod, other: &Pod) -> bool {
+    controller(pod).map(|owner| &owner.uid) == controller(other).map(|owner| &owner.uid)
 }
 
-/// Whether another one of these pods is ready to do its work.
-pub(super) fn has_stand_in(pod: &Pod, pods: &[Pod]) -> bool {
+/// Whether `pods` contains another ready pod of the same controller.
+pub(super) fn has_ready_sibling(pod: &Pod, pods: &[Pod]) -> bool {
     pods.iter().any(|other| are_siblings(pod, other) && other.uid() != pod.uid() && is_ready(other))
 }
 
-pub(super) fn is_leaving(pod: &Pod) -> bool {
+pub(super) fn is_terminating(pod: &Pod) -> bool {
     pod.metadata.deletion_timestamp.is_some()
 }
 
+/// Whether the pod is ready and not terminating.
 pub(super) fn is_ready(pod: &Pod) -> bool {
     let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    !is_leaving(pod) && conditions.any(|one| one.type_ == "Ready" && one.status == "True")
+    !is_terminating(pod)
+        && conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
+/// The pod's `NAMESPACE/NAME`.
 pub(super) fn full_name(pod: &Pod) -> String {
     format!("{}/{}", pod.namespace().unwrap_or_default(), pod.name_any())
 }
 
-/// Such as `ReplicaSet shop/web`.
+/// The pod's controller for messages, such as `ReplicaSet shop/web`. Empty if the pod has none.
 pub(super) fn controller_name(pod: &Pod) -> String {
     let named = |owner: &OwnerReference| {
         format!("{} {}/{}", owner.kind, pod.namespace().unwrap_or_default(), owner.name)

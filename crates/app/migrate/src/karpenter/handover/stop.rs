@@ -1,4 +1,6 @@
-//! Stops a NodePool, and restores it.
+//! Writes the patches that stop a single NodePool and restore it.
+//!
+//! A stopped NodePool has a limit and a disruption budget of zero, and keeps its original settings in annotations.
 
 use crate::common::handover::{Disown, failed, write_and_disown};
 use ostler_kube_client::KubeError;
@@ -6,51 +8,58 @@ use ostler_kube_client::fields::name;
 use ostler_provider_nodeclaims::node_pool::budgets::{self, BUDGETS, BUDGETS_AT_HANDOVER, budgets};
 use ostler_provider_nodeclaims::node_pool::{
     LIMITS, LIMITS_AT_HANDOVER, api, has_annotation, is_handed_over, limits, limits_in_spec, other_limits,
-    patch_for_git, spec,
+    spec, stop_patch,
 };
 use serde_json::{Value, json};
 
-/// The merge patch that undoes [`patch_for_git`]; `None` if there is nothing to undo.
+/// The merge patch that undoes [`stop_patch`]. `None` if there is nothing to undo.
 ///
-/// If the NodePool's own budgets are not known, it restores only the limits. Karpenter then launches nodes and removes
-/// none, and the annotation of the budgets stays until a later way back can restore them.
+/// If the original budgets are not known, the patch restores only the limits. Karpenter then launches nodes and removes
+/// none, and the budgets annotation stays until a later handover can restore them.
 ///
 /// # Errors
-/// Its own limits are not known. Its budgets must then stay at zero too, or Karpenter would remove nodes and launch none.
-pub(super) fn reverse_patch(pool: &Value) -> Result<Option<Value>, String> {
+/// The original limits are not known. The budgets must then stay at zero too, or Karpenter would remove nodes and
+/// launch none.
+pub(super) fn restore_patch(pool: &Value) -> Result<Option<Value>, String> {
     if !is_handed_over(pool) && !has_annotation(pool, BUDGETS) {
         return Ok(None);
     }
 
-    let mut own_limits = limits(pool)?;
+    // In a merge patch, `null` removes the limits that the original NodePool did not have.
+    let mut original_limits = limits(pool)?;
     for key in limits_in_spec(pool).keys() {
-        own_limits.entry(key).or_insert(Value::Null);
+        original_limits.entry(key).or_insert(Value::Null);
     }
     let mut annotations = json!({(LIMITS): null, (LIMITS_AT_HANDOVER): null});
-    let Ok(own_budgets) = budgets(pool) else {
+    let Ok(original_budgets) = budgets(pool) else {
         if !has_annotation(pool, BUDGETS) {
             annotations[BUDGETS] = budgets::LOST.into();
         }
-        return Ok(Some(json!({"metadata": {"annotations": annotations}, "spec": {"limits": own_limits}})));
+        return Ok(Some(
+            json!({"metadata": {"annotations": annotations}, "spec": {"limits": original_limits}}),
+        ));
     };
 
     annotations[BUDGETS] = Value::Null;
     if has_annotation(pool, BUDGETS_AT_HANDOVER) {
         annotations[BUDGETS_AT_HANDOVER] = Value::Null;
     }
-    Ok(Some(json!({"metadata": {"annotations": annotations}, "spec": spec(own_limits.into(), own_budgets)})))
+    Ok(Some(
+        json!({"metadata": {"annotations": annotations}, "spec": spec(original_limits.into(), original_budgets)}),
+    ))
 }
 
-/// After this, Karpenter launches and disrupts nothing in the NodePool.
+/// Stops a NodePool, so that Karpenter neither launches nor disrupts its nodes.
 pub(super) async fn stop(client: &kube::Client, pool: &Value) -> Result<(), KubeError> {
-    let mut patch = patch_for_git(pool);
+    let mut patch = stop_patch(pool);
+    // `stop_patch` omits this annotation if it is empty. Always write it here, to overwrite any earlier value.
     if let Some(others) = other_limits(pool) {
         patch["metadata"]["annotations"][LIMITS_AT_HANDOVER] = Value::from(others).to_string().into();
     }
     write(client, pool, &patch, Disown::Metadata).await
 }
 
-/// Applies the NodePool's [`reverse_patch`].
+/// Applies the NodePool's [`restore_patch`].
 pub(super) async fn restore(client: &kube::Client, pool: &Value, patch: Value) -> Result<(), KubeError> {
     write(client, pool, &patch, Disown::Everything).await
 }
@@ -73,7 +82,7 @@ mod tests {
         json!({"metadata": {"annotations": annotations}, "spec": spec})
     }
 
-    fn own_limits(annotations: Value) -> Result<Value, String> {
+    fn original_limits(annotations: Value) -> Result<Value, String> {
         limits(&stopped(annotations)).map(Value::from)
     }
 
@@ -91,20 +100,20 @@ mod tests {
             let pool = stopped(annotations);
             assert!(is_handed_over(&pool) && unknown_settings(&pool).is_some(), "{pool}");
             assert!(!known_limits(&pool).contains_key("cpu"), "{pool}");
-            match reverse_patch(&pool) {
+            match restore_patch(&pool) {
                 Ok(patch) => {
                     assert_eq!(patch.unwrap()["spec"], json!({"limits": {"cpu": null, "memory": "8Gi"}}))
                 }
                 Err(why) => assert_eq!(limits(&pool), Err(why)),
             }
         }
-        assert_eq!(patch_for_git(&stopped(json!({})))["metadata"], Value::Null);
+        assert_eq!(stop_patch(&stopped(json!({})))["metadata"], Value::Null);
     }
 
     #[test]
     fn a_node_pool_that_was_stopped_by_hand_has_its_last_applied_settings() {
         let applied = json!({"spec": {"limits": {"cpu": 40}}}).to_string();
-        let patch = reverse_patch(&stopped(json!({LAST_APPLIED: applied}))).unwrap().unwrap();
+        let patch = restore_patch(&stopped(json!({LAST_APPLIED: applied}))).unwrap().unwrap();
         assert_eq!(patch["spec"], spec(json!({"cpu": 40, "memory": "8Gi"}), json!([{"nodes": "10%"}])));
     }
 
@@ -112,7 +121,7 @@ mod tests {
     fn a_limit_counts_where_it_was_edited() {
         let after = |limits: Value, unedited: &str| {
             let unedited = json!({"memory": unedited}).to_string();
-            own_limits(json!({LIMITS: limits.to_string(), LIMITS_AT_HANDOVER: unedited})).unwrap()
+            original_limits(json!({LIMITS: limits.to_string(), LIMITS_AT_HANDOVER: unedited})).unwrap()
         };
         let with = |memory: &str| json!({"cpu": "4", "memory": memory});
 
@@ -120,7 +129,7 @@ mod tests {
         assert_eq!(after(with("1Gi"), "1Gi"), with("8Gi"), "in the spec");
         assert_eq!(after(json!({}), "8Gi"), json!({}), "removed from the annotation");
         assert_eq!(
-            own_limits(json!({LIMITS: with("1Gi").to_string()})),
+            original_limits(json!({LIMITS: with("1Gi").to_string()})),
             Ok(with("8Gi")),
             "an earlier release"
         );
@@ -130,9 +139,9 @@ mod tests {
     fn every_limit_of_a_node_pool_that_git_creates_as_stopped_can_be_edited() {
         let edited = json!({"cpu": "4", "memory": "1Gi", "nvidia.com/gpu": "2"});
         let running = json!({"spec": {"limits": {"cpu": "4", "memory": "8Gi"}}});
-        let mut annotations = patch_for_git(&running)["metadata"]["annotations"].take();
+        let mut annotations = stop_patch(&running)["metadata"]["annotations"].take();
         annotations[LIMITS] = edited.to_string().into();
-        assert_eq!(own_limits(annotations), Ok(edited.clone()), "from the printed patch");
+        assert_eq!(original_limits(annotations), Ok(edited.clone()), "from the printed patch");
 
         let mut by_hand = stopped(json!({LIMITS: edited.to_string()}));
         by_hand["spec"]["limits"] = json!({"cpu": "0"});
@@ -170,11 +179,11 @@ mod tests {
     }
 
     fn stop(pool: &Value) -> Value {
-        patched(pool, &patch_for_git(pool))
+        patched(pool, &stop_patch(pool))
     }
 
     fn restore(pool: &Value) -> Value {
-        patched(pool, &reverse_patch(pool).unwrap().unwrap())
+        patched(pool, &restore_patch(pool).unwrap().unwrap())
     }
 
     fn annotated(pool: &Value, annotation: &str, value: Value) -> Value {
@@ -204,7 +213,7 @@ mod tests {
                 let spec = json!({"limits": {"cpu": limit}, "disruption": {"budgets": budgets}});
                 let pool = patched(&saved, &json!({"spec": spec}));
                 assert!(is_stopped(&pool), "{pool}");
-                assert_eq!(patch_for_git(&pool), patch_for_git(&saved), "{pool}");
+                assert_eq!(stop_patch(&pool), stop_patch(&saved), "{pool}");
                 assert_eq!(restore(&pool), running(weekend_freeze()), "{pool}");
             }
         }

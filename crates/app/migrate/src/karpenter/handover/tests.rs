@@ -2,8 +2,8 @@
 
 use super::Handover;
 use super::blocker;
-use super::drain::{Drain, drain};
-use super::old::Old;
+use super::drain::{DrainOutcome, drain};
+use super::old_node::OldNode;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::{Json, Router};
@@ -16,7 +16,7 @@ use std::time::Duration;
 
 const DEPLOYMENT: &str = "ReplicaSet";
 
-/// A cluster whose node `old` is drained. An evicted pod is replaced at once, on another node.
+/// A cluster whose node `old_node` is drained. An evicted pod is replaced at once, on another node.
 #[derive(Default)]
 struct Cluster {
     pods: Vec<Value>,
@@ -78,7 +78,7 @@ impl Cluster {
     }
 }
 
-/// A ready pod on the node `old`. The pods `web-1` and `web-2` have the same controller.
+/// A ready pod on the node `old_node`. The pods `web-1` and `web-2` have the same controller.
 fn pod(name: &str, owner_kind: &str, mut metadata: Value, mut spec: Value) -> Value {
     let owner = format!("{}-abc", name.split('-').next().unwrap_or(name));
     if !owner_kind.is_empty() {
@@ -102,18 +102,17 @@ fn annotated(name: &str, owner_kind: &str, key: &str, value: &str) -> Value {
 }
 
 fn ostler(name: &str) -> Value {
-    let metadata =
-        json!({"labels": {"app.kubernetes.io/name": "ostler"}, "annotations": {(blocker::OUR_HOLD): "true"}});
+    let metadata = json!({"labels": {"app.kubernetes.io/name": "ostler"}, "annotations": {(blocker::OSTLER_DO_NOT_DISRUPT): "true"}});
     pod(name, DEPLOYMENT, metadata, json!({}))
 }
 
-/// A handover that has read the node `old`.
+/// A handover that has read the node `old_node`.
 struct Fixture {
     cluster: Shared,
     client: Client,
     options: Handover,
     claim: DynamicObject,
-    old: Old,
+    old_node: OldNode,
 }
 
 impl Fixture {
@@ -122,22 +121,22 @@ impl Fixture {
         let client = Client::new(Router::new().fallback(serve).with_state(cluster.clone()), "shop");
         let claim = json!({"metadata": {"name": "claim"}, "status": {"nodeName": "old"}});
         let claim = serde_json::from_value(claim).expect("a claim");
-        let old = Old::of(&client, &claim).await.expect("the node");
+        let old_node = OldNode::read(&client, &claim).await.expect("the node");
         let options =
             Handover { is_back, keep_nodes: false, all: true, parallel: 1, timeout: Duration::from_secs(2) };
-        Self { cluster, client, options, claim, old }
+        Self { cluster, client, options, claim, old_node }
     }
 
     async fn blocker(&self) -> Option<String> {
-        blocker::of_node(&self.client, &self.options, &self.old, &self.claim, &[]).await.expect("an answer")
+        blocker::find(&self.client, &self.options, &self.old_node, &self.claim, &[]).await.expect("an answer")
     }
 
     /// How the drain ends, and the pods that it has evicted.
     async fn drain(self) -> String {
-        let outcome = match drain(&self.client, &self.options, &[self.old]).await.expect("an outcome") {
-            Drain::Done => "done".to_owned(),
-            Drain::Refused(why) => format!("refused: {why}"),
-            Drain::Failed(why) => format!("failed: {why}"),
+        let outcome = match drain(&self.client, &self.options, &[self.old_node]).await.expect("an outcome") {
+            DrainOutcome::Done => "done".to_owned(),
+            DrainOutcome::Refused(why) => format!("refused: {why}"),
+            DrainOutcome::Failed(why) => format!("failed: {why}"),
         };
         format!("{outcome} {:?}", self.cluster.lock().evicted)
     }
@@ -165,7 +164,7 @@ async fn a_protected_pod_is_named_and_keeps_its_node() {
         (plain("p", ""), "has no controller"),
         (plain("p", "Job"), "belongs to a Job"),
         (with_spec("Workflow", json!({"restartPolicy": "OnFailure"})), "runs only once"),
-        (annotated("p", DEPLOYMENT, blocker::OUR_HOLD, "true"), "restricts evictions"),
+        (annotated("p", DEPLOYMENT, blocker::OSTLER_DO_NOT_DISRUPT, "true"), "restricts evictions"),
         (annotated("p", DEPLOYMENT, "ostler.dev/safe-to-evict", "on-completion"), "restricts evictions"),
         // The gate would let these go.
         (pod("p", "", safe.clone(), json!({})), "has no controller"),
@@ -195,7 +194,7 @@ async fn ordinary_pods_move() {
         annotated("db", "StatefulSet", "kubernetes.io/config.mirror", "abc"),
         annotated("static", "Node", "kubernetes.io/config.mirror", "abc"),
         plain("operated", "Database"),
-        annotated("agent", "DaemonSet", blocker::OUR_HOLD, "true"),
+        annotated("agent", "DaemonSet", blocker::OSTLER_DO_NOT_DISRUPT, "true"),
         annotated("api-1", DEPLOYMENT, "ostler.dev/surge", "true"),
         annotated("api-2", DEPLOYMENT, "ostler.dev/surge", "true"),
         annotated("head", "RayCluster", "ostler.dev/safe-to-evict", "true"),
@@ -221,7 +220,7 @@ async fn ostlers_own_pods_move_only_towards_ostler_and_only_with_a_second_replic
 #[tokio::test]
 async fn an_annotation_of_the_node_keeps_it() {
     for key in [
-        blocker::OUR_HOLD,
+        blocker::OSTLER_DO_NOT_DISRUPT,
         "ostler.dev/scale-down-disabled",
         "cluster-autoscaler.kubernetes.io/scale-down-disabled",
     ] {

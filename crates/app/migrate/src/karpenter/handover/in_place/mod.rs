@@ -1,32 +1,31 @@
-//! Hands running nodes over by changing their metadata. No pod is evicted.
+//! Hands running nodes over between Karpenter and Ostler by patching their metadata. No pod is evicted.
 //!
-//! The claim decides whose a node is. It is marked last and unmarked first, so a handover that stops halfway leaves only
-//! protected nodes of Karpenter, and either direction can go on from there.
+//! The labels of the NodeClaim decide which autoscaler owns a node. A takeover patches the claim after the node, and
+//! giving a node back patches it first. So an interrupted handover leaves at worst a node of Karpenter that is
+//! protected from disruption, and either direction can continue from there.
 
-mod back;
-mod marks;
-mod pods;
-mod there;
+mod give_back;
+mod metadata;
+mod pod_preview;
+mod take_over;
 
-pub use back::{GiveBack, Released};
-pub use there::TakeOver;
+pub use give_back::{GiveBack, Released};
+pub use take_over::TakeOver;
 
-use super::old::node_name;
-use super::switch;
-use crate::common::handover::{failed, unless_gone};
+use super::old_node::node_name;
+use crate::common::handover::{failed, ignore_not_found};
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, DynamicObject, ListParams, Patch, PatchParams};
 use kube::{Client, ResourceExt};
 use ostler_kube_client::{KubeError, Permission, list_all, require};
 use ostler_model::counted;
 use ostler_provider_nodeclaims::claim::kind;
-use ostler_provider_nodeclaims::origin::NodePools;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use tokio::task::JoinSet;
 
-/// So many nodes change hands at the same time.
-const AT_ONCE: usize = 10;
+/// How many machines are patched concurrently.
+const CONCURRENCY: usize = 10;
 
 /// A claim, and its node once that has registered.
 struct Machine {
@@ -34,28 +33,29 @@ struct Machine {
     node: Option<Node>,
 }
 
-/// A merge patch of the object with this name.
+/// A merge patch for the NodeClaim or Node with the given name.
 enum Write {
     Claim(String, Value),
     Node(String, Value),
 }
 
-/// Checks the permissions, and reads the NodePools.
-async fn begin(client: &Client) -> Result<NodePools, KubeError> {
-    let kinds = [("karpenter.sh", "nodepools"), ("karpenter.sh", "nodeclaims"), ("", "nodes")];
-    let both = |(group, resource)| ["list", "patch"].map(|verb| Permission::new(verb, group, resource, None));
-    let wanted = kinds.into_iter().flat_map(both).chain([Permission::new("get", "", "nodes", None)]);
-    require(client, wanted.collect(), "docs/providers/karpenter.md").await?;
-
-    switch::read(client).await
+/// Fails if the user lacks a permission that the handover needs.
+async fn check_permissions(client: &Client) -> Result<(), KubeError> {
+    let mut required = Vec::new();
+    for (group, resource) in [("karpenter.sh", "nodepools"), ("karpenter.sh", "nodeclaims"), ("", "nodes")] {
+        required.extend(["list", "patch"].map(|verb| Permission::new(verb, group, resource, None)));
+    }
+    required.push(Permission::new("get", "", "nodes", None));
+    require(client, required, "docs/providers/karpenter.md").await
 }
 
-fn summary(owner: &str, changed: usize, left: usize) -> String {
-    format!("Handed {} over to {owner}, {left} left", counted(changed, "node"))
+/// The sentence that tells the user how many nodes were handed over, and how many were not.
+fn summary(new_owner: &str, handed_over: usize, left: usize) -> String {
+    format!("Handed {} over to {new_owner}, {left} left", counted(handed_over, "node"))
 }
 
-/// Those that are not being deleted.
-async fn machines(client: &Client) -> Result<Vec<Machine>, KubeError> {
+/// Lists the NodeClaims that are not being deleted, each with its node.
+async fn list_machines(client: &Client) -> Result<Vec<Machine>, KubeError> {
     let claims: Api<DynamicObject> = Api::all_with(client.clone(), &kind());
     let claims = list_all(&claims, ListParams::default()).await.map_err(failed("list the NodeClaims"))?;
     let nodes = list_all(&Api::<Node>::all(client.clone()), ListParams::default())
@@ -63,23 +63,28 @@ async fn machines(client: &Client) -> Result<Vec<Machine>, KubeError> {
         .map_err(failed("list the nodes"))?;
     let mut nodes: BTreeMap<String, Node> = nodes.into_iter().map(|node| (node.name_any(), node)).collect();
 
-    let staying = claims.into_iter().filter(|claim| claim.metadata.deletion_timestamp.is_none());
-    Ok(staying
-        .map(|claim| Machine { node: node_name(&claim).and_then(|name| nodes.remove(name)), claim })
-        .collect())
+    let mut machines = Vec::new();
+    for claim in claims {
+        if claim.metadata.deletion_timestamp.is_none() {
+            let node = node_name(&claim).and_then(|name| nodes.remove(name));
+            machines.push(Machine { claim, node });
+        }
+    }
+    Ok(machines)
 }
 
-/// The writes of each machine happen in their order.
+/// Applies the patches of several machines concurrently. The patches of each machine are applied in order.
 async fn write_all(client: &Client, machines: Vec<Vec<Write>>) -> Result<(), KubeError> {
     let mut machines = machines.into_iter().peekable();
     while machines.peek().is_some() {
         let batch: JoinSet<_> =
-            machines.by_ref().take(AT_ONCE).map(|writes| write(client.clone(), writes)).collect();
+            machines.by_ref().take(CONCURRENCY).map(|writes| write(client.clone(), writes)).collect();
         batch.join_all().await.into_iter().collect::<Result<(), _>>()?;
     }
     Ok(())
 }
 
+/// Applies the patches of one machine in order. An object that no longer exists is skipped.
 async fn write(client: Client, writes: Vec<Write>) -> Result<(), KubeError> {
     for write in writes {
         let (resource, name, patch) = match write {
@@ -89,7 +94,7 @@ async fn write(client: Client, writes: Vec<Write>) -> Result<(), KubeError> {
 
         let objects: Api<DynamicObject> = Api::all_with(client.clone(), &resource);
         let patched = objects.patch(&name, &PatchParams::default(), &Patch::Merge(patch)).await;
-        unless_gone(patched).map_err(failed(&format!("change {} {name}", resource.kind)))?;
+        ignore_not_found(patched).map_err(failed(&format!("change {} {name}", resource.kind)))?;
     }
     Ok(())
 }

@@ -1,11 +1,13 @@
-//! Whether Karpenter would launch nodes for some pods. It cannot be asked, so this reads its NodePools.
+//! Predicts whether Karpenter would launch nodes for some pods. Karpenter has no API for that, so this module compares
+//! the pods with the NodePools.
 //!
-//! Their state, limits, taints, labels and requirements count. The sizes of their instance types are not known here.
+//! It checks each NodePool's readiness, limits, taints, labels and requirements, but not the sizes of its instance
+//! types.
 
-use super::old::Old;
+use super::old_node::OldNode;
 use super::pods::{facts, full_name};
-use super::switch::{self, Names, is_unnoticed, is_unready};
-use crate::karpenter::convert::{is_of_cloud, requirement};
+use super::switch::{self, Names, is_unready, is_unreconciled};
+use crate::karpenter::convert::{is_cloud_label, requirement};
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::Client;
 use kube::api::Api;
@@ -23,28 +25,33 @@ use ostler_workload_kubernetes::map::{self, PodFacts};
 use serde_json::Value;
 use std::time::Duration;
 
-pub(super) async fn judge(
+/// Whether some NodePool could launch a node for each pod of the old node. It first waits up to `timeout` for Karpenter
+/// to reconcile the selected NodePools, and returns `Held` if that does not happen.
+pub(super) async fn check_placement(
     client: &Client,
-    chosen: &Names,
-    old: &Old,
-    patience: Duration,
+    selected: &Names,
+    old_node: &OldNode,
+    timeout: Duration,
 ) -> Result<HandoverVerdict, KubeError> {
-    let pools = switch::once_noticed(client, chosen, patience).await?;
-    if let Some(pool) = pools.among(chosen).find(|pool| is_unnoticed(pool)) {
+    let pools = switch::wait_until_reconciled(client, selected, timeout).await?;
+    if let Some(pool) = pools.with_names(selected).find(|pool| is_unreconciled(pool)) {
         return Ok(HandoverVerdict::Held(format!(
             "Karpenter has not noticed the last change of NodePool {} within {} s, so nobody would launch nodes. Is it running?",
             name(pool),
-            patience.as_secs()
+            timeout.as_secs()
         )));
     }
 
-    for pod in &old.pods {
-        // A pod that cannot be read has already kept its node.
+    for pod in &old_node.pods {
+        // A pod that cannot be parsed has already blocked the drain of its node.
         let Ok(Some(facts)) = facts(pod) else { continue };
-        let volumes = volume_places(client, &facts).await;
-        let why_not =
-            |pool: &Value| Some(format!("NodePool {} {}", name(pool), why_not(pool, &facts.spec, &volumes)?));
-        if let Some(reasons) = pools.0.iter().map(why_not).collect::<Option<Vec<_>>>() {
+        let volumes = volume_affinities(client, &facts).await;
+
+        // The pod is unplaced only if every NodePool has a reason to reject it.
+        let rejection = |pool: &Value| {
+            Some(format!("NodePool {} {}", name(pool), why_no_launch(pool, &facts.spec, &volumes)?))
+        };
+        if let Some(reasons) = pools.0.iter().map(rejection).collect::<Option<Vec<_>>>() {
             let why =
                 format!("pod {} would get no node from Karpenter: {}", full_name(pod), reasons.join("; "));
             return Ok(HandoverVerdict::Unplaced(why));
@@ -53,41 +60,42 @@ pub(super) async fn judge(
     Ok(HandoverVerdict::Placed)
 }
 
+/// The items of a JSON array. Any other value has none.
 fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-/// Where the pod's volumes can be attached, as far as they can be read.
-pub(super) async fn volume_places(client: &Client, pod: &PodFacts) -> Vec<NodeSelector> {
+/// The required node affinities of the pod's PersistentVolumes. Volumes that cannot be read are skipped.
+pub(super) async fn volume_affinities(client: &Client, pod: &PodFacts) -> Vec<NodeSelector> {
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &pod.spec.namespace);
     let volumes: Api<PersistentVolume> = Api::all(client.clone());
-    let mut places = Vec::new();
+    let mut selectors = Vec::new();
     for claim in pod.claims.iter().filter(|claim| claim.made_with_pod.is_none()) {
         let claim = claims.get(&claim.name).await.ok();
         let Some(name) = claim.and_then(|claim| claim.spec?.volume_name) else { continue };
         let volume = volumes.get(&name).await.ok();
         if let Some(required) = volume.and_then(|volume| volume.spec?.node_affinity?.required) {
-            places.push(map::node_selector(required, &mut None));
+            selectors.push(map::node_selector(required, &mut None));
         }
     }
-    places
+    selectors
 }
 
-/// Why the NodePool has no node for such a pod.
-fn why_not(pool: &Value, pod: &PodSpec, volumes: &[NodeSelector]) -> Option<String> {
+/// Why the NodePool would launch no node for the pod, as a phrase that follows its name. `None` if it would.
+fn why_no_launch(pool: &Value, pod: &PodSpec, volumes: &[NodeSelector]) -> Option<String> {
     if is_unready(pool) {
         return Some("is not ready".to_owned());
     }
     if pool["spec"]["replicas"] == 0 {
         return Some("has no replicas".to_owned());
     }
-    if let Some(resource) = used_up(pool) {
+    if let Some(resource) = exhausted_resource(pool) {
         return Some(format!("is at its limit of {resource}"));
     }
     mismatch(pool, pod, volumes)
 }
 
-/// Why the nodes of the NodePool do not suit such a pod.
+/// Why the taints or labels of the NodePool's nodes do not suit the pod or its volumes. `None` if they do.
 pub(super) fn mismatch(pool: &Value, pod: &PodSpec, volumes: &[NodeSelector]) -> Option<String> {
     if let Some(taint) = first_untolerated(&taints(pool), pod) {
         return Some(format!("has the taint {}", taint.key));
@@ -105,13 +113,19 @@ pub(super) fn mismatch(pool: &Value, pod: &PodSpec, volumes: &[NodeSelector]) ->
     if pod.node_affinity.as_ref().is_some_and(|selector| !can_match(pool, selector)) {
         return Some("does not match its node affinity".to_owned());
     }
-    (!volumes.iter().all(|selector| can_match(pool, selector)))
-        .then(|| "has no nodes where its volume is".to_owned())
+    if !volumes.iter().all(|selector| can_match(pool, selector)) {
+        return Some("has no nodes where its volume is".to_owned());
+    }
+    None
 }
 
-/// A resource of which the NodePool may launch no more. A static one launches nothing for pods, but its nodes may have room.
-fn used_up(pool: &Value) -> Option<&str> {
-    let limits = pool["spec"]["limits"].as_object().filter(|_| pool["spec"]["replicas"].is_null())?;
+/// A resource whose limit the NodePool has reached.
+fn exhausted_resource(pool: &Value) -> Option<&str> {
+    // A static NodePool launches nothing for pods, but its nodes may have room whatever its limits are.
+    if !pool["spec"]["replicas"].is_null() {
+        return None;
+    }
+    let limits = pool["spec"]["limits"].as_object()?;
     ["cpu", "memory", "nodes"].into_iter().find(|resource| {
         let used = quantity(resource, &text(&pool["status"]["resources"][*resource])).unwrap_or_default();
         limits
@@ -129,7 +143,8 @@ fn taints(pool: &Value) -> Vec<Taint> {
     items(&pool["spec"]["template"]["spec"]["taints"]).map(read).collect()
 }
 
-/// A NodePool stands for many nodes, so each requirement of a term is tested by itself.
+/// Whether a new node of the NodePool could match the selector. A NodePool can launch many different nodes, so each
+/// requirement of a term is tested separately.
 fn can_match(pool: &Value, selector: &NodeSelector) -> bool {
     selector.0.iter().any(|term| {
         !term.requirements.is_empty() && term.requirements.iter().all(|rule| can_meet(pool, rule))
@@ -143,28 +158,33 @@ fn can_meet(pool: &Value, rule: &NodeRequirement) -> bool {
     let Field::Label(key) = &rule.field else { return holds_with(None) };
     let key = if is_zone_label(key) { ZONE } else { Requirement::current_key(key) };
 
+    // If the NodePool fixes the label or lists its values, one of those values must meet the requirement.
     let template = &pool["spec"]["template"];
-    let own: Vec<Requirement> =
-        items(&template["spec"]["requirements"]).filter_map(requirement::of).collect();
+    let pool_requirements: Vec<Requirement> =
+        items(&template["spec"]["requirements"]).filter_map(requirement::parse).collect();
     let fixed =
         if key == NODE_POOL { Some(name(pool)) } else { template["metadata"]["labels"][key].as_str() };
-    if let Some(values) = fixed.map(|value| vec![value]).or_else(|| listed(&own, key)) {
+    if let Some(values) = fixed.map(|value| vec![value]).or_else(|| listed(&pool_requirements, key)) {
         return values.into_iter().any(|value| holds_with(Some(value)));
     }
 
     // The NodePool does not list the values, so Karpenter may choose one for the pod.
-    let may_have =
-        is_of_cloud(key) || own.iter().any(|one| one.key == key && one.operator != Operator::DoesNotExist);
+    let may_have_label = is_cloud_label(key)
+        || pool_requirements
+            .iter()
+            .any(|requirement| requirement.key == key && requirement.operator != Operator::DoesNotExist);
     match rule.operator {
         NodeOperator::In => {
-            may_have && key != HOSTNAME && rule.values.iter().any(|value| allow(&own, key, value))
+            may_have_label
+                && key != HOSTNAME
+                && rule.values.iter().any(|value| allow(&pool_requirements, key, value))
         }
-        NodeOperator::Exists | NodeOperator::Gt | NodeOperator::Lt => may_have,
+        NodeOperator::Exists | NodeOperator::Gt | NodeOperator::Lt => may_have_label,
         NodeOperator::NotIn | NodeOperator::DoesNotExist | NodeOperator::Unknown => holds_with(None),
     }
 }
 
-/// A node that is not launched yet, as one requirement sees it.
+/// A hypothetical node for testing a single requirement.
 struct NewNode<'a> {
     /// The value of the label that the requirement tests.
     value: Option<&'a str>,
@@ -175,7 +195,7 @@ impl Place for NewNode<'_> {
         self.value
     }
 
-    /// No selector names a node that does not exist yet.
+    /// The name is empty, because no selector can name a node that does not exist yet.
     fn name(&self) -> Option<&str> {
         Some("")
     }
@@ -196,7 +216,7 @@ mod tests {
     fn reason(pool: &Value, mut pod: Value, volumes: &[NodeSelector]) -> Option<String> {
         pod["containers"] = json!([]);
         let pod = map::pod(json!({"metadata": {"name": "web"}, "spec": pod}), map::Release::NEWEST);
-        why_not(pool, &pod.expect("a valid pod").expect("a running pod").spec, volumes)
+        why_no_launch(pool, &pod.expect("a valid pod").expect("a running pod").spec, volumes)
     }
 
     #[test]

@@ -1,0 +1,311 @@
+//! The client through which `ostler handover` queries the Ostler daemon that scales a cluster.
+//!
+//! The daemon may run anywhere, so the two communicate through a Node object. The command writes its request into an
+//! annotation, and polls the node until the daemon has written a response with the same id into another annotation.
+
+use super::{Answer, Coverage, Halt, failed, ignore_not_found, response_timeout};
+use k8s_openapi::api::core::v1::Node;
+use kube::api::{Api, ListParams, Patch, PatchParams};
+use kube::{Client, ResourceExt};
+use ostler_kube_client::{KubeError, now};
+use ostler_model::NodeId;
+use ostler_model::kube::{
+    HANDOVER_ANSWER, HANDOVER_QUESTION, HandoverQuestion, HandoverVerdict, Prospect, Takeover,
+};
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The interval at which the node is polled for the response.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The pause before a request is repeated to get a different response.
+const REPEAT_AFTER: Duration = Duration::from_secs(1);
+/// How many nodes are tried for a request, since any of them may be removed before the response arrives.
+const NODES_TRIED: u32 = 5;
+/// Without a response for this long, Ostler counts as stopped. A running Ostler plans at least every ten seconds while
+/// the cluster changes.
+const STOPPED_AFTER: Duration = Duration::from_secs(12);
+/// How long to wait for an active Ostler before also accepting the response of one in shadow mode.
+const SHADOW_DELAY: Duration = Duration::from_secs(3);
+
+/// Fetches the latest response from the API of an Ostler in shadow mode, which cannot write annotations. The function
+/// may block. Its error says why the API cannot be reached.
+pub type Shadow = Arc<dyn Fn() -> Result<Option<Answer>, String> + Send + Sync>;
+
+/// A client for the Ostler daemon that scales a cluster.
+#[derive(Clone)]
+#[expect(missing_debug_implementations, reason = "a client has none")]
+pub struct Ostler {
+    client: Client,
+    response_timeout: Duration,
+    shadow: Option<Shadow>,
+}
+
+/// The result of sending a request.
+#[derive(Debug)]
+pub enum Reply {
+    Response(Box<Answer>),
+    /// No response arrived in time. The string is a message for the user.
+    TimedOut(String),
+    /// There is no node to write the request on.
+    NoNode,
+}
+
+/// Ostler's prediction of what a takeover would lead to.
+#[derive(Debug, Default)]
+pub struct Forecast {
+    /// The outcome for each node that Ostler already manages, or that belongs to a NodePool in the request.
+    pub nodes: BTreeMap<NodeId, Prospect>,
+    pub coverage: Coverage,
+}
+
+impl Reply {
+    /// Ostler's verdict on the pods in the request. A timeout counts as `Held`. A missing node counts as `Placed`,
+    /// because it has no pods to place.
+    pub fn verdict(&self) -> HandoverVerdict {
+        match self {
+            Self::Response(response) => match &response.about_nodes.verdict {
+                HandoverVerdict::Held(why) => {
+                    HandoverVerdict::Held(format!("Ostler runs, but launches no nodes: {why}"))
+                }
+                verdict => verdict.clone(),
+            },
+            Self::TimedOut(why) => HandoverVerdict::Held(why.clone()),
+            Self::NoNode => HandoverVerdict::Placed,
+        }
+    }
+
+    /// The coverage in the response. `None` without a response, or if it is from an earlier release.
+    pub fn coverage(&self) -> Option<&Coverage> {
+        let Self::Response(response) = self else { return None };
+        response.coverage.as_ref()
+    }
+}
+
+impl Forecast {
+    /// Whether Ostler manages the node, or would after the takeover.
+    pub fn manages(&self, node: &str) -> bool {
+        matches!(self.nodes.get(node), Some(Prospect::Managed { .. }))
+    }
+}
+
+impl Ostler {
+    /// Creates a client. `timeout` is the command's `--timeout`, from which the response timeout is derived.
+    pub fn of(client: &Client, timeout: Duration) -> Self {
+        Self { client: client.clone(), response_timeout: response_timeout(timeout), shadow: None }
+    }
+
+    /// Also accepts responses from an Ostler in shadow mode. Use this only for a dry run, since a shadow launches
+    /// nothing.
+    #[must_use]
+    pub fn or_shadow(self, shadow: Option<Shadow>) -> Self {
+        Self { shadow, ..self }
+    }
+
+    /// A copy of the client with another response timeout.
+    #[must_use]
+    pub fn with_timeout(&self, response_timeout: Duration) -> Self {
+        Self { response_timeout, ..self.clone() }
+    }
+
+    pub fn client(&self) -> &Client {
+        &self.client
+    }
+
+    /// How long the client waits for a response.
+    pub fn response_timeout(&self) -> Duration {
+        self.response_timeout
+    }
+
+    /// Sends a request through the given node, and removes the annotations afterwards.
+    ///
+    /// The request is repeated while the verdict is `Held`, because an Ostler that has just started or become the
+    /// leader needs a moment before it launches nodes.
+    ///
+    /// # Errors
+    /// The API server refused or did not answer.
+    pub async fn send(&self, node: &str, request: &HandoverQuestion) -> Result<Reply, KubeError> {
+        let deadline = Instant::now() + self.response_timeout;
+        let mut reply = self.send_once(node, request, deadline).await?;
+
+        while matches!(reply.verdict(), HandoverVerdict::Held(_)) && Instant::now() < deadline {
+            match self.send_once(node, request, deadline).await? {
+                Reply::TimedOut(_) => {}
+                newer => reply = newer,
+            }
+        }
+
+        self.annotate(node, None).await?;
+        Ok(reply)
+    }
+
+    /// Like [`Self::send`], but through any node of the cluster.
+    ///
+    /// # Errors
+    /// The API server refused or did not answer.
+    pub async fn send_to_any_node(&self, request: &HandoverQuestion) -> Result<Reply, KubeError> {
+        let nodes = self.nodes().list(&ListParams::default().limit(NODES_TRIED)).await;
+
+        for node in nodes.map_err(failed("list the nodes"))? {
+            match self.send(&node.name_any(), request).await? {
+                Reply::NoNode => {}
+                reply => return Ok(reply),
+            }
+        }
+        Ok(Reply::NoNode)
+    }
+
+    /// Requests Ostler's coverage until it is as expected or the timeout has passed. Returns the last reply, or the
+    /// first one that has no coverage.
+    ///
+    /// # Errors
+    /// The API server refused or did not answer.
+    pub async fn poll_coverage(&self, is_expected: impl Fn(&Coverage) -> bool) -> Result<Reply, KubeError> {
+        let deadline = Instant::now() + self.response_timeout;
+        loop {
+            let reply = self.send_to_any_node(&HandoverQuestion::default()).await?;
+            if reply.coverage().is_none_or(&is_expected) || Instant::now() >= deadline {
+                return Ok(reply);
+            }
+            tokio::time::sleep(REPEAT_AFTER).await;
+        }
+    }
+
+    /// Asks what Ostler would do with its own nodes, and with the nodes of these NodePools if it took them over.
+    ///
+    /// # Errors
+    /// No Ostler would take over, or the API server failed.
+    pub async fn forecast(&self, node_pools: BTreeSet<String>) -> Result<Forecast, Halt> {
+        let mut forecast = Forecast::default();
+        // The response is paginated by node name. Only its first page has the stranded pods.
+        loop {
+            let after = forecast.nodes.keys().next_back().cloned();
+            let takeover = Some(Takeover { node_pools: node_pools.clone(), after });
+            let reply = self.send_to_any_node(&HandoverQuestion { takeover, ..Default::default() }).await?;
+
+            let Answer { about_nodes, coverage } = require_response(reply)?;
+            let (preview, coverage) = about_nodes.preview.zip(coverage).ok_or_else(outdated_daemon_error)?;
+            let known = forecast.nodes.len();
+            if known == 0 {
+                forecast.coverage = coverage;
+            }
+
+            forecast.nodes.extend(preview.nodes);
+            if !preview.has_more || forecast.nodes.len() == known {
+                return Ok(forecast);
+            }
+        }
+    }
+
+    /// Like [`Self::poll_coverage`], but fails unless the last reply has a coverage.
+    ///
+    /// # Errors
+    /// No Ostler launches nodes, or the API server failed.
+    pub async fn coverage(&self, is_expected: impl Fn(&Coverage) -> bool) -> Result<Coverage, Halt> {
+        require_response(self.poll_coverage(is_expected).await?)?.coverage.ok_or_else(outdated_daemon_error)
+    }
+
+    /// Whether an Ostler responds, even one that currently launches no nodes.
+    ///
+    /// # Errors
+    /// The API server refused or did not answer.
+    pub async fn is_running(&self) -> Result<bool, KubeError> {
+        let reply = self.with_timeout(STOPPED_AFTER).send_to_any_node(&HandoverQuestion::default()).await?;
+        Ok(matches!(reply, Reply::Response(_)))
+    }
+
+    /// Waits until no Ostler responds any more. `kubectl scale` returns before Ostler's pods have terminated.
+    ///
+    /// # Errors
+    /// An Ostler keeps scaling the cluster, or the API server failed.
+    pub async fn until_stopped(&self) -> Result<(), Halt> {
+        let deadline = Instant::now() + self.response_timeout;
+        while self.is_running().await? {
+            if Instant::now() >= deadline {
+                return Err(Halt::Refused("Ostler still scales this cluster; stop it first".to_owned()));
+            }
+            tokio::time::sleep(REPEAT_AFTER).await;
+        }
+        Ok(())
+    }
+
+    /// Writes the request with a new id, and polls for the matching response until the deadline.
+    async fn send_once(
+        &self,
+        node: &str,
+        request: &HandoverQuestion,
+        deadline: Instant,
+    ) -> Result<Reply, KubeError> {
+        let id = format!("{}-{}", now().0, std::process::id());
+        self.annotate(node, Some(&HandoverQuestion { id: id.clone(), ..request.clone() })).await?;
+
+        let sent_at = Instant::now();
+        let has_matching_id = |response: &Answer| response.about_nodes.id == id;
+        let mut shadow_failure = None;
+        while Instant::now() < deadline {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let Some(found) = self.nodes().get_opt(node).await.map_err(failed("read a node"))? else {
+                return Ok(Reply::NoNode);
+            };
+
+            let written = found.annotations().get(HANDOVER_ANSWER);
+            let mut response =
+                written.and_then(|text| serde_json::from_str(text).ok()).filter(has_matching_id);
+            if response.is_none() && sent_at.elapsed() >= SHADOW_DELAY {
+                let fetched = self.fetch_from_shadow().await;
+                shadow_failure = fetched.as_ref().err().cloned();
+                response = fetched.unwrap_or_default().filter(has_matching_id);
+            }
+            if let Some(response) = response {
+                return Ok(Reply::Response(Box::new(response)));
+            }
+        }
+        Ok(Reply::TimedOut(self.timeout_message(shadow_failure)))
+    }
+
+    async fn fetch_from_shadow(&self) -> Result<Option<Answer>, String> {
+        let Some(shadow) = self.shadow.clone() else { return Ok(None) };
+        tokio::task::spawn_blocking(move || shadow()).await.map_err(|error| error.to_string())?
+    }
+
+    fn timeout_message(&self, shadow_failure: Option<String>) -> String {
+        let advice = match (&self.shadow, shadow_failure) {
+            (None, _) => " and without shadow mode".to_owned(),
+            (Some(_), None) => String::new(),
+            (Some(_), Some(why)) => format!(". A shadow answers through its API: {why}"),
+        };
+        format!(
+            "no Ostler has answered within {} s, so nobody would launch nodes. Start Ostler in this version, for this cluster{advice}",
+            self.response_timeout.as_secs()
+        )
+    }
+
+    fn nodes(&self) -> Api<Node> {
+        Api::all(self.client.clone())
+    }
+
+    /// Writes a request on the node, or removes it if `request` is `None`. Any earlier response is removed.
+    async fn annotate(&self, node: &str, request: Option<&HandoverQuestion>) -> Result<(), KubeError> {
+        let text = request.map(|request| json!(request).to_string());
+        let patch = json!({"metadata": {"annotations": {HANDOVER_QUESTION: text, HANDOVER_ANSWER: null}}});
+
+        let patched = self.nodes().patch(node, &PatchParams::default(), &Patch::Merge(patch)).await;
+        ignore_not_found(patched).map_err(failed(&format!("annotate node {node}")))
+    }
+}
+
+/// Unwraps the response. Fails if there is none, or if Ostler launches no nodes.
+fn require_response(reply: Reply) -> Result<Answer, Halt> {
+    match (reply.verdict(), reply) {
+        (HandoverVerdict::Held(why), _) => Err(Halt::Refused(why)),
+        (_, Reply::Response(response)) => Ok(*response),
+        _ => Err(Halt::Refused("the cluster has no node through which Ostler could be asked".to_owned())),
+    }
+}
+
+/// The error for a response that lacks the fields of this release.
+fn outdated_daemon_error() -> Halt {
+    Halt::Refused("the running Ostler is older than this command; upgrade it first".to_owned())
+}

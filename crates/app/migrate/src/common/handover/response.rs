@@ -1,0 +1,43 @@
+//! The JSON that a running Ostler sends in response to a request of `ostler handover`. The command and the daemon may
+//! be of different releases, so the serialized names must not change.
+
+use ostler_model::kube::HandoverAnswer;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// Ostler's response: its verdict on the nodes in the request, and what its pools cover.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Answer {
+    #[serde(flatten)]
+    pub about_nodes: HandoverAnswer,
+    /// `None` in the response of an earlier release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub coverage: Option<Coverage>,
+}
+
+/// The NodePools and Auto Scaling groups for which Ostler can launch nodes. A pool counts only if its provider's last
+/// listing succeeded.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Coverage {
+    /// The NodePools for which Ostler has a pool.
+    pub node_pools: BTreeSet<String>,
+    /// The NodePools that Ostler currently leaves to Karpenter.
+    pub suspended: BTreeSet<String>,
+    /// The Auto Scaling groups for which Ostler has a pool.
+    pub groups: BTreeSet<String>,
+    /// Only filled in the first page of the response to a takeover request.
+    pub stranded: Vec<Stranded>,
+}
+
+/// A set of equivalent pods for which no pool of Ostler could launch a node after the takeover.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stranded {
+    /// One of the pods, as `NAMESPACE/NAME`.
+    pub pod: String,
+    /// The number of other pods with the same scheduling requirements.
+    #[serde(rename = "alike")]
+    pub alike: usize,
+    /// Why no pool suits the pods.
+    pub why: String,
+}

@@ -1,0 +1,304 @@
+//! The in-place handover from Karpenter to Ostler.
+//!
+//! It asks the running Ostler which offering each node matches, stops the NodePools, and adds Ostler's metadata to the
+//! nodes and their NodeClaims. Nodes that are still starting are retried until the timeout.
+
+use super::{Machine, Write, check_permissions, list_machines, metadata, pod_preview, summary, write_all};
+use crate::common::handover::{
+    Coverage, Forecast, Halt, Ostler, Outcome, placement_warning, removals, section,
+};
+use crate::karpenter::handover::POLL_INTERVAL;
+use crate::karpenter::handover::switch::{self, Names, Problems};
+use k8s_openapi::api::core::v1::Node;
+use kube::ResourceExt;
+use ostler_kube_client::fields::name;
+use ostler_kube_client::{age, condition, now};
+use ostler_model::kube::{Adoption, NODE_POOL, Prospect};
+use ostler_model::{Millis, counted};
+use ostler_provider_nodeclaims::origin::NodePools;
+use ostler_provider_nodeclaims::{node_pool, renewal};
+use serde_json::Value;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Karpenter deletes a claim whose node has not registered within this time.
+const STARTS_WITHIN: Millis = Millis::secs(900);
+
+/// A takeover that has passed its checks, and has not changed the cluster yet.
+#[expect(missing_debug_implementations, reason = "a client has none")]
+pub struct TakeOver {
+    ostler: Ostler,
+    /// How long to wait for nodes that cannot be adopted yet.
+    timeout: Duration,
+    /// All NodePools, as they were before the takeover.
+    pools: NodePools,
+    /// The NodePools to take over.
+    selected: Names,
+    /// The NodePools that are skipped because Ostler has no pool for them.
+    unserved: Names,
+    machines: Vec<Machine>,
+    forecast: Forecast,
+    /// When `forecast` was requested.
+    forecast_at: ostler_model::Timestamp,
+}
+
+/// What the takeover does with one of Karpenter's machines.
+enum Action<'t> {
+    Adopt {
+        node: &'t Node,
+        adoption: &'t Adoption,
+        /// Why Ostler would remove the node after adopting it, if it would.
+        removal: Option<&'t str>,
+    },
+    /// The machine cannot be adopted yet for this reason, but probably can be soon.
+    Retry(&'t str),
+    /// Ostler refuses the machine for this reason.
+    Skip(&'t str),
+}
+
+impl TakeOver {
+    /// Checks that Ostler can take over the named NodePools. If `names` is empty, it selects all for which Ostler has a
+    /// pool.
+    ///
+    /// # Errors
+    /// A permission is missing, no Ostler would take over, or the API server failed.
+    pub async fn prepare(ostler: Ostler, names: &Names, timeout: Duration) -> Result<Self, Halt> {
+        check_permissions(ostler.client()).await?;
+        let pools = switch::read(ostler.client()).await?;
+        let static_pools = pools.names(node_pool::is_static);
+        let wanted = &switch::select(&pools, names)? - &static_pools;
+        if let Some(name) = names.intersection(&static_pools).next() {
+            let why = format!("NodePool {name} is static. Without --in-place, its pods move to other nodes");
+            return Err(Halt::Refused(why));
+        }
+
+        // Ostler must have a pool for every named NodePool, and for at least one NodePool in any case. Wait for that,
+        // because an Ostler that follows the NodePools needs a moment to see a new one.
+        let missing = |coverage: &Coverage| {
+            let required = if wanted.is_disjoint(&coverage.node_pools) { &wanted } else { names };
+            required.difference(&coverage.node_pools).next().cloned()
+        };
+        let coverage = ostler.coverage(|coverage| missing(coverage).is_none()).await?;
+        if let Some(name) = missing(&coverage) {
+            let why = format!(
+                "Ostler has no pool that can launch the nodes of NodePool {name}; see `ostler status`"
+            );
+            return Err(Halt::Refused(why));
+        }
+
+        let mut takeover = Self {
+            selected: &wanted & &coverage.node_pools,
+            unserved: &wanted - &coverage.node_pools,
+            machines: list_machines(ostler.client()).await?,
+            forecast: Forecast::default(),
+            forecast_at: now(),
+            ostler,
+            timeout,
+            pools,
+        };
+        takeover.update_forecast().await?;
+        Ok(takeover)
+    }
+
+    /// The lines that show the user what the takeover would do.
+    pub async fn preview(&self) -> Vec<String> {
+        let client = self.ostler.client();
+        let ostler_pools = self.ostler_pools();
+        [
+            self.preview_of_node_pools(),
+            self.preview_of_nodes(),
+            pod_preview::preview(client, &self.pools, &ostler_pools, &self.forecast.coverage.stranded).await,
+            Vec::from_iter(placement_warning(client, &self.forecast).await),
+        ]
+        .concat()
+    }
+
+    fn preview_of_node_pools(&self) -> Vec<String> {
+        let stopped =
+            self.pools.with_names(&self.selected).map(|pool| match node_pool::unknown_settings(pool) {
+                Some(why) => format!("{}: the way back cannot restore it, because {why}", name(pool)),
+                None => name(pool).to_owned(),
+            });
+
+        let others = &self.pools.names(|_| true) - &self.ostler_pools();
+        let static_pools = &others & &self.pools.names(node_pool::is_static);
+        let staying = others.difference(&static_pools).map(|name| {
+            let remark = if self.unserved.contains(name) { ": Ostler has no pool for it" } else { "" };
+            format!("{name}{remark}")
+        });
+        [
+            section("NodePools to stop", stopped),
+            section("NodePools that stay with Karpenter", staying),
+            section("Static NodePools, which stay with Karpenter", static_pools),
+        ]
+        .concat()
+    }
+
+    fn preview_of_nodes(&self) -> Vec<String> {
+        let mut adopted = Vec::new();
+        let mut due_for_removal = Vec::new();
+        let mut skipped = Vec::new();
+        let mut expiries = Vec::new();
+        for (machine, pool, action) in self.actions() {
+            let claim = machine.claim.name_any();
+            match action {
+                Action::Adopt { node, adoption, removal } => {
+                    let is_protected = !metadata::user_protections(node, pool).is_empty();
+                    let remark = if is_protected { ", protected by ostler.dev/do-not-disrupt" } else { "" };
+                    adopted.push(format!("node/{} as {}{remark}", node.name_any(), adoption.offering));
+
+                    if !is_protected
+                        && let Some(why) = why_renewed(machine, pool).or(removal.map(str::to_owned))
+                    {
+                        due_for_removal.push(format!("node/{}: {why}", node.name_any()));
+                    }
+                    if let Some(at) = renewal::expires_at(&machine.claim) {
+                        expiries.push((at, claim));
+                    }
+                }
+                Action::Retry(why) => adopted.push(format!("nodeclaim/{claim}, later: {why}")),
+                Action::Skip(why) => skipped.push(format!("nodeclaim/{claim}: {why}")),
+            }
+        }
+
+        let expiry = expiries.into_iter().min().map(|(at, claim)| {
+            let hours = counted((at.since(now()).0 / 3_600_000) as usize, "hour");
+            format!("Karpenter still ends these nodes at their expireAfter, first {claim} in {hours}. Ostler renews them earlier, unless something keeps them.")
+        });
+        [
+            section("Nodes to adopt", adopted),
+            Vec::from_iter(expiry),
+            section("Nodes to leave as they are", skipped),
+            removals("Ostler", due_for_removal),
+        ]
+        .concat()
+    }
+
+    /// Stops the NodePools, adopts their nodes, and checks that Ostler has taken over.
+    ///
+    /// # Errors
+    /// Ostler has stopped responding, or the API server failed.
+    pub async fn carry_out(mut self) -> Result<Outcome, Halt> {
+        let advice = switch::stop(self.ostler.client(), &self.selected).await?;
+        let adopted_count = self.adopt_nodes().await?;
+
+        let mut problems = Problems::new();
+        for (machine, _, action) in self.actions() {
+            if let Action::Retry(why) | Action::Skip(why) = action {
+                problems.insert(format!("nodeclaim/{}", machine.claim.name_any()), why.to_owned());
+            }
+        }
+        let summary = summary("Ostler", adopted_count, problems.len());
+
+        // A skipped NodePool that was already stopped has no autoscaler at all.
+        let abandoned = &self.unserved & &self.pools.names(node_pool::is_stopped);
+        problems.extend(abandoned.iter().map(|name| switch::problem(name, switch::NO_POOL)));
+        problems.extend(switch::verify_ostler_took_over(&self.ostler, &self.selected).await?);
+        Ok(Outcome { summary, problems, advice })
+    }
+
+    /// Adopts nodes in rounds, until none is left to adopt or the timeout has passed. Returns how many were adopted.
+    async fn adopt_nodes(&mut self) -> Result<usize, Halt> {
+        let deadline = Instant::now() + self.timeout;
+        let mut adopted_count = 0;
+        loop {
+            // Karpenter needs a moment to notice that the NodePools are stopped.
+            tokio::time::sleep(POLL_INTERVAL).await;
+            self.machines = list_machines(self.ostler.client()).await?;
+
+            let writes = self.writes();
+            let is_waiting = self.actions().any(|(.., action)| matches!(action, Action::Retry(_)));
+            let is_done = writes.is_empty() && !is_waiting;
+            adopted_count += writes.len();
+            write_all(self.ostler.client(), writes).await?;
+
+            if is_done || Instant::now() >= deadline {
+                return Ok(adopted_count);
+            }
+            if is_waiting {
+                self.update_forecast().await?;
+            }
+        }
+    }
+
+    async fn update_forecast(&mut self) -> Result<(), Halt> {
+        self.forecast_at = now();
+        self.forecast = self.ostler.forecast(self.ostler_pools()).await?;
+        Ok(())
+    }
+
+    /// The NodePools that Ostler scales after the takeover, including those of earlier handovers.
+    fn ostler_pools(&self) -> Names {
+        &self.selected | &self.pools.names(node_pool::is_handed_over)
+    }
+
+    /// Each machine of the selected NodePools that is not adopted yet, with its NodePool and the action for it.
+    fn actions(&self) -> impl Iterator<Item = (&Machine, &Value, Action<'_>)> {
+        let unadopted = self.machines.iter().filter(|machine| !metadata::is_owned_by_ostler(&machine.claim));
+        unadopted.filter_map(|machine| {
+            let pool_name = self.selected.get(machine.claim.labels().get(NODE_POOL)?)?;
+            Some((machine, self.pools.get(pool_name)?, self.action(machine)))
+        })
+    }
+
+    /// Decides whether a machine can be adopted now, from its state and the latest forecast.
+    fn action<'t>(&'t self, Machine { claim, node }: &'t Machine) -> Action<'t> {
+        let is_starting = condition(claim, "Initialized")
+            .is_some_and(|initialized| initialized.status != Some(true))
+            && age(claim) < STARTS_WITHIN;
+        let node = match node {
+            Some(node) if !is_starting => node,
+            _ => return Action::Retry("it is still starting"),
+        };
+
+        // Karpenter cancels a disruption if the replacement fails, and then keeps the node.
+        let mut taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
+        if taints.any(|taint| taint.key == "karpenter.sh/disrupted") {
+            return Action::Retry("Karpenter has begun to remove it");
+        }
+        match self.forecast.nodes.get(node.name_any().as_str()) {
+            Some(Prospect::Managed { adoption: Some(adoption), removal }) => {
+                Action::Adopt { node, adoption, removal: removal.as_deref() }
+            }
+            Some(Prospect::Refused(why)) if self.was_ready_before_forecast(claim) => Action::Skip(why),
+            _ => Action::Retry("Ostler has not seen its node yet"),
+        }
+    }
+
+    /// Whether the claim was initialized a few seconds before the forecast. Ostler also refuses a node that is still
+    /// starting, so only then is a refusal final.
+    fn was_ready_before_forecast(&self, claim: &kube::api::DynamicObject) -> bool {
+        let ready_at = condition(claim, "Initialized").and_then(|initialized| initialized.since);
+        ready_at.is_none_or(|at| at + Millis::secs(3) < self.forecast_at)
+    }
+
+    /// The patches of each machine that can be adopted now: first that of the node, and then that of the claim.
+    fn writes(&self) -> Vec<Vec<Write>> {
+        let mut writes = Vec::new();
+        for (machine, pool, action) in self.actions() {
+            let Action::Adopt { node, adoption, .. } = action else { continue };
+            let claim = machine.claim.name_any();
+
+            // Remove the owner, because deleting a NodePool deletes the claims that it owns.
+            let mut claim_patch = metadata::adopt_patch(&machine.claim, &claim, pool, adoption);
+            claim_patch["metadata"]["ownerReferences"] = Value::Null;
+            writes.push(vec![
+                Write::Node(node.name_any(), metadata::adopt_patch(node, &claim, pool, adoption)),
+                Write::Claim(claim, claim_patch),
+            ]);
+        }
+        writes
+    }
+}
+
+/// Why Ostler would replace the machine after adopting it. The forecast does not include expiry and drift, because
+/// Ostler reads those from the claim, which it does not list yet.
+fn why_renewed(Machine { claim, .. }: &Machine, pool: &Value) -> Option<String> {
+    if renewal::expires_soon(claim, now()) {
+        return Some("it will soon expire".to_owned());
+    }
+
+    let drift = renewal::drift(claim)
+        .filter(|drift| renewal::is_cloud_drift(drift) && !node_pool::forbids(pool, "Drifted"))?;
+    Some(format!("it has drifted ({})", drift.reason))
+}
