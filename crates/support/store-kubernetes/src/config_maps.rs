@@ -1,4 +1,4 @@
-//! ConfigMaps for callers that wait.
+//! A blocking client for ConfigMaps. The `Store` trait is synchronous, so requests run on a background runtime.
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Api, PostParams};
@@ -7,15 +7,16 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-/// An API server that needs longer is as good as away.
-const PATIENCE: Duration = Duration::from_secs(10);
-const NEEDS: &str = "the permissions in deploy/rbac.yaml";
+/// After this time without a response, the API server counts as unreachable.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// What the error message recommends if a request is forbidden.
+const REQUIRED_PERMISSIONS: &str = "the permissions in deploy/rbac.yaml";
 
-/// The ConfigMaps of one namespace. A clone is the same connection.
+/// A blocking client for the ConfigMaps of one namespace. Clones share the connection.
 #[derive(Debug, Clone)]
 pub(crate) struct ConfigMaps {
     api: Api<ConfigMap>,
-    /// Callers on any thread can wait for a call that runs there.
+    /// The runtime that executes the requests, so that a caller on any thread can block on them.
     background: Arc<Background>,
 }
 
@@ -26,56 +27,64 @@ impl ConfigMaps {
     }
 
     pub(crate) fn get(&self, name: &str) -> Result<Option<ConfigMap>, KubeError> {
-        let (api, wanted) = (self.api.clone(), name.to_owned());
-        self.wait(&format!("read ConfigMap {name}"), async move { api.get_opt(&wanted).await })
+        let api = self.api.clone();
+        let owned_name = name.to_owned();
+        self.block_on(&format!("read ConfigMap {name}"), async move { api.get_opt(&owned_name).await })
     }
 
-    /// Creates an object that has no `resourceVersion`, and replaces one that has, if it is still that version. `None`:
-    /// somebody else was quicker.
+    /// Creates `object` if it has no `resourceVersion`, and otherwise replaces exactly that version.
+    /// Returns the stored object, or `None` if another writer has created, changed or deleted it.
     pub(crate) fn write(&self, object: ConfigMap) -> Result<Option<ConfigMap>, KubeError> {
         let api = self.api.clone();
         let name = object.metadata.name.clone().unwrap_or_default();
-        self.wait(&format!("write ConfigMap {name}"), async move {
-            let how = PostParams::default();
+        self.block_on(&format!("write ConfigMap {name}"), async move {
+            let params = PostParams::default();
             let written = match object.metadata.resource_version {
-                None => api.create(&how, &object).await,
-                Some(_) => api.replace(&name, &how, &object).await,
+                None => api.create(&params, &object).await,
+                Some(_) => api.replace(&name, &params, &object).await,
             };
             match written {
-                // One that was deleted is not there to be replaced.
-                Err(error) if matches!(status(&error), Some(409)) || is_gone(&error) => Ok(None),
+                // A deletion since the last read is a conflict too.
+                Err(error) if matches!(status(&error), Some(409)) || is_config_map_not_found(&error) => {
+                    Ok(None)
+                }
                 written => written.map(Some),
             }
         })
     }
 
-    fn wait<T: Send + 'static>(
+    /// Runs `request` on the background runtime, and blocks until it completes or times out.
+    /// `action` describes the request for error messages, such as "read ConfigMap x".
+    fn block_on<T: Send + 'static>(
         &self,
-        what: &str,
-        call: impl Future<Output = Result<T, kube::Error>> + Send + 'static,
+        action: &str,
+        request: impl Future<Output = Result<T, kube::Error>> + Send + 'static,
     ) -> Result<T, KubeError> {
-        let (answer, answered) = mpsc::sync_channel(1);
+        let (sender, receiver) = mpsc::sync_channel(1);
         self.background.spawn(async move {
-            let _ = answer.send(tokio::time::timeout(PATIENCE, call).await);
+            let _ = sender.send(tokio::time::timeout(REQUEST_TIMEOUT, request).await);
         });
-        // The threads of another runtime have more to do than to wait for this.
+
+        // On a worker of a multi-threaded runtime, let Tokio move the worker's other tasks before blocking.
         let is_worker =
-            Handle::try_current().is_ok_and(|it| it.runtime_flavor() == RuntimeFlavor::MultiThread);
-        let answer =
-            if is_worker { tokio::task::block_in_place(|| answered.recv()) } else { answered.recv() };
-        match answer {
-            Ok(Ok(result)) => result.map_err(|error| KubeError::new(what, &error, NEEDS)),
+            Handle::try_current().is_ok_and(|handle| handle.runtime_flavor() == RuntimeFlavor::MultiThread);
+        let response =
+            if is_worker { tokio::task::block_in_place(|| receiver.recv()) } else { receiver.recv() };
+        match response {
+            Ok(Ok(result)) => result.map_err(|error| KubeError::new(action, &error, REQUIRED_PERMISSIONS)),
             _ => Err(KubeError {
                 cause: Cause::Unreachable,
-                message: format!("cannot {what}: the API server does not answer within {PATIENCE:?}"),
+                message: format!(
+                    "cannot {action}: the API server does not answer within {REQUEST_TIMEOUT:?}"
+                ),
             }),
         }
     }
 }
 
-/// The object is gone, and not its namespace.
-fn is_gone(error: &kube::Error) -> bool {
+/// Whether `error` is a 404 for the ConfigMap itself, rather than for its namespace.
+fn is_config_map_not_found(error: &kube::Error) -> bool {
     let kube::Error::Api(status) = error else { return false };
-    let is_it = |kind: &str| kind.eq_ignore_ascii_case("configmaps");
-    status.code == 404 && status.details.as_ref().is_some_and(|details| is_it(&details.kind))
+    status.code == 404
+        && status.details.as_ref().is_some_and(|details| details.kind.eq_ignore_ascii_case("configmaps"))
 }

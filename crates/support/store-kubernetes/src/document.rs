@@ -1,96 +1,113 @@
-//! One text that a provider must remember, for the leader of a store.
+//! Stores a provider's persistent state in a ConfigMap next to the Kubernetes store.
 
 use crate::config_maps::ConfigMaps;
-use crate::format::{OBJECT_MAX, body, object, pack, unpack};
-use crate::store::{KubernetesStore, failed, unreadable};
+use crate::format::{BODY_BYTES_MAX, new_config_map, pack, read_body, unpack};
+use crate::store::{KubernetesStore, decode_error, kube_error};
 use k8s_openapi::api::core::v1::ConfigMap;
 use ostler_kube_client::{Cause, KubeError, object_name};
 use ostler_store::{LeaderError, StoreError};
 use parking_lot::Mutex;
 use std::path::PathBuf;
 
-const OWNER: &str = "owner";
+/// The key in the ConfigMap's `data` that names the process that wrote it last.
+const OWNER_KEY: &str = "owner";
 
-/// A text in a ConfigMap. It belongs to the leader of the store: what an earlier one saves is refused once it was loaded.
+/// A provider's state, stored as text in one ConfigMap.
+///
+/// Only the store's leader may write it. Once a new leader has loaded the document, saves by earlier leaders fail.
 #[derive(Debug)]
 pub struct Document {
-    objects: ConfigMaps,
+    config_maps: ConfigMaps,
+    /// The name of the ConfigMap.
     name: String,
-    place: PathBuf,
+    /// The store's location, `kubernetes:NAMESPACE/NAME`.
+    store_location: PathBuf,
+    /// The name under which this process leads the store.
     owner: String,
-    /// The version that we have written last.
+    /// The `resourceVersion` that the next write expects. `None` if the write should create the ConfigMap.
     version: Mutex<Option<String>>,
 }
 
 impl Document {
-    /// The document of one provider. `owner` must be the leader of `store`, unless that has none.
+    /// Opens the document of `provider`. If `store` has a leader, it must be `owner`.
     ///
     /// # Errors
-    /// Another Ostler leads, or the cluster does not answer or refuses.
+    /// If another process is the leader, or a request to the API server fails.
     pub fn open(store: &KubernetesStore, provider: &str, owner: &str) -> Result<Self, LeaderError> {
-        if let Some((holder, until)) = store.leader()?.filter(|(holder, _)| holder != owner) {
-            return Err(LeaderError::HeldBy { holder, until, elsewhere: true });
+        let leader = store.leader()?;
+        if let Some(holder) = leader.holder
+            && holder != owner
+        {
+            return Err(LeaderError::HeldBy { holder, until: leader.until, elsewhere: true });
         }
-        let name = object_name(&format!("{}-provider-{provider}", store.name()));
-        let (objects, place) = (store.objects().clone(), store.place().to_owned());
-        Ok(Self { objects, name, place, owner: owner.to_owned(), version: Mutex::default() })
+        Ok(Self {
+            name: object_name(&format!("{}-provider-{provider}", store.name())),
+            config_maps: store.config_maps().clone(),
+            store_location: store.location().to_owned(),
+            owner: owner.to_owned(),
+            version: Mutex::default(),
+        })
     }
 
-    /// Where it is, for people.
+    /// The document's location for messages, as `kubernetes:NAMESPACE/CONFIGMAP`.
     pub fn place(&self) -> PathBuf {
-        self.place.with_file_name(&self.name)
+        self.store_location.with_file_name(&self.name)
     }
 
-    /// Takes it over; `None` if it is new.
+    /// Reads the text, and takes ownership of the document. Returns `None` if the document does not exist yet.
     ///
     /// # Errors
-    /// The cluster does not answer or refuses, or another Ostler takes it over at the same time.
+    /// If a request to the API server fails, or another process takes ownership at the same time.
     pub fn load(&self) -> Result<Option<String>, StoreError> {
         let Some(found) = self.get()? else { return Ok(None) };
         *self.version.lock() = found.metadata.resource_version.clone();
-        let packed = body(found).map_err(|error| unreadable(self.place(), error))?;
+        let packed = read_body(found).map_err(|error| decode_error(self.place(), error))?;
+        // Writing the text back changes the owner and the `resourceVersion`, which fences off the previous leader.
         self.write(packed.clone())?;
-        let texts = unpack(&packed).map_err(|error| unreadable(self.place(), error))?;
+        let texts = unpack(&packed).map_err(|error| decode_error(self.place(), error))?;
         Ok(texts.into_iter().next())
     }
 
-    /// Keeps this text in place of the one that is there.
+    /// Replaces the stored text.
     ///
     /// # Errors
-    /// Another Ostler has taken it over, it is too long, or the cluster does not answer: then it may be kept or not.
+    /// If another process has taken ownership, the text is too long, or a request fails. After a timeout, the text may
+    /// have been saved anyway.
     pub fn save(&self, text: &str) -> Result<(), StoreError> {
         let packed = pack(&text);
-        if packed.len() > OBJECT_MAX {
-            return Err(self.refused(format!("{} bytes are too much for a ConfigMap", packed.len())));
+        if packed.len() > BODY_BYTES_MAX {
+            return Err(self.rejected_error(format!("{} bytes are too much for a ConfigMap", packed.len())));
         }
         self.write(packed)
     }
 
+    /// Writes the ConfigMap. Retries once after a conflict, if this process is still the owner.
     fn write(&self, packed: Vec<u8>) -> Result<(), StoreError> {
         for _ in 0..2 {
             let version = self.version.lock().clone();
-            let mut new = object(&self.name, version, packed.clone());
-            new.data.get_or_insert_default().insert(OWNER.to_owned(), self.owner.clone());
-            let written = self.objects.write(new).map_err(|error| failed(&self.place(), error))?;
+            let mut new = new_config_map(&self.name, version, packed.clone());
+            new.data.get_or_insert_default().insert(OWNER_KEY.to_owned(), self.owner.clone());
+            let written = self.config_maps.write(new).map_err(|error| kube_error(&self.place(), error))?;
             if let Some(written) = written {
                 *self.version.lock() = written.metadata.resource_version;
                 return Ok(());
             }
-            // The answer to our last write may have been lost.
+
+            // The conflict may be with an earlier write of this process whose response was lost.
             let Some(found) = self.get()? else { break };
-            if found.data.as_ref().and_then(|data| data.get(OWNER)) != Some(&self.owner) {
+            if found.data.as_ref().and_then(|data| data.get(OWNER_KEY)) != Some(&self.owner) {
                 break;
             }
             *self.version.lock() = found.metadata.resource_version;
         }
-        Err(self.refused(format!("another Ostler has taken over ConfigMap {}", self.name)))
+        Err(self.rejected_error(format!("another Ostler has taken over ConfigMap {}", self.name)))
     }
 
     fn get(&self) -> Result<Option<ConfigMap>, StoreError> {
-        self.objects.get(&self.name).map_err(|error| failed(&self.place(), error))
+        self.config_maps.get(&self.name).map_err(|error| kube_error(&self.place(), error))
     }
 
-    fn refused(&self, message: String) -> StoreError {
-        failed(&self.place(), KubeError { cause: Cause::Rejected, message })
+    fn rejected_error(&self, message: String) -> StoreError {
+        kube_error(&self.place(), KubeError { cause: Cause::Rejected, message })
     }
 }

@@ -1,4 +1,6 @@
-//! What the ConfigMaps hold: pure.
+//! Encodes and decodes the ConfigMaps of the Kubernetes store, without any IO.
+//!
+//! Each ConfigMap has its format number in `data`, and a body of gzipped JSON in `binaryData`.
 
 use flate2::Compression;
 use flate2::read::MultiGzDecoder;
@@ -14,130 +16,139 @@ use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 
-/// What this version writes.
+/// The format that this version writes and reads.
 pub(crate) const FORMAT: u32 = 1;
-/// Kubernetes allows 1 MiB.
-pub(crate) const OBJECT_MAX: usize = 900 * 1024;
-/// Bytes of unpacked JSON: 40,000 records have about 40 MB.
-const UNPACKED_MAX: u64 = 1 << 30;
+/// The maximum size of a ConfigMap's body. Kubernetes limits a ConfigMap to 1 MiB.
+pub(crate) const BODY_BYTES_MAX: usize = 900 * 1024;
+/// The maximum size of decompressed JSON. For comparison, 40,000 records take about 40 MB.
+const UNPACKED_BYTES_MAX: u64 = 1 << 30;
 
-const BODY: &str = "body";
+/// The key of the body in a ConfigMap's `binaryData`.
+const BODY_KEY: &str = "body";
 
-/// The object that decides.
+/// The contents of the ConfigMap `NAME-records`: the leader, a reference to the newest snapshot, and later commits.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) struct Head {
     #[serde(default)]
     pub(crate) leader: Leader,
-    /// Number of snapshots so far.
+    /// The number of snapshots written so far.
     #[serde(default)]
     pub(crate) snapshots: u64,
-    /// Digests of the parts of the newest snapshot.
+    /// The SHA-256 digests of the parts that the newest snapshot is split into.
     #[serde(default)]
     pub(crate) parts: Vec<String>,
-    /// Commits since then, packed.
+    /// The commits since the newest snapshot, each encoded by [`pack`]. They are stored as the ConfigMap's body.
     #[serde(skip)]
     pub(crate) commits: Vec<u8>,
 }
 
+/// The store's leader and its lease.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) struct Leader {
     pub(crate) term: Term,
+    /// The leader's name. `None` before the first leader, and after a release.
     pub(crate) holder: Option<String>,
+    /// When the lease expires, by the leader's clock.
     pub(crate) until: Timestamp,
+    /// The duration of the lease after each renewal.
     pub(crate) ttl: Millis,
 }
 
 impl Leader {
-    pub(crate) fn is(&self, term: Term) -> bool {
+    /// Whether `term` is the current term, and has not been released.
+    pub(crate) fn holds_term(&self, term: Term) -> bool {
         self.holder.is_some() && self.term == term
     }
 }
 
-/// Why an object cannot be read.
+/// Why a ConfigMap cannot be decoded.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Unreadable {
-    /// This newer version of Ostler has written it.
-    Newer {
-        version: String,
-    },
+pub(crate) enum DecodeError {
+    /// The ConfigMap has a newer format, and was written by the given version of Ostler.
+    Newer { version: String },
+    /// The ConfigMap is corrupt, or was not written by Ostler.
     Damaged(String),
 }
 
 impl Head {
-    pub(crate) fn to_object(&self, name: &str, version: Option<String>) -> ConfigMap {
-        let head = serde_json::to_string(self).unwrap_or_default(); // it has text keys only
-        let mut object = object(name, version, self.commits.clone());
+    pub(crate) fn to_config_map(&self, name: &str, version: Option<String>) -> ConfigMap {
+        let head = serde_json::to_string(self).unwrap_or_default(); // Cannot fail: all keys are strings.
+        let mut object = new_config_map(name, version, self.commits.clone());
         object.data.get_or_insert_default().insert("head".to_owned(), head);
         object
     }
 
-    pub(crate) fn of(object: ConfigMap) -> Result<Self, Unreadable> {
+    pub(crate) fn from_config_map(object: ConfigMap) -> Result<Self, DecodeError> {
         let text = object.data.as_ref().and_then(|data| data.get("head")).cloned().unwrap_or_default();
-        let commits = body(object)?;
+        let commits = read_body(object)?;
         let head: Self = serde_json::from_str(&text).map_err(|error| damaged(&error))?;
         Ok(Self { commits, ..head })
     }
 }
 
-/// An object of ours with this body. It says who wrote it, so that an older Ostler can tell its users.
-pub(crate) fn object(name: &str, version: Option<String>, body: Vec<u8>) -> ConfigMap {
-    let ours = ("app.kubernetes.io/managed-by".to_owned(), "ostler".to_owned());
+/// Builds a ConfigMap with `body`, to replace the one with the `resourceVersion` `version`, if any.
+///
+/// The ConfigMap records the version of Ostler, so that an older release can name it in its error message.
+pub(crate) fn new_config_map(name: &str, version: Option<String>, body: Vec<u8>) -> ConfigMap {
+    let managed_by = ("app.kubernetes.io/managed-by".to_owned(), "ostler".to_owned());
     let metadata = ObjectMeta {
         name: Some(name.to_owned()),
         resource_version: version,
-        labels: Some(BTreeMap::from([ours])),
+        labels: Some(BTreeMap::from([managed_by])),
         ..ObjectMeta::default()
     };
     let written_by = [("format", FORMAT.to_string()), ("ostler", env!("CARGO_PKG_VERSION").to_owned())];
     ConfigMap {
         metadata,
         data: Some(written_by.map(|(key, value)| (key.to_owned(), value)).into()),
-        binary_data: Some(BTreeMap::from([(BODY.to_owned(), ByteString(body))])),
+        binary_data: Some(BTreeMap::from([(BODY_KEY.to_owned(), ByteString(body))])),
         ..ConfigMap::default()
     }
 }
 
-pub(crate) fn body(object: ConfigMap) -> Result<Vec<u8>, Unreadable> {
+/// Checks the format of a ConfigMap, and returns its body.
+pub(crate) fn read_body(object: ConfigMap) -> Result<Vec<u8>, DecodeError> {
     let data = object.data.unwrap_or_default();
     let format = data.get("format").and_then(|format| format.parse().ok());
     match format {
         Some(FORMAT) => {}
         Some(format) if format > FORMAT => {
-            return Err(Unreadable::Newer { version: data.get("ostler").cloned().unwrap_or_default() });
+            return Err(DecodeError::Newer { version: data.get("ostler").cloned().unwrap_or_default() });
         }
-        _ => return Err(Unreadable::Damaged("this ConfigMap was not written by Ostler".to_owned())),
+        _ => return Err(DecodeError::Damaged("this ConfigMap was not written by Ostler".to_owned())),
     }
-    let body = object.binary_data.and_then(|mut data| data.remove(BODY));
+    let body = object.binary_data.and_then(|mut data| data.remove(BODY_KEY));
     Ok(body.map(|body| body.0).unwrap_or_default())
 }
 
+/// The SHA-256 digest of `bytes`, in hexadecimal.
 pub(crate) fn digest(bytes: &[u8]) -> String {
     Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// One value as compressed JSON. Several of them may follow each other.
+/// Encodes a value as one line of gzipped JSON. The results of several calls can be concatenated.
 pub(crate) fn pack<T: Serialize>(value: &T) -> Vec<u8> {
     let mut packed = GzEncoder::new(Vec::new(), Compression::default());
-    // Neither fails: the keys are texts, and there is always room in memory.
+    // Neither write can fail: all keys are strings, and the output is a `Vec`.
     let _ = serde_json::to_writer(&mut packed, value);
     let _ = packed.write_all(b"\n");
     packed.finish().unwrap_or_default()
 }
 
-/// All values that were packed one after the other.
-pub(crate) fn unpack<T: DeserializeOwned>(packed: &[u8]) -> Result<Vec<T>, Unreadable> {
+/// Decodes the concatenated results of [`pack`].
+pub(crate) fn unpack<T: DeserializeOwned>(packed: &[u8]) -> Result<Vec<T>, DecodeError> {
     if packed.is_empty() {
-        return Ok(Vec::new()); // the decoder expects one value at least
+        return Ok(Vec::new()); // The gzip decoder rejects empty input.
     }
     let mut text = Vec::new();
-    let read = MultiGzDecoder::new(packed).take(UNPACKED_MAX).read_to_end(&mut text);
+    let read = MultiGzDecoder::new(packed).take(UNPACKED_BYTES_MAX).read_to_end(&mut text);
     read.map_err(|error| damaged(&error))?;
     let values = serde_json::Deserializer::from_slice(&text).into_iter();
     values.collect::<Result<_, _>>().map_err(|error| damaged(&error))
 }
 
-fn damaged(error: &dyn std::fmt::Display) -> Unreadable {
-    Unreadable::Damaged(error.to_string())
+fn damaged(error: &dyn std::fmt::Display) -> DecodeError {
+    DecodeError::Damaged(error.to_string())
 }
 
 #[cfg(test)]
@@ -151,7 +162,7 @@ mod tests {
 
     #[test]
     fn a_head_is_read_as_it_was_written() {
-        let read = Head::of(head().to_object("records", None)).expect("it is ours");
+        let read = Head::from_config_map(head().to_config_map("records", None)).expect("it is ours");
         assert_eq!(read, head());
         assert_eq!(unpack::<u32>(&read.commits).expect("both"), [1, 2]);
         assert_eq!(unpack::<u32>(&[]).expect("none"), [0; 0]);
@@ -159,14 +170,14 @@ mod tests {
 
     #[test]
     fn a_newer_ostler_is_named_and_other_objects_are_refused() {
-        let mut newer = head().to_object("records", None);
+        let mut newer = head().to_config_map("records", None);
         let data = newer.data.get_or_insert_default();
         data.insert("format".into(), "2".into());
         data.insert("ostler".into(), "9.1.0".into());
-        assert_eq!(Head::of(newer), Err(Unreadable::Newer { version: "9.1.0".into() }));
-        assert!(matches!(Head::of(ConfigMap::default()), Err(Unreadable::Damaged(_))));
+        assert_eq!(Head::from_config_map(newer), Err(DecodeError::Newer { version: "9.1.0".into() }));
+        assert!(matches!(Head::from_config_map(ConfigMap::default()), Err(DecodeError::Damaged(_))));
         let mut cut = head();
         cut.commits.pop();
-        assert!(matches!(unpack::<u32>(&cut.commits), Err(Unreadable::Damaged(_))));
+        assert!(matches!(unpack::<u32>(&cut.commits), Err(DecodeError::Damaged(_))));
     }
 }

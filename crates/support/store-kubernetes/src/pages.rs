@@ -1,60 +1,70 @@
-//! The pages of the archive, one ConfigMap each.
+//! Stores the archive of disruptions and costs in Kubernetes, with one ConfigMap for each page of the archive.
 
 use crate::config_maps::ConfigMaps;
-use crate::format::{body, object};
-use crate::store::{failed, place, unreadable};
+use crate::format::{new_config_map, read_body};
+use crate::store::{decode_error, kube_error, location};
 use ostler_kube_client::{Cause, Connection, KubeError};
 use ostler_store::{Pages, StoreError};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// The ConfigMaps `NAME-archive-0`, `-1` and so on.
+/// Implements [`Pages`] on the ConfigMaps `NAME-archive-0`, `NAME-archive-1` and so on.
 #[derive(Debug)]
 pub struct ClusterPages {
-    objects: ConfigMaps,
+    config_maps: ConfigMaps,
+    /// `NAME-archive`, the prefix of the ConfigMaps' names.
     name: String,
-    place: PathBuf,
+    /// `kubernetes:NAMESPACE/NAME-archive`, for error messages.
+    location: PathBuf,
     /// The `resourceVersion` of each page when it was last read or written.
     versions: BTreeMap<usize, String>,
 }
 
 impl ClusterPages {
-    /// The pages of the store with this name.
+    /// Opens the archive of the store called `name`.
     ///
     /// # Errors
-    /// The connection is unusable.
+    /// If no client can be created from `connection`.
     pub fn open(connection: &Connection, namespace: &str, name: &str) -> Result<Self, StoreError> {
         let name = format!("{name}-archive");
-        let place = place(namespace, &name);
-        let objects = ConfigMaps::open(connection, namespace).map_err(|error| failed(&place, error))?;
-        Ok(Self { objects, name, place, versions: BTreeMap::new() })
+        let location = location(namespace, &name);
+        let config_maps =
+            ConfigMaps::open(connection, namespace).map_err(|error| kube_error(&location, error))?;
+        Ok(Self { config_maps, name, location, versions: BTreeMap::new() })
     }
 
-    fn note(&mut self, number: usize, version: Option<String>) {
-        self.versions.remove(&number);
-        self.versions.extend(version.map(|version| (number, version)));
+    /// Records the `resourceVersion` of a page, which is `None` if its ConfigMap does not exist.
+    fn record_version(&mut self, number: usize, version: Option<String>) {
+        match version {
+            Some(version) => self.versions.insert(number, version),
+            None => self.versions.remove(&number),
+        };
     }
 }
 
 impl Pages for ClusterPages {
     fn read(&mut self, number: usize) -> Result<Vec<u8>, StoreError> {
-        let found = self.objects.get(&format!("{}-{number}", self.name));
-        let found = found.map_err(|error| failed(&self.place, error))?;
-        self.note(number, found.as_ref().and_then(|found| found.metadata.resource_version.clone()));
-        found.map_or(Ok(Vec::new()), body).map_err(|error| unreadable(self.place.clone(), error))
+        let found = self.config_maps.get(&format!("{}-{number}", self.name));
+        let found = found.map_err(|error| kube_error(&self.location, error))?;
+        self.record_version(number, found.as_ref().and_then(|found| found.metadata.resource_version.clone()));
+        let Some(found) = found else { return Ok(Vec::new()) };
+        read_body(found).map_err(|error| decode_error(self.location.clone(), error))
     }
 
     fn write(&mut self, number: usize, content: &[u8]) -> Result<(), StoreError> {
         let name = format!("{}-{number}", self.name);
-        let new = object(&name, self.versions.get(&number).cloned(), content.to_vec());
-        if let Some(written) = self.objects.write(new).map_err(|error| failed(&self.place, error))? {
-            self.note(number, written.metadata.resource_version);
+        let new = new_config_map(&name, self.versions.get(&number).cloned(), content.to_vec());
+        if let Some(written) =
+            self.config_maps.write(new).map_err(|error| kube_error(&self.location, error))?
+        {
+            self.record_version(number, written.metadata.resource_version);
             return Ok(());
         }
 
-        // The caller makes sure that it still leads before it tries again.
+        // The write conflicted. Fetch the current `resourceVersion`, but leave the retry to the caller, which first
+        // checks that it is still the leader.
         self.read(number)?;
         let message = format!("ConfigMap {name} has changed");
-        Err(failed(&self.place, KubeError { cause: Cause::Unreachable, message }))
+        Err(kube_error(&self.location, KubeError { cause: Cause::Unreachable, message }))
     }
 }

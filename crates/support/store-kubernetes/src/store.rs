@@ -1,7 +1,12 @@
-//! The contract of a store in front of the ConfigMaps.
+//! [`KubernetesStore`], the implementation of [`Store`] on ConfigMaps.
+//!
+//! Every write is a compare-and-swap on one ConfigMap, the head. The [crate] documentation describes the layout of the
+//! head and of the snapshot's parts.
 
 use crate::config_maps::ConfigMaps;
-use crate::format::{Head, Leader, OBJECT_MAX, Unreadable, body, digest, object, pack, unpack};
+use crate::format::{
+    BODY_BYTES_MAX, DecodeError, Head, Leader, digest, new_config_map, pack, read_body, unpack,
+};
 use k8s_openapi::api::core::v1::ConfigMap;
 use ostler_kube_client::{Cause, Connection, KubeError};
 use ostler_model::{Millis, Timestamp, WorkloadId};
@@ -12,315 +17,343 @@ use ostler_store::{
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 
-/// Parts of one snapshot.
+/// The maximum number of ConfigMaps that one snapshot is split over.
 pub(crate) const PARTS: usize = 4;
-/// Commits that the head holds before they become a snapshot. Each commit writes all of them once more.
-const COMMITS_MAX: usize = 128 * 1024;
-/// Entries of the journal that are kept at most. A disk has more room than etcd.
-const JOURNAL_MAX: u32 = 5_000;
-/// Others change an object of ours only by mistake, so the second try is usually the last one.
-const TRIES: u32 = 5;
+/// The size of the head's commit log that triggers a snapshot. Every commit rewrites the whole log.
+const COMMIT_LOG_BYTES_MAX: usize = 128 * 1024;
+/// The maximum number of journal entries to retain. It is lower than for SQLite, because etcd has little room.
+const JOURNAL_ENTRIES_MAX: u32 = 5_000;
+/// How often an operation is attempted if it conflicts with another writer. Two attempts are usually enough.
+const ATTEMPTS_MAX: u32 = 5;
 
-/// A store in ConfigMaps, see the [crate]. Its calls wait for the API server.
+/// A store in ConfigMaps. Its methods block on requests to the API server.
 #[derive(Debug)]
 pub struct KubernetesStore {
-    objects: ConfigMaps,
-    /// For people.
-    place: PathBuf,
+    config_maps: ConfigMaps,
+    /// `kubernetes:NAMESPACE/NAME`, for error messages.
+    location: PathBuf,
+    /// The prefix of the ConfigMaps' names.
     name: String,
+    /// The number of journal entries to retain.
     journal_entries: u32,
     foreign_lease: ForeignLease,
-    /// What the cluster held when we last read or wrote it; `None` after an error, which may have changed it.
-    known: RefCell<Option<Known>>,
+    /// The state as of the last read or write. `None` after a failed write, whose outcome may be unknown.
+    cache: RefCell<Option<CachedState>>,
 }
 
+/// The decoded state of the store at one version of the head.
 #[derive(Debug, Default)]
-struct Known {
+struct CachedState {
     head: Head,
-    /// The head's `resourceVersion`; `None` if there is none yet.
+    /// The head's `resourceVersion`. `None` if the head does not exist yet.
     version: Option<String>,
+    /// The snapshot, with the head's commits applied.
     contents: Contents,
 }
 
 impl KubernetesStore {
-    /// Reads the store of this name. It is created with the first [`acquire`](Store::acquire).
+    /// Opens and reads the store. If it does not exist, the first [`acquire`](Store::acquire) creates it.
     ///
     /// # Errors
-    /// The cluster does not answer or refuses, or the records are damaged or of a newer Ostler.
+    /// If a request to the API server fails, or the store is damaged or was written by a newer version of Ostler.
     pub fn open(
         connection: &Connection,
         namespace: &str,
         name: &str,
         journal_entries: u32,
     ) -> Result<Self, StoreError> {
-        let place = place(namespace, name);
-        let objects = ConfigMaps::open(connection, namespace).map_err(|error| failed(&place, error))?;
+        let location = location(namespace, name);
+        let config_maps =
+            ConfigMaps::open(connection, namespace).map_err(|error| kube_error(&location, error))?;
         let store = Self {
-            objects,
-            place,
+            config_maps,
+            location,
             name: name.to_owned(),
-            journal_entries: journal_entries.clamp(1, JOURNAL_MAX),
+            journal_entries: journal_entries.clamp(1, JOURNAL_ENTRIES_MAX),
             foreign_lease: ForeignLease::default(),
-            known: RefCell::default(),
+            cache: RefCell::default(),
         };
         store.refresh()?;
         Ok(store)
     }
 
-    /// Who leads by this store, and until when by that one's clock.
-    pub(crate) fn leader(&self) -> Result<Option<(String, Timestamp)>, StoreError> {
+    /// Reads the current leader and its lease.
+    pub(crate) fn leader(&self) -> Result<Leader, StoreError> {
         self.refresh()?;
-        let known = self.known.borrow();
-        let leader = known.as_ref().map(|known| &known.head.leader);
-        Ok(leader.and_then(|leader| Some((leader.holder.clone()?, leader.until))))
+        let cache = self.cache.borrow();
+        Ok(cache.as_ref().map(|state| state.head.leader.clone()).unwrap_or_default())
     }
 
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
-    pub(crate) fn place(&self) -> &Path {
-        &self.place
+    pub(crate) fn location(&self) -> &Path {
+        &self.location
     }
 
-    pub(crate) fn objects(&self) -> &ConfigMaps {
-        &self.objects
+    pub(crate) fn config_maps(&self) -> &ConfigMaps {
+        &self.config_maps
     }
 
-    /// The name of the ConfigMap that decides.
-    fn head(&self) -> String {
+    fn head_name(&self) -> String {
         format!("{}-records", self.name)
     }
 
-    /// Brings `known` up to date.
-    fn refresh(&self) -> Result<(), StoreError> {
-        let mut known = self.known.borrow_mut();
-        for _ in 0..TRIES {
-            let object = self.get(&self.head())?;
-            let version = object.as_ref().and_then(|object| object.metadata.resource_version.clone());
-            if known.as_ref().is_some_and(|known| known.version == version) {
-                return Ok(());
-            }
-            let head = object.map(Head::of).transpose().map_err(|error| self.unreadable(error))?;
-            let head = head.unwrap_or_default();
-            // If it is not what the head says, the leader has written two more snapshots meanwhile.
-            if let Some(mut contents) = self.snapshot(&head)? {
-                for commit in unpack::<Commit>(&head.commits).map_err(|error| self.unreadable(error))? {
-                    contents.apply(&commit, self.journal_entries);
-                }
-                *known = Some(Known { head, version, contents });
-                return Ok(());
-            }
-        }
-        Err(self.unreadable(Unreadable::Damaged("a part of the snapshot is missing".to_owned())))
+    /// The name of part `index` of a snapshot. Even and odd snapshots use different ConfigMaps.
+    fn part_name(&self, snapshot: u64, index: usize) -> String {
+        let first = if snapshot.is_multiple_of(2) { 0 } else { PARTS };
+        format!("{}-{}", self.head_name(), first + index)
     }
 
-    fn snapshot(&self, head: &Head) -> Result<Option<Contents>, StoreError> {
+    /// Reads the head, and rebuilds the cache if the head has changed.
+    fn refresh(&self) -> Result<(), StoreError> {
+        let mut cache = self.cache.borrow_mut();
+        for _ in 0..ATTEMPTS_MAX {
+            let object = self.get(&self.head_name())?;
+            let version = object.as_ref().and_then(|object| object.metadata.resource_version.clone());
+            if cache.as_ref().is_some_and(|state| state.version == version) {
+                return Ok(());
+            }
+            let head = match object {
+                Some(object) => Head::from_config_map(object).map_err(|error| self.decode_error(error))?,
+                None => Head::default(),
+            };
+
+            // If the parts do not match the head, the leader has written two more snapshots since it was read.
+            let Some(mut contents) = self.read_snapshot(&head)? else { continue };
+            for commit in unpack::<Commit>(&head.commits).map_err(|error| self.decode_error(error))? {
+                contents.apply(&commit, self.journal_entries);
+            }
+            *cache = Some(CachedState { head, version, contents });
+            return Ok(());
+        }
+        Err(self.decode_error(DecodeError::Damaged("a part of the snapshot is missing".to_owned())))
+    }
+
+    /// Reads the snapshot that `head` refers to. Returns `None` if a part is missing or has a different digest.
+    fn read_snapshot(&self, head: &Head) -> Result<Option<Contents>, StoreError> {
         let mut packed = Vec::new();
-        for (n, expected) in head.parts.iter().enumerate() {
-            let Some(part) = self.get(&self.part(head.snapshots, n))? else { return Ok(None) };
-            let part = body(part).map_err(|error| self.unreadable(error))?;
-            if digest(&part) != *expected {
+        for (index, expected_digest) in head.parts.iter().enumerate() {
+            let Some(part) = self.get(&self.part_name(head.snapshots, index))? else { return Ok(None) };
+            let part = read_body(part).map_err(|error| self.decode_error(error))?;
+            if digest(&part) != *expected_digest {
                 return Ok(None);
             }
             packed.extend(part);
         }
-        let contents = unpack(&packed).map_err(|error| self.unreadable(error))?;
+        let contents = unpack(&packed).map_err(|error| self.decode_error(error))?;
         Ok(Some(contents.into_iter().next().unwrap_or_default()))
     }
 
-    /// The name of a part. Two snapshots in a row use different ones.
-    fn part(&self, snapshot: u64, n: usize) -> String {
-        let first = if snapshot.is_multiple_of(2) { 0 } else { PARTS };
-        format!("{}-{}", self.head(), first + n)
-    }
-
-    /// Replaces the head by what `next` makes of it, and applies `commit` to what is known. A refusal counts only if the
-    /// cluster was read for it. `None`: somebody else was quicker, and all is tried again.
-    fn replace<E: From<StoreError>>(
+    /// Replaces the head with the result of `next_head`, retrying on conflicts, and then applies `commit` to the cache.
+    ///
+    /// `next_head` returns an error if a precondition fails, and `None` if it ran into a conflict itself.
+    fn update_head<E: From<StoreError>>(
         &mut self,
         commit: Option<&Commit>,
-        mut next: impl FnMut(&mut Self, &Known) -> Result<Option<Head>, E>,
+        mut next_head: impl FnMut(&mut Self, &CachedState) -> Result<Option<Head>, E>,
     ) -> Result<(), E> {
-        for _ in 0..TRIES {
-            let was_known = self.known.get_mut().is_some();
-            if !was_known {
+        for _ in 0..ATTEMPTS_MAX {
+            let was_cached = self.cache.get_mut().is_some();
+            if !was_cached {
                 self.refresh()?;
             }
-            // Whatever fails from here on, it is read again.
-            let mut known = self.known.get_mut().take().unwrap_or_default();
-            let head = match next(self, &known) {
+
+            // Empty the cache, so that any failure below forces a fresh read.
+            let mut state = self.cache.get_mut().take().unwrap_or_default();
+            let head = match next_head(self, &state) {
                 Ok(Some(head)) => head,
-                Err(refusal) if !was_known => return Err(refusal),
-                _ => continue,
+                Err(error) if !was_cached => return Err(error),
+                // An error that is based on the cache may be out of date, so check again with fresh data.
+                Ok(None) | Err(_) => continue,
             };
-            let object = head.to_object(&self.head(), known.version.take());
-            if let Some(written) = self.write(object)? {
-                if let Some(commit) = commit {
-                    known.contents.apply(commit, self.journal_entries);
-                }
-                let contents = known.contents;
-                *self.known.get_mut() =
-                    Some(Known { head, version: written.metadata.resource_version, contents });
-                return Ok(());
+
+            let object = head.to_config_map(&self.head_name(), state.version.take());
+            let Some(written) = self.write(object)? else { continue };
+            if let Some(commit) = commit {
+                state.contents.apply(commit, self.journal_entries);
             }
+            *self.cache.get_mut() = Some(CachedState {
+                head,
+                version: written.metadata.resource_version,
+                contents: state.contents,
+            });
+            return Ok(());
         }
-        let message = format!("others keep changing ConfigMap {}", self.head());
-        Err(self.failed(KubeError { cause: Cause::Unreachable, message }).into())
+        let message = format!("others keep changing ConfigMap {}", self.head_name());
+        Err(self.kube_error(KubeError { cause: Cause::Unreachable, message }).into())
     }
 
-    /// Writes everything to the parts that are not in use. The answer is a head that names them.
-    fn write_snapshot(&self, known: &Known, mut contents: Contents) -> Result<Option<Head>, StoreError> {
-        let packed = self.fitting(&mut contents)?;
-        let snapshots = known.head.snapshots + 1;
-        let parts: Vec<&[u8]> = packed.chunks(OBJECT_MAX).collect();
-        let names: Vec<String> = (0..parts.len()).map(|n| self.part(snapshots, n)).collect();
-        let version = |name: &String| -> Result<Option<String>, StoreError> {
-            Ok(self.get(name)?.and_then(|part| part.metadata.resource_version))
-        };
-        // In this order: if another one leads after the second look, what it writes makes ours fail.
-        let versions = names.iter().map(version).collect::<Result<Vec<_>, _>>()?;
-        if version(&self.head())? != known.version {
+    /// Applies `change` to the leader's lease, if `term` is still the current term.
+    fn update_lease(&mut self, term: Term, change: impl Fn(&mut Leader)) -> Result<(), LeaderError> {
+        self.update_head(None, |_, state| {
+            let mut head = state.head.clone();
+            if !head.leader.holds_term(term) {
+                return Err(LeaderError::TermLost { current: head.leader.term });
+            }
+            change(&mut head.leader);
+            Ok(Some(head))
+        })
+    }
+
+    /// Writes `contents` to the unused set of parts, and returns a head that refers to them, or `None` on a conflict.
+    fn write_snapshot(
+        &self,
+        state: &CachedState,
+        mut contents: Contents,
+    ) -> Result<Option<Head>, StoreError> {
+        let packed = self.pack_to_fit(&mut contents)?;
+        let snapshots = state.head.snapshots + 1;
+        let parts: Vec<&[u8]> = packed.chunks(BODY_BYTES_MAX).collect();
+        let names: Vec<String> = (0..parts.len()).map(|index| self.part_name(snapshots, index)).collect();
+
+        // Read the versions of the parts before checking the head. If a new leader takes over after the check and
+        // writes these parts, the writes below conflict instead of overwriting its snapshot.
+        let versions = names.iter().map(|name| self.resource_version(name)).collect::<Result<Vec<_>, _>>()?;
+        if self.resource_version(&self.head_name())? != state.version {
             return Ok(None);
         }
+
         for ((name, version), part) in names.iter().zip(versions).zip(&parts) {
-            if self.write(object(name, version, part.to_vec()))?.is_none() {
+            if self.write(new_config_map(name, version, part.to_vec()))?.is_none() {
                 return Ok(None);
             }
         }
         let parts = parts.into_iter().map(digest).collect();
-        Ok(Some(Head { leader: known.head.leader.clone(), snapshots, parts, commits: Vec::new() }))
+        Ok(Some(Head { leader: state.head.leader.clone(), snapshots, parts, commits: Vec::new() }))
     }
 
-    /// Everything, packed. The journal gives way to the records.
-    fn fitting(&self, contents: &mut Contents) -> Result<Vec<u8>, StoreError> {
+    /// Compresses `contents` into a snapshot. Drops the older half of the journal repeatedly until the snapshot fits.
+    fn pack_to_fit(&self, contents: &mut Contents) -> Result<Vec<u8>, StoreError> {
         loop {
             let packed = pack(contents);
-            if packed.len() <= PARTS * OBJECT_MAX {
+            if packed.len() <= PARTS * BODY_BYTES_MAX {
                 return Ok(packed);
             }
             if !contents.shorten_journal(contents.journal_len() / 2) {
                 let message =
                     format!("the records have {} bytes, which is too much for ConfigMaps", packed.len());
-                return Err(self.failed(KubeError { cause: Cause::Rejected, message }));
+                return Err(self.kube_error(KubeError { cause: Cause::Rejected, message }));
             }
         }
     }
 
+    /// Reads the `resourceVersion` of a ConfigMap. Returns `None` if the ConfigMap does not exist.
+    fn resource_version(&self, name: &str) -> Result<Option<String>, StoreError> {
+        Ok(self.get(name)?.and_then(|object| object.metadata.resource_version))
+    }
+
     fn get(&self, name: &str) -> Result<Option<ConfigMap>, StoreError> {
-        self.objects.get(name).map_err(|error| self.failed(error))
+        self.config_maps.get(name).map_err(|error| self.kube_error(error))
     }
 
+    /// Creates or replaces a ConfigMap. Returns `None` on a conflict.
     fn write(&self, object: ConfigMap) -> Result<Option<ConfigMap>, StoreError> {
-        self.objects.write(object).map_err(|error| self.failed(error))
+        self.config_maps.write(object).map_err(|error| self.kube_error(error))
     }
 
-    fn failed(&self, error: KubeError) -> StoreError {
-        failed(&self.place, error)
+    fn kube_error(&self, error: KubeError) -> StoreError {
+        kube_error(&self.location, error)
     }
 
-    fn unreadable(&self, error: Unreadable) -> StoreError {
-        unreadable(self.place.clone(), error)
+    fn decode_error(&self, error: DecodeError) -> StoreError {
+        decode_error(self.location.clone(), error)
     }
 
-    fn seen<T>(&self, look: impl FnOnce(&Contents) -> T) -> Result<T, StoreError> {
+    /// Refreshes the cache, and calls `read` with the store's current contents.
+    fn read_contents<T>(&self, read: impl FnOnce(&Contents) -> T) -> Result<T, StoreError> {
         self.refresh()?;
-        let (known, nothing) = (self.known.borrow(), Contents::default());
-        Ok(look(known.as_ref().map_or(&nothing, |known| &known.contents)))
+        match self.cache.borrow().as_ref() {
+            Some(state) => Ok(read(&state.contents)),
+            None => Ok(read(&Contents::default())),
+        }
     }
 }
 
-/// As `--store` names it.
-pub(crate) fn place(namespace: &str, name: &str) -> PathBuf {
+/// The location of a store, in the syntax of `--store`.
+pub(crate) fn location(namespace: &str, name: &str) -> PathBuf {
     format!("kubernetes:{namespace}/{name}").into()
 }
 
-pub(crate) fn failed(place: &Path, error: KubeError) -> StoreError {
+pub(crate) fn kube_error(location: &Path, error: KubeError) -> StoreError {
     StoreError::Cluster {
-        path: place.to_owned(),
+        path: location.to_owned(),
         reason: error.message,
         may_pass: matches!(error.cause, Cause::Throttled | Cause::Unreachable),
     }
 }
 
-pub(crate) fn unreadable(path: PathBuf, error: Unreadable) -> StoreError {
+pub(crate) fn decode_error(path: PathBuf, error: DecodeError) -> StoreError {
     match error {
-        Unreadable::Newer { version, .. } => StoreError::NewerVersion { path, version },
-        Unreadable::Damaged(detail) => StoreError::Corrupt { path, detail },
+        DecodeError::Newer { version, .. } => StoreError::NewerVersion { path, version },
+        DecodeError::Damaged(detail) => StoreError::Corrupt { path, detail },
     }
 }
 
 impl Store for KubernetesStore {
     fn load(&self, workload: &WorkloadId) -> Result<Records, StoreError> {
-        self.seen(|contents| contents.load(workload))
+        self.read_contents(|contents| contents.load(workload))
     }
 
     fn workloads(&self) -> Result<Vec<WorkloadId>, StoreError> {
-        self.seen(Contents::workloads)
+        self.read_contents(Contents::workloads)
     }
 
     fn commit(&mut self, commit: &Commit) -> Result<u64, CommitError> {
         let packed = pack(commit);
-        self.replace(Some(commit), |this, known| {
-            if !known.head.leader.is(commit.term) {
-                return Err(CommitError::TermLost { current: known.head.leader.term });
+        self.update_head(Some(commit), |store, state| {
+            if !state.head.leader.holds_term(commit.term) {
+                return Err(CommitError::TermLost { current: state.head.leader.term });
             }
-            let found = known.contents.version(&commit.workload);
+            let found = state.contents.version(&commit.workload);
             if found != commit.expected_version {
                 return Err(CommitError::Stale { found });
             }
-            let mut head = known.head.clone();
-            if head.commits.len() + packed.len() <= COMMITS_MAX {
+
+            // Append the commit to the log in the head if it fits. Otherwise, include it in a new snapshot.
+            let mut head = state.head.clone();
+            if head.commits.len() + packed.len() <= COMMIT_LOG_BYTES_MAX {
                 head.commits.extend(&packed);
                 return Ok(Some(head));
             }
-            let mut contents = known.contents.clone();
-            contents.apply(commit, this.journal_entries);
-            Ok(this.write_snapshot(known, contents)?)
+            let mut contents = state.contents.clone();
+            contents.apply(commit, store.journal_entries);
+            Ok(store.write_snapshot(state, contents)?)
         })?;
         Ok(commit.expected_version + 1)
     }
 
     fn acquire(&mut self, holder: &str, now: Timestamp, ttl: Millis) -> Result<Term, LeaderError> {
         let mut term = Term(0);
-        self.known.get_mut().take();
-        self.replace(None, |this, known| {
-            let leader = &known.head.leader;
-            if let Some(other) = leader.holder.as_ref().filter(|other| *other != holder) {
-                let until = this.foreign_lease.ends(leader.until, leader.ttl, now);
+        // Discard the cache, so that the current lease is read from the API server.
+        self.cache.get_mut().take();
+        self.update_head(None, |store, state| {
+            let leader = &state.head.leader;
+            if let Some(other) = &leader.holder
+                && other != holder
+            {
+                let until = store.foreign_lease.ends(leader.until, leader.ttl, now);
                 if until > now {
                     return Err(LeaderError::HeldBy { holder: other.clone(), until, elsewhere: true });
                 }
             }
             term = Term(leader.term.0 + 1);
             let leader = Leader { term, holder: Some(holder.to_owned()), until: now + ttl, ttl };
-            Ok(Some(Head { leader, ..known.head.clone() }))
+            Ok(Some(Head { leader, ..state.head.clone() }))
         })?;
         Ok(term)
     }
 
     fn renew(&mut self, term: Term, now: Timestamp) -> Result<(), LeaderError> {
-        self.lead(term, |leader| leader.until = now + leader.ttl)
+        self.update_lease(term, |leader| leader.until = now + leader.ttl)
     }
 
     fn release(&mut self, term: Term) -> Result<(), LeaderError> {
-        self.lead(term, |leader| leader.holder = None)
+        self.update_lease(term, |leader| leader.holder = None)
     }
 
     fn journal(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, StoreError> {
-        self.seen(|contents| contents.journal(query))
-    }
-}
-
-impl KubernetesStore {
-    fn lead(&mut self, term: Term, change: impl Fn(&mut Leader)) -> Result<(), LeaderError> {
-        self.replace(None, |_, known| {
-            let mut head = known.head.clone();
-            if !head.leader.is(term) {
-                return Err(LeaderError::TermLost { current: head.leader.term });
-            }
-            change(&mut head.leader);
-            Ok(Some(head))
-        })
+        self.read_contents(|contents| contents.journal(query))
     }
 }

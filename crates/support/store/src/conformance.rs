@@ -1,4 +1,4 @@
-//! The contract of a store as code: every implementation runs [`check`] in its tests. Panics where it is broken.
+//! The conformance suite for [`Store`]. Every implementation calls [`check`] from its tests.
 
 use crate::contract::{
     Commit, JournalEntry, JournalQuery, MAX_DATA_BYTES, MAX_MESSAGE_BYTES, Order, Records, Store, Subject,
@@ -7,42 +7,42 @@ use crate::contract::{
 use crate::error::{CommitError, LeaderError};
 use ostler_model::{InstanceId, Millis, Timestamp, WorkloadId};
 
-/// One store, empty at first: each call opens another handle on it, as another process would. To drop a handle is
-/// to kill its process. Must keep [`JOURNAL_ENTRIES`] entries.
+/// Opens a new handle on one initially empty store, as another process would. Dropping a handle simulates a crash.
+/// The store must retain exactly [`JOURNAL_ENTRIES`] journal entries.
 pub type World = Box<dyn FnMut() -> Box<dyn Store>>;
 
-/// How a store finds out that the process of its leader is dead.
+/// How a store detects that its leader's process has died.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Death {
-    /// At once: both are on one host.
+    /// Immediately, through a lock that the process held on the same host.
     Seen,
-    /// Its lease runs out.
+    /// Only when the leader's lease expires.
     Silence,
 }
 
-/// The bound on the journal that [`check`] expects.
+/// The number of journal entries that the store under test must retain.
 pub const JOURNAL_ENTRIES: u32 = 10;
 
 const NOW: Timestamp = Timestamp(1_000_000);
 const TTL: Millis = Millis::secs(15);
 
-/// Runs every check, each on a store of its own.
-pub fn check(death: Death, mut fresh: impl FnMut() -> World) {
+/// Runs every check, each on a new store from `new_store`. Panics at the first violation.
+pub fn check(detection: Death, mut new_store: impl FnMut() -> World) {
     let checks: [fn(World); 9] = [
         an_unknown_workload_is_empty_at_version_zero,
-        a_commit_is_there_afterwards_whole_and_for_other_handles,
+        a_commit_is_durable_and_visible_to_other_handles,
         a_stale_commit_changes_nothing,
-        workloads_have_versions_of_their_own,
+        workloads_have_independent_versions,
         without_a_term_nothing_is_written,
-        an_old_term_is_refused_for_ever,
-        a_released_store_is_free_and_its_term_is_over,
-        the_journal_is_bounded_ordered_and_found_by_what_it_is_about,
-        the_journal_of_a_pool_has_its_offerings_and_machines,
+        an_old_term_is_always_rejected,
+        release_frees_the_store_and_invalidates_the_term,
+        the_journal_is_bounded_ordered_and_filterable,
+        a_query_for_a_pool_includes_its_offerings_and_instances,
     ];
     for check in checks {
-        check(fresh());
+        check(new_store());
     }
-    there_is_one_holder_and_a_dead_one_is_replaced(death, fresh());
+    only_a_dead_leader_is_replaced(detection, new_store());
 }
 
 fn an_unknown_workload_is_empty_at_version_zero(mut open: World) {
@@ -52,7 +52,7 @@ fn an_unknown_workload_is_empty_at_version_zero(mut open: World) {
     assert_eq!(store.journal(&JournalQuery::default()).expect("journal"), []);
 }
 
-fn a_commit_is_there_afterwards_whole_and_for_other_handles(mut open: World) {
+fn a_commit_is_durable_and_visible_to_other_handles(mut open: World) {
     let mut store = open();
     let term = acquire(&mut *store);
     let first = Commit {
@@ -70,7 +70,7 @@ fn a_commit_is_there_afterwards_whole_and_for_other_handles(mut open: World) {
     let expected = Records {
         version: 2,
         instances: vec![record("a", "4"), record("c", "5")], // deletes come before upserts
-        memory: Some("remembered".into()),                   // None leaves it as it is
+        memory: Some("remembered".into()),                   // a commit with `None` keeps the planner's state
     };
     assert_eq!(store.load(&workload()).expect("load"), expected);
     let other = open();
@@ -98,7 +98,7 @@ fn a_stale_commit_changes_nothing(mut open: World) {
     assert_eq!(store.journal(&JournalQuery::default()).expect("journal"), []);
 }
 
-fn workloads_have_versions_of_their_own(mut open: World) {
+fn workloads_have_independent_versions(mut open: World) {
     let mut store = open();
     let term = acquire(&mut *store);
     let other = || Commit { workload: "other".into(), upserts: vec![record("a", "o")], ..commit(term, 0) };
@@ -122,13 +122,13 @@ fn without_a_term_nothing_is_written(mut open: World) {
     assert_eq!(store.load(&workload()).expect("load"), Records::default());
 }
 
-fn an_old_term_is_refused_for_ever(mut open: World) {
+fn an_old_term_is_always_rejected(mut open: World) {
     let mut store = open();
     let old = acquire(&mut *store);
     store.commit(&commit(old, 0)).expect("commit");
     let new = acquire(&mut *store);
     assert!(new > old, "{new} after {old}");
-    // The right version does not help, and the wrong version does not hide the lost term.
+    // The term is checked first, so both a stale version (0) and the current one (1) report the lost term.
     for version in [0, 1] {
         let refused = store.commit(&commit(old, version));
         assert!(matches!(refused, Err(CommitError::TermLost { current }) if current == new), "{refused:?}");
@@ -138,22 +138,25 @@ fn an_old_term_is_refused_for_ever(mut open: World) {
     assert_eq!(store.commit(&commit(new, 1)).expect("commit"), 2);
 }
 
-fn there_is_one_holder_and_a_dead_one_is_replaced(death: Death, mut open: World) {
-    let (mut first, mut second) = (open(), open());
+fn only_a_dead_leader_is_replaced(detection: Death, mut open: World) {
+    let mut first = open();
+    let mut second = open();
     let term = first.acquire("first", NOW, TTL).expect("acquire");
     first.renew(term, NOW + TTL).expect("renew");
-    // Where its process can be seen to live, even a lease that ran out is held. Elsewhere it has run out once it has been
-    // the same for its whole length.
-    let (refused_at, ends, free_at): (&[_], _, _) = match death {
+
+    // A leader that is known to be alive keeps the store even after its lease has expired. Otherwise, the lease
+    // expires one TTL after the candidate first read it.
+    let (refused_at, expires_at, free_at): (&[_], _, _) = match detection {
         Death::Seen => (&[NOW, NOW + Millis::secs(3600)], NOW + TTL + TTL, NOW),
         Death::Silence => (&[NOW], NOW + TTL, NOW + TTL),
     };
     for &now in refused_at {
         let refused = second.acquire("second", now, TTL);
         let Err(LeaderError::HeldBy { holder, until, .. }) = refused else { panic!("{refused:?}") };
-        assert_eq!((holder.as_str(), until), ("first", ends));
+        assert_eq!((holder.as_str(), until), ("first", expires_at));
     }
     first.commit(&commit(term, 0)).expect("the holder was not disturbed");
+
     drop(first);
     let next = second.acquire("second", free_at, TTL).expect("the first is dead");
     assert!(next > term);
@@ -163,8 +166,9 @@ fn there_is_one_holder_and_a_dead_one_is_replaced(death: Death, mut open: World)
     assert_eq!(second.commit(&commit(next, 1)).expect("commit"), 2);
 }
 
-fn a_released_store_is_free_and_its_term_is_over(mut open: World) {
-    let (mut first, mut second) = (open(), open());
+fn release_frees_the_store_and_invalidates_the_term(mut open: World) {
+    let mut first = open();
+    let mut second = open();
     let term = acquire(&mut *first);
     first.release(term).expect("release");
     assert!(matches!(first.commit(&commit(term, 0)), Err(CommitError::TermLost { .. })));
@@ -173,13 +177,15 @@ fn a_released_store_is_free_and_its_term_is_over(mut open: World) {
     assert!(next > term);
 }
 
-fn the_journal_of_a_pool_has_its_offerings_and_machines(mut open: World) {
+fn a_query_for_a_pool_includes_its_offerings_and_instances(mut open: World) {
     let mut store = open();
     let term = acquire(&mut *store);
-    let of_machine =
+    let instance_entry =
         |pool: &str| JournalEntry { data: format!(r#"{{"pool":"{pool}"}}"#), ..entry("instance", "i", 0) };
-    let journal =
-        ["p", "p/a", "pq"].into_iter().flat_map(|pool| [entry("pool", pool, 0), of_machine(pool)]).collect();
+    let journal = ["p", "p/a", "pq"]
+        .into_iter()
+        .flat_map(|pool| [entry("pool", pool, 0), instance_entry(pool)])
+        .collect();
     store.commit(&Commit { journal, ..commit(term, 0) }).expect("commit");
 
     let subject = Some(Subject { kind: "pool".into(), id: "p".into() });
@@ -188,7 +194,7 @@ fn the_journal_of_a_pool_has_its_offerings_and_machines(mut open: World) {
     assert_eq!(found.expect("journal").iter().map(|record| record.seq).collect::<Vec<_>>(), [1, 2, 3, 4]);
 }
 
-fn the_journal_is_bounded_ordered_and_found_by_what_it_is_about(mut open: World) {
+fn the_journal_is_bounded_ordered_and_filterable(mut open: World) {
     let mut store = open();
     let term = acquire(&mut *store);
     for n in 0..9 {

@@ -1,38 +1,42 @@
-//! What a store holds, in memory.
+//! The in-memory form of a store's records and journal, shared by the stores that have no database engine.
 
-use crate::contract::{Commit, JournalEntry, JournalQuery, JournalRecord, MAX_QUERY_LIMIT, Order, Records};
+use crate::contract::{
+    Commit, JournalEntry, JournalQuery, JournalRecord, MAX_QUERY_LIMIT, Order, Records, Subject,
+};
 use ostler_model::{InstanceId, WorkloadId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 
-/// The records and the journal. Stores without an engine of their own keep this and write it somewhere.
+/// The records of all workloads, and the journal. The Kubernetes store serializes this type as its snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Contents {
-    workloads: BTreeMap<WorkloadId, Stored>,
+    workloads: BTreeMap<WorkloadId, StoredWorkload>,
     /// Oldest first.
     journal: VecDeque<JournalRecord>,
-    /// Journal entries that were ever written.
+    /// The number of journal entries ever written, which is also the newest sequence number.
     written: u64,
 }
 
+/// The state of one workload. See [`Records`] for the fields.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-struct Stored {
+struct StoredWorkload {
     version: u64,
     instances: BTreeMap<InstanceId, String>,
     memory: Option<String>,
 }
 
 impl Contents {
-    /// The records of one workload.
+    /// A copy of the records of one workload. An unknown workload is empty, at version 0.
     pub fn load(&self, workload: &WorkloadId) -> Records {
-        self.workloads.get(workload).map_or_else(Records::default, |stored| Records {
+        let Some(stored) = self.workloads.get(workload) else { return Records::default() };
+        Records {
             version: stored.version,
             instances: stored.instances.iter().map(|(id, record)| (id.clone(), record.clone())).collect(),
             memory: stored.memory.clone(),
-        })
+        }
     }
 
-    /// Every workload that was ever committed.
+    /// Every workload that has a commit, sorted by name.
     pub fn workloads(&self) -> Vec<WorkloadId> {
         self.workloads.keys().cloned().collect()
     }
@@ -42,14 +46,17 @@ impl Contents {
         self.workloads.get(workload).map_or(0, |stored| stored.version)
     }
 
-    /// Carries out a commit, whatever its guards say, and keeps the newest `journal_entries` entries of the journal.
+    /// Applies a commit, and truncates the journal to its newest `journal_entries` entries.
+    /// The caller must have checked the commit's term and version.
     pub fn apply(&mut self, commit: &Commit, journal_entries: u32) {
         self.workloads.entry(commit.workload.clone()).or_default().apply(commit);
         for entry in &commit.journal {
             self.written += 1;
-            let (message, data) = entry.bounded();
-            let (message, data) = (message.to_owned(), data.into_owned());
-            let entry = JournalEntry { message, data, ..entry.clone() };
+            let entry = JournalEntry {
+                message: entry.stored_message().to_owned(),
+                data: entry.stored_data().into_owned(),
+                ..entry.clone()
+            };
             self.journal.push_back(JournalRecord {
                 seq: self.written,
                 workload: commit.workload.clone(),
@@ -59,19 +66,19 @@ impl Contents {
         self.shorten_journal(journal_entries as usize);
     }
 
-    /// Forgets all but the newest entries of the journal. `false`: there was nothing to forget.
+    /// Keeps only the newest `entries` journal entries. Returns whether any entry was removed.
     pub fn shorten_journal(&mut self, entries: usize) -> bool {
         let surplus = self.journal.len().saturating_sub(entries);
         self.journal.drain(..surplus);
         surplus > 0
     }
 
-    /// Number of entries in the journal.
+    /// The number of entries in the journal.
     pub fn journal_len(&self) -> usize {
         self.journal.len()
     }
 
-    /// Entries of the journal that match, in the order asked for.
+    /// The journal entries that match `query`, in the query's order.
     pub fn journal(&self, query: &JournalQuery) -> Vec<JournalRecord> {
         let limit = query.limit.min(MAX_QUERY_LIMIT) as usize;
         let matching = self.journal.iter().filter(|record| matches(query, record));
@@ -82,7 +89,7 @@ impl Contents {
     }
 }
 
-impl Stored {
+impl StoredWorkload {
     fn apply(&mut self, commit: &Commit) {
         self.version += 1;
         for id in &commit.deletes {
@@ -95,9 +102,10 @@ impl Stored {
     }
 }
 
+/// Whether the entry's message, code or subject id contains `text`, ignoring ASCII case.
 fn has_text(entry: &JournalEntry, text: &str) -> bool {
-    let places = [&entry.message, &entry.code, &entry.subject.id];
-    places.iter().any(|place| place.to_ascii_lowercase().contains(&text.to_ascii_lowercase()))
+    let fields = [&entry.message, &entry.code, &entry.subject.id];
+    fields.iter().any(|field| field.to_ascii_lowercase().contains(&text.to_ascii_lowercase()))
 }
 
 fn matches(query: &JournalQuery, record: &JournalRecord) -> bool {
@@ -107,7 +115,7 @@ fn matches(query: &JournalQuery, record: &JournalRecord) -> bool {
 }
 
 impl JournalQuery {
-    /// Whether an entry is asked for, whatever its number.
+    /// Whether an entry meets the query's conditions, apart from those on sequence numbers.
     pub fn selects(&self, workload: &WorkloadId, entry: &JournalEntry) -> bool {
         self.workload.as_ref().is_none_or(|wanted| wanted == workload)
             && self.subject.as_ref().is_none_or(|subject| is_about(entry, subject))
@@ -116,17 +124,21 @@ impl JournalQuery {
     }
 }
 
-/// What happens to the offerings and the machines of a pool concerns the pool too, and so does every entry that names a
-/// node concern that node. A pod is also found without its namespace.
-fn is_about(entry: &crate::JournalEntry, subject: &crate::Subject) -> bool {
+/// Whether `entry` is about `subject`, directly or indirectly. The SQLite store has the same rules in SQL.
+fn is_about(entry: &JournalEntry, subject: &Subject) -> bool {
+    if entry.subject == *subject {
+        return true;
+    }
     let id = &subject.id;
     match (&*subject.kind, &*entry.subject.kind) {
-        _ if entry.subject == *subject => true,
+        // A pool includes its offerings, which are named `POOL/OFFERING`, and the instances of both.
         ("pool", "pool") => entry.subject.id.starts_with(&format!("{id}/")),
         ("pool", "instance") => {
             ['"', '/'].iter().any(|end| entry.data.contains(&format!("\"pool\":\"{id}{end}")))
         }
+        // A pod may be given without its namespace.
         ("pod", "pod") => entry.subject.id.split_once('/').is_some_and(|(_, name)| name == id),
+        // A node matches every entry whose data names it.
         ("node", _) => entry.data.contains(&format!("\"node\":\"{id}\"")),
         _ => false,
     }

@@ -1,52 +1,55 @@
-//! The contract of a store and the values that cross it.
+//! The [`Store`] trait, and the types of its commits and journal queries.
 
 use crate::error::{CommitError, LeaderError, StoreError};
 use ostler_model::{InstanceId, Millis, Timestamp, WorkloadId};
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 use std::fmt;
 
-/// Longest message of a journal entry; a longer one is cut. Enough for a sentence with several names in it.
+/// The maximum length of a journal entry's message. A longer message is truncated.
 pub const MAX_MESSAGE_BYTES: usize = 4 * 1024;
-/// Largest data of a journal entry; larger data is left out and its size is noted in its place. With 100,000
-/// entries the journal stays below 1.2 GB even if every entry is as large as it may be; usual is 30 MB.
+/// The maximum size of a journal entry's data. Larger data is replaced by a note of its size.
+///
+/// A journal of 100,000 entries typically takes 30 MB, and about 1.2 GB if every entry has the maximum size.
 pub const MAX_DATA_BYTES: usize = 8 * 1024;
-/// Most entries that one query returns, whatever it asks for.
+/// The maximum number of entries that one journal query returns, regardless of [`JournalQuery::limit`].
 pub const MAX_QUERY_LIMIT: u32 = 10_000;
 
-/// Keeps records, one writer at a time.
+/// Durable storage for the state of all workloads, with one writer at a time.
 ///
-/// Calls block (SQLite waits for the disk): call them from a thread that may wait. Every method is all or
-/// nothing: after an error nothing has changed, except that a failed [`commit`](Store::commit) whose error is
-/// `Failed` may have been written (the disk may fail after the fact); load again before you decide anything.
+/// All methods block on IO, so call them from a thread that may block. Every method is atomic, and an error means that
+/// nothing has changed. The exception is [`CommitError::Failed`]: the failure may have come after the write, so load
+/// the records again before the next decision.
 pub trait Store: Send + fmt::Debug {
-    /// The records of one workload. A workload that was never committed is empty, at version 0.
+    /// Loads the records of one workload. A workload without commits is empty, at version 0.
     fn load(&self, workload: &WorkloadId) -> Result<Records, StoreError>;
 
-    /// Every workload that was ever committed, by name: also those that the configuration no longer knows, whose
-    /// machines may still run.
+    /// Every workload that has a commit, sorted by name. This includes workloads that were removed from the
+    /// configuration, whose machines may still be running.
     fn workloads(&self) -> Result<Vec<WorkloadId>, StoreError>;
 
-    /// Writes one pass of one workload and returns the new version (always `expected_version + 1`). When it
-    /// returns, the commit has reached the disk. Refused if the version or the term is no longer current.
+    /// Durably writes the result of one planning pass, and returns the new version (`expected_version + 1`).
+    /// The commit is rejected if its version or term is no longer current.
     fn commit(&mut self, commit: &Commit) -> Result<u64, CommitError>;
 
-    /// Becomes the one writer, until [`release`](Store::release) or until the process dies, and gets a term that
-    /// is higher than any before it. The lease (`ttl` from `now`) is for holders on another host: one that died
-    /// on this host is replaced at once, and one that lives is never replaced. Asking again as the holder begins
-    /// a new term.
+    /// Makes `holder` the only writer, until [`release`](Store::release) or until the process exits.
+    ///
+    /// Returns a term higher than all earlier ones, even if `holder` is the leader already. The lease, which lasts
+    /// `ttl` from `now`, only matters to candidates on other hosts. On the same host, a dead leader is replaced at
+    /// once, and a live one never.
     fn acquire(&mut self, holder: &str, now: Timestamp, ttl: Millis) -> Result<Term, LeaderError>;
 
-    /// Prolongs the lease by its `ttl`, counted from `now`.
+    /// Extends the lease to `now` plus the `ttl` that it was acquired with.
     fn renew(&mut self, term: Term, now: Timestamp) -> Result<(), LeaderError>;
 
-    /// Steps down, so that the next holder need not wait.
+    /// Gives up leadership, so that the next leader does not have to wait for the lease to expire.
     fn release(&mut self, term: Term) -> Result<(), LeaderError>;
 
-    /// Entries of the journal that match, in the order asked for.
+    /// The journal entries that match `query`, in the query's order.
     fn journal(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, StoreError>;
 }
 
-/// Counts the leaders of a store. A commit carries its term; an old one is refused.
+/// The fencing token of a leader. Each [`Store::acquire`] increments it, and a commit with an older term is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Term(pub u64);
 
@@ -56,102 +59,107 @@ impl fmt::Display for Term {
     }
 }
 
-/// What is stored of one workload.
+/// The stored state of one workload.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Records {
-    /// Number of commits so far.
+    /// The number of commits so far.
     pub version: u64,
-    /// Instance records as JSON text, by id.
+    /// The instance records as JSON text, sorted by id.
     pub instances: Vec<(InstanceId, String)>,
-    /// What the planner remembers between passes, as JSON text; `None` until the first was committed.
+    /// The state that the planner keeps between passes, as JSON text. `None` until a commit has set it.
     pub memory: Option<String>,
 }
 
-/// One pass of one workload: all of it is written, or nothing. Stores in a cluster keep it as JSON: new fields need a default.
+/// The changes from one planning pass of one workload, which are written atomically.
+///
+/// The Kubernetes store saves this type as JSON, so a new field needs a serde default.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Commit {
-    /// Whose records.
+    /// The workload whose records change.
     pub workload: WorkloadId,
-    /// The version that the pass was planned from.
+    /// The [`Records::version`] that the plan was based on.
     pub expected_version: u64,
-    /// The term of the writer.
+    /// The writer's fencing token.
     pub term: Term,
-    /// Records to write, as JSON text.
+    /// The instance records to insert or replace, as JSON text.
     pub upserts: Vec<(InstanceId, String)>,
-    /// Records to forget. One that is not there is no error. Deletes come before upserts.
+    /// The instance records to delete. Unknown ids are ignored. Deletes are applied before upserts.
     pub deletes: Vec<InstanceId>,
-    /// What the planner remembers; `None` leaves it as it is.
+    /// The planner's new state, as JSON text. `None` keeps the stored state.
     pub memory: Option<String>,
-    /// What happened and why.
+    /// The entries to append to the journal.
     pub journal: Vec<JournalEntry>,
 }
 
 /// What a journal entry is about.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Subject {
-    /// `instance`, `pool`, `node`, `demand`, `workload` …
+    /// The type of object, such as `instance`, `pool`, `node`, `demand` or `workload`.
     pub kind: String,
-    /// Which one.
+    /// The object's name or id.
     pub id: String,
 }
 
-/// One fact or reason.
+/// An entry of the journal, which is the log of Ostler's decisions and of the events that led to them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JournalEntry {
-    /// When it was decided.
+    /// The time of the event or decision.
     pub at: Timestamp,
-    /// What it is about.
+    /// The object that the entry is about.
     pub subject: Subject,
-    /// Stable code of the event or reason.
+    /// The stable code of the event or reason.
     pub code: String,
-    /// For people. Cut at [`MAX_MESSAGE_BYTES`].
+    /// A human-readable description. Truncated to [`MAX_MESSAGE_BYTES`] when stored.
     pub message: String,
-    /// For programs, JSON text. Left out above [`MAX_DATA_BYTES`].
+    /// Machine-readable details, as JSON text. Omitted when stored if larger than [`MAX_DATA_BYTES`].
     pub data: String,
 }
 
 impl JournalEntry {
-    /// The entry as it is kept: within the bounds on its size.
-    pub(crate) fn bounded(&self) -> (&str, std::borrow::Cow<'_, str>) {
-        let message = &self.message[..self.message.floor_char_boundary(MAX_MESSAGE_BYTES)];
-        let data = if self.data.len() <= MAX_DATA_BYTES {
+    /// The message as it is stored, truncated to [`MAX_MESSAGE_BYTES`].
+    pub(crate) fn stored_message(&self) -> &str {
+        &self.message[..self.message.floor_char_boundary(MAX_MESSAGE_BYTES)]
+    }
+
+    /// The data as it is stored: only its size, if it exceeds [`MAX_DATA_BYTES`].
+    pub(crate) fn stored_data(&self) -> Cow<'_, str> {
+        if self.data.len() <= MAX_DATA_BYTES {
             self.data.as_str().into()
         } else {
             format!("{{\"omitted_bytes\":{}}}", self.data.len()).into()
-        };
-        (message, data)
+        }
     }
 }
 
-/// An entry as it is found in the journal.
+/// A stored journal entry, with its sequence number and workload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JournalRecord {
-    /// Its number: grows by one with each entry of the store, is never used again.
+    /// The sequence number. It increases by one with each entry across all workloads, and is never reused.
     pub seq: u64,
-    /// The workload whose pass wrote it.
+    /// The workload whose commit added the entry.
     pub workload: WorkloadId,
-    /// The entry.
+    /// The entry, within the size limits of the store.
     pub entry: JournalEntry,
 }
 
-/// Which entries to return. The default is the newest 100 of all.
+/// A filter on the journal. An entry must meet every condition that is set. The default selects the newest 100 entries.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JournalQuery {
-    /// Only of this workload.
+    /// Selects the entries of this workload.
     pub workload: Option<WorkloadId>,
-    /// Only about this.
+    /// Selects the entries about this object. A pool includes its offerings and instances.
     pub subject: Option<Subject>,
-    /// Not older than this.
+    /// Selects entries at or after this time.
     pub since: Option<Timestamp>,
-    /// Only with a greater number than this: to follow the journal, ask with the last number that you saw.
+    /// Selects entries with a higher sequence number. To follow the journal, pass the last number received.
     pub after_seq: u64,
-    /// Only with a smaller number than this: for what was before what you have seen.
+    /// Selects entries with a lower sequence number, for paging backwards.
     pub before_seq: Option<u64>,
-    /// Only with this text in the message, the code or the subject; capital letters make no difference.
+    /// Selects entries whose message, code or subject id contains this text, ignoring ASCII case.
     pub text: Option<String>,
-    /// At most so many, and never more than [`MAX_QUERY_LIMIT`].
+    /// The maximum number of entries to return, capped at [`MAX_QUERY_LIMIT`].
     pub limit: u32,
-    /// Which come first, and so which are left off when there are more than `limit`.
+    /// The sort order, which is applied before `limit`.
     pub order: Order,
 }
 
@@ -170,11 +178,11 @@ impl Default for JournalQuery {
     }
 }
 
-/// Direction of a query.
+/// The sort order of a journal query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Order {
-    /// The last thing that happened comes first.
+    /// By descending sequence number.
     NewestFirst,
-    /// As it happened.
+    /// By ascending sequence number.
     OldestFirst,
 }

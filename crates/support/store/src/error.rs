@@ -1,123 +1,123 @@
-//! What can go wrong with a store: what, where, what to do, and a stable code (`docs/reference/errors.md`).
+//! The errors of a store. Each message ends with a stable code that `docs/reference/errors.md` documents.
 
 use crate::contract::Term;
 use ostler_model::Timestamp;
 use std::path::PathBuf;
 
-/// The store cannot do what was asked. Nothing was overwritten.
+/// A failure of the underlying storage. No existing data was overwritten.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// `OSTLER-S001`
+    /// The file or its directory cannot be opened or created.
     #[error(
         "cannot open the store {}: {reason}. Check that its directory can be written [OSTLER-S001]",
         path.display()
     )]
     Open {
-        /// The file.
+        /// The file that was being opened.
         path: PathBuf,
-        /// What the system says.
+        /// The error from the operating system or SQLite.
         reason: String,
     },
-    /// `OSTLER-S002`
+    /// The path exists, but is not an Ostler store that can be opened.
     #[error(
         "{} is not a store of Ostler ({found}). It was left as it is: choose another `store.path` [OSTLER-S002]",
         path.display()
     )]
     NotOurs {
-        /// The file.
+        /// The configured path.
         path: PathBuf,
-        /// What it is instead.
+        /// A description of what is at the path, such as "a directory".
         found: String,
     },
-    /// `OSTLER-S003`
+    /// The store has a newer format, and the version of Ostler that wrote it is unknown.
     #[error(
         "the store {} was written by a newer version of Ostler (format {found}; this version reads up to {known}). \
          Use that version, or choose another `store.path` [OSTLER-S003]",
         path.display()
     )]
     Newer {
-        /// The file.
+        /// The store's file.
         path: PathBuf,
-        /// Its format.
+        /// The store's format.
         found: u32,
-        /// The newest that we know.
+        /// The newest format that this version supports.
         known: u32,
     },
-    /// `OSTLER-S003`
+    /// The store has a newer format, and names the version of Ostler that wrote it.
     #[error(
         "the store {} was written by Ostler {version}, which is newer than this one. Use that version, or choose \
          another `store` [OSTLER-S003]",
         path.display()
     )]
     NewerVersion {
-        /// Where it is.
+        /// The store's file, or `kubernetes:NAMESPACE/NAME`.
         path: PathBuf,
-        /// Who wrote it.
+        /// The version of Ostler that wrote the store.
         version: String,
     },
-    /// `OSTLER-S004`
+    /// The store failed an integrity check, or cannot be decoded.
     #[error(
         "the store {} is damaged: {detail}. Ostler did not change it. Restore a backup, or move the file away: with \
          an empty store, Ostler adopts the machines that carry its tags [OSTLER-S004]",
         path.display()
     )]
     Corrupt {
-        /// The file.
+        /// The store's file, or `kubernetes:NAMESPACE/NAME`.
         path: PathBuf,
-        /// What SQLite found.
+        /// The error from SQLite or the decoder.
         detail: String,
     },
-    /// `OSTLER-S005`
+    /// The file is not writable.
     #[error("the store {} is read-only [OSTLER-S005]", path.display())]
     ReadOnly {
-        /// The file.
+        /// The store's file.
         path: PathBuf,
     },
-    /// `OSTLER-S006`
+    /// The disk is full.
     #[error("the disk of the store {} is full. Make room; Ostler tries again [OSTLER-S006]", path.display())]
     Full {
-        /// The file.
+        /// The store's file.
         path: PathBuf,
     },
-    /// `OSTLER-S007`
+    /// Another program held a lock on the database for longer than the busy timeout.
     #[error(
         "the store {} was locked by another program for more than {waited_s} s. End that program (a backup, an \
          SQLite shell); Ostler tries again [OSTLER-S007]",
         path.display()
     )]
     Busy {
-        /// The file.
+        /// The store's file.
         path: PathBuf,
-        /// Seconds that we waited.
+        /// The busy timeout, in seconds.
         waited_s: u64,
     },
-    /// `OSTLER-S008`
+    /// Any other SQLite error.
     #[error("the store {} failed: {detail} [OSTLER-S008]", path.display())]
     Other {
-        /// The file.
+        /// The store's file.
         path: PathBuf,
-        /// What SQLite says.
+        /// SQLite's error message.
         detail: String,
     },
-    /// `OSTLER-S009`
+    /// The Kubernetes store could not read or write its ConfigMaps.
     #[error("the store {} cannot be used: {reason} [OSTLER-S009]", path.display())]
     Cluster {
-        /// Where it is.
+        /// The store's location, as `kubernetes:NAMESPACE/NAME`.
         path: PathBuf,
-        /// What the cluster says.
+        /// The error message, usually from the API server.
         reason: String,
-        /// It may work later.
+        /// Whether a retry may succeed.
         may_pass: bool,
     },
 }
 
 impl StoreError {
-    /// Waiting may help, without anything that a person must do to Ostler.
+    /// Whether a retry may succeed without reconfiguring or restarting Ostler.
     pub fn may_pass(&self) -> bool {
         matches!(self, Self::Full { .. } | Self::Busy { .. } | Self::Cluster { may_pass: true, .. })
     }
 
-    /// Its stable code.
+    /// The stable error code.
     pub fn code(&self) -> &'static str {
         match self {
             Self::Open { .. } => "OSTLER-S001",
@@ -133,28 +133,28 @@ impl StoreError {
     }
 }
 
-/// Why a commit was not taken.
+/// Why a commit failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CommitError {
-    /// `OSTLER-S010` The records changed since they were read: throw the plan away and observe again.
+    /// The records have changed since they were read. The caller must discard its plan and observe again.
     #[error("the records have changed since they were read; they are now at version {found} [OSTLER-S010]")]
     Stale {
-        /// The version that the store is at.
+        /// The current version of the workload's records.
         found: u64,
     },
-    /// `OSTLER-S011` Another one is in charge now: stop.
+    /// The caller is no longer the leader, and must stop.
     #[error("another Ostler has taken over this store: its term is {current} [OSTLER-S011]")]
     TermLost {
-        /// The newest term.
+        /// The store's current term.
         current: Term,
     },
-    /// The store itself failed.
+    /// The underlying storage failed. The commit may have been written anyway.
     #[error(transparent)]
     Failed(#[from] StoreError),
 }
 
 impl CommitError {
-    /// Its stable code.
+    /// The stable error code.
     pub fn code(&self) -> &'static str {
         match self {
             Self::Stale { .. } => "OSTLER-S010",
@@ -164,34 +164,34 @@ impl CommitError {
     }
 }
 
-/// Why one is not, or no longer, the writer.
+/// Why leadership could not be acquired, renewed or released.
 #[derive(Debug, thiserror::Error)]
 pub enum LeaderError {
-    /// `OSTLER-S012` A second Ostler on the same store.
+    /// Another Ostler process is the leader.
     #[error(
         "this store is in use by {holder}. Stop that Ostler first, or give this one another `store.path` [OSTLER-S012]"
     )]
     HeldBy {
-        /// Who.
+        /// The leader's name.
         holder: String,
-        /// Its lease; one that has run out is still held if its process lives.
+        /// When the lease expires. A live leader on the same host keeps the store even after that.
         until: Timestamp,
-        /// It is on another host, and whether it lives is not known until then.
+        /// Whether the leader is on another host, where only the expiry of its lease shows that it has died.
         elsewhere: bool,
     },
-    /// `OSTLER-S011` Another one is in charge now: stop.
+    /// The caller is no longer the leader, and must stop.
     #[error("another Ostler has taken over this store: its term is {current} [OSTLER-S011]")]
     TermLost {
-        /// The newest term.
+        /// The store's current term.
         current: Term,
     },
-    /// The store itself failed.
+    /// The underlying storage failed.
     #[error(transparent)]
     Failed(#[from] StoreError),
 }
 
 impl LeaderError {
-    /// Its stable code.
+    /// The stable error code.
     pub fn code(&self) -> &'static str {
         match self {
             Self::HeldBy { .. } => "OSTLER-S012",

@@ -1,17 +1,32 @@
-//! The lease of a leader on another host, whose clock may be wrong.
+//! Decides when the lease of a leader on another host expires, without trusting that host's clock.
 
 use ostler_model::{Millis, Timestamp};
 
-/// What was seen of it: when it ends by that host's clock, and since when it has been so by ours.
+/// Tracks the renewals of a lease that a process on another host holds.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct ForeignLease(Option<(Timestamp, Timestamp)>);
+pub struct ForeignLease {
+    last_renewal: Option<Renewal>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Renewal {
+    /// The expiry time that the holder wrote, by the holder's clock.
+    until: Timestamp,
+    /// When this process first read that expiry time, by the local clock.
+    observed_at: Timestamp,
+}
 
 impl ForeignLease {
-    /// When it ends by our clock. Theirs may be wrong by days, so a lease that has not been renewed for its whole
-    /// length (`ttl`) has ended, whatever it says.
+    /// Records the lease's stored expiry time `until`, and returns when the lease expires by the local clock.
+    ///
+    /// The holder's clock may be off by days. A lease that has not been renewed for a whole `ttl` has therefore
+    /// expired, even if `until` is still in the future.
     pub fn ends(&mut self, until: Timestamp, ttl: Millis, now: Timestamp) -> Timestamp {
-        let known = self.0.filter(|(seen, _)| *seen == until);
-        let (_, since) = *self.0.insert(known.unwrap_or((until, now)));
-        until.min(since + ttl)
+        let renewal = match self.last_renewal {
+            Some(renewal) if renewal.until == until => renewal,
+            _ => Renewal { until, observed_at: now },
+        };
+        self.last_renewal = Some(renewal);
+        until.min(renewal.observed_at + ttl)
     }
 }

@@ -1,4 +1,4 @@
-//! A store in memory, for simulations: the same contract, nothing on disk.
+//! [`MemoryStore`], an implementation of [`Store`] that keeps everything in memory, for simulations and tests.
 
 use crate::contents::Contents;
 use crate::contract::{Commit, JournalQuery, JournalRecord, Records, Store, Term};
@@ -8,25 +8,31 @@ use ostler_model::{Millis, Timestamp, WorkloadId};
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 
-/// A handle on a store in memory. [`another`](Self::another) gives a second handle on the same store, as a second
-/// process on the same file would have; to drop a handle is to kill its process.
+/// A handle on an in-memory store. Each handle plays the role of one process: [`new_handle`](Self::new_handle) opens
+/// the same store again, and dropping a handle simulates a crash.
 #[derive(Debug)]
 pub struct MemoryStore {
     shared: Arc<Mutex<Shared>>,
+    /// The id of this handle, unique within the store.
     handle: u64,
 }
 
+/// The state that all handles on one store share.
 #[derive(Debug)]
 struct Shared {
     contents: Contents,
+    /// The number of journal entries to retain.
     journal_entries: u32,
+    /// The id of the next handle.
     next_handle: u64,
+    /// The term of the current or most recent leader.
     term: Term,
     leader: Option<Leader>,
 }
 
 #[derive(Debug)]
 struct Leader {
+    /// The handle that acquired the store.
     handle: u64,
     holder: String,
     until: Timestamp,
@@ -34,7 +40,7 @@ struct Leader {
 }
 
 impl MemoryStore {
-    /// An empty store that keeps the newest `journal_entries` entries.
+    /// An empty store whose journal retains the newest `journal_entries` entries.
     pub fn new(journal_entries: u32) -> Self {
         let shared = Shared {
             contents: Contents::default(),
@@ -46,7 +52,7 @@ impl MemoryStore {
         Self { shared: Arc::new(Mutex::new(shared)), handle: 0 }
     }
 
-    /// A second handle on the same store.
+    /// Opens another handle on the same store.
     pub fn another(&self) -> Self {
         let mut shared = self.lock();
         let handle = shared.next_handle;
@@ -54,7 +60,7 @@ impl MemoryStore {
         Self { shared: self.shared.clone(), handle }
     }
 
-    /// A panic of another holder leaves whole commits behind, since nothing in between can panic.
+    /// Locks the shared state. It needs no poisoning, because nothing can panic in the middle of a commit.
     fn lock(&self) -> MutexGuard<'_, Shared> {
         self.shared.lock()
     }
@@ -68,6 +74,7 @@ impl Default for MemoryStore {
 
 impl Drop for MemoryStore {
     fn drop(&mut self) {
+        // Give up leadership, just as the exit of a process releases the file lock of the SQLite store.
         let handle = self.handle;
         self.lock().leader.take_if(|leader| leader.handle == handle);
     }
@@ -99,7 +106,9 @@ impl Store for MemoryStore {
 
     fn acquire(&mut self, holder: &str, now: Timestamp, ttl: Millis) -> Result<Term, LeaderError> {
         let mut shared = self.lock();
-        if let Some(leader) = shared.leader.as_ref().filter(|leader| leader.handle != self.handle) {
+        if let Some(leader) = &shared.leader
+            && leader.handle != self.handle
+        {
             return Err(LeaderError::HeldBy {
                 holder: leader.holder.clone(),
                 until: leader.until,
@@ -115,16 +124,23 @@ impl Store for MemoryStore {
     fn renew(&mut self, term: Term, now: Timestamp) -> Result<(), LeaderError> {
         let mut shared = self.lock();
         let current = shared.term;
-        let leader = shared.leader.as_mut().filter(|_| term == current);
-        let leader = leader.ok_or(LeaderError::TermLost { current })?;
-        leader.until = now + leader.ttl;
-        Ok(())
+        match &mut shared.leader {
+            Some(leader) if term == current => {
+                leader.until = now + leader.ttl;
+                Ok(())
+            }
+            _ => Err(LeaderError::TermLost { current }),
+        }
     }
 
     fn release(&mut self, term: Term) -> Result<(), LeaderError> {
         let mut shared = self.lock();
         let current = shared.term;
-        shared.leader.take_if(|_| term == current).map(drop).ok_or(LeaderError::TermLost { current })
+        if shared.leader.is_none() || term != current {
+            return Err(LeaderError::TermLost { current });
+        }
+        shared.leader = None;
+        Ok(())
     }
 
     fn journal(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, StoreError> {

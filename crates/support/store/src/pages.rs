@@ -1,39 +1,39 @@
-//! A few numbered pages of bytes beside the store, for the archive of disruptions and costs. No decision depends on them.
+//! Storage for the archive of disruptions and costs: a few numbered blobs, called pages, next to the store.
+//! No scaling decision depends on the archive.
 
 use crate::error::StoreError;
-use crate::sqlite::explain;
+use crate::sqlite::store_error;
 use rusqlite::{Connection, OptionalExtension, params};
 use std::fmt::Debug;
 use std::path::PathBuf;
 
-/// Only the leader writes them. Calls block.
+/// Reads and writes numbered blobs. Only the leader may write. All methods block on IO.
 pub trait Pages: Send + Debug {
-    /// A page that was never written is empty.
+    /// Reads a page. A page that was never written is empty.
     ///
     /// # Errors
-    /// If it cannot be read.
+    /// If the page cannot be read.
     fn read(&mut self, number: usize) -> Result<Vec<u8>, StoreError>;
 
-    /// Replaces a page as a whole.
+    /// Replaces a page atomically.
     ///
     /// # Errors
-    /// If it may not have been written.
+    /// If the write failed, or its outcome is unknown.
     fn write(&mut self, number: usize, content: &[u8]) -> Result<(), StoreError>;
 }
 
-/// Pages in the SQLite file at this path, which is created by the first write.
+/// Stores pages in the SQLite file at the given path. The first write creates the file.
 #[derive(Debug)]
 pub struct FilePages(pub PathBuf);
 
 impl FilePages {
-    fn with<T>(&self, work: impl FnOnce(&Connection) -> rusqlite::Result<T>) -> Result<T, StoreError> {
-        let done = Connection::open(&self.0).and_then(|connection| {
-            let table =
-                "CREATE TABLE IF NOT EXISTS page (number INTEGER PRIMARY KEY, content BLOB NOT NULL) STRICT";
-            connection.execute_batch(table)?;
-            work(&connection)
-        });
-        done.map_err(|error| explain(&self.0, error))
+    /// Opens the file, and creates the table if it is missing.
+    fn connect(&self) -> Result<Connection, StoreError> {
+        let connection = Connection::open(&self.0).map_err(|error| store_error(&self.0, error))?;
+        let table =
+            "CREATE TABLE IF NOT EXISTS page (number INTEGER PRIMARY KEY, content BLOB NOT NULL) STRICT";
+        connection.execute_batch(table).map_err(|error| store_error(&self.0, error))?;
+        Ok(connection)
     }
 }
 
@@ -43,13 +43,15 @@ impl Pages for FilePages {
             return Ok(Vec::new());
         }
         let select = "SELECT content FROM page WHERE number = ?1";
-        let content =
-            self.with(|file| file.query_row(select, [number as i64], |row| row.get(0)).optional())?;
-        Ok(content.unwrap_or_default())
+        let content = self.connect()?.query_row(select, [number as i64], |row| row.get(0)).optional();
+        Ok(content.map_err(|error| store_error(&self.0, error))?.unwrap_or_default())
     }
 
     fn write(&mut self, number: usize, content: &[u8]) -> Result<(), StoreError> {
         let insert = "INSERT OR REPLACE INTO page VALUES (?1, ?2)";
-        self.with(|file| file.execute(insert, params![number as i64, content])).map(drop)
+        self.connect()?
+            .execute(insert, params![number as i64, content])
+            .map_err(|error| store_error(&self.0, error))?;
+        Ok(())
     }
 }

@@ -1,8 +1,8 @@
-//! Disruptions and daily costs, in a few pages of bounded size beside the store.
+//! The archive of disruptions and daily costs, encoded as a few blobs of bounded size, called pages.
 //!
-//! Page 0 is the *head*, with all that still changes. Disruptions that are over move to the other pages, which form a ring:
-//! when the last one is full, the oldest is emptied. Every page is gzip. The head is one JSON document, and the others have a
-//! disruption on each line.
+//! Page 0 is the *head*, which holds all data that can still change. Finished disruptions move in batches to the other
+//! pages, which form a ring buffer: when the newest page is full, the oldest one is cleared and reused. All pages are
+//! gzipped. The head is one JSON document, and the other pages have one disruption per line.
 
 use crate::{Day, Disruption, WireError};
 use flate2::Compression;
@@ -14,176 +14,203 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::sync::Arc;
 
-/// The head and the ring.
-pub const PAGES: usize = 1 + RING;
-/// How far back the archive reaches while it has room.
+/// The number of pages, including the head.
+pub const PAGES: usize = 1 + RING_PAGES;
+/// How long disruptions are retained, unless the ring fills up sooner.
 pub const KEPT: Millis = Millis::secs(30 * 24 * 3600);
-/// A ConfigMap may have 1 MiB.
+/// The maximum size of a page. A page must fit in a ConfigMap, which is limited to 1 MiB.
 pub const PAGE_BYTES_MAX: usize = 900 * 1024;
 
 const FORMAT: u32 = 1;
-const RING: usize = 4;
-/// Nodes and pods that move to the ring together. Larger batches compress better, but make each write of the head longer.
-const BATCH: usize = 1000;
+/// The number of pages in the ring buffer.
+const RING_PAGES: usize = 4;
+/// The number of nodes and pods that must accumulate before they move to the ring. Larger batches compress better, but
+/// make every write of the head larger.
+const BATCH_SIZE: usize = 1000;
+/// The maximum size of a decompressed page.
 const UNPACKED_BYTES_MAX: u64 = 64 << 20;
-const WHAT: &str = "the archive of disruptions and costs";
+/// What error messages call the archive.
+const DESCRIPTION: &str = "the archive of disruptions and costs";
 
-/// All pages. A clone shares those of the ring.
+/// The decoded head, and the compressed pages of the ring. Clones share the pages of the ring.
 #[derive(Debug, Clone)]
 pub struct Archive {
-    /// Page 0.
+    /// The contents of page 0.
     pub head: Head,
-    ring: [Arc<[u8]>; RING],
+    ring: [Arc<[u8]>; RING_PAGES],
 }
 
-/// What still changes.
+/// The part of the archive that can still change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
     format: u32,
-    /// No disruption after this time is missing.
+    /// The archive has every disruption that began after this time.
     pub since: Timestamp,
-    /// The page of the ring that is being filled.
+    /// The index in the ring of the page that is being filled.
     newest_page: usize,
-    /// Oldest first.
+    /// The disruptions that have not moved to the ring yet, oldest first.
     pub recent: Vec<Disruption>,
-    /// Oldest first.
+    /// The daily totals of each pool, oldest first.
     pub days: Vec<Day>,
-    /// What each workload cost when it was last counted.
+    /// The hourly cost of each workload when the daily totals were last updated.
     pub rates: BTreeMap<WorkloadId, Rates>,
 }
 
-/// The prices with which a new leader counts the time in which nobody led.
+/// The last known hourly cost of a workload. A new leader uses it to account for the time without a leader.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Rates {
-    /// The days have the cost up to this time.
+    /// [`Head::days`] includes the workload's cost up to this time.
     pub counted_until: Timestamp,
-    /// What the machines of each pool cost in an hour.
+    /// The total hourly price of the machines in each pool.
     pub pools: BTreeMap<String, Price>,
 }
 
-/// A page that has changed: its number and its content.
+/// The number and new content of a page that must be written.
 pub type Page = (usize, Arc<[u8]>);
 
 impl Archive {
-    /// An empty one that begins now.
+    /// An empty archive that starts at `now`.
     pub fn new(now: Timestamp) -> Self {
-        let (recent, days, rates) = Default::default();
         Self {
-            head: Head { format: FORMAT, since: now, newest_page: 0, recent, days, rates },
+            head: Head {
+                format: FORMAT,
+                since: now,
+                newest_page: 0,
+                recent: Vec::new(),
+                days: Vec::new(),
+                rates: BTreeMap::new(),
+            },
             ring: Default::default(),
         }
     }
 
-    /// Reads stored pages, of which missing ones are empty.
+    /// Decodes stored pages. Pass an empty page for each one that does not exist.
     ///
     /// # Errors
-    /// The head is damaged, or of a newer format.
+    /// If the head is damaged, or has another format.
     pub fn from_pages([head, ring @ ..]: [Vec<u8>; PAGES], now: Timestamp) -> Result<Self, WireError> {
         if head.is_empty() {
             return Ok(Self::new(now));
         }
 
         let unreadable =
-            |error: serde_json::Error| WireError::Unreadable { what: WHAT, reason: error.to_string() };
-        let head: serde_json::Value = serde_json::from_reader(unpacked(&head)).map_err(unreadable)?;
+            |error: serde_json::Error| WireError::Unreadable { what: DESCRIPTION, reason: error.to_string() };
+        let head: serde_json::Value = serde_json::from_reader(decompress(&head)).map_err(unreadable)?;
         let found = u32::deserialize(&head["format"]).map_err(unreadable)?;
         if found != FORMAT {
-            return Err(WireError::OtherFormat { what: WHAT, found, known: FORMAT });
+            return Err(WireError::OtherFormat { what: DESCRIPTION, found, known: FORMAT });
         }
         let mut head = Head::deserialize(head).map_err(unreadable)?;
-        head.newest_page %= RING;
+        head.newest_page %= RING_PAGES;
         Ok(Self { head, ring: ring.map(Arc::from) })
     }
 
-    /// Page 0.
+    /// Encodes the head, to be stored as page 0.
     pub fn packed_head(&self) -> Vec<u8> {
         pack([&self.head])
     }
 
-    /// Moves the disruptions that are over to the ring, if there are enough of them. With `all`, it moves every one.
-    /// Returns the pages that have changed, which must be stored before the head.
-    pub fn seal(&mut self, all: bool) -> Vec<Page> {
-        let moves = |one: &Disruption| all || !one.is_open();
-        let size: usize = self.head.recent.iter().filter(|one| moves(one)).map(Disruption::size).sum();
-        if size < BATCH && !all {
+    /// Moves finished disruptions from the head to the ring, if they fill a batch. With `move_all`, moves every
+    /// disruption, even unfinished ones. Returns the changed pages, which must be stored before the head.
+    pub fn seal(&mut self, move_all: bool) -> Vec<Page> {
+        let should_move = |disruption: &Disruption| move_all || !disruption.is_open();
+        let total_size: usize =
+            self.head.recent.iter().filter(|disruption| should_move(disruption)).map(Disruption::size).sum();
+        if total_size < BATCH_SIZE && !move_all {
             return Vec::new();
         }
 
-        let mut moving =
-            self.head.recent.extract_if(.., |one| moves(one)).collect::<Vec<_>>().into_iter().peekable();
-        let mut changed = BTreeSet::new();
+        let moving: Vec<_> = self.head.recent.extract_if(.., |disruption| should_move(disruption)).collect();
+        let mut moving = moving.into_iter().peekable();
+        let mut changed_pages = BTreeSet::new();
         while moving.peek().is_some() {
-            let (mut batch, mut size) = (Vec::new(), 0);
-            while let Some(one) = moving.next_if(|_| size < 2 * BATCH) {
-                size += one.size();
-                batch.push(one);
+            // Limit the size of a batch, because it must fit in one page.
+            let mut batch = Vec::new();
+            let mut batch_size = 0;
+            while batch_size < 2 * BATCH_SIZE
+                && let Some(disruption) = moving.next()
+            {
+                batch_size += disruption.size();
+                batch.push(disruption);
             }
-            self.append(&packed_to_fit(batch));
-            changed.insert(self.head.newest_page);
+            self.append(&pack_to_fit(batch));
+            changed_pages.insert(self.head.newest_page);
         }
-        changed.into_iter().map(|n| (1 + n, self.ring[n].clone())).collect()
+        changed_pages.into_iter().map(|index| (1 + index, self.ring[index].clone())).collect()
     }
 
+    /// Appends a compressed batch to the newest page of the ring, or overwrites the oldest page if it does not fit.
     fn append(&mut self, packed: &[u8]) {
         let Self { head, ring } = self;
         if ring[head.newest_page].len() + packed.len() > PAGE_BYTES_MAX {
-            head.newest_page = (head.newest_page + 1) % RING;
-            let dropped = std::mem::take(&mut ring[head.newest_page]);
-            head.since = in_page(&dropped, "").map(|one| one.began_at).fold(head.since, Ord::max);
+            head.newest_page = (head.newest_page + 1) % RING_PAGES;
+            let dropped_page = std::mem::take(&mut ring[head.newest_page]);
+            for dropped in search_page(&dropped_page, "") {
+                head.since = head.since.max(dropped.began_at);
+            }
         }
         ring[head.newest_page] = [&ring[head.newest_page], packed].concat().into();
     }
 
-    /// The time from which on all disruptions are known.
+    /// The time since which the archive has every disruption.
     pub fn reach(&self, now: Timestamp) -> Timestamp {
         self.head.since.max(now - KEPT)
     }
 
-    /// The disruptions whose JSON has this text, roughly newest first. Pages are unpacked only when they are reached.
+    /// The disruptions whose JSON contains `text`, roughly newest first. Pages are decompressed lazily.
     pub fn containing<'a>(&'a self, text: &'a str, now: Timestamp) -> impl Iterator<Item = Disruption> + 'a {
-        let has_text =
-            move |one: &&Disruption| serde_json::to_string(one).is_ok_and(|json| json.contains(text));
+        let has_text = move |disruption: &&Disruption| {
+            serde_json::to_string(disruption).is_ok_and(|json| json.contains(text))
+        };
         let recent = self.head.recent.iter().rev().filter(has_text).cloned();
-        let pages = (0..RING).map(|age| &self.ring[(self.head.newest_page + RING - age) % RING]);
+        let pages =
+            (0..RING_PAGES).map(|age| &self.ring[(self.head.newest_page + RING_PAGES - age) % RING_PAGES]);
+        let all = recent.chain(pages.flat_map(move |page| search_page(page, text)));
 
-        // A crash between the writes of a page and of the head leaves a disruption in both.
+        // Skip duplicates: a crash between the writes of a page and of the head leaves a disruption in both.
         let mut seen = BTreeSet::new();
-        let all = recent.chain(pages.flat_map(move |page| in_page(page, text)));
-        all.filter(move |one| one.began_at >= now - KEPT && seen.insert(one.key()))
+        all.filter(move |disruption| disruption.began_at >= now - KEPT && seen.insert(disruption.key()))
     }
 }
 
-/// Newest first. A damaged page is read as far as it is whole.
-fn in_page(page: &[u8], text: &str) -> impl Iterator<Item = Disruption> + use<> {
+/// The disruptions in a page whose JSON contains `text`, newest first. A damaged page is read up to the damage.
+fn search_page(page: &[u8], text: &str) -> impl Iterator<Item = Disruption> + use<> {
     let lines: Vec<String> =
-        unpacked(page).lines().map_while(Result::ok).filter(|line| line.contains(text)).collect();
+        decompress(page).lines().map_while(Result::ok).filter(|line| line.contains(text)).collect();
     lines.into_iter().rev().filter_map(|line| serde_json::from_str(&line).ok())
 }
 
-/// A disruption with more pods than fit in a page keeps only some of each node's.
-fn packed_to_fit(mut batch: Vec<Disruption>) -> Vec<u8> {
+/// Compresses a batch. While the result exceeds a page, drops half the pods of each node of the largest disruption.
+fn pack_to_fit(mut batch: Vec<Disruption>) -> Vec<u8> {
     loop {
         let packed = pack(&batch);
-        let largest = batch.iter_mut().max_by_key(|one| one.size());
-        let Some(largest) =
-            largest.filter(|one| packed.len() > PAGE_BYTES_MAX && one.size() > one.nodes.len())
-        else {
+        if packed.len() <= PAGE_BYTES_MAX {
+            return packed;
+        }
+        let Some(largest) = batch.iter_mut().max_by_key(|disruption| disruption.size()) else {
             return packed;
         };
-        largest.nodes.iter_mut().for_each(|node| node.pods.truncate(node.pods.len() / 2));
+        let has_pods = largest.size() > largest.nodes.len();
+        if !has_pods {
+            return packed;
+        }
+        for node in &mut largest.nodes {
+            node.pods.truncate(node.pods.len() / 2);
+        }
     }
 }
 
+/// Encodes `values` as gzipped JSON lines.
 fn pack<T: Serialize>(values: impl IntoIterator<Item = T>) -> Vec<u8> {
     let mut packed = GzEncoder::new(Vec::new(), Compression::default());
     for value in values {
-        // Neither fails: the keys are texts, and there is always room in memory.
+        // Neither write can fail: all keys are strings, and the output is a `Vec`.
         let _ = packed.write_all(&serde_json::to_vec(&value).unwrap_or_default());
         let _ = packed.write_all(b"\n");
     }
     packed.finish().unwrap_or_default()
 }
 
-fn unpacked(packed: &[u8]) -> impl BufRead {
+fn decompress(packed: &[u8]) -> impl BufRead {
     BufReader::new(MultiGzDecoder::new(packed).take(UNPACKED_BYTES_MAX))
 }

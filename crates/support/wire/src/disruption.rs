@@ -1,4 +1,4 @@
-//! The record of one disruption of a Kubernetes cluster.
+//! The archived record of a disruption: Kubernetes nodes that Ostler drained together, and the pods that it evicted.
 
 use ostler_model::{EndCause, InstanceId, NodeId, OfferingId, Price, Timestamp, WorkloadId};
 use serde::{Deserialize, Serialize};
@@ -6,52 +6,52 @@ use serde::{Deserialize, Serialize};
 /// Nodes that Ostler drained for one reason, with their pods and what replaced them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Disruption {
-    /// The name that the cluster has in the configuration.
+    /// The cluster's name in the configuration.
     pub workload: WorkloadId,
     /// When the first drain began.
     pub began_at: Timestamp,
     /// Why the nodes were drained.
     pub reason: EndCause,
-    /// The first one was drained first.
+    /// The affected nodes, beginning with the one that was drained first.
     pub nodes: Vec<DisruptedNode>,
-    /// The machines that were launched for their pods.
+    /// The machines that were launched for the evicted pods.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replacements: Vec<Replacement>,
-    /// How much less an hour was expected to cost, in millionths. Only if saving was the motive, and the prices are known.
+    /// The expected hourly saving. Set only if the disruption was meant to save money, and the prices are known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub saving: Option<Price>,
 }
 
-/// A node of a disruption.
+/// One of the nodes that a disruption drains.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DisruptedNode {
-    /// Its name in Kubernetes.
+    /// The node's name in Kubernetes.
     pub name: NodeId,
-    /// The id of its machine's record.
+    /// The id of the node's instance record.
     pub instance: InstanceId,
-    /// Its pool, or `POOL/OFFERING`.
+    /// The node's offering, as `POOL` or `POOL/OFFERING`.
     pub offering: OfferingId,
-    /// What came of it.
+    /// The progress or result of the node's removal.
     pub outcome: NodeOutcome,
-    /// When its drain began.
+    /// When the node's drain began, if it has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drained_at: Option<Timestamp>,
-    /// The pods that had to leave it.
+    /// The pods that had to leave the node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pods: Vec<DisruptedPod>,
 }
 
-/// How far the removal of a node has come.
+/// The progress or result of a node's removal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeOutcome {
-    /// Other nodes of the disruption are drained before it.
+    /// The node waits until other nodes of the disruption have been drained.
     Waiting,
-    /// Its pods are being evicted.
+    /// The node's pods are being evicted.
     Draining,
-    /// It is gone.
+    /// The node has been removed.
     Removed,
-    /// Its drain was cancelled, or never began.
+    /// The node's drain was cancelled, or never began.
     Kept,
 }
 
@@ -60,10 +60,11 @@ pub enum NodeOutcome {
 pub struct DisruptedPod {
     /// `NAMESPACE/NAME`.
     pub name: String,
-    /// Its controller, as `KIND/NAME`.
+    /// The pod's controller, as `KIND/NAME`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// When the API server accepted its eviction. A pod may also leave by itself, and a crash may lose this time.
+    /// When the API server accepted the eviction. `None` if the pod has not been evicted, left by itself, or Ostler
+    /// crashed before it recorded the time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evicted_at: Option<Timestamp>,
 }
@@ -71,27 +72,27 @@ pub struct DisruptedPod {
 /// A machine that was launched for the pods of a disruption.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replacement {
-    /// The id of its record.
+    /// The id of the machine's instance record.
     pub instance: InstanceId,
-    /// Its pool, or `POOL/OFFERING`.
+    /// The machine's offering, as `POOL` or `POOL/OFFERING`.
     pub offering: OfferingId,
-    /// Its name in Kubernetes, once it has joined.
+    /// The name of the machine's Kubernetes node, once it has joined.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<NodeId>,
 }
 
 impl Disruption {
-    /// Whether it can still change.
+    /// Whether the disruption is still in progress.
     pub fn is_open(&self) -> bool {
         self.nodes.iter().any(|node| matches!(node.outcome, NodeOutcome::Waiting | NodeOutcome::Draining))
     }
 
-    /// The number of its nodes and pods.
+    /// The total number of nodes and pods, as an estimate of the space that the record takes.
     pub fn size(&self) -> usize {
         self.nodes.iter().map(|node| 1 + node.pods.len()).sum()
     }
 
-    /// Tells it from all others.
+    /// A unique key: the start time, and the instance of the first node.
     pub fn key(&self) -> (Timestamp, Option<InstanceId>) {
         (self.began_at, self.nodes.first().map(|node| node.instance.clone()))
     }

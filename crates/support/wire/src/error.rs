@@ -1,26 +1,26 @@
-//! What is wrong with a text that should be one of our formats.
+//! The error for stored data that cannot be decoded.
 
-/// A text that cannot be read.
+/// Why a record, recording or archive cannot be decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum WireError {
-    /// Not JSON, or not of the shape that the format has.
+    /// The data is not valid JSON, or does not match the format's schema.
     #[error("{what} cannot be read: {reason}. Was it written by Ostler, and is it complete? [OSTLER-W001]")]
     Unreadable {
-        /// Which text.
+        /// What was being read, such as "the recording".
         what: &'static str,
-        /// What the reader says.
+        /// The decoder's error message.
         reason: String,
     },
-    /// A format of another version.
+    /// The data has a format number that this version does not support.
     #[error(
         "{what} has format {found}, this Ostler reads format {known}. Use the Ostler that wrote it [OSTLER-W002]"
     )]
     OtherFormat {
-        /// Which text.
+        /// What was being read, such as "the recording".
         what: &'static str,
-        /// Its format.
+        /// The format number in the data.
         found: u32,
-        /// Ours.
+        /// The format number that this version writes.
         known: u32,
     },
 }

@@ -1,4 +1,6 @@
-//! Records as they are stored: JSON with the number of the format in front.
+//! The stored form of instance records and of the planner's state: JSON with an additional `format` field.
+//!
+//! Reading also upgrades the field layouts of earlier releases, which share the same format number.
 
 use crate::error::WireError;
 use ostler_lifecycle::Instance;
@@ -8,9 +10,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-/// The format of stored records, memories and recordings.
+/// The format number of instance records, the planner's state, and recorded passes.
 pub(crate) const FORMAT: u32 = 1;
 
+/// Adds the format number to the fields of `body`.
 #[derive(Serialize)]
 struct Envelope<T> {
     format: u32,
@@ -18,26 +21,27 @@ struct Envelope<T> {
     body: T,
 }
 
-/// One record as text.
+/// Serializes an instance record for the store.
 pub fn record_to_text(instance: &Instance) -> String {
     to_text(instance)
 }
 
-/// One record from its text.
+/// Parses a stored instance record.
 ///
 /// # Errors
-/// [`WireError`] if it is of another format or damaged. Only this record is lost by it: its machine is found
-/// again in the provider's listing.
+/// If the text is damaged or has another format. Only this record is lost, and its machine is rediscovered in the
+/// provider's listing.
 pub fn record_from_text(text: &str) -> Result<Instance, WireError> {
     from_text("the record", text)
 }
 
-/// The planner's memory as text.
+/// Serializes the planner's state for the store.
 pub fn memory_to_text(memory: &Memory) -> String {
     if memory.polars.target.is_none() {
         return to_text(memory);
     }
-    // Someone may go back to a release that refuses a request under both of its names.
+    // A Polars request is serialized both as `request` and under its old name `wish`. Store only one of them, because
+    // some earlier releases reject both together, and a downgrade must work.
     let mut fields = serde_json::to_value(memory).expect("our words have text keys only");
     if let Some(target) = fields["target"].as_object_mut() {
         target.remove("wish");
@@ -45,26 +49,26 @@ pub fn memory_to_text(memory: &Memory) -> String {
     to_text(&fields)
 }
 
-/// The planner's memory from its text.
+/// Parses the planner's stored state.
 ///
 /// # Errors
-/// [`WireError`] if it is of another format or damaged.
+/// If the text is damaged or has another format.
 pub fn memory_from_text(text: &str) -> Result<Memory, WireError> {
     from_text("the planner's memory", text)
 }
 
-/// What a store holds of one workload.
+/// The decoded state of one workload, as returned by [`restore`].
 #[derive(Debug)]
 pub struct Restored {
-    /// The records that can be read.
+    /// The instance records that could be decoded.
     pub instances: Vec<Instance>,
-    /// The stored memory, or a new one.
+    /// The planner's stored state, or a fresh one if it is missing or damaged.
     pub memory: Memory,
-    /// What was left out, with the id of the record. The memory has none.
+    /// The decoding errors, each with the id of its record, or with `None` for the planner's state.
     pub unreadable: Vec<(Option<InstanceId>, WireError)>,
 }
 
-/// Reads the records and the memory of a workload. A memory that is missing or cannot be read begins anew with `seed`.
+/// Decodes the stored state of a workload, skipping damaged records. `seed` is used if the planner has to start afresh.
 pub fn restore(records: &[(InstanceId, String)], memory: Option<&str>, seed: u64) -> Restored {
     let mut restored = Restored {
         instances: Vec::new(),
@@ -80,6 +84,7 @@ pub fn restore(records: &[(InstanceId, String)], memory: Option<&str>, seed: u64
     for (id, text) in records {
         match record_from_text(text) {
             Ok(instance) => {
+                // If the planner's state was lost, new instances must still not reuse a serial number.
                 restored.memory.serial = restored.memory.serial.max(instance.serial());
                 restored.instances.push(instance);
             }
@@ -93,9 +98,9 @@ fn to_text<T: Serialize>(body: &T) -> String {
     serde_json::to_string(&Envelope { format: FORMAT, body }).expect("our words have text keys only")
 }
 
-/// Reads `T` from JSON that says it has this format.
+/// Checks the format number of `text`, upgrades old field layouts, and parses it. `what` names the data in errors.
 pub(crate) fn from_text<T: DeserializeOwned>(what: &'static str, text: &str) -> Result<T, WireError> {
-    let unreadable = |e: serde_json::Error| WireError::Unreadable { what, reason: e.to_string() };
+    let unreadable = |error: serde_json::Error| WireError::Unreadable { what, reason: error.to_string() };
     let mut value: Value = serde_json::from_str(text).map_err(unreadable)?;
     match value.get("format").and_then(Value::as_u64) {
         Some(format) if format == u64::from(FORMAT) => {
@@ -110,45 +115,56 @@ pub(crate) fn from_text<T: DeserializeOwned>(what: &'static str, text: &str) -> 
     }
 }
 
-/// Brings what earlier releases wrote into today's form.
+/// Recursively rewrites JSON from earlier releases to the current layout.
+///
+/// Every step is tried on every object, so each must recognize its own kind of object by the fields.
 fn upgrade(value: &mut Value) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(upgrade),
-        Value::Object(map) => {
-            move_price(map);
-            name_kind(map);
-            move_known_pools(map);
-            mark_group_members(map);
-            map.values_mut().for_each(upgrade);
+        Value::Array(items) => {
+            for item in items {
+                upgrade(item);
+            }
+        }
+        Value::Object(object) => {
+            move_price(object);
+            add_workload_kind(object);
+            move_known_pools(object);
+            mark_group_members(object);
+            for field in object.values_mut() {
+                upgrade(field);
+            }
         }
         _ => {}
     }
 }
 
-/// The price of a Kubernetes pool was written into the pool's `node`.
-fn move_price(pool: &mut Map<String, Value>) {
-    // In a map of pools, `node` may be the name of a pool.
-    let node =
-        pool.get_mut("node").and_then(Value::as_object_mut).filter(|node| !node.contains_key("provider"));
-    let price = node.and_then(|node| node.remove("price"));
-    pool.extend(price.map(|price| ("price".to_owned(), price)));
+/// Moves the price of a Kubernetes offering from `node.price`, where release 0.1.0 stored it, to `price`.
+fn move_price(offering: &mut Map<String, Value>) {
+    let Some(Value::Object(node)) = offering.get_mut("node") else { return };
+    // With a `provider`, this is a pool that the user has named `node`, in a map of pools.
+    if node.contains_key("provider") {
+        return;
+    }
+    if let Some(price) = node.remove("price") {
+        offering.insert("price".to_owned(), price);
+    }
 }
 
-/// Only Kubernetes remembered its pools, in its own part of the memory.
+/// Moves `kube.pools` in the planner's state to `known_pools`, which all kinds of workload share.
 fn move_known_pools(memory: &mut Map<String, Value>) {
-    // A pool may be called `kube` too, but it has no neighbour that is a number.
+    // A user may name a pool `kube`, but only the planner's state has a numeric `serial` next to that key.
     if !memory.get("serial").is_some_and(Value::is_u64) {
         return;
     }
-    let pools = memory.get_mut("kube").and_then(Value::as_object_mut).and_then(|kube| kube.remove("pools"));
-    if let Some(pools) = pools {
+    let Some(Value::Object(kube)) = memory.get_mut("kube") else { return };
+    if let Some(pools) = kube.remove("pools") {
         memory.entry("known_pools").or_insert(pools);
     }
 }
 
-/// The kind of a workload was one of the values of its policy's `scoring`.
-fn name_kind(policy: &mut Map<String, Value>) {
-    // A label may be called `scoring` too, but its neighbours are text.
+/// Derives a policy's `kind` from `scoring`, where earlier releases encoded it, and flattens the `kube` settings.
+fn add_workload_kind(policy: &mut Map<String, Value>) {
+    // A user may name a label `scoring`, but only a policy has an object `timeouts` next to that key.
     if !policy.get("timeouts").is_some_and(Value::is_object) {
         return;
     }
@@ -164,15 +180,14 @@ fn name_kind(policy: &mut Map<String, Value>) {
     }
 }
 
-/// The snapshots of release 0.2.0 name the pools that need no proof of ownership, and not their machines.
+/// Sets `in_named_group` on the machines of `exclusive_pools`. Snapshots of release 0.2.0 list the pools that need no
+/// proof of ownership, whereas the current layout marks each machine.
 fn mark_group_members(snapshot: &mut Map<String, Value>) {
     let ownership = snapshot.get_mut("policy").and_then(|policy| policy.get_mut("ownership"));
-    let pools =
-        ownership.and_then(Value::as_object_mut).and_then(|ownership| ownership.remove("exclusive_pools"));
-    let (Some(Value::Array(pools)), Some(Value::Object(listings))) = (pools, snapshot.get_mut("listings"))
-    else {
-        return;
-    };
+    let Some(Value::Object(ownership)) = ownership else { return };
+    let Some(Value::Array(pools)) = ownership.remove("exclusive_pools") else { return };
+    let Some(Value::Object(listings)) = snapshot.get_mut("listings") else { return };
+
     let lists = listings.values_mut().filter_map(|listing| listing.pointer_mut("/result/Ok")?.as_array_mut());
     for machine in lists.flatten().filter_map(Value::as_object_mut) {
         if machine.get("pool").is_some_and(|pool| pools.contains(pool)) {
@@ -187,7 +202,7 @@ mod tests {
     use ostler_model::{LaunchCause, ScaleRequest, Target, Timestamp};
 
     #[test]
-    fn records_come_back_as_they_were() {
+    fn records_and_memory_round_trip() {
         let record = Instance::queued("i-1".into(), 1, "cpu".into(), LaunchCause::Gang, Timestamp(5));
         let text = record_to_text(&record);
         assert_eq!(record_from_text(&text).ok(), Some(record));

@@ -1,20 +1,19 @@
-//! A recorded pass: the snapshot and the plan that was made of it.
+//! The file format of a recorded planning pass, which lets `ostler plan` reproduce a decision offline.
 
 use crate::error::WireError;
 use crate::record::{FORMAT, from_text};
-use ostler_model::Offering;
 use ostler_planner::{Memory, Plan, Snapshot};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// One pass. `ostler plan` makes the same plan of it again, byte for byte.
+/// The input and output of one planning pass. `ostler plan` computes the same plan from the snapshot, byte for byte.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recording {
-    /// The number of the format.
+    /// The format number. See [`Recording::FORMAT`].
     pub format: u32,
-    /// What the plan was made of.
+    /// The planner's input.
     pub snapshot: Snapshot,
-    /// The plan; absent if planning failed.
+    /// The planner's output. `None` if planning failed.
     pub plan: Option<Plan>,
 }
 
@@ -22,40 +21,43 @@ impl Recording {
     /// The format that this version writes and reads.
     pub const FORMAT: u32 = FORMAT;
 
-    /// Records a pass.
+    /// A recording in the current format.
     pub fn new(snapshot: Snapshot, plan: Option<Plan>) -> Self {
         Self { format: Self::FORMAT, snapshot, plan }
     }
 
-    /// Bytes at the start of a text that tell whether it is a recording.
+    /// The number of leading bytes that [`Self::has_recording_prefix`] needs.
     pub const START_BYTES: u64 = 64;
 
-    /// Does a text begin as every recording does, of this format or another?
+    /// Whether `start` is the beginning of a recording, of any format number.
     pub fn begins(start: &[u8]) -> bool {
         let rest = start.strip_prefix(b"{\n  \"format\": ").unwrap_or_default();
         let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
         digits > 0 && rest[digits..].starts_with(b",\n  \"snapshot\": {")
     }
 
-    /// As text, for a file: JSON over several lines, one line break at the end.
+    /// Serializes the recording as indented JSON with a trailing newline.
     pub fn to_text(&self) -> String {
-        pretty(self)
+        to_pretty_json(self)
     }
 
-    /// From a file's text.
+    /// Parses the text of a recording.
     ///
     /// # Errors
-    /// [`WireError`] if it is of another format or damaged.
+    /// If the text is damaged or has another format.
     pub fn from_text(text: &str) -> Result<Self, WireError> {
         from_text("the recording", text)
     }
 
-    /// The plan alone as text, as `ostler plan --format json` prints it.
+    /// Serializes a plan as `ostler plan --format json` prints it.
     pub fn plan_text(plan: &Plan) -> String {
-        let has_node_field = |one: &Offering| one.node.is_some() || !one.pool.is_plain();
-        let is_kubernetes = |memory: &&Memory| memory.known_offerings.values().any(has_node_field);
-        let Some(memory) = plan.memory.as_ref().filter(is_kubernetes) else { return pretty(plan) };
-        // Earlier releases printed the known pools under `kube`, and the first one each price in the pool's `node`.
+        let Some(memory) = &plan.memory else { return to_pretty_json(plan) };
+        if !has_kubernetes_offerings(memory) {
+            return to_pretty_json(plan);
+        }
+
+        // Keep the output compatible with earlier releases, which printed the known offerings under `kube.pools`.
+        // The first release also printed each offering's price as `node.price`.
         let mut fields = serde_json::to_value(plan).expect("our words have text keys only");
         let mut pools = fields["memory"]["known_pools"].clone();
         for pool in pools.as_object_mut().into_iter().flat_map(Map::values_mut) {
@@ -66,11 +68,15 @@ impl Recording {
         }
         fields["memory"]["kube"] = serde_json::to_value(&memory.kube).expect("our words have text keys only");
         fields["memory"]["kube"]["pools"] = pools;
-        pretty(&fields)
+        to_pretty_json(&fields)
     }
 }
 
-fn pretty<T: Serialize>(value: &T) -> String {
+fn has_kubernetes_offerings(memory: &Memory) -> bool {
+    memory.known_offerings.values().any(|offering| offering.node.is_some() || !offering.pool.is_plain())
+}
+
+fn to_pretty_json<T: Serialize>(value: &T) -> String {
     let mut text = serde_json::to_string_pretty(value).expect("our words have text keys only");
     text.push('\n');
     text

@@ -1,6 +1,6 @@
-//! The status document: what the API serves and the command line prints.
+//! The status document, which the HTTP API serves and `ostler status` prints.
 
-use ostler_model::kube::{Cluster, Pod, PodSpec};
+use ostler_model::kube::{Cluster, Pod};
 use ostler_model::{
     Demand, Failure, InstanceId, Node, NodeId, OfferingId, ProviderId, Resources, SpecIx, Timestamp,
     WorkloadId,
@@ -9,10 +9,10 @@ use ostler_planner::Report;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Everything about a running Ostler that people ask for.
+/// The current state of a running Ostler, with all its workloads and providers.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Status {
-    /// The number of this document's format.
+    /// The document's format number. See [`Status::FORMAT`].
     pub format: u32,
     /// The version of Ostler.
     pub ostler: String,
@@ -20,18 +20,18 @@ pub struct Status {
     /// UTF-8, is written as `\xNN`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub configuration: Option<String>,
-    /// When it was started.
+    /// When the process started.
     pub started_at: Timestamp,
-    /// Now.
+    /// When this document was produced.
     pub at: Timestamp,
-    /// What needs attention beyond one workload or provider, as sentences.
+    /// Human-readable warnings that do not belong to a single workload or provider.
     #[serde(default)]
     pub notices: Vec<String>,
-    /// Its workloads, by name.
+    /// The workloads, sorted by name.
     pub workloads: Vec<WorkloadStatus>,
-    /// Its providers, by name.
+    /// The providers, sorted by name.
     pub providers: Vec<ProviderStatus>,
-    /// Cost and evictions of the last days, oldest first.
+    /// The cost and evictions of each pool on recent days, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub days: Vec<Day>,
 }
@@ -39,57 +39,57 @@ pub struct Status {
 /// What one pool cost on one day, and how many pods Ostler evicted from its nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Day {
-    /// The midnight in UTC with which it begins.
+    /// The start of the day, at midnight UTC.
     pub day: Timestamp,
-    /// The workload of the pool.
+    /// The workload that the pool belongs to.
     pub workload: WorkloadId,
-    /// The pool, with all of its offerings.
+    /// The pool's name. The totals include all of its offerings.
     pub pool: String,
-    /// In millionths, at the prices that Ostler knew.
+    /// The cost in millionths of the currency unit, at the prices that Ostler knew.
     pub cost: u64,
-    /// Evictions that the API server accepted.
+    /// The number of evictions that the API server accepted.
     pub evictions: u64,
 }
 
-/// One workload.
+/// The status of one workload: its latest observation, and the report of its latest plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkloadStatus {
-    /// Its name.
+    /// The workload's name in the configuration.
     pub workload: WorkloadId,
-    /// What kind of workload it is.
+    /// The workload's kind, such as `ray` or `kubernetes`.
     pub kind: String,
-    /// When the newest look at it began.
+    /// When the latest observation began. `None` before the first one.
     pub observed_at: Option<Timestamp>,
-    /// Why the newest look saw nothing.
+    /// Why the latest observation failed, if it did.
     pub failure: Option<Failure>,
-    /// Which life of the workload it is.
+    /// Identifies one incarnation of the workload. For Ray, this is the session name.
     pub session: String,
-    /// Its nodes at the newest look that saw them.
+    /// The nodes in the latest successful observation.
     pub nodes: Vec<NodeStatusLine>,
-    /// Where to find more about machines whose nodes have not joined.
+    /// For machines that have not joined yet, the provider's hint on where to learn more, such as a log file.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub details: BTreeMap<InstanceId, String>,
-    /// What it asked for at that look.
+    /// The demand in the latest successful observation.
     pub demand: Demand,
-    /// Its pods, if it is a Kubernetes cluster.
+    /// The pods of a Kubernetes cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pods: Vec<PodStatusLine>,
-    /// What its pods ask for; [`PodStatusLine::spec`] is a place in this list.
+    /// The distinct specs of the pods, indexed by [`PodStatusLine::spec`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pod_specs: Vec<PodSpecLine>,
-    /// The newest plan's picture.
+    /// The report of the latest plan. `None` before the first plan.
     pub report: Option<Report>,
 }
 
-/// A node with where a person finds more about its machine.
+/// A node in the status document.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeStatusLine {
     /// The node as the workload lists it.
     #[serde(flatten)]
     pub node: Node,
-    /// What the provider says about where to look, e.g. a log file.
+    /// The provider's hint on where to learn more about the node's machine, such as a log file.
     pub details: Option<String>,
-    /// Somebody keeps new pods away from it (`kubectl cordon`).
+    /// Whether the Kubernetes node is marked as unschedulable, as by `kubectl cordon`.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub cordoned: bool,
 }
@@ -97,41 +97,42 @@ pub struct NodeStatusLine {
 /// A pod of a Kubernetes cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PodStatusLine {
-    /// Namespace and name.
+    /// `NAMESPACE/NAME`.
     pub name: String,
-    /// Pods with the same number are the same to the scheduler; [`ostler_planner::DemandReport::index`] names it.
+    /// The index into [`WorkloadStatus::pod_specs`], also used by [`ostler_planner::DemandReport::index`].
+    /// Pods with the same spec are interchangeable for scheduling.
     pub spec: SpecIx,
-    /// When it was created.
+    /// The pod's creation time.
     pub created_at: Timestamp,
-    /// Where it runs; `None` while it is pending.
+    /// The node that the pod is bound to. `None` while the pod is pending.
     pub node: Option<NodeId>,
-    /// The pool that gets a new node with room for it.
+    /// The offering of the new node on which the latest plan places the pod, if any.
     pub new_node_in: Option<OfferingId>,
 }
 
-/// What equal pods have in common.
+/// The requests and priority that a group of equivalent pods share.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PodSpecLine {
-    /// What each requests.
+    /// The resource requests of each pod.
     pub requests: Resources,
-    /// Its priority. Pods with a negative one usually only keep room for others.
+    /// The scheduling priority. Pods with a negative priority are usually placeholders for overprovisioning.
     #[serde(default)]
     pub priority: i32,
 }
 
-/// One provider.
+/// The status of one provider, based on its latest listing of machines.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProviderStatus {
-    /// Its name.
+    /// The provider's name in the configuration.
     pub provider: ProviderId,
-    /// When the newest listing began.
+    /// When the latest listing began.
     pub listed_at: Option<Timestamp>,
-    /// When the newest listing began that did not fail.
+    /// When the latest successful listing began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub succeeded_at: Option<Timestamp>,
-    /// Why the newest listing failed.
+    /// Why the latest listing failed, if it did.
     pub failure: Option<Failure>,
-    /// Machines of ours that it lists.
+    /// The number of listed machines that belong to this Ostler.
     pub machines: usize,
 }
 
@@ -141,26 +142,37 @@ impl Status {
 }
 
 impl WorkloadStatus {
-    /// Takes over the pods of a cluster: each has its node, or the pool that gets one for it by the newest plan.
+    /// Fills in the pods, their specs, and which nodes are cordoned. `report` and `nodes` must already be set.
     pub fn take_over(&mut self, cluster: &Cluster) {
-        let plan = self.report.as_ref().and_then(|report| report.pods.as_ref());
-        let coming = plan.into_iter().flat_map(|pods| &pods.bring_nodes);
-        let pools: BTreeMap<&str, &OfferingId> = coming.map(|(uid, pool)| (uid.as_str(), pool)).collect();
-        let line = |pod: &Pod| {
+        // The offering of the new node that the latest plan has for each pending pod, by the pod's UID.
+        let mut planned_offerings = BTreeMap::<&str, &OfferingId>::new();
+        if let Some(report) = &self.report
+            && let Some(pods) = &report.pods
+        {
+            for (uid, offering) in &pods.bring_nodes {
+                planned_offerings.insert(uid.as_str(), offering);
+            }
+        }
+
+        let pod_status = |pod: &Pod| {
             let namespace = cluster.spec(pod.spec).map_or("", |spec| &*spec.namespace);
             PodStatusLine {
                 name: format!("{namespace}/{}", pod.name),
                 spec: pod.spec,
                 created_at: pod.created_at,
                 node: pod.node.clone(),
-                new_node_in: pools.get(&*pod.uid).map(|pool| (*pool).clone()),
+                new_node_in: planned_offerings.get(&*pod.uid).copied().cloned(),
             }
         };
-        let pods = cluster.pods.iter().map(line).collect();
-        let spec = |spec: &PodSpec| PodSpecLine { requests: spec.requests.clone(), priority: spec.priority };
-        (self.pods, self.pod_specs) = (pods, cluster.specs.iter().map(spec).collect());
-        let cordoned = cluster.nodes.iter().filter(|node| node.unschedulable);
-        let cordoned: BTreeSet<&NodeId> = cordoned.map(|node| &node.id).collect();
+        self.pods = cluster.pods.iter().map(pod_status).collect();
+        self.pod_specs = cluster
+            .specs
+            .iter()
+            .map(|spec| PodSpecLine { requests: spec.requests.clone(), priority: spec.priority })
+            .collect();
+
+        let cordoned: BTreeSet<&NodeId> =
+            cluster.nodes.iter().filter(|node| node.unschedulable).map(|node| &node.id).collect();
         for line in &mut self.nodes {
             line.cordoned = cordoned.contains(&line.node.id);
         }

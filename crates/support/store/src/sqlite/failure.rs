@@ -1,14 +1,15 @@
-//! What SQLite says, in our words.
+//! Converts SQLite's errors to [`StoreError`].
 
 use crate::error::StoreError;
 use rusqlite::{Error, ErrorCode};
 use std::path::Path;
 
-/// How long we wait for another program's lock. A backup of a store takes well below a second; longer is a shell
-/// that someone left in a transaction.
+/// How long to wait for another program's lock on the database, in seconds. A backup takes well under a second, so a
+/// longer wait usually means that someone left a transaction open in an SQLite shell.
 pub(super) const BUSY_TIMEOUT_S: u64 = 5;
 
-pub(crate) fn explain(path: &Path, error: Error) -> StoreError {
+/// Classifies an error from the SQLite file at `path` by its error code.
+pub(crate) fn store_error(path: &Path, error: Error) -> StoreError {
     let path = path.to_owned();
     let detail = error.to_string();
     match error.sqlite_error_code() {

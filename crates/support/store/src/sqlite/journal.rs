@@ -1,11 +1,13 @@
-//! The journal: appended with each commit, bounded, found by workload, subject and time.
+//! The SQL that appends to the journal table and queries it.
 
 use crate::contract::{JournalEntry, JournalQuery, JournalRecord, MAX_QUERY_LIMIT, Order, Subject};
 use ostler_model::{Timestamp, WorkloadId};
 use rusqlite::{Connection, Row, Transaction, params};
 
-/// Appends, and drops what is over the bound: numbers have no gaps, so this is a range at the old end of the table
-/// and costs as much as was appended.
+/// Appends `entries`, and deletes all but the newest `keep` entries.
+///
+/// Sequence numbers have no gaps, so the deletion is a range at the start of the table, and its cost is proportional to
+/// the number of entries appended.
 pub(super) fn append(
     transaction: &Transaction<'_>,
     workload: &WorkloadId,
@@ -20,7 +22,8 @@ pub(super) fn append(
          VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)",
     )?;
     for entry in entries {
-        let (message, data) = entry.bounded();
+        let message = entry.stored_message();
+        let data = entry.stored_data();
         let Subject { kind, id } = &entry.subject;
         insert.execute(params![entry.at.0 as i64, workload.as_str(), kind, id, entry.code, message, data])?;
     }
@@ -29,6 +32,7 @@ pub(super) fn append(
     Ok(())
 }
 
+/// Runs a journal query. The conditions on the subject must agree with `is_about` in `contents.rs`.
 pub(super) fn select(connection: &Connection, query: &JournalQuery) -> rusqlite::Result<Vec<JournalRecord>> {
     let direction = match query.order {
         Order::NewestFirst => "DESC",
@@ -58,12 +62,12 @@ pub(super) fn select(connection: &Connection, query: &JournalQuery) -> rusqlite:
             query.text,
             query.limit.min(MAX_QUERY_LIMIT),
         ],
-        record,
+        record_from_row,
     )?;
     rows.collect()
 }
 
-fn record(row: &Row<'_>) -> rusqlite::Result<JournalRecord> {
+fn record_from_row(row: &Row<'_>) -> rusqlite::Result<JournalRecord> {
     Ok(JournalRecord {
         seq: row.get::<_, i64>(0)? as u64,
         workload: WorkloadId::from(row.get::<_, String>(1)?),

@@ -1,8 +1,8 @@
-//! One writer for each file, as long as its process lives: an advisory lock that the system itself gives back when
-//! the process ends, however it ends.
+//! An advisory file lock that allows one writer per store. The operating system releases the lock when the process
+//! exits, even after a crash.
 //!
-//! It lies on a file of its own. On the database it would do harm: to close any descriptor of that file drops the
-//! locks that SQLite holds on it.
+//! The lock is on a separate file, because closing any descriptor of the database file would drop SQLite's own POSIX
+//! locks on it.
 
 use crate::error::StoreError;
 use std::ffi::OsString;
@@ -11,18 +11,20 @@ use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// A child that a killed Ostler was starting keeps the lock until its `exec`.
-const LOCK_PATIENCE: Duration = Duration::from_secs(2);
+/// How long to wait for the lock. If Ostler was killed just after a `fork`, the child holds the lock until its `exec`.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// An exclusive lock on the file `STORE-lock`. Dropping it releases the lock.
 #[derive(Debug)]
 pub(super) struct ProcessLock {
     path: PathBuf,
+    /// The open lock file, while this process holds the lock.
     held: Option<File>,
 }
 
 impl ProcessLock {
-    /// The lock of the store at `path`; not taken yet.
-    pub(super) fn beside(path: &Path) -> Self {
+    /// The lock for the store at `path`, not yet acquired.
+    pub(super) fn for_store(path: &Path) -> Self {
         let mut name = OsString::from(path);
         name.push("-lock");
         Self { path: name.into(), held: None }
@@ -32,42 +34,45 @@ impl ProcessLock {
         self.held.is_some()
     }
 
-    /// Tries to take it, for a moment. `true`: it was free and is ours now.
-    pub(super) fn take(&mut self) -> Result<bool, StoreError> {
+    /// Tries to acquire the lock for up to [`LOCK_TIMEOUT`].
+    /// Returns `true` if this call acquired it, and `false` if this or another process holds it already.
+    pub(super) fn try_acquire(&mut self) -> Result<bool, StoreError> {
         if self.is_held() {
             return Ok(false);
         }
-        let failed =
+        let to_error =
             |error: std::io::Error| StoreError::Open { path: self.path.clone(), reason: error.to_string() };
-        // Closed on exec, so that a machine which we start as a child process does not hold the lock after us.
+        // Rust opens files with close-on-exec, so a machine that runs as a child process cannot keep the lock.
         let file =
-            File::options().write(true).create(true).truncate(false).open(&self.path).map_err(failed)?;
+            File::options().write(true).create(true).truncate(false).open(&self.path).map_err(to_error)?;
 
-        let until = Instant::now() + LOCK_PATIENCE;
+        let deadline = Instant::now() + LOCK_TIMEOUT;
         loop {
             match file.try_lock() {
                 Ok(()) => break,
-                Err(TryLockError::WouldBlock) if Instant::now() < until => sleep(Duration::from_millis(10)),
+                Err(TryLockError::WouldBlock) if Instant::now() < deadline => {
+                    sleep(Duration::from_millis(10))
+                }
                 Err(TryLockError::WouldBlock) => return Ok(false),
-                Err(TryLockError::Error(error)) => return Err(failed(error)),
+                Err(TryLockError::Error(error)) => return Err(to_error(error)),
             }
         }
         self.held = Some(file);
         Ok(true)
     }
 
-    /// The file stays: to remove it would let two processes lock two files of one name.
-    pub(super) fn give_back(&mut self) {
-        // Closing is not enough, because a child that another thread has forked shares the descriptor until its `exec`.
+    /// Releases the lock. The file is not deleted, or two processes could lock different files of the same name.
+    pub(super) fn release(&mut self) {
+        // Closing is not enough: a child that another thread has forked shares the descriptor until its `exec`.
         if let Some(file) = self.held.take() {
-            let _ = file.unlock(); // If this fails, the lock ends with the last descriptor.
+            let _ = file.unlock(); // On failure, the lock is released when the last descriptor is closed.
         }
     }
 }
 
 impl Drop for ProcessLock {
     fn drop(&mut self) {
-        self.give_back();
+        self.release();
     }
 }
 
@@ -79,26 +84,26 @@ mod tests {
     fn a_copy_of_the_descriptor_does_not_keep_the_lock() {
         let directory = tempfile::tempdir().expect("a directory");
         let store = directory.path().join("ostler.db");
-        let (mut first, mut second) = (ProcessLock::beside(&store), ProcessLock::beside(&store));
-        assert!(first.take().expect("the file opens"));
+        let (mut first, mut second) = (ProcessLock::for_store(&store), ProcessLock::for_store(&store));
+        assert!(first.try_acquire().expect("the file opens"));
         let _copy = first.held.as_ref().expect("it is held").try_clone().expect("a descriptor");
-        assert!(!second.take().expect("the file opens"));
+        assert!(!second.try_acquire().expect("the file opens"));
         drop(first);
-        assert!(second.take().expect("the file opens"));
+        assert!(second.try_acquire().expect("the file opens"));
     }
 
     #[test]
     fn a_child_of_a_killed_holder_is_waited_for() {
         let directory = tempfile::tempdir().expect("a directory");
         let store = directory.path().join("ostler.db");
-        let (mut killed, mut next) = (ProcessLock::beside(&store), ProcessLock::beside(&store));
-        assert!(killed.take().expect("the file opens"));
+        let (mut killed, mut next) = (ProcessLock::for_store(&store), ProcessLock::for_store(&store));
+        assert!(killed.try_acquire().expect("the file opens"));
 
-        let of_the_child = killed.held.take();
+        let child_descriptor = killed.held.take();
         std::thread::spawn(move || {
             sleep(Duration::from_millis(100));
-            drop(of_the_child);
+            drop(child_descriptor);
         });
-        assert!(next.take().expect("the file opens"));
+        assert!(next.try_acquire().expect("the file opens"));
     }
 }

@@ -1,7 +1,7 @@
-//! The store in one SQLite file.
+//! [`SqliteStore`], the implementation of [`Store`] on a single SQLite file.
 //!
-//! WAL with `synchronous=FULL`: readers never wait for the writer, and a commit that was acknowledged survives a
-//! power cut, at the cost of one `fsync` for each.
+//! The file uses a write-ahead log with `synchronous=FULL`. Readers never wait for the writer, and an acknowledged
+//! commit survives a power failure, at the cost of one `fsync` per commit.
 
 mod failure;
 mod journal;
@@ -11,97 +11,95 @@ mod open;
 use crate::contract::{Commit, JournalQuery, JournalRecord, Records, Store, Term};
 use crate::error::{CommitError, LeaderError, StoreError};
 use crate::lease::ForeignLease;
-pub(crate) use failure::explain;
+pub(crate) use failure::store_error;
 use lock::ProcessLock;
 use ostler_model::{InstanceId, Millis, Timestamp, WorkloadId};
 use rusqlite::{Connection, OptionalExtension, Transaction, TransactionBehavior, params};
 use std::path::{Path, PathBuf};
 
-/// Entries that the journal keeps unless told otherwise: weeks of a busy cluster, about 30 MB.
+/// The default number of journal entries to retain. On a busy cluster this covers weeks, in about 30 MB.
 pub const DEFAULT_JOURNAL_ENTRIES: u32 = 100_000;
 
-/// A store in one file (and its neighbours `-wal`, `-shm` and `-lock`).
+/// A store in one SQLite file, plus the files with the suffixes `-wal`, `-shm` and `-lock`.
 #[derive(Debug)]
 pub struct SqliteStore {
     path: PathBuf,
     connection: Connection,
     lock: ProcessLock,
-    /// Name of this host: a lease of another host cannot be checked by the lock.
+    /// The local hostname. The file lock only shows whether a leader on the same host is alive.
     host: String,
     foreign_lease: ForeignLease,
+    /// The number of journal entries to retain.
     journal_entries: u32,
 }
 
 impl SqliteStore {
-    /// Opens the file for reading and writing; makes it (and its directory) if there is none, migrates an older
-    /// format. Keeps the newest `journal_entries` entries of the journal (at least one).
+    /// Opens the store for reading and writing. Creates the file and its directory if needed, and migrates an older
+    /// format. The journal retains its newest `journal_entries` entries, and at least one.
     pub fn open(path: &Path, journal_entries: u32) -> Result<Self, StoreError> {
-        Self::with(path, open::read_write(path)?, journal_entries)
+        Self::from_connection(path, open::read_write(path)?, journal_entries)
     }
 
-    /// Opens the file for reading, also while another process writes it.
+    /// Opens the store for reading. Another process may be writing to it.
     pub fn open_to_read(path: &Path) -> Result<Self, StoreError> {
-        Self::with(path, open::read_only(path)?, DEFAULT_JOURNAL_ENTRIES)
+        Self::from_connection(path, open::read_only(path)?, DEFAULT_JOURNAL_ENTRIES)
     }
 
-    fn with(path: &Path, connection: Connection, journal_entries: u32) -> Result<Self, StoreError> {
+    fn from_connection(
+        path: &Path,
+        connection: Connection,
+        journal_entries: u32,
+    ) -> Result<Self, StoreError> {
         Ok(Self {
             path: path.to_owned(),
             connection,
-            lock: ProcessLock::beside(path),
+            lock: ProcessLock::for_store(path),
             host: std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default(),
             foreign_lease: ForeignLease::default(),
             journal_entries: journal_entries.max(1),
         })
     }
 
-    /// Runs `act` in one write transaction; anything but success leaves no trace.
+    /// Runs `body` in a write transaction, which is rolled back on any error.
+    ///
+    /// The outer result of `body` is for SQLite's errors, and the inner one for a failed precondition.
     fn write<T, E: From<StoreError>>(
         &mut self,
-        act: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<Result<T, E>>,
+        body: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<Result<T, E>>,
     ) -> Result<T, E> {
-        let failed = |error| E::from(failure::explain(&self.path, error));
-        // Immediate: the lock is taken before the first read, so what the guards saw is still true at the end.
+        let to_error = |error| E::from(store_error(&self.path, error));
+        // An immediate transaction takes the write lock before its first read, so preconditions hold until the commit.
         let transaction =
-            self.connection.transaction_with_behavior(TransactionBehavior::Immediate).map_err(failed)?;
-        let done = act(&transaction).map_err(failed)??;
-        transaction.commit().map_err(failed)?;
-        Ok(done)
+            self.connection.transaction_with_behavior(TransactionBehavior::Immediate).map_err(to_error)?;
+        let value = body(&transaction).map_err(to_error)??;
+        transaction.commit().map_err(to_error)?;
+        Ok(value)
     }
 
-    /// Someone has the lock. Only reads, so that who holds the store is never kept waiting by who does not.
-    fn held_by_a_living_process(&self) -> Result<LeaderError, StoreError> {
-        let leader = Leader::read(&self.connection).map_err(|error| self.failed(error))?;
-        // It has the lock and has not written its name yet, or has just taken it away.
+    /// Builds the error for a file lock that another process holds. Only reads, so that it never blocks the leader.
+    fn lock_held_error(&self) -> Result<LeaderError, StoreError> {
+        let leader = Leader::read(&self.connection).map_err(|error| store_error(&self.path, error))?;
+        // The process with the lock may not have written its name yet, or may just have cleared it.
         let holder =
             leader.holder.unwrap_or_else(|| "a process that starts or ends at this moment".to_owned());
         Ok(LeaderError::HeldBy { holder, until: leader.until, elsewhere: false })
-    }
-
-    fn failed(&self, error: rusqlite::Error) -> StoreError {
-        failure::explain(&self.path, error)
     }
 }
 
 impl Store for SqliteStore {
     fn load(&self, workload: &WorkloadId) -> Result<Records, StoreError> {
-        load(&self.connection, workload).map_err(|error| self.failed(error))
+        load(&self.connection, workload).map_err(|error| store_error(&self.path, error))
     }
 
     fn workloads(&self) -> Result<Vec<WorkloadId>, StoreError> {
-        let names = || -> rusqlite::Result<Vec<WorkloadId>> {
-            let mut statement = self.connection.prepare_cached("SELECT id FROM workload ORDER BY id")?;
-            let rows = statement.query_map([], |row| row.get::<_, String>(0).map(WorkloadId::from))?;
-            rows.collect()
-        };
-        names().map_err(|error| self.failed(error))
+        list_workloads(&self.connection).map_err(|error| store_error(&self.path, error))
     }
 
     fn commit(&mut self, commit: &Commit) -> Result<u64, CommitError> {
         let journal_entries = self.journal_entries;
         self.write(|transaction| {
             let leader = Leader::read(transaction)?;
-            if !leader.is(commit.term) {
+            if !leader.holds_term(commit.term) {
                 return Ok(Err(CommitError::TermLost { current: leader.term }));
             }
             let found = version(transaction, &commit.workload)?;
@@ -115,16 +113,20 @@ impl Store for SqliteStore {
     }
 
     fn acquire(&mut self, holder: &str, now: Timestamp, ttl: Millis) -> Result<Term, LeaderError> {
-        let newly = self.lock.take()?;
+        let is_newly_locked = self.lock.try_acquire()?;
         if !self.lock.is_held() {
-            return Err(self.held_by_a_living_process()?);
+            return Err(self.lock_held_error()?);
         }
+
         let host = self.host.clone();
         let mut foreign_lease = self.foreign_lease;
         let term = self.write(|transaction| {
             let leader = Leader::read(transaction)?;
-            // With the lock in our hand a holder of this host is dead; one elsewhere must let its lease run out.
-            if let Some(holder) = leader.holder.clone().filter(|_| leader.host != host) {
+            // This process has the file lock, so a previous leader on this host is dead. A leader on another host
+            // counts as alive until its lease expires.
+            if leader.host != host
+                && let Some(holder) = leader.holder.clone()
+            {
                 let until = foreign_lease.ends(leader.until, leader.ttl, now);
                 if until > now {
                     return Ok(Err(LeaderError::HeldBy { holder, until, elsewhere: true }));
@@ -138,8 +140,9 @@ impl Store for SqliteStore {
             Ok(Ok(term))
         });
         self.foreign_lease = foreign_lease;
-        if term.is_err() && newly {
-            self.lock.give_back();
+
+        if term.is_err() && is_newly_locked {
+            self.lock.release();
         }
         term
     }
@@ -147,7 +150,7 @@ impl Store for SqliteStore {
     fn renew(&mut self, term: Term, now: Timestamp) -> Result<(), LeaderError> {
         self.write(|transaction| {
             let leader = Leader::read(transaction)?;
-            if !leader.is(term) {
+            if !leader.holds_term(term) {
                 return Ok(Err(LeaderError::TermLost { current: leader.term }));
             }
             transaction.execute("UPDATE leader SET until_ms = ?1 + ttl_ms", [now.0 as i64])?;
@@ -158,27 +161,31 @@ impl Store for SqliteStore {
     fn release(&mut self, term: Term) -> Result<(), LeaderError> {
         self.write(|transaction| {
             let leader = Leader::read(transaction)?;
-            if !leader.is(term) {
+            if !leader.holds_term(term) {
                 return Ok(Err(LeaderError::TermLost { current: leader.term }));
             }
             transaction.execute("UPDATE leader SET holder = NULL", [])?;
             Ok(Ok(()))
         })?;
-        self.lock.give_back();
+        self.lock.release();
         Ok(())
     }
 
     fn journal(&self, query: &JournalQuery) -> Result<Vec<JournalRecord>, StoreError> {
-        journal::select(&self.connection, query).map_err(|error| self.failed(error))
+        journal::select(&self.connection, query).map_err(|error| store_error(&self.path, error))
     }
 }
 
-/// The one row of table `leader`.
+/// The only row of the table `leader`.
 struct Leader {
     term: Term,
+    /// The leader's name. `None` before the first leader, and after a release.
     holder: Option<String>,
+    /// The leader's hostname.
     host: String,
+    /// When the lease expires, by the leader's clock.
     until: Timestamp,
+    /// The duration of the lease after each renewal.
     ttl: Millis,
 }
 
@@ -198,25 +205,33 @@ impl Leader {
         )
     }
 
-    fn is(&self, term: Term) -> bool {
+    /// Whether `term` is the current term, and has not been released.
+    fn holds_term(&self, term: Term) -> bool {
         self.holder.is_some() && self.term == term
     }
 }
 
+fn list_workloads(connection: &Connection) -> rusqlite::Result<Vec<WorkloadId>> {
+    let mut statement = connection.prepare_cached("SELECT id FROM workload ORDER BY id")?;
+    let rows = statement.query_map([], |row| row.get::<_, String>(0).map(WorkloadId::from))?;
+    rows.collect()
+}
+
+/// The version of a workload's records, which is 0 before the first commit.
 fn version(connection: &Connection, workload: &WorkloadId) -> rusqlite::Result<u64> {
     let mut statement = connection.prepare_cached("SELECT version FROM workload WHERE id = ?1")?;
     let version = statement.query_row([workload.as_str()], |row| row.get::<_, i64>(0)).optional()?;
     Ok(version.unwrap_or(0) as u64)
 }
 
-/// Both reads in one read transaction: version and records belong together.
+/// Loads a workload's version and records in one read transaction, so that they are consistent.
 fn load(connection: &Connection, workload: &WorkloadId) -> rusqlite::Result<Records> {
     let snapshot = connection.unchecked_transaction()?;
-    let head = snapshot
+    let workload_row = snapshot
         .prepare_cached("SELECT version, memory FROM workload WHERE id = ?1")?
         .query_row([workload.as_str()], |row| Ok((row.get::<_, i64>(0)? as u64, row.get(1)?)))
         .optional()?;
-    let Some((version, memory)) = head else { return Ok(Records::default()) };
+    let Some((version, memory)) = workload_row else { return Ok(Records::default()) };
     let mut statement =
         snapshot.prepare_cached("SELECT id, record FROM instance WHERE workload = ?1 ORDER BY id")?;
     let rows = statement.query_map([workload.as_str()], |row| {
@@ -225,6 +240,7 @@ fn load(connection: &Connection, workload: &WorkloadId) -> rusqlite::Result<Reco
     Ok(Records { version, instances: rows.collect::<rusqlite::Result<_>>()?, memory })
 }
 
+/// Writes a commit's records and planner state, and increments the workload's version.
 fn apply(transaction: &Transaction<'_>, commit: &Commit) -> rusqlite::Result<()> {
     let workload = commit.workload.as_str();
     transaction

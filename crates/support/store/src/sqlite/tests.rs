@@ -1,4 +1,4 @@
-//! What only a file can do wrong. Each mistake is one clear error, and the file stays as it was.
+//! Tests of failures that only the SQLite store can have. Each must give a clear error, and leave the file unchanged.
 
 use super::*;
 use expect_test::{Expect, expect};
@@ -185,7 +185,7 @@ fn a_lease_by_a_wrong_clock_ends_when_it_is_not_renewed() {
     elsewhere.host = "elsewhere".into();
     let in_30_days = Timestamp(30 * 86_400_000);
     let theirs = elsewhere.acquire("theirs", in_30_days, Millis::secs(15)).expect("free");
-    elsewhere.lock.give_back(); // as if this host did not see their lock
+    elsewhere.lock.release(); // as if this host did not see their lock
     let mut here = ours(&path);
     let until = |tried: Result<Term, LeaderError>| match tried {
         Err(LeaderError::HeldBy { until, elsewhere: true, .. }) => until,

@@ -1,4 +1,4 @@
-//! Both stores keep the contract.
+//! Runs the conformance suite on the in-memory store and the SQLite store.
 
 use ostler_store::conformance::{self, Death, JOURNAL_ENTRIES};
 use ostler_store::{MemoryStore, SqliteStore};

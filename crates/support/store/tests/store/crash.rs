@@ -1,4 +1,5 @@
-//! Kill -9 at any moment: what was acknowledged is there, and nothing is half there. Two writers: one wins.
+//! Kills a writer with SIGKILL at arbitrary moments, and checks that commits are durable and atomic.
+//! Also checks that only one of two concurrent writers becomes the leader.
 
 use ostler_model::{InstanceId, Millis, Timestamp, WorkloadId};
 use ostler_store::{
@@ -70,12 +71,12 @@ fn spawn(path: &Path) -> Child {
         .expect("starts")
 }
 
-/// Only does something as the child of the test above.
+/// The writer process that the crash test starts and kills. When run by itself, it does nothing.
 #[test]
 fn child_that_commits_until_it_is_killed() {
     let Ok(path) = std::env::var(CHILD) else { return };
     let mut store = SqliteStore::open(Path::new(&path), 50).expect("opens after a crash");
-    // A day's lease: the dead holder is replaced at once all the same.
+    // Although the lease lasts a day, a dead leader on the same host is replaced at once.
     let term = store.acquire("child", Timestamp(0), Millis::secs(86_400)).expect("the last holder is dead");
     let mut version = store.load(&"w".into()).expect("loads").version;
     loop {
@@ -85,7 +86,7 @@ fn child_that_commits_until_it_is_killed() {
     }
 }
 
-/// The commit that makes version `from + 1`: every part of it says which version it belongs to.
+/// The commit that produces version `from + 1`. Each of its parts contains that version number.
 fn pass(term: Term, from: u64) -> Commit {
     let version = from + 1;
     let pair = version % PAIRS;
@@ -111,7 +112,7 @@ fn pass(term: Term, from: u64) -> Commit {
     }
 }
 
-/// Everything in the store belongs to one version, which is returned.
+/// Checks that everything in the store belongs to one version, and returns that version.
 fn inspect(path: &Path) -> u64 {
     let store = SqliteStore::open_to_read(path).expect("opens");
     let records = store.load(&"w".into()).expect("loads");

@@ -1,4 +1,4 @@
-//! The stores against their contract, also when the writer is killed.
+//! Conformance and crash tests of the stores.
 
 mod conformance;
 mod crash;

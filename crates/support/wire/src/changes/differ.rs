@@ -1,4 +1,4 @@
-//! Turns observations into frames.
+//! Computes the frames of a recording, by comparing each observation of a workload with the previous one.
 
 use super::{Conversion, Delta, Frame, Worker};
 use ostler_model::kube::{Budget, Cluster, Daemon, Headroom, KubeNode, Pod, PodSpec};
@@ -10,15 +10,18 @@ use ostler_planner::Snapshot;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Remembers the last observation. Its first frame is a whole one.
+/// Turns successive observations into [`Frame`]s. The first frame holds the full state, and later ones only changes.
+///
+/// Most fields hold the last recorded value of the [`Frame`] field with the same name.
 #[derive(Debug, Default)]
 pub struct Differ {
-    /// The session and version of the last observation.
+    /// The session and version of the last observation. `None` before the first one.
     version: Option<(String, i64)>,
     policy: Option<Policy>,
     pools: BTreeMap<OfferingId, Offering>,
     members: BTreeMap<NodeId, OfferingId>,
     conversion: Option<Conversion>,
+    /// The index that each pod spec has in the recording.
     specs: BTreeMap<PodSpec, SpecIx>,
     nodes: BTreeMap<NodeId, KubeNode>,
     pods: BTreeMap<Arc<str>, Pod>,
@@ -34,11 +37,11 @@ pub struct Differ {
 }
 
 impl Differ {
-    /// What has changed in the workload.
+    /// The frame with the changes since the previous observation.
     pub fn observed(&mut self, at: Timestamp, state: &WorkloadState) -> Frame {
         let mut frame = Frame { is_whole: self.version.is_none(), ..Frame::at(at) };
-        let is_new = changed(&mut self.version, (state.session.clone(), state.version)).is_some();
-        // A workload that does not count its changes always has version 0.
+        let is_new = update_if_changed(&mut self.version, (state.session.clone(), state.version)).is_some();
+        // Skip the comparison if the version is unchanged. Version 0 means that the workload has no version counter.
         if !is_new && state.version != 0 {
             return frame;
         }
@@ -50,22 +53,24 @@ impl Differ {
         frame
     }
 
-    /// The same with the converted settings of the cluster's autoscaler.
+    /// Like [`Self::diff_state`], but also records the converted settings of the cluster's current autoscaler.
     pub fn observed_with(
         &mut self,
         at: Timestamp,
         state: &WorkloadState,
         conversion: Option<Conversion>,
     ) -> Frame {
-        let conversion = conversion.and_then(|conversion| changed(&mut self.conversion, conversion));
+        let conversion =
+            conversion.and_then(|conversion| update_if_changed(&mut self.conversion, conversion));
         Frame { conversion, ..self.observed(at, state) }
     }
 
-    /// The same for a pass of Ostler, which also knows its settings. `None` if the workload could not be observed.
+    /// Like [`Self::diff_state`], but for a planning pass, so it also records Ostler's policy, its offerings, and the
+    /// offering of each node. Returns `None` if the snapshot has no successful observation.
     pub fn planned(&mut self, snapshot: &Snapshot) -> Option<Frame> {
         let state = snapshot.state.as_ref()?.result.as_ref().ok()?;
         let mut frame = self.observed(snapshot.now, state);
-        frame.policy = changed(&mut self.policy, snapshot.policy.clone());
+        frame.policy = update_if_changed(&mut self.policy, snapshot.policy.clone());
 
         let offerings: Vec<_> = snapshot
             .offerings
@@ -74,26 +79,33 @@ impl Differ {
             .collect();
         frame.pools = Delta::update(&mut self.pools, offerings);
 
-        let records = snapshot.instances.iter();
-        let members =
-            records.filter_map(|record| Some((record.state().node()?.clone(), record.offering().clone())));
-        frame.members = Delta::update(&mut self.members, members.collect::<BTreeMap<_, _>>());
+        let members: BTreeMap<_, _> = snapshot
+            .instances
+            .iter()
+            .filter_map(|record| Some((record.state().node()?.clone(), record.offering().clone())))
+            .collect();
+        frame.members = Delta::update(&mut self.members, members);
 
         if snapshot.policy.polars().is_some() {
             let amount = snapshot.memory.polars.target.as_ref().map_or(0, |target| target.request.amount);
-            frame.target = changed(&mut self.target, amount);
+            frame.target = update_if_changed(&mut self.target, amount);
         }
         Some(frame)
     }
 
-    /// A snapshot has the bounds of the moment. An operator's cap or a scheduled minimum must not pass for a setting.
+    /// The offering to record, without temporary changes to its minimum and maximum.
     fn as_configured(&self, offering: &Offering, snapshot: &Snapshot) -> Offering {
+        // The snapshot's bounds include an operator's cap and a scheduled minimum. A replay must not mistake either
+        // for the configuration, so keep the previously recorded offering while one is in effect.
         let is_capped = snapshot.memory.overrides.caps.keys().any(|name| name.selects(offering));
         let is_scheduled = snapshot.policy.scheduled(offering, snapshot.now).is_some();
-        if let Some(known) = self.pools.get(&offering.id).filter(|_| is_capped || is_scheduled) {
-            return known.clone();
+        if (is_capped || is_scheduled)
+            && let Some(recorded) = self.pools.get(&offering.id)
+        {
+            return recorded.clone();
         }
 
+        // If the offering declares no resources, use those that the planner has learned from its nodes.
         let mut offering = offering.clone();
         if offering.resources.0.is_empty()
             && let Some(learned) = snapshot.memory.kube.learned.get(&offering.id)
@@ -103,97 +115,114 @@ impl Differ {
         offering
     }
 
+    /// Adds the changes in a Kubernetes cluster to `frame`.
     fn compare_cluster(&mut self, cluster: &Cluster, frame: &mut Frame) {
-        let numbers: Vec<SpecIx> = cluster.specs.iter().map(|spec| self.number(spec, frame)).collect();
-        let number = |spec: SpecIx| numbers.get(spec.index()).copied();
+        // Spec indexes differ between observations, so translate them to the recording's stable ones.
+        let mut recorded_indexes = Vec::with_capacity(cluster.specs.len());
+        for spec in cluster.specs.iter() {
+            recorded_indexes.push(self.intern_spec(spec, frame));
+        }
+        let recorded_index = |spec: SpecIx| recorded_indexes.get(spec.index()).copied();
 
-        // The text of a reason may count down the seconds, and would then be written again and again.
+        // Blank out why a pod is ignored. The text may contain a countdown, which would change in every frame.
         let no_text: Arc<str> = Arc::from("");
         let pods = cluster.pods.iter().filter_map(|pod| {
             let ignored = pod.ignored.as_ref().map(|_| no_text.clone());
-            Some((pod.uid.clone(), Pod { spec: number(pod.spec)?, nominated: None, ignored, ..pod.clone() }))
+            Some((
+                pod.uid.clone(),
+                Pod { spec: recorded_index(pod.spec)?, nominated: None, ignored, ..pod.clone() },
+            ))
         });
         frame.pods = Delta::update(&mut self.pods, pods);
 
         let nodes = cluster.nodes.iter().map(|node| (node.id.clone(), node.clone()));
         frame.nodes = Delta::update(&mut self.nodes, nodes);
 
-        let daemons =
-            cluster.daemons.iter().filter_map(|one| Some(Daemon { spec: number(one.spec)?, ..one.clone() }));
-        frame.daemons = changed(&mut self.daemons, daemons.collect());
+        let daemon_sets = cluster.daemons.iter().filter_map(|daemon_set| {
+            Some(Daemon { spec: recorded_index(daemon_set.spec)?, ..daemon_set.clone() })
+        });
+        frame.daemons = update_if_changed(&mut self.daemons, daemon_sets.collect());
 
-        let headroom = cluster.headroom.iter();
-        let headroom = headroom.filter_map(|one| Some(Headroom { spec: number(one.spec)?, ..one.clone() }));
-        frame.headroom = changed(&mut self.headroom, headroom.collect());
+        let headroom = cluster.headroom.iter().filter_map(|headroom| {
+            Some(Headroom { spec: recorded_index(headroom.spec)?, ..headroom.clone() })
+        });
+        frame.headroom = update_if_changed(&mut self.headroom, headroom.collect());
 
-        let budgets =
-            cluster.budgets.iter().map(|one| (format!("{}/{}", one.namespace, one.name), one.clone()));
+        let budgets = cluster
+            .budgets
+            .iter()
+            .map(|budget| (format!("{}/{}", budget.namespace, budget.name), budget.clone()));
         frame.budgets = Delta::update(&mut self.budgets, budgets);
         frame.namespaces = Delta::update(&mut self.namespaces, cluster.namespaces.clone());
     }
 
-    /// The number of a spec in the recording. A new one is added to the frame.
-    fn number(&mut self, spec: &PodSpec, frame: &mut Frame) -> SpecIx {
-        if let Some(&number) = self.specs.get(spec) {
-            return number;
+    /// The index of `spec` in the recording. A spec that is new to the recording is added to `frame`.
+    fn intern_spec(&mut self, spec: &PodSpec, frame: &mut Frame) -> SpecIx {
+        if let Some(&index) = self.specs.get(spec) {
+            return index;
         }
-        let number = SpecIx::from(self.specs.len());
-        self.specs.insert(spec.clone(), number);
+        let index = SpecIx::from(self.specs.len());
+        self.specs.insert(spec.clone(), index);
         frame.specs.push(spec.clone());
-        number
+        index
     }
 
+    /// Adds the changes in a Ray or Polars cluster to `frame`.
     fn compare_workers(&mut self, state: &WorkloadState, frame: &mut Frame) {
-        let living = || state.nodes.iter().filter(|node| node.status != NodeStatus::Dead);
+        let live_nodes = || state.nodes.iter().filter(|node| node.status != NodeStatus::Dead);
         frame.workers =
-            Delta::update(&mut self.workers, living().map(|node| (node.id.clone(), worker(node))));
-        frame.used = Delta::update(&mut self.used, living().map(|node| (node.id.clone(), used(node))));
-        let busy = living().map(|node| (node.id.clone(), node.status == NodeStatus::Running));
+            Delta::update(&mut self.workers, live_nodes().map(|node| (node.id.clone(), to_worker(node))));
+        frame.used =
+            Delta::update(&mut self.used, live_nodes().map(|node| (node.id.clone(), used_resources(node))));
+        let busy = live_nodes().map(|node| (node.id.clone(), node.status == NodeStatus::Running));
         frame.busy = Delta::update(&mut self.busy, busy);
 
         let mut demand = state.demand.clone();
         for gang in &mut demand.gangs {
             gang.details.clear();
         }
-        frame.demand = changed(&mut self.demand, demand);
+        frame.demand = update_if_changed(&mut self.demand, demand);
     }
 }
 
-/// Remembers a value, and returns it unless it was known already.
-fn changed<T: PartialEq + Clone>(known: &mut Option<T>, value: T) -> Option<T> {
-    if known.as_ref() == Some(&value) {
+/// Stores `value` in `last`, and returns it if it differs from the previous value.
+fn update_if_changed<T: PartialEq + Clone>(last: &mut Option<T>, value: T) -> Option<T> {
+    if last.as_ref() == Some(&value) {
         return None;
     }
-    Some(known.insert(value).clone())
+    Some(last.insert(value).clone())
 }
 
-fn worker(node: &Node) -> Worker {
-    // These labels come and go with placement groups, or name the node itself.
-    let is_lasting = |key: &str| !key.starts_with("_PG_") && key != "ray.io/node-id";
-    let labels = node.labels.iter().filter(|(key, _)| is_lasting(key));
+/// The attributes of `node` that do not depend on what it is running.
+fn to_worker(node: &Node) -> Worker {
+    // Placement groups add and remove `_PG_` labels, and `ray.io/node-id` is unique to the node.
+    let is_stable = |key: &str| !key.starts_with("_PG_") && key != "ray.io/node-id";
+    let labels = node.labels.iter().filter(|(key, _)| is_stable(key));
     Worker {
         pool: node.pool.clone(),
         is_head: node.head,
-        total: declared(node).map(|(name, total)| (name.clone(), total)).collect(),
+        total: declared_resources(node).map(|(name, total)| (name.clone(), total)).collect(),
         labels: labels.map(|(key, value)| (key.clone(), value.clone())).collect(),
         instance_type: node.instance_type.clone(),
     }
 }
 
-fn used(node: &Node) -> Resources {
-    // A node that takes no work may report nothing as free, although nothing runs on it.
-    let reports = node.status.is_up() || node.status == NodeStatus::Draining && !node.available.0.is_empty();
-    if !reports {
+/// The resources in use on `node`. Resources with no usage are omitted.
+fn used_resources(node: &Node) -> Resources {
+    // A node that accepts no work may report no available resources, although nothing runs on it.
+    let reports_availability =
+        node.status.is_up() || node.status == NodeStatus::Draining && !node.available.0.is_empty();
+    if !reports_availability {
         return Resources::default();
     }
-    let amounts =
-        declared(node).map(|(name, total)| (name.clone(), total.saturating_sub(node.available.get(name))));
+    let amounts = declared_resources(node)
+        .map(|(name, total)| (name.clone(), total.saturating_sub(node.available.get(name))));
     amounts.filter(|(_, amount)| *amount > Quantity::ZERO).collect()
 }
 
-/// The capacity of a node, without what Ray adds by itself.
-fn declared(node: &Node) -> impl Iterator<Item = (&Arc<str>, Quantity)> {
-    let is_rays =
+/// The capacity of `node`, without the resources that Ray adds implicitly.
+fn declared_resources(node: &Node) -> impl Iterator<Item = (&Arc<str>, Quantity)> {
+    let is_implicit =
         |name: &str| name.starts_with("node:") || name.contains("_group_") || name == "object_store_memory";
-    node.total.iter().filter(move |(name, _)| !is_rays(name))
+    node.total.iter().filter(move |(name, _)| !is_implicit(name))
 }

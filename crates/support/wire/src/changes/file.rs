@@ -1,5 +1,6 @@
-//! The file: gzip of JSON lines, a header and then one frame in each. It is only appended to, so whatever ends the
-//! writer costs no more than the frames since the last flush.
+//! Reads and writes the file of a recording of changes: gzipped JSON lines, with a header and then one frame per line.
+//!
+//! The file is append-only, so a crash of the writer loses at most the frames since the last flush.
 
 use super::{Frame, Kind};
 use crate::error::WireError;
@@ -11,66 +12,71 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::io::{self, BufRead, BufReader, Read, Write};
 
-/// The end of the name of such a file.
+/// The file extension of a recording of changes.
 pub const EXTENSION: &str = "changes";
+/// The format that this version writes.
 const FORMAT: u32 = 3;
-/// It lacks [`Header::cluster`] and [`Frame::busy`]. Format 1 is that of recorded passes.
+/// The oldest format that can be read. It has no [`Header::cluster`] and no [`Frame::busy`].
+/// Format 1 belongs to a different kind of file, the [`Recording`](crate::Recording) of one pass.
 const OLDEST_FORMAT: u32 = 2;
-/// The decoder loses what it has made of its last piece of input if that is damaged, so it gets small pieces.
-const PIECE_BYTES: usize = 16;
-const WHAT: &str = "the recording";
-/// Each flush costs some compression.
-const FLUSH_EVERY: Millis = Millis::secs(10);
-/// The whole state of 150,000 pods takes about 100 MB.
+/// The size of the gzip decoder's input buffer. The decoder discards all output from a chunk that contains damage, so
+/// small chunks recover the most frames.
+const DECODER_CHUNK_BYTES: usize = 16;
+/// What error messages call the file.
+const DESCRIPTION: &str = "the recording";
+/// The interval between flushes. More frequent flushes would compress worse.
+const FLUSH_INTERVAL: Millis = Millis::secs(10);
+/// The maximum length of a line when reading. The full state of 150,000 pods takes about 100 MB.
 const LINE_BYTES_MAX: usize = 512 << 20;
 
 /// The first line of a file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     format: u32,
-    /// Whose changes follow.
+    /// The name of the recorded workload.
     pub workload: WorkloadId,
-    /// What kind of workload that is.
+    /// The kind of the recorded workload.
     pub kind: Kind,
     /// The time of the last frame of the previous file, if this one continues it without a gap.
     pub follows: Option<Timestamp>,
-    /// Files of different clusters must not become one bill.
+    /// The recorded cluster, so that files from different clusters are not combined into one cost estimate.
     #[serde(default)]
     pub cluster: Identity,
 }
 
-/// Which cluster was recorded. What is not known is empty.
+/// Identifies a recorded cluster. A field is empty if its value is not known.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Identity {
-    /// The UID of the namespace `kube-system`, or the session of Ray.
+    /// The UID of the namespace `kube-system`, or Ray's session name.
     pub id: String,
-    /// The context of the kubeconfig, or the address of Ray's head.
+    /// The kubeconfig context, or the address of Ray's head node.
     pub name: String,
 }
 
 impl Identity {
-    /// Whether the two are known to be different clusters.
+    /// Whether `self` and `other` are known to be different clusters.
     pub fn differs_from(&self, other: &Self, kind: Kind) -> bool {
-        let differ = |one: &str, other: &str| !one.is_empty() && !other.is_empty() && one != other;
-        // Ray begins a new session whenever its head restarts.
+        let differ = |left: &str, right: &str| !left.is_empty() && !right.is_empty() && left != right;
+        // Ray starts a new session whenever its head restarts, so a different id alone proves nothing for Ray.
         differ(&self.id, &other.id) && (kind == Kind::Kubernetes || differ(&self.name, &other.name))
     }
 }
 
 impl fmt::Display for Identity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (id, name) = (self.id.escape_debug(), self.name.escape_debug());
+        let id = self.id.escape_debug();
+        let name = self.name.escape_debug();
         if self.name.is_empty() { write!(f, "`{id}`") } else { write!(f, "`{name}` ({id})") }
     }
 }
 
 impl Header {
-    /// A header of today's format.
+    /// A header of the current format, with an unknown cluster.
     pub fn new(workload: WorkloadId, kind: Kind, follows: Option<Timestamp>) -> Self {
         Self { format: FORMAT, workload, kind, follows, cluster: Identity::default() }
     }
 
-    /// What a file of its format cannot show.
+    /// The information that is missing from a file of an old format, as a phrase for a warning.
     pub const fn lacks(&self) -> Option<&'static str> {
         match (self.format, self.kind) {
             (OLDEST_FORMAT, Kind::Kubernetes) => Some("which cluster they are of"),
@@ -82,78 +88,81 @@ impl Header {
     }
 }
 
-/// Appends frames to a file. After an error it must not be used again.
+/// Appends frames to a recording. A writer must not be used again after an error.
 #[derive(Debug)]
 pub struct Writer<W: Write> {
     encoder: GzEncoder<W>,
+    /// The time of the frame that triggered the last periodic flush.
     flushed_at: Option<Timestamp>,
-    /// The time of the last frame, if that was held back because it had no changes.
+    /// The time of the last frame, if it had no changes and has not been written yet.
     unchanged_at: Option<Timestamp>,
 }
 
 impl<W: Write> Writer<W> {
-    /// Begins a file.
+    /// Starts a recording by writing `header` to `out`.
     ///
     /// # Errors
-    /// Those of `out`.
+    /// If writing to `out` fails.
     pub fn new(out: W, header: &Header) -> io::Result<Self> {
         let encoder = GzEncoder::new(out, Compression::default());
         let mut writer = Self { encoder, flushed_at: None, unchanged_at: None };
-        writer.line(header)?;
+        writer.write_line(header)?;
         Ok(writer)
     }
 
-    /// Adds a frame. It reaches the file within ten seconds of later frames.
+    /// Appends a frame, and flushes if ten seconds have passed since the last flush, judging by the frames' times.
     ///
     /// # Errors
-    /// Those of the file.
+    /// If writing to the file fails.
     pub fn write(&mut self, frame: &Frame) -> io::Result<()> {
+        // Write any pending empty frame first, because it marks where the gap begins.
         if frame.after_gap {
             self.flush()?;
         }
 
+        // Frames without changes are deferred, so that a quiet period takes at most one line per flush.
         if *frame == Frame::at(frame.at) {
             self.unchanged_at = Some(frame.at);
         } else {
             self.unchanged_at = None;
-            self.line(frame)?;
+            self.write_line(frame)?;
         }
 
-        if frame.after_gap || self.flushed_at.is_none_or(|at| frame.at.since(at) >= FLUSH_EVERY) {
+        if frame.after_gap || self.flushed_at.is_none_or(|at| frame.at.since(at) >= FLUSH_INTERVAL) {
             self.flushed_at = Some(frame.at);
             self.flush()?;
         }
         Ok(())
     }
 
-    /// Makes all frames so far readable.
+    /// Makes all frames so far visible to readers.
     ///
     /// # Errors
-    /// Those of the file.
+    /// If writing to the file fails.
     pub fn flush(&mut self) -> io::Result<()> {
         if let Some(at) = self.unchanged_at.take() {
-            self.line(&Frame::at(at))?;
+            self.write_line(&Frame::at(at))?;
         }
         self.encoder.flush()
     }
 
-    /// Ends the file, so that a reader can tell that it is complete.
+    /// Writes the gzip trailer, which tells readers that the file is complete.
     ///
     /// # Errors
-    /// Those of the file.
+    /// If writing to the file fails.
     pub fn finish(mut self) -> io::Result<W> {
         self.flush()?;
         self.encoder.finish()
     }
 
-    fn line(&mut self, value: &impl Serialize) -> io::Result<()> {
+    fn write_line(&mut self, value: &impl Serialize) -> io::Result<()> {
         let mut line = serde_json::to_vec(value)?;
         line.push(b'\n');
         self.encoder.write_all(&line)
     }
 }
 
-/// Gives the frames of a file, as far as they are whole.
+/// Iterates over the frames of a recording, up to the first one that is incomplete or damaged.
 #[derive(Debug)]
 pub struct Reader<R: Read> {
     /// The first line of the file.
@@ -163,29 +172,31 @@ pub struct Reader<R: Read> {
 }
 
 impl<R: Read> Reader<R> {
-    /// Reads the header.
+    /// Opens a recording, and reads its header.
     ///
     /// # Errors
-    /// [`WireError`] if there is none, or it is of another format.
+    /// If the header is missing or damaged, or the format is not supported.
     pub fn new(input: R) -> Result<Self, WireError> {
         #[derive(Deserialize)]
-        struct Numbered {
+        struct FormatOnly {
             format: u32,
         }
 
-        let mut lines =
-            BufReader::new(GzDecoder::new(BufReader::with_capacity(PIECE_BYTES, BufReader::new(input))));
+        let mut lines = BufReader::new(GzDecoder::new(BufReader::with_capacity(
+            DECODER_CHUNK_BYTES,
+            BufReader::new(input),
+        )));
         let line = read_line(&mut lines).map_err(unreadable)?;
-        let Numbered { format } = serde_json::from_slice(&line).map_err(unreadable)?;
+        let FormatOnly { format } = serde_json::from_slice(&line).map_err(unreadable)?;
         if !(OLDEST_FORMAT..=FORMAT).contains(&format) {
-            return Err(WireError::OtherFormat { what: WHAT, found: format, known: FORMAT });
+            return Err(WireError::OtherFormat { what: DESCRIPTION, found: format, known: FORMAT });
         }
 
         let header = serde_json::from_slice(&line).map_err(unreadable)?;
         Ok(Self { header, lines, is_cut_off: false })
     }
 
-    /// Did the frames end before the file was complete? It may be damaged, or still being written.
+    /// Whether iteration stopped before the end of a complete file. The file may be damaged, or still being written.
     pub const fn is_cut_off(&self) -> bool {
         self.is_cut_off
     }
@@ -209,6 +220,7 @@ impl<R: Read> Iterator for Reader<R> {
     }
 }
 
+/// Reads one line, stopping early at about [`LINE_BYTES_MAX`]. Returns an empty line at the end of the input.
 fn read_line(lines: &mut impl BufRead) -> io::Result<Vec<u8>> {
     let mut line = Vec::new();
     while !line.ends_with(b"\n") && line.len() < LINE_BYTES_MAX {
@@ -217,7 +229,7 @@ fn read_line(lines: &mut impl BufRead) -> io::Result<Vec<u8>> {
             break;
         }
 
-        // A damaged line must not end the program where memory is short.
+        // A damaged file may have a huge line. Return an error instead of aborting if memory runs out.
         line.try_reserve(available)?;
         lines.take(available as u64).read_until(b'\n', &mut line)?;
     }
@@ -225,5 +237,5 @@ fn read_line(lines: &mut impl BufRead) -> io::Result<Vec<u8>> {
 }
 
 fn unreadable(error: impl ToString) -> WireError {
-    WireError::Unreadable { what: WHAT, reason: error.to_string() }
+    WireError::Unreadable { what: DESCRIPTION, reason: error.to_string() }
 }

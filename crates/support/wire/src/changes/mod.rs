@@ -1,6 +1,7 @@
-//! A recording of changes: one whole state of a workload, and then what differs from one observation to the next.
+//! Recordings of changes, which the simulator replays: the full state of a workload, followed by the differences
+//! between successive observations.
 //!
-//! A [`Differ`] turns observations into frames. A [`Writer`] appends them to a file, and a [`Reader`] gives them back.
+//! A [`Differ`] turns observations into [`Frame`]s. A [`Writer`] appends them to a file, and a [`Reader`] reads them.
 
 mod differ;
 mod file;
@@ -24,7 +25,7 @@ pub enum Kind {
     Kubernetes,
     /// The nodes and demand of a Ray cluster.
     Ray,
-    /// The workers of a Polars cluster, and how many it asked for.
+    /// The workers of a Polars cluster, and the number of workers that it requested.
     Polars,
 }
 
@@ -38,7 +39,7 @@ impl Kind {
         }
     }
 
-    /// As `kind` in a configuration.
+    /// The value of `kind` in the configuration.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Kubernetes => "kubernetes",
@@ -48,12 +49,12 @@ impl Kind {
     }
 }
 
-/// The `ostler.yaml` that a switch from the cluster's autoscaler would install.
+/// The settings of the cluster's current autoscaler, converted to an `ostler.yaml`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Conversion {
-    /// The autoscaler that ran.
+    /// The autoscaler that was running during the recording.
     pub from: Autoscaler,
-    /// The text of the file, as `ostler init` writes it.
+    /// The text of the `ostler.yaml`, as `ostler init` writes it.
     pub configuration: String,
 }
 
@@ -61,73 +62,73 @@ pub struct Conversion {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Autoscaler {
-    /// Its settings are NodePools and node classes.
+    /// Configured by NodePools and node classes.
     Karpenter,
-    /// Its settings are flags and Auto Scaling groups.
+    /// Configured by flags and Auto Scaling groups.
     ClusterAutoscaler,
 }
 
-/// What an observation showed that the previous one did not. A frame with only a time says that nothing has changed.
+/// The changes between one observation and the previous one. A field that is `None` or empty is unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Frame {
-    /// When it was observed.
+    /// The time of the observation.
     pub at: Timestamp,
-    /// Nothing is known of the time since the previous frame.
+    /// Whether recording was interrupted since the previous frame, so that the state in between is unknown.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub after_gap: bool,
-    /// It holds the whole state, so whatever it does not name is gone.
+    /// Whether the frame holds the full state, like a keyframe. Anything that a full frame omits no longer exists.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_whole: bool,
 
-    /// The settings of the Ostler that recorded it, if one was running.
+    /// Ostler's policy, if a running Ostler made the recording.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub policy: Option<Policy>,
-    /// Its pools, as far as they were of use to a plan.
+    /// The offerings that Ostler planned with.
     #[serde(skip_serializing_if = "Delta::is_empty")]
     pub pools: Delta<OfferingId, Offering>,
-    /// The pool in which it had each node on record.
+    /// The offering of each node that has an instance record.
     #[serde(skip_serializing_if = "Delta::is_empty")]
     pub members: Delta<NodeId, OfferingId>,
     /// The settings of another autoscaler, if the recorder could read them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub conversion: Option<Conversion>,
 
-    /// Specs that are new since the last whole frame. They are numbered on from the earlier ones.
+    /// The pod specs that this frame adds. Their indexes continue from earlier frames, and restart at a full frame.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub specs: Vec<PodSpec>,
     /// The nodes of a Kubernetes cluster.
     #[serde(skip_serializing_if = "Delta::is_empty")]
     pub nodes: Delta<NodeId, KubeNode>,
-    /// Its pods, by their unique id.
+    /// The pods, by UID.
     #[serde(skip_serializing_if = "Delta::is_empty")]
     pub pods: Delta<Arc<str>, Pod>,
-    /// All of its DaemonSets.
+    /// The complete list of DaemonSets, if any of them changed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub daemons: Option<Vec<Daemon>>,
-    /// All of its CapacityBuffers.
+    /// The complete list of CapacityBuffers, if any of them changed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub headroom: Option<Vec<Headroom>>,
-    /// Its PodDisruptionBudgets, by `NAMESPACE/NAME`.
+    /// The PodDisruptionBudgets, by `NAMESPACE/NAME`.
     #[serde(skip_serializing_if = "Delta::is_empty")]
     pub budgets: Delta<String, Budget>,
-    /// The labels of its namespaces.
+    /// The labels of each namespace.
     #[serde(skip_serializing_if = "Delta::is_empty")]
     pub namespaces: Delta<Arc<str>, Labels>,
 
-    /// The living nodes of a Ray or Polars cluster.
+    /// The live nodes of a Ray or Polars cluster.
     #[serde(skip_serializing_if = "Delta::is_empty")]
     pub workers: Delta<NodeId, Worker>,
-    /// What is in use on each of them.
+    /// The resources in use on each live node.
     #[serde(skip_serializing_if = "Delta::is_empty")]
     pub used: Delta<NodeId, Resources>,
-    /// Whether Ray calls each of them busy. Actors and objects keep a node busy without using its resources.
+    /// Whether Ray reports each live node as busy. Actors and objects keep a node busy without using its resources.
     #[serde(skip_serializing_if = "Delta::is_empty")]
     pub busy: Delta<NodeId, bool>,
-    /// All that waits in a Ray cluster.
+    /// The complete pending demand of a Ray cluster, if it changed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub demand: Option<Demand>,
-    /// How many workers a Polars cluster asks for.
+    /// The number of workers that a Polars cluster requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target: Option<u32>,
 }
@@ -138,7 +139,7 @@ impl Frame {
         Self { at, ..Self::default() }
     }
 
-    /// Brings a whole frame up to the time of the next one.
+    /// Applies the changes of `next` to this frame, which must hold the full state.
     pub fn advance(&mut self, next: Self) {
         if next.is_whole {
             *self = next;
@@ -166,28 +167,28 @@ impl Frame {
     }
 }
 
-/// A node of a Ray or Polars cluster, without what changes while it works.
+/// The attributes of a Ray or Polars node that do not depend on what it is running.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Worker {
-    /// The node type that it claims to be of.
+    /// The offering that the node reports as its node type.
     pub pool: Option<OfferingId>,
-    /// It runs the control plane.
+    /// Whether the node runs the cluster's control plane.
     pub is_head: bool,
-    /// Its capacity, without what Ray adds by itself.
+    /// The node's capacity, without the resources that Ray adds implicitly.
     pub total: Resources,
-    /// Those of placement groups and the id of the node are left out.
+    /// The node's labels, except for its id and the labels of placement groups.
     pub labels: Labels,
     /// The provider's machine type, if the node knows it.
     pub instance_type: String,
 }
 
-/// How a collection has changed.
+/// The difference between two versions of a map.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Delta<K, V> {
     /// The entries that are new or different.
     #[serde(default = "Vec::new", skip_serializing_if = "Vec::is_empty")]
     pub set: Vec<(K, V)>,
-    /// The entries that no longer exist.
+    /// The keys that were removed.
     #[serde(default = "Vec::new", skip_serializing_if = "Vec::is_empty")]
     pub gone: Vec<K>,
 }
@@ -199,14 +200,14 @@ impl<K, V> Default for Delta<K, V> {
 }
 
 impl<K, V> Delta<K, V> {
-    /// Is everything as before?
+    /// Whether the map is unchanged.
     pub fn is_empty(&self) -> bool {
         self.set.is_empty() && self.gone.is_empty()
     }
 }
 
 impl<K: Ord + Clone, V> Delta<K, V> {
-    /// Brings `known` up to date, and returns what that changed.
+    /// Replaces the contents of `known` with `entries`, and returns the difference.
     fn update(known: &mut BTreeMap<K, V>, entries: impl IntoIterator<Item = (K, V)>) -> Self
     where
         V: PartialEq + Clone,
@@ -222,6 +223,7 @@ impl<K: Ord + Clone, V> Delta<K, V> {
         Self { set, gone: before.into_keys().collect() }
     }
 
+    /// Applies `next` to a delta whose `set` holds the whole map.
     fn advance(&mut self, next: Self) {
         if next.is_empty() {
             return;
@@ -232,7 +234,8 @@ impl<K: Ord + Clone, V> Delta<K, V> {
         self.set.extend(next.set);
     }
 
-    /// The keys of `known` that are gone. `is_whole` is that of the frame.
+    /// The keys to remove from `known` when applying this delta. `is_whole` is [`Frame::is_whole`]: a full frame
+    /// removes every key that it does not list.
     pub fn gone_from<T>(&self, known: &BTreeMap<K, T>, is_whole: bool) -> Vec<K> {
         if !is_whole {
             return self.gone.clone();

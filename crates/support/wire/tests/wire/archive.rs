@@ -1,4 +1,4 @@
-//! The archive of disruptions stays within its pages, and says how far back it reaches.
+//! Tests that the archive of disruptions stays within its size limit, and reports how far back it is complete.
 
 use ostler_model::{EndCause, Millis, Timestamp};
 use ostler_store::{FilePages, Pages};
@@ -9,7 +9,7 @@ use std::io::Write;
 
 const START: Timestamp = Timestamp(1_800_000_000_000);
 
-/// Digits that do not compress beyond their information.
+/// Pseudo-random digits, which compress poorly.
 fn noise(seed: (u64, u64), digits: usize) -> String {
     let part = |n: usize| format!("{:016x}", BuildHasherDefault::<DefaultHasher>::new().hash_one((seed, n)));
     (0..digits.div_ceil(16)).map(part).collect::<String>()[..digits].to_owned()
@@ -91,7 +91,7 @@ fn a_newer_or_damaged_head_is_refused() {
     assert!(error(b"something else".to_vec()).contains("cannot be read"));
 }
 
-/// Live runs wrote these files after they had replaced a node.
+/// Real runs of Ostler wrote these archives after replacing a node.
 #[test]
 fn the_stored_samples_open() {
     sample_opens("additions", "large", "small");

@@ -1,4 +1,4 @@
-//! Recordings of changes: what is written can be read, as far as it reached the disk.
+//! Tests that recordings of changes can be read back, including files that were truncated.
 
 use ostler_model::kube::{Cluster, Eviction, Pod, PodSpec};
 use ostler_model::{Millis, SpecIx, Timestamp, WorkloadState};

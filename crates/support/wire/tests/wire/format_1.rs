@@ -1,5 +1,5 @@
-//! Stores, recordings and a history of format 1 still open, with everything in them. Commit 3fd5612 wrote those in
-//! `format_1`, and live runs of later releases those in the folders that are named after their commits.
+//! Tests that stores, recordings and histories of format 1 still load without loss. Commit 3fd5612 wrote the files
+//! directly in `format_1`. Live runs of later releases wrote the subfolders, which are named after their commits.
 
 use ostler_lifecycle::Instance;
 use ostler_model::{InstanceId, Millis, OfferingId, Price, WorkloadId};
@@ -149,7 +149,7 @@ fn history_opens(release: &str, ready: &str, price: &str) {
     assert!(picture.starts_with(b"\x1f\x8b"), "the page expects gzip");
 }
 
-/// Opening a file writes to it.
+/// Tests work on a copy, because opening a store modifies the file.
 fn copy(name: &str) -> (TempDir, PathBuf) {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("copy");
@@ -248,7 +248,7 @@ fn a_drain_and_a_back_off_that_are_under_way_go_on() {
     assert_eq!(memory.kube.changes, []);
 }
 
-/// These fields are optional, and earlier releases pass over them.
+/// These fields are optional, and earlier releases ignore them.
 #[test]
 fn additions_to_the_memory_are_kept_whole() {
     let json = |text: &str| serde_json::from_str::<serde_json::Value>(text).expect("JSON");

@@ -1,4 +1,4 @@
-//! Stored data opens, whichever release wrote it.
+//! Tests of the stored formats, including files that earlier releases wrote.
 
 mod archive;
 mod changes;
