@@ -1,4 +1,6 @@
-//! Serves 5,000 machines of which 100 change each second, for `make bench-page`. Prints the address.
+//! A load generator for the web console's benchmark (`make bench-page`).
+//!
+//! It serves a fake Ray cluster of 5,000 machines, of which 100 change each second, and prints the server's address.
 
 use ostler_console::{Counters, ReadModel, Tokens, serve};
 use ostler_lifecycle::StateName;
@@ -10,22 +12,24 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const MACHINES: u64 = 5_000;
-/// Between two changes.
-const EVERY: Duration = Duration::from_millis(10);
+/// The time between two changes of a machine's usage, anywhere in the cluster.
+const CHANGE_INTERVAL: Duration = Duration::from_millis(10);
 
+/// A read model whose state depends only on the time since the given start.
 #[derive(Debug)]
-struct Crowd(Instant);
+struct LargeCluster(Instant);
 
-impl Crowd {
+impl LargeCluster {
+    /// The number of changes since the start.
     fn changes(&self) -> u64 {
-        (self.0.elapsed().as_millis() / EVERY.as_millis()) as u64
+        (self.0.elapsed().as_millis() / CHANGE_INTERVAL.as_millis()) as u64
     }
 
-    /// How much of a machine is in use: another amount each time that its turn comes.
+    /// The node of machine `n`. Its CPU usage is pseudo-random, and changes once in every [`MACHINES`] changes.
     fn node(&self, n: u64) -> Node {
-        let turn = (self.changes() + n * 7) / MACHINES;
-        let used = (n * 2_654_435_761 + turn * 40_503) / 7 % 17;
-        let of = |cpus: u64| Resources([("CPU".into(), Quantity::units(cpus as i64))].into());
+        let generation = (self.changes() + n * 7) / MACHINES;
+        let used = (n * 2_654_435_761 + generation * 40_503) / 7 % 17;
+        let cpu_resources = |cpus: u64| Resources([("CPU".into(), Quantity::units(cpus as i64))].into());
         Node {
             id: format!("node-{n}").as_str().into(),
             cloud: None,
@@ -33,8 +37,8 @@ impl Crowd {
             head: false,
             status: if used == 0 { NodeStatus::Idle } else { NodeStatus::Running },
             idle: Millis(0),
-            total: of(16),
-            available: of(16 - used),
+            total: cpu_resources(16),
+            available: cpu_resources(16 - used),
             labels: Labels::new(),
             address: String::new(),
             instance_type: String::new(),
@@ -49,14 +53,19 @@ const fn pool(n: u64) -> &'static str {
     if n.is_multiple_of(4) { "gpu" } else { "cpu" }
 }
 
+/// Whether machine `n` is one of the 2% that have no node yet.
+const fn is_booting(n: u64) -> bool {
+    n % 50 == 7
+}
+
 fn instance(n: u64) -> InstanceReport {
     InstanceReport {
         instance: format!("i-0000002a-{n}").as_str().into(),
         pool: pool(n).into(),
-        state: if n % 50 == 7 { StateName::Allocated } else { StateName::Running },
+        state: if is_booting(n) { StateName::Allocated } else { StateName::Running },
         since: Timestamp(1_790_000_000_000),
         cloud: None,
-        node: (n % 50 != 7).then(|| format!("node-{n}").as_str().into()),
+        node: if is_booting(n) { None } else { Some(format!("node-{n}").as_str().into()) },
         launched_for: None,
         kept: None,
         reason: None,
@@ -82,10 +91,10 @@ fn pool_report(name: &str, machines: u64) -> PoolReport {
     }
 }
 
-impl ReadModel for Crowd {
+impl ReadModel for LargeCluster {
     fn status(&self) -> Status {
         let at = Timestamp(1_790_000_000_000 + self.0.elapsed().as_millis() as u64);
-        let nodes = (0..MACHINES).filter(|n| n % 50 != 7).map(|n| self.node(n));
+        let nodes = (0..MACHINES).filter(|&n| !is_booting(n)).map(|n| self.node(n));
         let report = Report {
             emptying: Vec::new(),
             unneeded_launches: Vec::new(),
@@ -140,6 +149,6 @@ impl ReadModel for Crowd {
 async fn main() -> std::io::Result<()> {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
     println!("http://{}/", listener.local_addr()?);
-    serve(listener, Arc::new(Crowd(Instant::now())), Tokens::default(), std::future::pending()).await;
+    serve(listener, Arc::new(LargeCluster(Instant::now())), Tokens::default(), std::future::pending()).await;
     Ok(())
 }

@@ -1,8 +1,9 @@
-//! The paths that need the admin token. `guard` checks it.
+//! The endpoints under `/api/v1/admin/`: operator actions, and the logs of machines.
+//! The middleware in `auth.rs` checks the admin token before these handlers run.
 
 use crate::explain::LogEnd;
 use crate::problem;
-use crate::routes::Shared;
+use crate::routes::AppState;
 use async_trait::async_trait;
 use axum::Json;
 use axum::body::Bytes;
@@ -14,33 +15,33 @@ use ostler_planner::Action;
 use serde::Deserialize;
 use std::sync::Arc;
 
-/// All of these paths begin with it.
-pub(crate) const PREFIX: &str = "/api/v1/admin/";
+/// The path prefix of all endpoints that need the admin token.
+pub(crate) const PATH_PREFIX: &str = "/api/v1/admin/";
 
-/// Carries [`Admin::warning`], because the answer to an action has no body.
+/// The response header for [`Admin::warning`]. The response to an action has no body.
 pub const WARNING_HEADER: &str = "ostler-warning";
 
-/// What the leading Ostler does for an operator.
+/// The operations that the leader offers to operators.
 #[async_trait]
 pub trait Admin: Sync {
-    /// Returns once the action is in the store and its journal.
+    /// Executes an action, and returns once it has been committed to the store and the journal.
     async fn act(&self, workload: WorkloadId, action: Action) -> Result<(), ActionError>;
 
-    /// What the operator should know about an action although it is accepted, in ASCII.
+    /// A warning about an action that is nevertheless accepted. It must be ASCII, because it is sent in a header.
     fn warning(&self, _workload: &WorkloadId, _action: &Action) -> Option<String> {
         None
     }
 
-    /// The end of a machine's log, if that is on this host.
+    /// The last lines of a machine's log. `None` unless the log file is on this host.
     fn log(&self, workload: &WorkloadId, instance: &InstanceId) -> Option<LogEnd>;
 }
 
 /// Why an action was not accepted.
 #[derive(Debug)]
 pub enum ActionError {
-    /// Nothing has changed, for this reason.
+    /// The action was rejected for the given reason, and nothing has changed.
     Impossible(String),
-    /// The store did not confirm it in time.
+    /// The store did not confirm the commit in time, so the outcome is unknown.
     Unconfirmed,
 }
 
@@ -51,37 +52,45 @@ struct ActionBody {
     action: Action,
 }
 
-pub(crate) async fn act(
-    State(shared): State<Arc<Shared>>,
+/// `POST /api/v1/admin/actions`: executes an operator action.
+pub(crate) async fn post_action(
+    State(state): State<Arc<AppState>>,
     body: Bytes,
 ) -> Result<(StatusCode, HeaderMap), Problem> {
     let ActionBody { workload, action } =
-        serde_json::from_slice(&body).map_err(|error| problem::not_understood(error.to_string()))?;
-    let leader = leader(&shared)?;
-    let warning = leader.warning(&workload, &action).and_then(|text| text.parse().ok());
-    let headers = warning.into_iter().map(|text| (HeaderName::from_static(WARNING_HEADER), text)).collect();
+        serde_json::from_slice(&body).map_err(|error| problem::bad_request(error.to_string()))?;
+    let leader = require_leader(&state)?;
+
+    let mut headers = HeaderMap::new();
+    if let Some(warning) = leader.warning(&workload, &action)
+        && let Ok(value) = warning.parse()
+    {
+        headers.insert(HeaderName::from_static(WARNING_HEADER), value);
+    }
     match leader.act(workload, action).await {
         Ok(()) => Ok((StatusCode::NO_CONTENT, headers)),
-        Err(ActionError::Impossible(why)) => Err(problem::not_understood(why)),
+        Err(ActionError::Impossible(reason)) => Err(problem::bad_request(reason)),
         Err(ActionError::Unconfirmed) => Err(problem::unconfirmed()),
     }
 }
 
 #[derive(Deserialize)]
-pub(crate) struct Machine {
+pub(crate) struct LogParams {
     workload: WorkloadId,
     instance: InstanceId,
 }
 
-pub(crate) async fn log(
-    State(shared): State<Arc<Shared>>,
-    Query(of): Query<Machine>,
+/// `GET /api/v1/admin/log`: the last lines of a machine's log, or `null`.
+pub(crate) async fn get_log(
+    State(state): State<Arc<AppState>>,
+    Query(params): Query<LogParams>,
 ) -> Result<Json<Option<LogEnd>>, Problem> {
-    let read =
-        tokio::task::spawn_blocking(move || Ok(Json(leader(&shared)?.log(&of.workload, &of.instance))));
-    read.await.map_err(|error| problem::internal(error.to_string()))?
+    let task = tokio::task::spawn_blocking(move || {
+        Ok(Json(require_leader(&state)?.log(&params.workload, &params.instance)))
+    });
+    task.await.map_err(|error| problem::internal(error.to_string()))?
 }
 
-fn leader(shared: &Shared) -> Result<&dyn Admin, Problem> {
-    shared.model.admin().ok_or_else(|| problem::not_ready("this replica does not lead".to_owned()))
+fn require_leader(state: &AppState) -> Result<&dyn Admin, Problem> {
+    state.model.admin().ok_or_else(|| problem::not_ready("this replica does not lead".to_owned()))
 }

@@ -1,4 +1,6 @@
-//! What the journal and the log say of disruptions.
+//! The journal entries for the drains and evictions of Kubernetes nodes.
+//!
+//! The archive of disruptions reaches further back than the journal, so this module can also rebuild entries from it.
 
 use crate::language::{Language, tr};
 use crate::read_model::{JournalLine, ReadModel};
@@ -6,36 +8,41 @@ use crate::search::journal_line;
 use ostler_model::{EndCause, NodeId, OfferingId, Price, Timestamp, WorkloadId};
 use ostler_planner::{Reason, Vocabulary};
 use ostler_store::{JournalEntry, JournalQuery, JournalRecord, MAX_QUERY_LIMIT, Order, StoreError, Subject};
-use ostler_wire::archive::Archive;
 use ostler_wire::{DisruptedNode, Disruption, Replacement};
 use serde::{Deserialize, Serialize};
 
-/// Replacements that one sentence names.
+/// The maximum number of replacement nodes that one message names.
 const NAMED_MAX: usize = 5;
 
-/// One moment of a disruption. It is the `data` of its journal entry.
+/// A drain or an eviction. Its JSON form is the `data` of its journal entry.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(tag = "moment", rename_all = "snake_case")]
 pub enum Moment {
+    /// The drain of a node has begun.
     Drain {
         node: NodeId,
         offering: OfferingId,
         cause: EndCause,
+        /// The machines that were launched for the pods, each as `NAME (OFFERING)`.
         replacements: Vec<String>,
+        /// The expected hourly saving of the whole disruption, if it is known.
         saving: Option<Price>,
     },
+    /// The API server has accepted the eviction of a pod.
     Eviction {
         node: NodeId,
         cause: EndCause,
+        /// `NAMESPACE/NAME`.
         pod: String,
+        /// The pod's controller, as `KIND/NAME`.
         owner: Option<String>,
     },
 }
 
 impl Moment {
-    /// The beginning of the drain of one of a disruption's nodes.
+    /// The event for the start of the drain of `node`, which is one of the nodes of `disruption`.
     pub fn drain(disruption: &Disruption, node: &DisruptedNode) -> Self {
-        let mut replacements: Vec<String> = disruption.replacements.iter().map(replacement).collect();
+        let mut replacements: Vec<String> = disruption.replacements.iter().map(replacement_label).collect();
         if replacements.len() > NAMED_MAX {
             replacements.splice(NAMED_MAX.., ["…".to_owned()]);
         }
@@ -48,6 +55,7 @@ impl Moment {
         }
     }
 
+    /// The journal entry that records this event.
     pub fn entry(&self, at: Timestamp) -> JournalEntry {
         let (kind, id, code) = match self {
             Self::Drain { node, .. } => ("node", node.to_string(), "disruption"),
@@ -62,21 +70,23 @@ impl Moment {
         }
     }
 
-    /// The same as the web console shows it.
+    /// The journal entry in the form that the web console shows, with its Japanese translation.
     pub fn line(&self, workload: &WorkloadId, at: Timestamp) -> JournalLine {
         let line = journal_line(JournalRecord { seq: 0, workload: workload.clone(), entry: self.entry(at) });
         JournalLine { ja: self.text(Language::Japanese), ..line }
     }
 
+    /// The message for this event.
     pub(crate) fn text(&self, language: Language) -> String {
         let (Self::Drain { cause, .. } | Self::Eviction { cause, .. }) = self;
-        let why = language.reason(&Reason::Removed { cause: *cause }, Vocabulary::Kubernetes, Timestamp(0));
+        let reason_text =
+            language.reason(&Reason::Removed { cause: *cause }, Vocabulary::Kubernetes, Timestamp(0));
         match self {
             Self::Drain { node, offering, replacements, saving, .. } => {
                 let mut text = tr!(
                     language,
-                    "draining node {node} of {offering}: {why}",
-                    "{offering} のノード {node} をドレイン: {why}"
+                    "draining node {node} of {offering}: {reason_text}",
+                    "{offering} のノード {node} をドレイン: {reason_text}"
                 );
                 if !replacements.is_empty() {
                     let names = replacements.join(", ");
@@ -95,59 +105,68 @@ impl Moment {
                 let owner = owner.as_ref().map(|owner| format!(" ({owner})")).unwrap_or_default();
                 tr!(
                     language,
-                    "evicted pod {pod}{owner} from node {node}: {why}",
-                    "Pod {pod}{owner} をノード {node} から退避: {why}"
+                    "evicted pod {pod}{owner} from node {node}: {reason_text}",
+                    "Pod {pod}{owner} をノード {node} から退避: {reason_text}"
                 )
             }
         }
     }
 }
 
-pub(crate) fn replacement(Replacement { instance, offering, node }: &Replacement) -> String {
+/// `NAME (OFFERING)`. Until the node has joined, its instance id serves as the name.
+pub(crate) fn replacement_label(Replacement { instance, offering, node }: &Replacement) -> String {
     format!("{} ({offering})", node.as_ref().map_or(instance.as_str(), NodeId::as_str))
 }
 
-/// Reads the journal. The archive reaches further back, so a search for a name goes on there where the journal ends.
-pub(crate) fn entries(model: &dyn ReadModel, query: &JournalQuery) -> Result<Vec<JournalRecord>, StoreError> {
+/// Queries the journal. A newest-first search for a pod, a node or some text continues in the archive of disruptions.
+pub(crate) fn query_with_archive(
+    model: &dyn ReadModel,
+    query: &JournalQuery,
+) -> Result<Vec<JournalRecord>, StoreError> {
     let Some(journal) = model.journal() else { return Ok(Vec::new()) };
     let mut found = journal(query)?;
 
+    let remaining = (query.limit.min(MAX_QUERY_LIMIT) as usize).saturating_sub(found.len());
+    if remaining == 0 || query.order != Order::NewestFirst {
+        return Ok(found);
+    }
     let subject = query.subject.as_ref().filter(|subject| ["pod", "node"].contains(&&*subject.kind));
-    let name = subject.map(|subject| &subject.id).or(query.text.as_ref());
-    let room = (query.limit.min(MAX_QUERY_LIMIT) as usize).saturating_sub(found.len());
-    let Some(name) = name.filter(|_| room > 0 && query.order == Order::NewestFirst) else { return Ok(found) };
+    let Some(name) = subject.map(|subject| &subject.id).or(query.text.as_ref()) else { return Ok(found) };
     let Some((archive, now)) = model.archive() else { return Ok(found) };
 
+    // To avoid duplicates, take only what is older than the journal's oldest entry.
     let oldest = journal(&JournalQuery { order: Order::OldestFirst, limit: 1, ..JournalQuery::default() })?;
-    let is_older =
-        |record: &JournalRecord| oldest.first().is_none_or(|first| record.entry.at < first.entry.at);
-    let older = archived(&archive, name, now).filter(is_older);
-    found.extend(older.filter(|record| query.selects(&record.workload, &record.entry)).take(room));
+    let archived = archive
+        .containing(name, now)
+        .flat_map(|disruption| rebuild_entries(&disruption))
+        .filter(|record| oldest.first().is_none_or(|oldest| record.entry.at < oldest.entry.at))
+        .filter(|record| query.selects(&record.workload, &record.entry));
+    found.extend(archived.take(remaining));
     Ok(found)
 }
 
-/// The entries that the journal once had of the disruptions with this name, newest first.
-fn archived<'a>(
-    archive: &'a Archive,
-    name: &'a str,
-    now: Timestamp,
-) -> impl Iterator<Item = JournalRecord> + 'a {
-    archive.containing(name, now).flat_map(|disruption| {
-        let mut entries = Vec::new();
-        for node in &disruption.nodes {
-            entries.extend(node.drained_at.map(|at| Moment::drain(&disruption, node).entry(at)));
-            for pod in &node.pods {
-                let (node, cause) = (node.name.clone(), disruption.reason);
-                let eviction =
-                    Moment::Eviction { node, cause, pod: pod.name.clone(), owner: pod.owner.clone() };
-                entries.extend(pod.evicted_at.map(|at| eviction.entry(at)));
-            }
+/// Rebuilds the journal entries of an archived disruption, newest first. Their sequence numbers are 0.
+fn rebuild_entries(disruption: &Disruption) -> Vec<JournalRecord> {
+    let mut events = Vec::new();
+    for node in &disruption.nodes {
+        if let Some(at) = node.drained_at {
+            events.push(Moment::drain(disruption, node).entry(at));
         }
-        entries.sort_by_key(|entry| entry.at);
-        entries.into_iter().rev().map(move |entry| JournalRecord {
-            seq: 0,
-            workload: disruption.workload.clone(),
-            entry,
-        })
-    })
+        for pod in &node.pods {
+            let Some(at) = pod.evicted_at else { continue };
+            let eviction = Moment::Eviction {
+                node: node.name.clone(),
+                cause: disruption.reason,
+                pod: pod.name.clone(),
+                owner: pod.owner.clone(),
+            };
+            events.push(eviction.entry(at));
+        }
+    }
+    events.sort_by_key(|entry| entry.at);
+    events
+        .into_iter()
+        .rev()
+        .map(|entry| JournalRecord { seq: 0, workload: disruption.workload.clone(), entry })
+        .collect()
 }

@@ -1,8 +1,10 @@
-//! The languages of the page. A sentence is built in each language from the same values, and never translated from
-//! finished text, so the names that users choose stay as they are.
+//! Localization of the web console in English and Japanese.
+//!
+//! Each sentence is built in each language from the same values. Finished text is never translated, so names that users
+//! have chosen stay unchanged.
 
+use crate::humanize::{Why, ago, span};
 use crate::japanese;
-use crate::words::{Why, ago, span};
 use ostler_lifecycle::StateName;
 use ostler_model::{Failure, LaunchCause, Millis, OfferingId, Timestamp};
 use ostler_planner::{Reason, Vocabulary};
@@ -29,34 +31,40 @@ macro_rules! tr {
 }
 pub(crate) use tr;
 
-/// A sentence in both languages. Pictures hold these, because they are shared and stored.
+/// A sentence in both languages. Dashboards hold both, because all viewers share them and the history stores them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct Text {
+pub(crate) struct BilingualText {
+    /// The English sentence.
     pub(crate) text: String,
     pub(crate) ja: String,
 }
 
-impl Text {
+impl BilingualText {
+    /// Calls `write` once for each language.
     pub(crate) fn new(write: impl Fn(Language) -> String) -> Self {
         Self { text: write(Language::English), ja: write(Language::Japanese) }
     }
 }
 
-/// A reason in both languages.
+/// A reason's stable code, with its text in both languages.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct Coded {
+pub(crate) struct CodedText {
     pub(crate) code: &'static str,
     #[serde(flatten)]
-    pub(crate) text: Text,
+    pub(crate) text: BilingualText,
 }
 
-impl Coded {
-    pub(crate) fn new(reason: &Reason, words: Vocabulary, now: Timestamp) -> Self {
-        Self { code: reason.code(), text: Text::new(|language| language.reason(reason, words, now)) }
+impl CodedText {
+    pub(crate) fn new(reason: &Reason, vocabulary: Vocabulary, now: Timestamp) -> Self {
+        Self {
+            code: reason.code(),
+            text: BilingualText::new(|language| language.reason(reason, vocabulary, now)),
+        }
     }
 }
 
 impl Language {
+    /// Selects the text for this language from `[English, Japanese]`.
     pub(crate) const fn pick(self, [english, japanese]: [&'static str; 2]) -> &'static str {
         match self {
             Self::English => english,
@@ -64,65 +72,81 @@ impl Language {
         }
     }
 
-    /// English stands in for a translation that is missing.
-    fn either(self, japanese: impl FnOnce() -> Option<String>, english: impl FnOnce() -> String) -> String {
-        (self == Self::Japanese).then(japanese).flatten().unwrap_or_else(english)
+    /// Builds the text for this language. Falls back to English if the Japanese translation is missing.
+    fn localize<T>(self, japanese: impl FnOnce() -> Option<T>, english: impl FnOnce() -> T) -> T {
+        match self {
+            Self::English => english(),
+            Self::Japanese => japanese().unwrap_or_else(english),
+        }
     }
 
-    pub(crate) fn reason(self, reason: &Reason, words: Vocabulary, now: Timestamp) -> String {
-        self.either(|| japanese::reason(reason, words, now), || reason.text(words, now))
+    /// The sentence for a reason, in the terms of the workload's vocabulary.
+    pub(crate) fn reason(self, reason: &Reason, vocabulary: Vocabulary, now: Timestamp) -> String {
+        self.localize(|| japanese::reason(reason, vocabulary, now), || reason.text(vocabulary, now))
     }
 
-    pub(crate) fn why(self, reason: &Reason, words: Vocabulary, now: Timestamp) -> Why {
-        Why { code: reason.code().to_owned(), text: self.reason(reason, words, now) }
+    /// The sentence for a reason, together with its code.
+    pub(crate) fn reason_with_code(self, reason: &Reason, vocabulary: Vocabulary, now: Timestamp) -> Why {
+        Why { code: reason.code().to_owned(), text: self.reason(reason, vocabulary, now) }
     }
 
+    /// The name of a machine's lifecycle state.
     pub(crate) fn state(self, state: StateName) -> String {
-        self.either(|| japanese::variant("state", &state, Vocabulary::Ray), || state.to_string())
+        self.localize(|| japanese::variant("state", &state, Vocabulary::Ray), || state.to_string())
     }
 
-    pub(crate) fn launch_cause(self, cause: LaunchCause, words: Vocabulary) -> String {
-        self.either(|| japanese::variant("launch", &cause, words), || words.launch_cause(cause).to_owned())
+    pub(crate) fn launch_cause(self, cause: LaunchCause, vocabulary: Vocabulary) -> String {
+        self.localize(
+            || japanese::variant("launch", &cause, vocabulary),
+            || vocabulary.launch_cause(cause).to_owned(),
+        )
     }
 
-    pub(crate) fn unfit(self, unfit: &Unfit, words: Vocabulary) -> String {
-        self.either(|| japanese::variant("unfit", unfit, words), || words.unfit(unfit))
+    /// Describes why some demand does not fit one offering.
+    pub(crate) fn unfit(self, unfit: &Unfit, vocabulary: Vocabulary) -> String {
+        self.localize(|| japanese::variant("unfit", unfit, vocabulary), || vocabulary.unfit(unfit))
     }
 
-    pub(crate) fn unfits(self, why: &[(OfferingId, Unfit)], words: Vocabulary) -> Vec<String> {
-        (self == Self::Japanese)
-            .then(|| japanese::unfits(why, words))
-            .flatten()
-            .unwrap_or_else(|| words.unfits(why))
+    /// Describes why some demand fits no offering, with one line for each distinct reason.
+    pub(crate) fn unfits(self, reasons: &[(OfferingId, Unfit)], vocabulary: Vocabulary) -> Vec<String> {
+        self.localize(|| japanese::unfits(reasons, vocabulary), || vocabulary.unfits(reasons))
     }
 
-    pub(crate) fn verdict(self, why: &[(OfferingId, Unfit)], words: Vocabulary) -> String {
-        self.either(|| japanese::verdict(why, words), || words.verdict(why))
+    /// Summarizes whether demand that fits no offering is only waiting for capacity, or can never run.
+    pub(crate) fn verdict(self, reasons: &[(OfferingId, Unfit)], vocabulary: Vocabulary) -> String {
+        self.localize(|| japanese::verdict(reasons, vocabulary), || vocabulary.verdict(reasons))
     }
 
     pub(crate) fn failure(self, failure: &Failure) -> String {
-        self.either(|| japanese::failure(failure), || failure.to_string())
+        self.localize(|| japanese::failure(failure), || failure.to_string())
     }
 
-    pub(crate) fn node(self, words: Vocabulary) -> &'static str {
-        self.pick([words.node(), japanese::word("node", words).unwrap_or(words.node())])
+    /// The workload's term for a node.
+    pub(crate) fn node_term(self, vocabulary: Vocabulary) -> &'static str {
+        self.localize(|| japanese::template("node", vocabulary), || vocabulary.node())
     }
 
-    pub(crate) fn pool(self, words: Vocabulary) -> &'static str {
-        self.pick([words.pool(), japanese::word("pool", words).unwrap_or(words.pool())])
+    /// The workload's term for a pool.
+    pub(crate) fn pool_term(self, vocabulary: Vocabulary) -> &'static str {
+        self.localize(|| japanese::template("pool", vocabulary), || vocabulary.pool())
     }
 
-    /// `2 nodes`
-    pub(crate) fn nodes(self, count: u64, words: Vocabulary) -> String {
-        self.either(|| Some(format!("{count} 台")), || words.nodes(count))
+    /// A number of nodes, such as `2 nodes`.
+    pub(crate) fn node_count(self, count: u64, vocabulary: Vocabulary) -> String {
+        self.localize(|| Some(format!("{count} 台")), || vocabulary.nodes(count))
     }
 
-    pub(crate) fn span(self, length: Millis) -> String {
-        self.either(|| Some(japanese::span(length)), || span(length))
+    /// A duration, such as `3 min 20 s`.
+    pub(crate) fn duration(self, length: Millis) -> String {
+        self.localize(|| Some(japanese::duration(length)), || span(length))
     }
 
+    /// A relative time, such as `3 min ago`, or `never` for `None`.
     pub(crate) fn ago(self, now: Timestamp, then: Option<Timestamp>) -> String {
-        let japanese = |then| format!("{}前", japanese::span(now.since(then)));
-        self.either(|| Some(then.map_or_else(|| "まだ一度もない".to_owned(), japanese)), || ago(now, then))
+        match (self, then) {
+            (Self::English, _) => ago(now, then),
+            (Self::Japanese, Some(then)) => format!("{}前", japanese::duration(now.since(then))),
+            (Self::Japanese, None) => "まだ一度もない".to_owned(),
+        }
     }
 }

@@ -1,6 +1,9 @@
-//! Prometheus metrics, from one table: what is encoded is what `docs/reference/metrics.md` describes.
+//! Renders the Prometheus metrics.
+//!
+//! The submodules define each metric in a table, which also generates `docs/reference/metrics.md`. All values are
+//! computed from the [`ReadModel`] at scrape time.
 
-mod ours;
+mod ostler;
 mod ray;
 
 use crate::read_model::{Counters, ReadModel};
@@ -13,16 +16,19 @@ use prometheus_client::registry::Registry;
 use std::fmt;
 use std::sync::Arc;
 
-/// OpenMetrics, which Prometheus reads since 2.5.
+/// The OpenMetrics text format, which Prometheus supports since version 2.5.
 pub(crate) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// One metric. The name of a counter is written with `_total` behind it.
+/// The definition of one metric family.
 struct Metric {
+    /// The metric's name. The encoder appends `_total` for a counter.
     name: &'static str,
     kind: Kind,
+    /// The label names. Each sample must give its label values in this order.
     labels: &'static [&'static str],
     help: &'static str,
-    samples: fn(&Facts, &mut Samples),
+    /// Computes the metric's current samples.
+    samples: fn(&ScrapeData, &mut Samples),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,67 +38,69 @@ enum Kind {
     Histogram,
 }
 
-/// What is measured.
-struct Facts {
+/// The data from which one scrape computes all metrics.
+struct ScrapeData {
     status: Status,
     counters: Counters,
 }
 
-/// Values of one metric, each with the values of its labels.
+/// The samples of one metric.
 #[derive(Default)]
-struct Samples(Vec<(Vec<String>, Sample)>);
+struct Samples(Vec<Sample>);
 
 struct Sample {
-    /// Of a histogram, the sum.
+    label_values: Vec<String>,
+    /// The value of a counter or gauge, or the sum of a histogram.
     value: f64,
-    /// Upper bounds, each with the count that no lower bucket has.
+    /// For a histogram, the upper bound and the non-cumulative count of each bucket.
     buckets: Vec<(f64, u64)>,
 }
 
 impl Samples {
-    fn add(&mut self, labels: &[&str], value: f64) {
-        self.add_histogram(labels, value, Vec::new());
+    fn add(&mut self, label_values: &[&str], value: f64) {
+        self.add_histogram(label_values, value, Vec::new());
     }
 
-    fn add_histogram(&mut self, labels: &[&str], value: f64, buckets: Vec<(f64, u64)>) {
-        self.0.push((labels.iter().map(|&label| label.to_owned()).collect(), Sample { value, buckets }));
+    fn add_histogram(&mut self, label_values: &[&str], sum: f64, buckets: Vec<(f64, u64)>) {
+        let label_values = label_values.iter().map(|&value| value.to_owned()).collect();
+        self.0.push(Sample { label_values, value: sum, buckets });
     }
 }
 
-fn table() -> impl Iterator<Item = &'static Metric> {
-    ours::METRICS.iter().chain(ray::METRICS)
+fn all_metrics() -> impl Iterator<Item = &'static Metric> {
+    ostler::METRICS.iter().chain(ray::METRICS)
 }
 
-/// All metrics as text.
-pub(crate) fn text(model: Arc<dyn ReadModel>) -> Result<String, fmt::Error> {
+/// Renders all metrics in the OpenMetrics text format.
+pub(crate) fn render(model: Arc<dyn ReadModel>) -> Result<String, fmt::Error> {
     let mut registry = Registry::default();
-    registry.register_collector(Box::new(Scrape(model)));
+    registry.register_collector(Box::new(ModelCollector(model)));
     let mut text = String::new();
     encode(&mut text, &registry)?;
     Ok(text)
 }
 
 #[derive(Debug)]
-struct Scrape(Arc<dyn ReadModel>);
+struct ModelCollector(Arc<dyn ReadModel>);
 
-impl Collector for Scrape {
+impl Collector for ModelCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let facts = Facts { status: self.0.status(), counters: self.0.counters() };
-        for metric in table() {
+        let data = ScrapeData { status: self.0.status(), counters: self.0.counters() };
+        for metric in all_metrics() {
             let mut samples = Samples::default();
-            (metric.samples)(&facts, &mut samples);
+            (metric.samples)(&data, &mut samples);
             let kind = match metric.kind {
                 Kind::Counter => MetricType::Counter,
                 Kind::Gauge => MetricType::Gauge,
                 Kind::Histogram => MetricType::Histogram,
             };
             let mut family = encoder.encode_descriptor(metric.name, metric.help, None, kind)?;
-            for (values, value) in samples.0 {
-                let labels: Vec<(&str, String)> = metric.labels.iter().copied().zip(values).collect();
+            for Sample { label_values, value, buckets } in samples.0 {
+                let labels: Vec<(&str, String)> = metric.labels.iter().copied().zip(label_values).collect();
                 if labels.is_empty() {
-                    sample(&mut family, metric.kind, value)?;
+                    encode_sample(&mut family, metric.kind, value, &buckets)?;
                 } else {
-                    sample(&mut family.encode_family(&labels)?, metric.kind, value)?;
+                    encode_sample(&mut family.encode_family(&labels)?, metric.kind, value, &buckets)?;
                 }
             }
         }
@@ -100,17 +108,18 @@ impl Collector for Scrape {
     }
 }
 
-fn sample(
+fn encode_sample(
     encoder: &mut MetricEncoder<'_>,
     kind: Kind,
-    Sample { value, buckets }: Sample,
+    value: f64,
+    buckets: &[(f64, u64)],
 ) -> Result<(), fmt::Error> {
     match kind {
         Kind::Counter => encoder.encode_counter::<NoLabelSet, f64, f64>(&value, None),
         Kind::Gauge => encoder.encode_gauge(&value),
         Kind::Histogram => {
             let count = buckets.iter().map(|(_, count)| count).sum();
-            encoder.encode_histogram::<NoLabelSet>(value, count, &buckets, None)
+            encoder.encode_histogram::<NoLabelSet>(value, count, buckets, None)
         }
     }
 }
@@ -120,7 +129,7 @@ mod tests {
     use super::*;
     use std::fmt::Write;
 
-    /// The page is made from the table. `UPDATE_DOCS=1` writes it.
+    /// Checks that the reference page matches the tables. `UPDATE_DOCS=1` regenerates it.
     #[test]
     fn the_page_of_metrics_is_fresh() {
         let page = page();
@@ -138,7 +147,7 @@ mod tests {
              the names of counters end in `_total`.\n",
         );
         let parts: [(&str, &str, &[Metric]); 2] = [
-            ("Ostler's own", "", ours::METRICS),
+            ("Ostler's own", "", ostler::METRICS),
             (
                 "Metrics of Ray's autoscaler",
                 "For workloads of kind `ray`, under the names that Ray's own autoscaler uses, so that existing \

@@ -1,4 +1,5 @@
-//! What the nodes cost that a pod keeps, by reason.
+//! Summarizes the cost of *pinned* nodes for `ostler status`: Kubernetes nodes that scale-down cannot remove, because
+//! one of their pods cannot be evicted.
 
 use ostler_model::Price;
 use ostler_model::kube::EvictionBlocker;
@@ -7,26 +8,34 @@ use ostler_scaling::kubernetes::problem::Keep;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// One line for each reason, the most expensive first.
-pub(crate) fn lines(report: &Report) -> Vec<String> {
-    let mut by_reason: BTreeMap<EvictionBlocker, (Price, u64)> = BTreeMap::new();
+/// The nodes that are pinned for one reason. Ordered by price, then by count.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct PinnedNodes {
+    /// The total hourly price.
+    price: Price,
+    count: u64,
+}
+
+/// One line for each reason that blocks evictions, the most expensive first.
+pub(crate) fn summary_lines(report: &Report) -> Vec<String> {
+    let mut by_reason: BTreeMap<EvictionBlocker, PinnedNodes> = BTreeMap::new();
     for machine in &report.instances {
         if let Some(Reason::NodeKept { why: Keep::Blocked { by, .. } }) = machine.reason {
-            let (price, nodes) = by_reason.entry(by).or_default();
-            *price += report.price_of(&machine.pool);
-            *nodes += 1;
+            let nodes = by_reason.entry(by).or_default();
+            nodes.price += report.price_of(&machine.pool);
+            nodes.count += 1;
         }
     }
 
     let mut sorted = Vec::from_iter(by_reason);
-    sorted.sort_by_key(|&(_, total)| Reverse(total));
-    sorted.into_iter().map(|(reason, (price, nodes))| line(reason, price, nodes)).collect()
+    sorted.sort_by_key(|&(_, nodes)| Reverse(nodes));
+    sorted.into_iter().map(|(reason, nodes)| summary_line(reason, nodes)).collect()
 }
 
-fn line(reason: EvictionBlocker, price: Price, nodes: u64) -> String {
+fn summary_line(reason: EvictionBlocker, PinnedNodes { price, count }: PinnedNodes) -> String {
     let cost = if price.is_zero() { String::new() } else { format!(" for {price} per hour") };
     format!(
         "Pinned: {}{cost}, by a pod that cannot be evicted: {reason}",
-        Vocabulary::Kubernetes.nodes(nodes)
+        Vocabulary::Kubernetes.nodes(count)
     )
 }

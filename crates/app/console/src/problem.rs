@@ -1,8 +1,9 @@
-//! Why a request gets an error.
+//! The error responses of the HTTP API. Each has a stable code that `docs/reference/api.md` documents.
 
 use axum::http::StatusCode;
 use ostler_http::{Problem, Refusal};
 
+/// The request failed the access check.
 pub(crate) fn refused(refusal: &Refusal) -> Problem {
     match refusal {
         Refusal::Token => {
@@ -30,10 +31,12 @@ pub(crate) fn wrong_method() -> Problem {
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, "OSTLER-A004", "This path does not take this method.")
 }
 
+/// The readiness probe fails, or the request needs a leader.
 pub(crate) fn not_ready(reason: String) -> Problem {
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "OSTLER-A005", format!("Ostler is not ready: {reason}."))
 }
 
+/// The liveness probe fails.
 pub(crate) fn not_alive(reason: String) -> Problem {
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "OSTLER-A006", format!("Ostler is unhealthy: {reason}."))
 }
@@ -46,7 +49,8 @@ pub(crate) fn internal(reason: String) -> Problem {
     )
 }
 
-pub(crate) fn not_understood(reason: String) -> Problem {
+/// The request is malformed, or asks for an action that is not possible.
+pub(crate) fn bad_request(reason: String) -> Problem {
     Problem::new(
         StatusCode::BAD_REQUEST,
         "OSTLER-A009",
@@ -54,7 +58,8 @@ pub(crate) fn not_understood(reason: String) -> Problem {
     )
 }
 
-pub(crate) fn unavailable(reason: String) -> Problem {
+/// The history or the journal cannot be read.
+pub(crate) fn history_unavailable(reason: String) -> Problem {
     Problem::new(
         StatusCode::SERVICE_UNAVAILABLE,
         "OSTLER-A010",
@@ -62,6 +67,7 @@ pub(crate) fn unavailable(reason: String) -> Problem {
     )
 }
 
+/// The endpoint needs the admin token. `has_admin_token` says whether one is configured.
 pub(crate) fn not_admin(has_admin_token: bool) -> Problem {
     let detail = if has_admin_token {
         "This needs the token of `api.admin_token_file`."
@@ -71,17 +77,20 @@ pub(crate) fn not_admin(has_admin_token: bool) -> Problem {
     Problem::new(StatusCode::FORBIDDEN, "OSTLER-A011", detail)
 }
 
+/// The store did not confirm an operator action in time, so its outcome is unknown.
 pub(crate) fn unconfirmed() -> Problem {
     let detail = "The store did not confirm the action. Check the journal, and try again.";
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "OSTLER-A012", detail)
 }
 
+/// A standby forwarded an operator action, but got no response from the leader.
 pub(crate) fn not_forwarded(reason: &str) -> Problem {
     let detail =
         format!("The leader did not confirm the action: {reason}. Check the journal, and try again.");
     Problem { detail, ..unconfirmed() }
 }
 
+/// This replica is a standby, and cannot get the requested data from the leader.
 pub(crate) fn standing_by(reason: &str) -> Problem {
     let detail = format!("This replica does not know. {reason}.");
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "OSTLER-A013", detail)

@@ -1,7 +1,8 @@
-//! What the API serves. The daemon's `StatusStore` implements it.
+//! [`ReadModel`], the interface through which the HTTP API reads Ostler's state, and the types that it returns.
+//! The daemon and the demo each implement it.
 
 use crate::admin::Admin;
-use crate::stage::Stage;
+use crate::demo::Stage;
 use ostler_model::Timestamp;
 use ostler_model::kube::PodCounts;
 use ostler_store::{JournalQuery, JournalRecord, SqliteStore, Store, StoreError};
@@ -20,10 +21,11 @@ pub trait ReadModel: Send + Sync + Debug {
     /// The current status.
     fn status(&self) -> Status;
 
-    /// Counts since the start.
+    /// The values for the Prometheus metrics that the status does not contain.
     fn counters(&self) -> Counters;
 
-    /// `Ok` once every workload and provider has been observed, otherwise what is missing.
+    /// The result of the readiness probe: `Ok` once every workload and provider has been observed, and otherwise a
+    /// description of what is missing.
     fn ready(&self) -> Result<(), String>;
 
     /// The result of the liveness probe: `Ok` unless the process is stuck and should be restarted.
@@ -31,33 +33,33 @@ pub trait ReadModel: Send + Sync + Debug {
         Ok(())
     }
 
-    /// The latest events, newest first, at most a few hundred.
+    /// The latest journal entries, newest first. There are at most a few hundred.
     fn recent(&self) -> Vec<JournalLine> {
         Vec::new()
     }
 
-    /// Another number whenever the status may have changed. Must be cheap: it is asked for ten times a second while
-    /// somebody watches.
+    /// A number that changes whenever the status may have changed. It must be cheap, because it is polled ten times a
+    /// second while the web console is open. By default, it changes once a second.
     fn version(&self) -> u64 {
         SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs())
     }
 
-    /// The file of the store, if there is one: its journal is searched, and the history is kept beside it.
+    /// The path of the store, if it is an SQLite file. The history for the charts is kept next to it.
     fn store(&self) -> Option<PathBuf> {
         None
     }
 
-    /// The stored journal, if there is one.
+    /// A reader for the stored journal. `None` if there is no store.
     fn journal(&self) -> Option<Journal> {
         self.store().map(journal_in_file)
     }
 
-    /// Past disruptions as they are now, and that time.
+    /// The archive of past disruptions, if there is one, together with the current time.
     fn archive(&self) -> Option<(Archive, Timestamp)> {
         None
     }
 
-    /// Whether this replica leads.
+    /// Whether this replica is the leader or a standby.
     fn role(&self) -> Role {
         Role::Leader { name: String::new() }
     }
@@ -67,133 +69,133 @@ pub trait ReadModel: Send + Sync + Debug {
         None
     }
 
-    /// Who takes actions, if this Ostler leads.
+    /// The handler for operator actions. `None` unless this replica is the leader.
     fn admin(&self) -> Option<&dyn Admin> {
         None
     }
 
-    /// A shadow's latest answer to `ostler handover`, which it cannot write into the cluster.
+    /// The latest response to `ostler handover`. In shadow mode, Ostler cannot write it to the cluster, and serves it
+    /// here instead.
     fn handover_answer(&self) -> serde_json::Value {
         serde_json::Value::Null
     }
 
-    /// What can be played with, if this is a demo.
+    /// The controls of the simulated cluster. `None` unless this is `ostler demo`.
     fn stage(&self) -> Option<&dyn Stage> {
         None
     }
 }
 
-/// Reads a stored journal. Its calls block.
+/// A blocking function that queries the stored journal.
 pub type Journal = Box<dyn Fn(&JournalQuery) -> Result<Vec<JournalRecord>, StoreError>>;
 
-/// The journal of the store in this file.
+/// A reader for the journal of the SQLite store at `path`. Each query opens the file again.
 pub fn journal_in_file(path: PathBuf) -> Journal {
     Box::new(move |query| SqliteStore::open_to_read(&path)?.journal(query))
 }
 
-/// The part that a replica plays. Names are those of the processes, as the Lease has them.
+/// A replica's role in leader election. Names are the holder identities in the Kubernetes Lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Role {
-    Leader {
-        name: String,
-    },
-    /// It knows nothing of the cluster.
+    /// This replica is the leader, under the given name.
+    Leader { name: String },
+    /// This replica waits to become the leader, and does not observe the cluster.
     Standby {
-        /// What it waits for, as a sentence.
+        /// A sentence that tells users what the replica is waiting for.
         notice: String,
-        /// The leader's name, and the address of its API.
+        /// The leader's name and the address of its API, if they are known.
         leader: Option<(String, SocketAddr)>,
     },
 }
 
-/// One event of the journal.
+/// A journal entry in the form in which it is displayed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JournalLine {
-    /// Its number in the store; 0 if it is not stored.
+    /// The sequence number in the store, or 0 if the entry was not read from the stored journal.
     pub seq: u64,
-    /// When it was decided.
+    /// The time of the event or decision.
     pub at: Timestamp,
-    /// The workload that it is about.
+    /// The name of the workload that the entry belongs to.
     pub workload: String,
-    /// What it is about: `instance:i-1`, `pool:cpu` …
+    /// The object that the entry is about, such as `instance:i-1` or `pool:cpu`.
     pub subject: String,
-    /// Stable code of the event or reason.
+    /// The stable code of the event or reason.
     pub code: String,
-    /// In words.
+    /// The message in English.
     pub message: String,
-    /// The same in Japanese, for the page. It does not begin with the pool, as the message of a step does.
+    /// The message in Japanese, for the web console. Unlike `message`, it never has the offering as a prefix.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub ja: String,
 }
 
-/// Counted since the start. Only ever grows.
+/// The daemon's counters since the process started, and a few gauges, for the Prometheus metrics.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Counters {
-    /// Passes that were planned.
+    /// Planning passes.
     pub passes: u64,
-    /// Passes whose plan was dropped or failed: each is a fault in Ostler.
+    /// Planning passes that failed, or whose plan the audit rejected. Each one indicates a bug in Ostler.
     pub passes_failed: u64,
-    /// Plans that changed something and were committed.
+    /// Plans with changes that were committed to the store.
     pub commits: u64,
-    /// Commits that were refused.
+    /// Commits that the store rejected.
     pub commits_refused: u64,
-    /// Seconds spent in planning.
+    /// The total time spent planning.
     pub plan_seconds: f64,
-    /// Looks at workloads and providers that failed.
+    /// Failed observations of workloads and providers.
     pub looks_failed: u64,
     /// Launches, by workload and pool.
     pub launches: BTreeMap<(String, String), LaunchCount>,
-    /// Removals, by workload, pool and cause (the code of the cause).
+    /// Removed nodes, by workload, pool, and the code of the cause.
     pub removals: BTreeMap<(String, String, String), u64>,
-    /// Machines that Ostler has terminated and that are gone, by workload and pool.
+    /// Completed terminations, by workload and pool.
     pub terminated: BTreeMap<(String, String), u64>,
-    /// Attempts to terminate a machine that failed or took too long, by workload and pool.
+    /// Attempts to terminate a machine that failed or timed out, by workload and pool.
     pub terminations_failed: BTreeMap<(String, String), u64>,
-    /// Drains that the workload refused, by workload.
+    /// Drains that the workload rejected, by workload.
     pub drains_rejected: BTreeMap<String, u64>,
-    /// What machines have cost, in millionths, by workload and pool.
+    /// The accumulated cost of machines in millionths of the currency unit, by workload and pool.
     pub costs: BTreeMap<(String, String), u64>,
-    /// Evictions and waits, by Kubernetes workload.
+    /// Evictions and the pending times of pods, by Kubernetes workload.
     pub pods: BTreeMap<String, PodCounts>,
-    /// How long ago each kind of object was last known to be current, by workload.
+    /// The time since the watch cache of each kind of Kubernetes object was last known to be current, by workload.
     pub ages: BTreeMap<String, Vec<(&'static str, Duration)>>,
     /// How long each workload has been waiting for a plan to take effect.
     pub plan_delays: BTreeMap<String, Duration>,
-    /// By workload in shadow mode, and pool.
+    /// The actions that shadow mode has suppressed, by workload and pool.
     pub shadow: BTreeMap<(String, String), ShadowCount>,
-    /// The latest estimate for each workload in shadow mode.
+    /// The latest savings estimate for each workload in shadow mode.
     pub savings: BTreeMap<String, ShadowSavings>,
 }
 
-/// The nodes of a cluster as they are, and as they would be under Ostler.
+/// Compares a cluster's current nodes with those that Ostler would run. Each array is `[current, with Ostler]`.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct ShadowSavings {
-    /// For an hour, if the pools have prices.
+    /// The total hourly price. `None` if prices are unknown.
     pub prices: [Option<f64>; 2],
-    /// Allocatable cores.
+    /// The total allocatable cores.
     pub cores: [f64; 2],
 }
 
 /// What Ostler would have done if it were not in shadow mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ShadowCount {
-    /// Nodes that it would have launched.
+    /// The number of nodes that would have been launched.
     pub launches: u64,
-    /// Nodes that it would have removed.
+    /// The number of nodes that would have been removed.
     pub removals: u64,
 }
 
-/// What became of launches.
+/// The number of launches that have reached each stage.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct LaunchCount {
-    /// Handed to the provider.
+    /// Launches that were requested from the provider.
     pub requested: u64,
-    /// Refused by it.
+    /// Launches that the provider refused.
     pub refused: u64,
-    /// Whose machines came.
+    /// Launches whose machine was created.
     pub allocated: u64,
-    /// Whose nodes came up.
+    /// Launches whose node joined the cluster.
     pub joined: u64,
-    /// Seconds from the hand-over to the node, over all that joined.
+    /// The time from the request until the node joined, summed over all `joined` launches.
     pub join_seconds: f64,
 }

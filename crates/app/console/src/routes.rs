@@ -1,13 +1,13 @@
-//! The paths of the API. `docs/reference/api.md` documents them.
+//! The router of the HTTP API, and most of its handlers. `docs/reference/api.md` documents the endpoints.
 
-use crate::chronicle::{self, Chronicle};
-use crate::explain::{Past, Wanted, explained};
-use crate::guard::guard;
+use crate::assets;
+use crate::auth::authorize;
+use crate::explain::{Past, Wanted, explain_all};
+use crate::history::{self, HistoryRecorder};
 use crate::language::Language;
-use crate::page;
 use crate::read_model::{ReadModel, Role};
 use crate::search::EntryQuery;
-use crate::stream::{self, PAGE, Pictures};
+use crate::stream::{self, DashboardCache, MACHINES_PER_UPDATE};
 use crate::view::view;
 use crate::{Tokens, admin, disruptions, metrics, problem, search, standby};
 use axum::body::Bytes;
@@ -26,226 +26,262 @@ use serde_json::json;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// No request says more than this.
+/// The maximum size of a request body. Valid requests are much smaller.
 const BODY_BYTES_MAX: usize = 4096;
 
-/// What requests need.
+/// The state that all handlers share.
 #[derive(Debug)]
-pub(crate) struct Shared {
+pub(crate) struct AppState {
     pub(crate) model: Arc<dyn ReadModel>,
+    /// The access check for reading.
     pub(crate) access: Access,
-    /// `None`: there is no admin token.
+    /// The access check for the admin endpoints. `None` if no admin token is configured.
     pub(crate) admin: Option<Access>,
-    pub(crate) pictures: Pictures,
-    pub(crate) chronicle: Chronicle,
+    pub(crate) dashboards: DashboardCache,
+    pub(crate) history: HistoryRecorder,
+    /// Becomes `true` when the server shuts down.
     stopped: watch::Receiver<bool>,
 }
 
-impl Shared {
-    /// Until the server stops.
+impl AppState {
+    /// Completes when the server shuts down.
     pub(crate) async fn stopped(&self) {
         let _ = self.stopped.clone().wait_for(|stopped| *stopped).await;
     }
 }
 
-type Model = State<Arc<Shared>>;
+type SharedState = State<Arc<AppState>>;
 
+/// Builds the router, and spawns the task that records the history until `stopped` becomes `true`.
 pub(crate) fn router(model: Arc<dyn ReadModel>, tokens: Tokens, stopped: watch::Receiver<bool>) -> Router {
-    let with =
+    let access_with =
         |token| Access { token, networks: Vec::new(), secured: Secured::Plain, host_names: Some(Vec::new()) };
-    let (access, admin) = (with(tokens.read), tokens.admin.map(|token| with(Some(token))));
-    let chronicle = Chronicle::open(model.store().map(|store| store.with_extension("history")).as_deref());
-    let pictures = Pictures::new(admin.is_some());
-    let shared = Arc::new(Shared { model, access, admin, pictures, chronicle, stopped });
-    let keeper = shared.clone();
+    let access = access_with(tokens.read);
+    let admin = tokens.admin.map(|token| access_with(Some(token)));
+    let history =
+        HistoryRecorder::open(model.store().map(|store| store.with_extension("history")).as_deref());
+    let dashboards = DashboardCache::new(admin.is_some());
+    let state = Arc::new(AppState { model, access, admin, dashboards, history, stopped });
+
+    let task_state = state.clone();
     tokio::spawn(async move {
         tokio::select! {
-            () = chronicle::keep(keeper.clone()) => {}
-            () = keeper.stopped() => {}
+            () = history::record_periodically(task_state.clone()) => {}
+            () = task_state.stopped() => {}
         }
     });
+
     Router::new()
-        .route("/", get(page::shown))
-        .route("/page/{file}", get(file))
-        .route("/api/v1/picture", get(picture))
-        .route("/api/v1/history", get(history))
-        .route("/api/v1/history/{at}", get(past))
-        .route("/api/v1/journal", get(journal))
-        .route("/api/v1/entries", get(entries))
-        .route("/api/v1/stream", get(stream))
-        .route("/api/v1/explain", get(explain))
-        .route("/api/v1/disruptions", get(disrupted))
-        .route("/api/v1/handover", get(async |State(shared): Model| Json(shared.model.handover_answer())))
-        .route("/api/v1/demo", post(act))
-        .route("/api/v1/admin/actions", post(admin::act))
-        .route("/api/v1/admin/log", get(admin::log))
-        .route("/api/v1/status", get(status))
-        .route("/api/v1/view", get(in_words))
+        .route("/", get(assets::index))
+        .route("/page/{file}", get(get_asset))
+        .route("/api/v1/picture", get(get_dashboard))
+        .route("/api/v1/history", get(get_chart_points))
+        .route("/api/v1/history/{at}", get(get_past_dashboard))
+        .route("/api/v1/journal", get(search_journal))
+        .route("/api/v1/entries", get(get_journal_entries))
+        .route("/api/v1/stream", get(get_stream))
+        .route("/api/v1/explain", get(get_explanations))
+        .route("/api/v1/disruptions", get(search_disruptions))
+        .route("/api/v1/handover", get(get_handover))
+        .route("/api/v1/demo", post(post_demo_action))
+        .route("/api/v1/admin/actions", post(admin::post_action))
+        .route("/api/v1/admin/log", get(admin::get_log))
+        .route("/api/v1/status", get(get_status))
+        .route("/api/v1/view", get(get_view))
         .route("/healthz", get(healthz))
         .route("/readyz", get(readyz))
-        .route("/metrics", get(scrape))
+        .route("/metrics", get(get_metrics))
         .fallback(async || problem::not_found())
         .method_not_allowed_fallback(async || problem::wrong_method())
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
-        .layer(from_fn_with_state(shared.clone(), standby::route))
-        .layer(from_fn_with_state(shared.clone(), guard))
-        .with_state(shared)
+        .layer(from_fn_with_state(state.clone(), standby::forward_to_leader))
+        .layer(from_fn_with_state(state.clone(), authorize))
+        .with_state(state)
 }
 
-async fn file(Path(name): Path<String>) -> Result<Response, Problem> {
-    page::file(&name).ok_or_else(problem::not_found)
+/// A router with only `/metrics`, and no authentication.
+pub(crate) fn metrics_router(model: Arc<dyn ReadModel>) -> Router {
+    Router::new().route("/metrics", get(async |State(model)| metrics_response(model))).with_state(model)
+}
+
+async fn get_asset(Path(name): Path<String>) -> Result<Response, Problem> {
+    assets::file(&name).ok_or_else(problem::not_found)
 }
 
 #[derive(Deserialize)]
-struct After {
-    /// The last machine of the page before.
+struct PageParams {
+    /// The key of the last machine of the previous page. Empty for the first page.
     #[serde(default)]
     after: String,
 }
 
-async fn picture(State(shared): Model, Query(After { after }): Query<After>) -> Response {
-    let picture = shared.pictures.newest(&*shared.model);
-    Json(stream::page(&picture, &after, PAGE)).into_response()
+/// One page of the current dashboard.
+async fn get_dashboard(State(state): SharedState, Query(params): Query<PageParams>) -> Response {
+    let dashboard = state.dashboards.latest(&*state.model);
+    Json(stream::paginate(&dashboard, &params.after, MACHINES_PER_UPDATE)).into_response()
 }
 
-async fn stream(State(shared): Model) -> Response {
-    stream::stream(shared)
+async fn get_stream(State(state): SharedState) -> Response {
+    stream::event_stream(state)
 }
 
 #[derive(Deserialize)]
-struct Span {
-    /// How far to look back.
-    #[serde(default = "day")]
+struct ChartParams {
+    /// The length of the time range, which ends at the newest sample.
+    #[serde(default = "one_day")]
     ms: Millis,
 }
 
-const fn day() -> Millis {
+const fn one_day() -> Millis {
     Millis::secs(24 * 3600)
 }
 
-/// Numbers for charts.
-async fn history(State(shared): Model, Query(Span { ms }): Query<Span>) -> Result<Response, Problem> {
-    shared.chronicle.keep_step(&*shared.model).map_err(failed)?;
-    Ok(Json(shared.chronicle.points(ms).map_err(failed)?).into_response())
+/// The time series for the web console's charts.
+async fn get_chart_points(
+    State(state): SharedState,
+    Query(params): Query<ChartParams>,
+) -> Result<Response, Problem> {
+    state.history.record_demo_step(&*state.model).map_err(store_problem)?;
+    Ok(Json(state.history.chart_points(params.ms).map_err(store_problem)?).into_response())
 }
 
-/// The picture as it was.
-async fn past(State(shared): Model, Path(at): Path<u64>) -> Result<Response, Problem> {
-    let picture = shared.chronicle.picture(Timestamp(at)).map_err(failed)?.ok_or_else(problem::not_found)?;
-    Ok(([(CONTENT_TYPE, "application/json"), (CONTENT_ENCODING, "gzip")], picture).into_response())
+/// The dashboard as it was at a past time. It is served gzipped, as it is stored.
+async fn get_past_dashboard(State(state): SharedState, Path(at): Path<u64>) -> Result<Response, Problem> {
+    let gzipped =
+        state.history.dashboard_at(Timestamp(at)).map_err(store_problem)?.ok_or_else(problem::not_found)?;
+    Ok(([(CONTENT_TYPE, "application/json"), (CONTENT_ENCODING, "gzip")], gzipped).into_response())
 }
 
 #[derive(Deserialize)]
-struct Search {
+struct SearchParams {
     #[serde(default)]
     text: String,
-    /// The number of the last entry of the page before.
+    /// The sequence number of the last entry of the previous page.
     before: Option<u64>,
 }
 
-/// Past decisions, newest first: of the store if there is one, otherwise the latest.
-async fn journal(State(shared): Model, Query(search): Query<Search>) -> Result<Response, Problem> {
-    let found = tokio::task::spawn_blocking(move || match shared.model.journal() {
+/// Full-text search in the journal, newest first. Without a store, only the recent entries in memory are searched.
+async fn search_journal(
+    State(state): SharedState,
+    Query(params): Query<SearchParams>,
+) -> Result<Response, Problem> {
+    let found = run_blocking(move || match state.model.journal() {
         Some(_) => {
-            let picture = shared.pictures.newest(&*shared.model);
-            search::stored(&*shared.model, &search.text, search.before, |workload| {
-                picture.vocabulary(workload)
+            let dashboard = state.dashboards.latest(&*state.model);
+            search::search_stored(&*state.model, &params.text, params.before, |workload| {
+                dashboard.vocabulary(workload)
             })
         }
-        None => Ok(search::recent(shared.model.recent(), &search.text)),
+        None => Ok(search::search_recent(state.model.recent(), &params.text)),
     });
-    let found = found.await.map_err(|error| problem::internal(error.to_string()))?;
-    Ok(Json(found.map_err(failed)?).into_response())
+    Ok(Json(found.await?.map_err(store_problem)?).into_response())
 }
 
-/// The entries of the journal as they are stored, for the command line.
-async fn entries(State(shared): Model, Query(query): Query<EntryQuery>) -> Result<Response, Problem> {
-    let found = tokio::task::spawn_blocking(move || match shared.model.journal() {
+/// Journal entries in their stored form, for the command line.
+async fn get_journal_entries(
+    State(state): SharedState,
+    Query(query): Query<EntryQuery>,
+) -> Result<Response, Problem> {
+    let found = run_blocking(move || match state.model.journal() {
         Some(journal) if !query.archived => journal(&query.into()),
-        _ => disruptions::entries(&*shared.model, &query.into()),
+        _ => disruptions::query_with_archive(&*state.model, &query.into()),
     });
-    let found = found.await.map_err(|error| problem::internal(error.to_string()))?;
-    Ok(Json(found.map_err(failed)?).into_response())
-}
-
-fn failed(error: StoreError) -> Problem {
-    problem::unavailable(error.to_string())
+    Ok(Json(found.await?.map_err(store_problem)?).into_response())
 }
 
 #[derive(Deserialize)]
-struct What {
+struct ExplainParams {
+    /// The name to look up, as `NAME` or `KIND:NAME`.
     #[serde(default)]
     what: String,
+    /// Restricts the search to one workload.
     workload: Option<String>,
     #[serde(default)]
     lang: Language,
 }
 
-async fn explain(
-    State(shared): Model,
-    Query(What { what, workload, lang }): Query<What>,
+async fn get_explanations(
+    State(state): SharedState,
+    Query(params): Query<ExplainParams>,
 ) -> Result<Response, Problem> {
-    let found =
-        tokio::task::spawn_blocking(move || explained(&*shared.model, &what, workload.as_deref(), lang));
-    Ok(Json(found.await.map_err(|error| problem::internal(error.to_string()))?).into_response())
-}
-
-async fn disrupted(State(shared): Model, Query(query): Query<What>) -> Result<Response, Problem> {
-    let found = tokio::task::spawn_blocking(move || {
-        let (archive, now) = shared.model.archive()?;
-        Some(Past::search(&archive, &Wanted::new(&query.what, query.workload.as_deref()), now))
+    let explanations = run_blocking(move || {
+        explain_all(&*state.model, &params.what, params.workload.as_deref(), params.lang)
     });
-    let found = found.await.map_err(|error| problem::internal(error.to_string()))?;
-    Ok(Json(found.ok_or_else(problem::not_found)?).into_response())
+    Ok(Json(explanations.await?).into_response())
 }
 
-/// A button of a demo.
-async fn act(State(shared): Model, body: Bytes) -> Result<StatusCode, Problem> {
-    let stage = shared.model.stage().ok_or_else(problem::not_found)?;
-    let act = serde_json::from_slice(&body).map_err(|error| problem::not_understood(error.to_string()))?;
-    stage.act(act).map_err(problem::not_understood)?;
-    // However quickly somebody presses, each step can be looked at again.
-    shared.chronicle.keep_step(&*shared.model).map_err(failed)?;
+/// The archived disruptions that involve a pod or node. Responds with 404 if there is no archive.
+async fn search_disruptions(
+    State(state): SharedState,
+    Query(params): Query<ExplainParams>,
+) -> Result<Response, Problem> {
+    let found = run_blocking(move || {
+        let (archive, now) = state.model.archive()?;
+        Some(Past::search(&archive, &Wanted::new(&params.what, params.workload.as_deref()), now))
+    });
+    Ok(Json(found.await?.ok_or_else(problem::not_found)?).into_response())
+}
+
+/// Applies a user's action to a demo. Responds with 404 for a live cluster.
+async fn post_demo_action(State(state): SharedState, body: Bytes) -> Result<StatusCode, Problem> {
+    let demo = state.model.stage().ok_or_else(problem::not_found)?;
+    let action = serde_json::from_slice(&body).map_err(|error| problem::bad_request(error.to_string()))?;
+    demo.act(action).map_err(problem::bad_request)?;
+    // Record the step before responding, so that the history has every step even if actions arrive quickly.
+    state.history.record_demo_step(&*state.model).map_err(store_problem)?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn status(State(shared): Model) -> Response {
-    Json(shared.model.status()).into_response()
+/// The latest response to `ostler handover` from an Ostler in shadow mode, or `null`.
+async fn get_handover(State(state): SharedState) -> Response {
+    Json(state.model.handover_answer()).into_response()
 }
 
-async fn in_words(State(shared): Model) -> Response {
-    let mut view = view(&shared.model.status());
-    view.events = shared.model.recent();
+async fn get_status(State(state): SharedState) -> Response {
+    Json(state.model.status()).into_response()
+}
+
+/// The status formatted for people, with the latest journal entries.
+async fn get_view(State(state): SharedState) -> Response {
+    let mut view = view(&state.model.status());
+    view.events = state.model.recent();
     Json(view).into_response()
 }
 
-async fn healthz(State(shared): Model) -> Result<Response, Problem> {
-    shared.model.alive().map_err(problem::not_alive)?;
-    let leads = matches!(shared.model.role(), Role::Leader { .. });
-    let mut health = json!({"alive": true, "leads": leads});
-    // Commands look for the leader through this route, so they learn here why there is none.
-    if let Some(problem) = shared.model.slow_start() {
+/// The liveness probe. The response also says whether this replica is the leader.
+async fn healthz(State(state): SharedState) -> Result<Response, Problem> {
+    state.model.alive().map_err(problem::not_alive)?;
+    let is_leader = matches!(state.model.role(), Role::Leader { .. });
+    let mut health = json!({"alive": true, "leads": is_leader});
+    // The command line finds the leader through this endpoint, so report here why the leader is not available yet.
+    if let Some(problem) = state.model.slow_start() {
         health["problem"] = problem.into();
     }
     Ok(Json(health).into_response())
 }
 
-async fn readyz(State(shared): Model) -> Result<Response, Problem> {
-    shared.model.ready().map_err(problem::not_ready)?;
+/// The readiness probe.
+async fn readyz(State(state): SharedState) -> Result<Response, Problem> {
+    state.model.ready().map_err(problem::not_ready)?;
     Ok(Json(json!({"ready": true})).into_response())
 }
 
-async fn scrape(State(shared): Model) -> Result<Response, Problem> {
-    metrics_of(shared.model.clone())
+async fn get_metrics(State(state): SharedState) -> Result<Response, Problem> {
+    metrics_response(state.model.clone())
 }
 
-pub(crate) fn only_metrics(model: Arc<dyn ReadModel>) -> Router {
-    Router::new().route("/metrics", get(async |State(model)| metrics_of(model))).with_state(model)
-}
-
-fn metrics_of(model: Arc<dyn ReadModel>) -> Result<Response, Problem> {
-    let text = metrics::text(model).map_err(|error| problem::internal(error.to_string()))?;
+fn metrics_response(model: Arc<dyn ReadModel>) -> Result<Response, Problem> {
+    let text = metrics::render(model).map_err(|error| problem::internal(error.to_string()))?;
     Ok(([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text).into_response())
+}
+
+/// Runs `work` on Tokio's blocking pool. A panic becomes an internal error.
+async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| problem::internal(error.to_string()))
+}
+
+fn store_problem(error: StoreError) -> Problem {
+    problem::history_unavailable(error.to_string())
 }
 
 #[cfg(test)]

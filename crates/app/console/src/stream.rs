@@ -1,8 +1,10 @@
-//! The picture as a stream of changes (server-sent events), for as long as somebody watches.
+//! Streams the dashboard to the web console as server-sent events.
+//!
+//! A client first receives the whole dashboard, and then only what has changed. All clients share one cached dashboard.
 
-use crate::picture::{Head, Machine, Picture, picture};
+use crate::dashboard::{Dashboard, Machine, Overview};
 use crate::read_model::{JournalLine, ReadModel};
-use crate::routes::Shared;
+use crate::routes::AppState;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use ostler_model::Timestamp;
@@ -16,136 +18,179 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 use tokio_stream::wrappers::ReceiverStream;
 
-/// The page gets at most ten pictures a second, however much happens.
-const EVERY: Duration = Duration::from_millis(100);
-/// Drawing a large cluster takes at most a tenth of the time.
-const REST: u32 = 10;
-/// A proxy between us and the browser sees a sign of life this often.
-const ALIVE: Duration = Duration::from_secs(10);
-/// Machines in one message: about 100 kB, which a browser reads in a millisecond.
-pub(crate) const PAGE: usize = 500;
+/// The time between two checks for changes, which limits a client to ten dashboards a second.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// A dashboard is reused for this multiple of the time that it took to build. Even for a large cluster, building
+/// therefore takes at most about a tenth of one core.
+const COOLDOWN_FACTOR: u32 = 10;
+/// The interval of keep-alive messages, which stop proxies from closing an idle stream.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
+/// The maximum number of machines in one message. That is about 100 kB, which a browser parses in a millisecond.
+pub(crate) const MACHINES_PER_UPDATE: usize = 500;
 
-/// What has changed since the message before. The first ones bring everything.
+/// One message of the stream, or one page of the dashboard. Absent parts are unchanged.
 #[derive(Debug, Serialize)]
-pub(crate) struct Change<'p> {
+pub(crate) struct Update<'a> {
     at: Timestamp,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    head: Option<&'p Head>,
-    /// New and changed ones.
+    #[serde(rename = "head", skip_serializing_if = "Option::is_none")]
+    overview: Option<&'a Overview>,
+    /// The new and changed machines, each with its key.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    machines: Vec<(&'p str, &'p Machine)>,
+    machines: Vec<(&'a str, &'a Machine)>,
+    /// The keys of the machines that no longer exist.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    gone: Vec<&'p str>,
+    gone: Vec<&'a str>,
+    /// The latest journal entries.
     #[serde(skip_serializing_if = "Option::is_none")]
-    log: Option<&'p [JournalLine]>,
-    /// More follows at once.
+    log: Option<&'a [JournalLine]>,
+    /// Whether further messages or pages of the same dashboard follow.
     more: bool,
 }
 
-impl Change<'_> {
+impl Update<'_> {
+    fn empty(at: Timestamp) -> Self {
+        Self { at, overview: None, machines: Vec::new(), gone: Vec::new(), log: None, more: false }
+    }
+
     pub(crate) fn without_log(self) -> Self {
         Self { log: None, ..self }
     }
 }
 
-/// The newest picture, drawn once for all who watch.
+/// Caches the latest dashboard, so that it is built once for all clients.
 #[derive(Debug)]
-pub(crate) struct Pictures {
-    drawn: Mutex<Option<Drawn>>,
-    takes_actions: bool,
+pub(crate) struct DashboardCache {
+    cached: Mutex<Option<CacheEntry>>,
+    /// Whether an admin token is configured, so that the web console can offer operator actions.
+    actions_enabled: bool,
 }
 
 #[derive(Debug)]
-struct Drawn {
+struct CacheEntry {
+    /// The [`ReadModel::version`] that the dashboard was built from.
     version: u64,
-    rests_until: Instant,
-    picture: Arc<Picture>,
+    /// The dashboard is reused until this time, even if the version has changed.
+    cooldown_until: Instant,
+    dashboard: Arc<Dashboard>,
 }
 
-impl Pictures {
-    pub(crate) fn new(takes_actions: bool) -> Self {
-        Self { drawn: Mutex::default(), takes_actions }
+impl DashboardCache {
+    pub(crate) fn new(actions_enabled: bool) -> Self {
+        Self { cached: Mutex::default(), actions_enabled }
     }
 
-    pub(crate) fn newest(&self, model: &dyn ReadModel) -> Arc<Picture> {
-        let mut drawn = self.drawn.lock();
-        let (version, begin) = (model.version(), Instant::now());
-        if let Some(drawn) = drawn.as_ref().filter(|one| one.version == version || begin < one.rests_until) {
-            return drawn.picture.clone();
+    /// The cached dashboard. Rebuilds it first if the model has changed and the cooldown has passed.
+    pub(crate) fn latest(&self, model: &dyn ReadModel) -> Arc<Dashboard> {
+        let mut cached = self.cached.lock();
+        let version = model.version();
+        let started = Instant::now();
+        if let Some(entry) = cached.as_ref()
+            && (entry.version == version || started < entry.cooldown_until)
+        {
+            return entry.dashboard.clone();
         }
-        let picture =
-            Arc::new(picture(model, drawn.as_ref().map(|before| &*before.picture), self.takes_actions));
-        let rests_until = Instant::now() + begin.elapsed() * REST;
-        *drawn = Some(Drawn { version, rests_until, picture: picture.clone() });
-        picture
+
+        let previous = cached.as_ref().map(|entry| &*entry.dashboard);
+        let dashboard = Arc::new(Dashboard::build(model, previous, self.actions_enabled));
+        let cooldown_until = Instant::now() + started.elapsed() * COOLDOWN_FACTOR;
+        *cached = Some(CacheEntry { version, cooldown_until, dashboard: dashboard.clone() });
+        dashboard
     }
 }
 
-pub(crate) fn stream(shared: Arc<Shared>) -> Response {
+/// The response to `GET /api/v1/stream`. The stream ends when the client disconnects or the server shuts down.
+pub(crate) fn event_stream(state: Arc<AppState>) -> Response {
     let (sender, receiver) = mpsc::channel(1);
     tokio::spawn(async move {
         tokio::select! {
-            () = follow(&shared, &sender) => {}
+            () = send_updates(&state, &sender) => {}
             () = sender.closed() => {}
-            () = shared.stopped() => {}
+            () = state.stopped() => {}
         }
     });
-    Sse::new(ReceiverStream::new(receiver)).keep_alive(KeepAlive::new().interval(ALIVE)).into_response()
+    Sse::new(ReceiverStream::new(receiver))
+        .keep_alive(KeepAlive::new().interval(KEEP_ALIVE_INTERVAL))
+        .into_response()
 }
 
-/// Sends what changes until nobody listens any longer. Whoever reads slowly misses the pictures between.
-async fn follow(shared: &Arc<Shared>, to: &mpsc::Sender<Result<Event, Infallible>>) {
-    let mut seen: Option<Arc<Picture>> = None;
+/// Sends updates until the client disconnects. A slow client skips the dashboards that are built in the meantime.
+async fn send_updates(state: &Arc<AppState>, sender: &mpsc::Sender<Result<Event, Infallible>>) {
+    let mut last_sent: Option<Arc<Dashboard>> = None;
     loop {
-        let (from, before) = (shared.clone(), seen.clone());
-        let drawn = tokio::task::spawn_blocking(move || {
-            let picture = from.pictures.newest(&*from.model);
-            let same = before.as_ref().is_some_and(|before| Arc::ptr_eq(before, &picture));
-            let events = if same { Vec::new() } else { events(before.as_deref(), &picture) };
-            (picture, events)
+        let state = state.clone();
+        let previous = last_sent.clone();
+        let task = tokio::task::spawn_blocking(move || {
+            let dashboard = state.dashboards.latest(&*state.model);
+            let is_unchanged = previous.as_ref().is_some_and(|previous| Arc::ptr_eq(previous, &dashboard));
+            let events = if is_unchanged { Vec::new() } else { diff_events(previous.as_deref(), &dashboard) };
+            (dashboard, events)
         });
-        let Ok((picture, events)) = drawn.await else { return };
+        let Ok((dashboard, events)) = task.await else { return };
+
         for event in events {
-            if to.send(Ok(event)).await.is_err() {
+            if sender.send(Ok(event)).await.is_err() {
                 return;
             }
         }
-        seen = Some(picture);
-        sleep(EVERY).await;
+        last_sent = Some(dashboard);
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-fn events(before: Option<&Picture>, now: &Picture) -> Vec<Event> {
-    changes(before, now).iter().filter_map(|change| Event::default().json_data(change).ok()).collect()
+fn diff_events(previous: Option<&Dashboard>, current: &Dashboard) -> Vec<Event> {
+    diff(previous, current).iter().filter_map(|update| Event::default().json_data(update).ok()).collect()
 }
 
-/// The way from one picture to the next, in messages of a bounded size.
-pub(crate) fn changes<'p>(before: Option<&'p Picture>, now: &'p Picture) -> Vec<Change<'p>> {
-    let old = |key: &String| before.and_then(|before| before.machines.get(key));
-    let machines = now.machines.iter().filter(|(key, machine)| old(key) != Some(*machine));
-    let machines: Vec<(&str, &Machine)> = machines.map(|(key, machine)| (key.as_str(), machine)).collect();
-    let gone = before.into_iter().flat_map(|before| before.machines.keys());
-    let gone: Vec<&str> = gone.filter(|key| !now.machines.contains_key(*key)).map(String::as_str).collect();
-    let empty =
-        |more| Change { at: now.at, head: None, machines: Vec::new(), gone: Vec::new(), log: None, more };
-    let mut changes: Vec<Change<'_>> =
-        machines.chunks(PAGE).map(|page| Change { machines: page.to_vec(), ..empty(true) }).collect();
-    let head = Some(&*now.head).filter(|head| before.is_none_or(|before| *before.head != **head));
-    let log = Some(&now.log[..]).filter(|log| before.is_none_or(|before| before.log != *log));
-    if head.is_some() || log.is_some() || !gone.is_empty() || changes.is_empty() {
-        changes.push(Change { head, gone, log, ..empty(false) });
+/// The updates that turn `previous` into `current`. There is always at least one, which carries the new time.
+fn diff<'a>(previous: Option<&'a Dashboard>, current: &'a Dashboard) -> Vec<Update<'a>> {
+    // First come the new and changed machines, in chunks.
+    let mut changed_machines: Vec<(&str, &Machine)> = Vec::new();
+    for (key, machine) in &current.machines {
+        if previous.and_then(|previous| previous.machines.get(key)) != Some(machine) {
+            changed_machines.push((key, machine));
+        }
     }
-    if let Some(last) = changes.last_mut() {
+    let mut updates: Vec<Update<'_>> = changed_machines
+        .chunks(MACHINES_PER_UPDATE)
+        .map(|chunk| Update { machines: chunk.to_vec(), more: true, ..Update::empty(current.at) })
+        .collect();
+
+    // All other changes go into one final update.
+    let mut rest = Update::empty(current.at);
+    if let Some(previous) = previous {
+        rest.gone = previous
+            .machines
+            .keys()
+            .filter(|key| !current.machines.contains_key(*key))
+            .map(String::as_str)
+            .collect();
+    }
+    if previous.is_none_or(|previous| *previous.overview != *current.overview) {
+        rest.overview = Some(&current.overview);
+    }
+    if previous.is_none_or(|previous| previous.log != current.log) {
+        rest.log = Some(&current.log);
+    }
+    if rest.overview.is_some() || rest.log.is_some() || !rest.gone.is_empty() || updates.is_empty() {
+        updates.push(rest);
+    }
+
+    if let Some(last) = updates.last_mut() {
         last.more = false;
     }
-    changes
+    updates
 }
 
-/// One page of the picture: at most `size` machines that come after the one of this name.
-pub(crate) fn page<'p>(picture: &'p Picture, after: &str, size: usize) -> Change<'p> {
-    let mut rest = picture.machines.range::<str, _>((Bound::Excluded(after), Bound::Unbounded));
-    let machines = rest.by_ref().take(size).map(|(key, machine)| (key.as_str(), machine)).collect();
-    let (head, log) =
-        if after.is_empty() { (Some(&*picture.head), Some(&picture.log[..])) } else { (None, None) };
-    Change { at: picture.at, head, machines, gone: Vec::new(), log, more: rest.next().is_some() }
+/// One page of a dashboard: up to `size` machines whose keys sort after `after`.
+/// The first page, for which `after` is empty, also has the overview and the latest journal entries.
+pub(crate) fn paginate<'a>(dashboard: &'a Dashboard, after: &str, size: usize) -> Update<'a> {
+    let mut remaining = dashboard.machines.range::<str, _>((Bound::Excluded(after), Bound::Unbounded));
+    let mut update = Update::empty(dashboard.at);
+    update.machines = remaining.by_ref().take(size).map(|(key, machine)| (key.as_str(), machine)).collect();
+    update.more = remaining.next().is_some();
+    if after.is_empty() {
+        update.overview = Some(&dashboard.overview);
+        update.log = Some(&dashboard.log);
+    }
+    update
 }

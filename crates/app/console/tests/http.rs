@@ -1,4 +1,4 @@
-//! The API by real requests on a free port of 127.0.0.1.
+//! Tests the HTTP API with real requests to a server on a free port of 127.0.0.1.
 
 mod fixture;
 
@@ -33,7 +33,7 @@ async fn well(token: Option<&str>) -> SocketAddr {
     served(token, Fixture { ready: Ok(()), alive: Ok(()) }).await
 }
 
-/// Sends a request line with header fields; gives status, header fields and body.
+/// Sends a request line with headers, and returns the status, headers and body of the response.
 async fn ask(address: SocketAddr, line: &str, fields: &str) -> (u16, String, String) {
     let mut stream = TcpStream::connect(address).await.expect("it listens");
     let host = if fields.contains("Host:") { String::new() } else { format!("Host: {address}\r\n") };
@@ -160,7 +160,7 @@ async fn the_page_without_a_token_is_a_door_without_data() {
     assert!(head.contains("script-src 'self';") && !head.contains("unsafe"), "{head}");
 }
 
-/// A browser loads them before anybody has typed the token.
+/// A browser loads the static files before the user has entered the token.
 #[tokio::test]
 async fn the_files_of_the_page_are_open() {
     let address = well(Some("s3cret")).await;

@@ -1,4 +1,6 @@
-//! What would change an answer, where that depends on more than the code of its reason.
+//! The specific advice of `ostler explain`: how to get a node removed, or how to get unplaced demand to run.
+//!
+//! Each reason code has general advice. This module replaces it where the reason's details allow something better.
 
 use super::{Because, remedy};
 use crate::language::Language;
@@ -7,46 +9,59 @@ use ostler_planner::{DemandReport, InstanceReport, NodeStays, Reason, Vocabulary
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::ray::problem::Keep;
 
-/// In English and in Japanese.
+/// A sentence as `[English, Japanese]`.
 type Advice = [&'static str; 2];
 
 impl Because {
-    /// With what would let this node go.
-    pub(super) fn of_node(self, record: Option<&InstanceReport>, language: Language) -> Self {
-        let advice = record.and_then(|record| match &record.reason {
-            Some(Reason::NodeKept { why }) => kubernetes_node(why),
+    /// Replaces the advice with what would allow the node of `record` to be removed, if that is known.
+    pub(super) fn with_node_advice(mut self, record: &InstanceReport, language: Language) -> Self {
+        let advice = match &record.reason {
+            Some(Reason::NodeKept { why }) => kubernetes_node_advice(why),
             Some(_) => None,
-            None => node(record.kept?),
-        });
-        Self { advice: advice.map_or(self.advice, |advice| language.pick(advice).to_owned()), ..self }
+            None => record.kept.and_then(worker_advice),
+        };
+        if let Some(advice) = advice {
+            self.advice = language.pick(advice).to_owned();
+        }
+        self
     }
 
-    /// With the smallest change that would let this demand run.
-    pub(super) fn of_demand(
-        self,
+    /// Replaces the advice with the smallest change that would let `demand` run, if one is known.
+    pub(super) fn with_demand_advice(
+        mut self,
         demand: Option<&DemandReport>,
-        words: Vocabulary,
+        vocabulary: Vocabulary,
         language: Language,
     ) -> Self {
-        if words == Vocabulary::Kubernetes {
-            let advice = demand.and_then(|demand| remedy::advice(demand.remedy.as_ref()?, language));
-            return Self { advice: advice.unwrap_or(self.advice), ..self };
+        let Some(demand) = demand else { return self };
+
+        // For a Kubernetes pod, the planner has already worked out the necessary changes.
+        if vocabulary == Vocabulary::Kubernetes {
+            if let Some(remedy) = &demand.remedy
+                && let Some(advice) = remedy::advice(remedy, language)
+            {
+                self.advice = advice;
+            }
+            return self;
         }
 
-        let unfits = demand.into_iter().flat_map(|demand| &demand.why);
-        let is_group = demand.is_some_and(|demand| demand.kind == LaunchCause::Gang);
-        let smallest = unfits.filter_map(|(_, unfit)| pool(unfit, is_group)).min();
-        Self { advice: smallest.map_or(self.advice, |(_, advice)| language.pick(advice).to_owned()), ..self }
+        let is_group = demand.kind == LaunchCause::Gang;
+        let easiest = demand.why.iter().filter_map(|(_, unfit)| unfit_advice(unfit, is_group)).min();
+        if let Some((_, advice)) = easiest {
+            self.advice = language.pick(advice).to_owned();
+        }
+        self
     }
 }
 
-const MINIMUM: Advice =
+const LOWER_MINIMUM: Advice =
     ["It can be removed if you lower the minimum of its pool.", "プールの最小台数を下げれば削除できる。"];
 
-const HEADROOM: Advice =
+const REDUCE_HEADROOM: Advice =
     ["It can be removed if you configure less headroom.", "余裕の設定を減らせば削除できる。"];
 
-const fn node(why: Keep) -> Option<Advice> {
+/// The advice for a Ray or Polars worker that is kept for the reason `why`.
+const fn worker_advice(why: Keep) -> Option<Advice> {
     Some(match why {
         Keep::Busy => [
             "It can be removed once its tasks and actors have ended, its objects are released and the idle timeout has passed.",
@@ -56,8 +71,8 @@ const fn node(why: Keep) -> Option<Advice> {
             "It can be removed if you ask for less with `request_resources`. A request stays after its job has ended.",
             "`request_resources` の要求を減らせば削除できる。要求はジョブの終了後も残る。",
         ],
-        Keep::Headroom => HEADROOM,
-        Keep::Min => MINIMUM,
+        Keep::Headroom => REDUCE_HEADROOM,
+        Keep::Min => LOWER_MINIMUM,
         Keep::NotIdleLongEnough => [
             "It is removed sooner with a shorter idle timeout.",
             "アイドルタイムアウトを短くすれば早く削除される。",
@@ -73,10 +88,11 @@ const fn node(why: Keep) -> Option<Advice> {
     })
 }
 
-const fn kubernetes_node(why: &NodeStays) -> Option<Advice> {
+/// The advice for a Kubernetes node that is kept for the reason `why`.
+const fn kubernetes_node_advice(why: &NodeStays) -> Option<Advice> {
     Some(match why {
-        NodeStays::Min => MINIMUM,
-        NodeStays::Headroom => HEADROOM,
+        NodeStays::Min => LOWER_MINIMUM,
+        NodeStays::Headroom => REDUCE_HEADROOM,
         NodeStays::Used { .. } => [
             "Ostler looks for other nodes for its pods if you set `scale_down.consolidate: true`.",
             "`scale_down.consolidate: true` にすれば、Pod の移動先を探す。",
@@ -112,8 +128,9 @@ const fn kubernetes_node(why: &NodeStays) -> Option<Advice> {
     })
 }
 
-/// How large the change is, and the change.
-const fn pool(unfit: &Unfit, is_group: bool) -> Option<(u8, Advice)> {
+/// The advice for demand that does not fit one pool, preceded by a rank: the lower the rank, the easier the change.
+/// `is_group` says whether the demand is a placement group.
+const fn unfit_advice(unfit: &Unfit, is_group: bool) -> Option<(u8, Advice)> {
     Some(match unfit {
         Unfit::BackingOff => (
             0,

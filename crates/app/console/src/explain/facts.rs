@@ -1,45 +1,51 @@
-//! What there is to say about each kind of thing.
+//! Builds the output of `ostler explain` for a workload, pool, machine, entry of demand or provider.
+//! Pods have their own module, `pod`.
 
 use super::find::Found;
 use super::{Because, Explanation, Fact};
+use crate::demand::DemandView;
+use crate::humanize::Why;
 use crate::language::{Language, tr};
-use crate::view::{DemandView, MachineView, NodeView, PoolView, WorkloadView, last_listed, workload_view};
-use crate::words::Why;
+use crate::view::{MachineView, NodeView, PoolView, WorkloadView, last_listed, workload_view};
 use ostler_model::{InstanceId, Scale, Target, Timestamp};
 use ostler_planner::{InstanceReport, Overspend, PoolReport, Reason, Vocabulary, Waste};
 use ostler_wire::{NodeStatusLine, ProviderStatus, Status, WorkloadStatus};
 use std::collections::BTreeSet;
 
-/// Facts of one kind that are listed; the rest are counted. More would bury what matters.
+/// The maximum length of one list of facts. Further items are only counted, so that they do not bury what matters.
 const LISTED_MAX: usize = 20;
 
-/// Explains one thing.
+/// Explains one search result, in English.
 pub fn explanation(found: &Found<'_>, status: &Status) -> Explanation {
     explanation_in(found, status, Language::English)
 }
 
+/// Like [`explanation`], in the given language.
 pub(super) fn explanation_in(found: &Found<'_>, status: &Status, language: Language) -> Explanation {
-    let of = |workload: &WorkloadStatus| workload_view(workload, status.at, language);
-    let facts = Facts { language, all: Vec::new() };
+    let view_of = |workload: &WorkloadStatus| workload_view(workload, status.at, language);
+    let facts = FactList { language, items: Vec::new() };
     match found {
-        Found::Workload(workload) => about_workload(workload, &of(workload), facts),
-        Found::Pool(workload, pool) => about_pool(pool, workload, &of(workload), facts),
+        Found::Workload(workload) => explain_workload(workload, &view_of(workload), facts),
+        Found::Pool(workload, pool) => explain_pool(pool, workload, &view_of(workload), facts),
         Found::Machine(workload, instance, node) => {
-            about_machine(*instance, *node, workload, &of(workload), facts)
+            explain_machine(*instance, *node, workload, &view_of(workload), facts)
         }
         Found::Demand(workload, demand) => {
-            let view = of(workload);
-            let is_same = |one: &&DemandView| {
-                (one.kind, one.index, &one.what) == (demand.kind, demand.index, &demand.what)
-            };
-            about_demand(view.demand.iter().find(is_same).unwrap_or(demand), workload, &view, facts)
+            // The search result is in English, so find the same entry in the requested language.
+            let view = view_of(workload);
+            let localized = view.demand.iter().find(|entry| {
+                entry.kind == demand.kind && entry.index == demand.index && entry.what == demand.what
+            });
+            explain_demand(localized.unwrap_or(demand), workload, &view, facts)
         }
-        Found::Pod(workload, pod) => super::pod::about_pod(pod, workload, &of(workload), status.at, facts),
-        Found::Provider(provider) => about_provider(provider, status, facts),
+        Found::Pod(workload, pod) => {
+            super::pod::explain_pod(pod, workload, &view_of(workload), status.at, facts)
+        }
+        Found::Provider(provider) => explain_provider(provider, status, facts),
     }
 }
 
-fn about_workload(status: &WorkloadStatus, workload: &WorkloadView, mut facts: Facts) -> Explanation {
+fn explain_workload(status: &WorkloadStatus, workload: &WorkloadView, mut facts: FactList) -> Explanation {
     let language = facts.language;
     let summary = match (&workload.hold, &workload.failure) {
         (Some(_), _) => tr!(language, "nothing is launched or removed", "追加も削除もしていない"),
@@ -48,14 +54,18 @@ fn about_workload(status: &WorkloadStatus, workload: &WorkloadView, mut facts: F
         }
         (None, None) => tr!(language, "observed and planned as usual", "通常どおり動いている"),
     };
+
     facts.add(["kind", "種類"], &workload.kind);
     facts.add(["session", "セッション"], &workload.session);
     facts.add(["observed", "状態の取得"], &workload.seen);
     facts.add(["planned", "計画"], &workload.planned);
     facts.add(["nodes", "ノード"], &workload.nodes.len().to_string());
     facts.add(["machines", "マシン"], &workload.machines.len().to_string());
-    target_facts(status, &mut facts);
-    workload.faults.iter().for_each(|fault| facts.add(["warning", "警告"], fault));
+    add_target_facts(status, &mut facts);
+    for fault in &workload.faults {
+        facts.add(["warning", "警告"], fault);
+    }
+
     let reasons = workload.hold.iter().chain(&workload.warnings);
     Explanation {
         kind: "workload",
@@ -64,25 +74,30 @@ fn about_workload(status: &WorkloadStatus, workload: &WorkloadView, mut facts: F
         workload: None,
         summary,
         reasons: reasons.map(|why| Because::new(why.clone(), language)).collect(),
-        facts: facts.all,
+        facts: facts.items,
         journal: Vec::new(),
         log: None,
         details: None,
     }
 }
 
-fn about_pool(
+fn explain_pool(
     pool: &PoolReport,
     status: &WorkloadStatus,
     workload: &WorkloadView,
-    mut facts: Facts,
+    mut facts: FactList,
 ) -> Explanation {
-    let (words, language) = (Vocabulary::of_kind(&workload.kind), facts.language);
+    let vocabulary = Vocabulary::of_kind(&workload.kind);
+    let language = facts.language;
     let name = pool.pool.to_string();
-    let shown = pool_view(workload, &name);
+    let pool_view = workload.pools.iter().find(|row| row.name == name);
+
     if !pool.resources.0.is_empty() {
-        let node = words.node();
-        facts.named(&tr!(language, "each {node}", "1 台あたり"), &words.resources(&pool.resources));
+        let node = vocabulary.node();
+        facts.add_untranslated(
+            &tr!(language, "each {node}", "1 台あたり"),
+            &vocabulary.resources(&pool.resources),
+        );
     }
     facts.add(["minimum", "最小"], &pool.min.to_string());
     facts.add(["maximum", "最大"], &pool.max.to_string());
@@ -90,58 +105,62 @@ fn about_pool(
     {
         facts.add(["cap", "制限"], &tr!(language, "{cap}, set by an operator", "{cap} 台(管理者が設定)"));
     }
-    target_facts(status, &mut facts);
-    let is_ours = |id: &str| status.report.as_ref().is_some_and(|report| report.counts_in(&id.into(), pool));
-    let offerings = workload.pools.iter().filter(|one| one.name != name && is_ours(&one.name));
-    facts.list(offerings.map(|one| {
-        (one.name.clone(), one.trouble.clone().unwrap_or_else(|| states(Some(one), words, language)))
-    }));
-    let ours = workload.machines.iter().filter(|machine| is_ours(&machine.pool));
-    facts.list(ours.map(|machine| (machine.instance.clone(), state(machine, language))));
+    add_target_facts(status, &mut facts);
+
+    // List the pool's offerings and machines, and the demand that it cannot satisfy.
+    let is_in_pool =
+        |id: &str| status.report.as_ref().is_some_and(|report| report.counts_in(&id.into(), pool));
+    let offerings = workload.pools.iter().filter(|row| row.name != name && is_in_pool(&row.name));
+    facts.add_list(offerings.map(|row| (row.name.clone(), pool_summary(Some(row), vocabulary, language))));
+
+    let machines = workload.machines.iter().filter(|machine| is_in_pool(&machine.pool));
+    facts.add_list(machines.map(|machine| (machine.instance.clone(), state_with_reason(machine, language))));
+
     let unplaced = status.report.iter().flat_map(|report| &report.unplaced);
-    facts.list(unplaced.flat_map(|demand| {
-        let ours = demand.why.iter().rfind(|(of, _)| is_ours(of.as_str()));
-        ours.map(move |(_, why)| {
-            let text = format!("{} × {}: {}", demand.count, demand.demand, language.unfit(why, words));
-            (tr!(language, "cannot run", "動かせない"), text)
-        })
+    facts.add_list(unplaced.filter_map(|demand| {
+        let (_, unfit) = demand.why.iter().rfind(|(offering, _)| is_in_pool(offering.as_str()))?;
+        let text = format!("{} × {}: {}", demand.count, demand.demand, language.unfit(unfit, vocabulary));
+        Some((tr!(language, "cannot run", "動かせない"), text))
     }));
-    let at = status.report.as_ref().map(|report| report.at).unwrap_or_default();
-    let own = pool.reasons.iter().map(|reason| Because::new(language.why(reason, words, at), language));
+
+    let planned_at = status.report.as_ref().map(|report| report.at).unwrap_or_default();
+    let mut reasons = hold_reasons(workload, language);
+    reasons.extend(
+        pool.reasons
+            .iter()
+            .map(|reason| Because::new(language.reason_with_code(reason, vocabulary, planned_at), language)),
+    );
     Explanation {
         kind: "pool",
-        term: words.pool(),
-        summary: shown
-            .and_then(|shown| shown.trouble.clone())
-            .unwrap_or_else(|| states(shown, words, language)),
+        term: vocabulary.pool(),
+        summary: pool_summary(pool_view, vocabulary, language),
         name,
         workload: Some(workload.name.clone()),
-        reasons: held(workload, language).into_iter().chain(own).collect(),
-        facts: facts.all,
+        reasons,
+        facts: facts.items,
         journal: Vec::new(),
         log: None,
         details: None,
     }
 }
 
-/// What the scheduler requested last, and what became of it.
-fn target_facts(status: &WorkloadStatus, facts: &mut Facts) {
+/// Adds the last request of a Polars scheduler, and the progress towards it. Adds nothing for other workloads.
+fn add_target_facts(status: &WorkloadStatus, facts: &mut FactList) {
     const LAST_REQUEST: [&str; 2] = ["last request", "直近の要求"];
-    let Some((report, asked)) =
-        status.report.as_ref().and_then(|report| Some((report, report.target.as_ref()?)))
-    else {
-        return;
-    };
+    let Some(report) = &status.report else { return };
+    let Some(target) = &report.target else { return };
     let language = facts.language;
-    let workers = |count: u32| language.nodes(count.into(), Vocabulary::Polars);
-    let Scale { desired, available, min, max } = asked.scale;
-    match &asked.target {
+    let workers = |count: u32| language.node_count(count.into(), Vocabulary::Polars);
+    let Scale { desired, available, min, max } = target.scale;
+
+    match &target.target {
         None => facts.add(
             LAST_REQUEST,
             language.pick(["none yet, so existing workers stay", "まだないので、今あるワーカーは残す"]),
         ),
         Some(Target { request, seq, accepted_at, .. }) => {
-            let (amount, since) = (workers(request.amount), language.ago(report.at, Some(*accepted_at)));
+            let amount = workers(request.amount);
+            let since = language.ago(report.at, Some(*accepted_at));
             facts.add(
                 LAST_REQUEST,
                 &tr!(language, "{amount}, {since} (request {seq})", "{amount}、{since}({seq} 件目)"),
@@ -149,8 +168,8 @@ fn target_facts(status: &WorkloadStatus, facts: &mut Facts) {
             if request.amount.clamp(min, max) != request.amount {
                 facts.add(["limited to", "制限後"], &workers(request.amount.clamp(min, max)));
             }
-            facts.add(["to keep", "残す対象"], &names(&request.keep, language));
-            facts.add(["to delete", "削除の対象"], &names(&request.delete, language));
+            facts.add(["to keep", "残す対象"], &join_ids(&request.keep, language));
+            facts.add(["to delete", "削除の対象"], &join_ids(&request.delete, language));
             if request.keep.len() as u64 > u64::from(request.amount) {
                 let note = [
                     "the scheduler wants to keep more workers than it requested, so all of them stay",
@@ -160,7 +179,9 @@ fn target_facts(status: &WorkloadStatus, facts: &mut Facts) {
             }
         }
     }
-    if let Some(refused) = &asked.refused {
+
+    // A later request is refused if it names workers to keep, and Ostler cannot guarantee that they stay.
+    if let Some(refused) = &target.refused {
         let pool = &refused.offering;
         let why = match &refused.unknown {
             Some(name) => tr!(language, "no worker is called {name}", "{name} という名前のワーカーはない"),
@@ -170,7 +191,8 @@ fn target_facts(status: &WorkloadStatus, facts: &mut Facts) {
                 "プール {pool} のプロバイダは削除するワーカーを選べない"
             ),
         };
-        let (amount, kept) = (workers(refused.amount), workers(refused.kept as u32));
+        let amount = workers(refused.amount);
+        let kept = workers(refused.kept as u32);
         let since = language.ago(report.at, Some(refused.at));
         let text = tr!(
             language,
@@ -179,7 +201,10 @@ fn target_facts(status: &WorkloadStatus, facts: &mut Facts) {
         );
         facts.add(["refused request", "拒否した要求"], &text);
     }
-    let [desired, short, held] = [desired, asked.short, asked.held].map(workers);
+
+    let desired = workers(desired);
+    let short = workers(target.short);
+    let held = workers(target.held);
     facts.add(
         ["target", "目標"],
         &tr!(language, "{desired}, {available} ready", "{desired}(準備完了 {available} 台)"),
@@ -188,13 +213,13 @@ fn target_facts(status: &WorkloadStatus, facts: &mut Facts) {
         ["limits", "範囲"],
         &tr!(language, "minimum {min}, maximum {max}", "最小 {min} 台、最大 {max} 台"),
     );
-    if asked.short > 0 {
+    if target.short > 0 {
         facts.add(
             ["missing", "不足"],
             &tr!(language, "{short} cannot be launched at the moment", "{short}を今は起動できない"),
         );
     }
-    if asked.held > 0 {
+    if target.held > 0 {
         facts.add(
             ["surplus", "余剰"],
             &tr!(language, "{held} protected or out of reach", "{held}は保護されているか、接続できない"),
@@ -202,77 +227,79 @@ fn target_facts(status: &WorkloadStatus, facts: &mut Facts) {
     }
 }
 
-fn names(names: &BTreeSet<InstanceId>, language: Language) -> String {
-    let mut shown: Vec<&str> = names.iter().take(LISTED_MAX).map(InstanceId::as_str).collect();
-    let left_off = names.len() - shown.len();
-    let more = tr!(language, "and {left_off} more", "ほか {left_off} 件");
-    shown.extend((left_off > 0).then_some(more.as_str()));
-    shown.join(", ")
+/// Joins the first [`LISTED_MAX`] ids with commas, and counts the rest.
+fn join_ids(ids: &BTreeSet<InstanceId>, language: Language) -> String {
+    let mut listed: Vec<String> = ids.iter().take(LISTED_MAX).map(|id| id.as_str().to_owned()).collect();
+    let omitted = ids.len() - listed.len();
+    if omitted > 0 {
+        listed.push(tr!(language, "and {omitted} more", "ほか {omitted} 件"));
+    }
+    listed.join(", ")
 }
 
-fn states(pool: Option<&PoolView>, words: Vocabulary, language: Language) -> String {
-    let states = pool.map(|pool| &pool.states).into_iter().flatten();
-    let states = states.map(|(state, count)| (language.state(*state), count));
-    let each: Vec<String> =
-        states.map(|(state, count)| tr!(language, "{count} {state}", "{state} {count} 台")).collect();
-    let node = language.node(words);
-    if each.is_empty() {
+/// The pool's problem if it has one, and otherwise its number of machines in each state.
+fn pool_summary(pool: Option<&PoolView>, vocabulary: Vocabulary, language: Language) -> String {
+    let mut counts = Vec::new();
+    if let Some(pool) = pool {
+        if let Some(problem) = &pool.trouble {
+            return problem.clone();
+        }
+        for (state, count) in &pool.states {
+            let state = language.state(*state);
+            counts.push(tr!(language, "{count} {state}", "{state} {count} 台"));
+        }
+    }
+
+    if counts.is_empty() {
+        let node = language.node_term(vocabulary);
         tr!(language, "no {node}s", "{node}はない")
     } else {
-        each.join(language.pick([", ", "、"]))
+        counts.join(language.pick([", ", "、"]))
     }
 }
 
-fn about_machine(
+/// Explains an instance record together with its node. Either of the two may be missing.
+fn explain_machine(
     instance: Option<&InstanceReport>,
     node: Option<&NodeStatusLine>,
     status: &WorkloadStatus,
     workload: &WorkloadView,
-    mut facts: Facts,
+    mut facts: FactList,
 ) -> Explanation {
     let language = facts.language;
-    let mut reasons = held(workload, language);
-    let machine = instance
-        .and_then(|one| workload.machines.iter().find(|machine| machine.instance == one.instance.as_str()));
+    let mut reasons = hold_reasons(workload, language);
+    let machine = instance.and_then(|record| {
+        workload.machines.iter().find(|machine| machine.instance == record.instance.as_str())
+    });
     let summary = match machine {
-        Some(machine) => state_for(machine, language),
+        Some(machine) => state_with_age(machine, language),
         None => tr!(
             language,
             "not managed by Ostler, which never removes it",
             "Ostler の管理外なので、削除されることはない"
         ),
     };
-    if let Some(machine) = machine {
-        reasons
-            .extend(machine.why.clone().map(|why| Because::new(why, language).of_node(instance, language)));
-        let words = Vocabulary::of_kind(&workload.kind);
-        facts.named(language.pool(words), &machine.pool);
-        let cause = machine.launched_for.map(|cause| language.launch_cause(cause, words));
-        facts.add(["launched", "起動した理由"], &cause.unwrap_or_default());
-        let waste = instance.and_then(|one| one.waste);
-        facts.add(
-            ["unneeded", "不要な時間"],
-            &waste.map_or_else(String::new, |waste| wasted(waste, status, language)),
-        );
-        if let Some(overspend) = instance.and_then(|one| one.overspend) {
-            facts.add(["overspent", "超過コスト"], &overspent(overspend, status, language));
+
+    if let Some(machine) = machine
+        && let Some(record) = instance
+    {
+        if let Some(why) = &machine.why {
+            reasons.push(Because::new(why.clone(), language).with_node_advice(record, language));
         }
-        let goes_at = instance.and_then(|one| one.goes_at);
-        facts.all.extend(goes_at.map(|at| Fact {
-            name: language.pick(["goes", "削除の予定"]).to_owned(),
-            label: (language == Language::English).then_some("removal"),
-            value: in_time(at, status, language),
-        }));
-        facts.add(["machine", "マシン"], machine.cloud.as_deref().unwrap_or_default());
+        add_instance_facts(record, machine, status, &mut facts);
     }
-    let shown = node.and_then(|line| workload.nodes.iter().find(|view| view.node == line.node.id.as_str()));
-    if let Some(node) = shown {
-        node_facts(node, &mut facts);
+    let node_view =
+        node.and_then(|line| workload.nodes.iter().find(|view| view.node == line.node.id.as_str()));
+    if let Some(node) = node_view {
+        add_node_facts(node, &mut facts);
     }
-    // A node that has not joined may have failed: its log says more.
-    let details = instance.and_then(|one| status.details.get(&one.instance));
+    // A machine whose node has not joined may have failed, and the provider's details point to its log.
+    let details = instance.and_then(|record| status.details.get(&record.instance));
     facts.add(["details", "詳細"], details.map_or("", String::as_str));
-    let name = instance.map(|one| one.instance.to_string()).or_else(|| shown.map(|node| node.node.clone()));
+
+    let name = instance
+        .map(|record| record.instance.to_string())
+        .or_else(|| node_view.map(|node| node.node.clone()));
     Explanation {
         kind: if instance.is_some() { "instance" } else { "node" },
         term: workload.node_term,
@@ -280,27 +307,60 @@ fn about_machine(
         workload: Some(workload.name.clone()),
         summary,
         reasons,
-        facts: facts.all,
+        facts: facts.items,
         journal: Vec::new(),
         log: None,
         details: details.cloned(),
     }
 }
 
-/// When an idle node goes, unless something needs it.
-fn in_time(at: Timestamp, status: &WorkloadStatus, language: Language) -> String {
-    let left = language.span(at.since(status.report.as_ref().map_or(at, |report| report.at)));
+/// Adds the facts from an instance record: its pool, why it was launched, and what it costs while it is unneeded.
+fn add_instance_facts(
+    record: &InstanceReport,
+    machine: &MachineView,
+    status: &WorkloadStatus,
+    facts: &mut FactList,
+) {
+    let language = facts.language;
+    let vocabulary = Vocabulary::of_kind(&status.kind);
+    facts.add_untranslated(language.pool_term(vocabulary), &machine.pool);
+    if let Some(cause) = machine.launched_for {
+        facts.add(["launched", "起動した理由"], &language.launch_cause(cause, vocabulary));
+    }
+    if let Some(waste) = record.waste {
+        facts.add(["unneeded", "不要な時間"], &waste_text(waste, status, language));
+    }
+    if let Some(overspend) = record.overspend {
+        facts.add(["overspent", "超過コスト"], &overspend_text(overspend, status, language));
+    }
+    if let Some(at) = record.goes_at {
+        // The English name was released in the JSON output, so only the displayed label is "removal".
+        facts.items.push(Fact {
+            name: language.pick(["goes", "削除の予定"]).to_owned(),
+            label: if language == Language::English { Some("removal") } else { None },
+            value: removal_time_text(at, status, language),
+        });
+    }
+    facts.add(["machine", "マシン"], machine.cloud.as_deref().unwrap_or_default());
+}
+
+/// Describes how long it is until an unneeded node is removed.
+fn removal_time_text(at: Timestamp, status: &WorkloadStatus, language: Language) -> String {
+    let left = language.duration(at.since(status.report.as_ref().map_or(at, |report| report.at)));
     tr!(language, "in {left}, if nothing needs it until then", "あと {left}(それまでに必要にならなければ)")
 }
 
-/// For how long a node has been unneeded, and what that has cost.
-fn wasted(waste: Waste, status: &WorkloadStatus, language: Language) -> String {
+/// Describes how long a node has been unneeded, and what that has cost.
+fn waste_text(waste: Waste, status: &WorkloadStatus, language: Language) -> String {
     let length = status.report.as_ref().map_or(waste.since, |report| report.at).since(waste.since);
-    let (span, hours) = (language.span(length), length.0 as f64 / 3_600_000.0);
+    let span = language.duration(length);
     if waste.per_hour.is_zero() {
         return tr!(language, "for {span}", "{span}");
     }
-    let (per_hour, amount) = (waste.per_hour, format!("{:.2}", waste.per_hour.0 as f64 / 1e6 * hours));
+
+    let hours = length.0 as f64 / 3_600_000.0;
+    let per_hour = waste.per_hour;
+    let amount = format!("{:.2}", per_hour.0 as f64 / 1e6 * hours);
     tr!(
         language,
         "for {span}, which has wasted {amount} at {per_hour} per hour",
@@ -308,10 +368,13 @@ fn wasted(waste: Waste, status: &WorkloadStatus, language: Language) -> String {
     )
 }
 
-fn overspent(account: Overspend, status: &WorkloadStatus, language: Language) -> String {
-    let now = status.report.as_ref().map_or(account.at, |report| report.at);
-    let [total, per_hour, move_cost] = [account.total_at(now), account.per_hour, account.move_cost]
-        .map(|millionths| millionths as f64 / 1e6);
+/// Compares the excess cost that a node has accumulated with the cost of moving its pods elsewhere.
+fn overspend_text(overspend: Overspend, status: &WorkloadStatus, language: Language) -> String {
+    let now = status.report.as_ref().map_or(overspend.at, |report| report.at);
+    // The amounts are in millionths of the currency unit.
+    let total = overspend.total_at(now) as f64 / 1e6;
+    let per_hour = overspend.per_hour as f64 / 1e6;
+    let move_cost = overspend.move_cost as f64 / 1e6;
     tr!(
         language,
         "{total:.3} so far, {per_hour:+.3} per hour; moving its pods costs {move_cost:.3}",
@@ -319,7 +382,7 @@ fn overspent(account: Overspend, status: &WorkloadStatus, language: Language) ->
     )
 }
 
-fn node_facts(node: &NodeView, facts: &mut Facts) {
+fn add_node_facts(node: &NodeView, facts: &mut FactList) {
     let head = if node.head { facts.language.pick([" (head node)", "(ヘッドノード)"]) } else { "" };
     facts.add(["node", "ノード"], &node.node);
     facts.add(["node status", "ノードの状態"], &format!("{}{head}", node.status));
@@ -327,36 +390,38 @@ fn node_facts(node: &NodeView, facts: &mut Facts) {
     facts.add(["address", "アドレス"], &node.address);
     facts.add(["machine type", "マシンタイプ"], &node.instance_type);
     facts.add(["used", "使用量"], &node.used.join(", "));
-    node.activity.iter().for_each(|activity| facts.add(["activity", "動作状況"], activity));
+    for activity in &node.activity {
+        facts.add(["activity", "動作状況"], activity);
+    }
     facts.add(["details", "詳細"], node.details.as_deref().unwrap_or_default());
 }
 
-fn about_demand(
+fn explain_demand(
     demand: &DemandView,
     status: &WorkloadStatus,
     workload: &WorkloadView,
-    mut facts: Facts,
+    mut facts: FactList,
 ) -> Explanation {
     let language = facts.language;
     facts.add(["count", "件数"], &demand.count.to_string());
-    let mut reasons = held(workload, language);
+    let mut reasons = hold_reasons(workload, language);
     if demand.unplaced > 0 {
         let code = if demand.kind == "pod" { "pod_ignored" } else { "infeasible" };
         let why = Why { code: code.to_owned(), text: demand.why.join(language.pick(["; ", "。"])) };
         let mut unplaced = status.report.iter().flat_map(|report| &report.unplaced);
-        reasons.push(Because::new(why, language).of_demand(
-            unplaced.find(|one| one.demand == demand.what),
-            Vocabulary::of_kind(&workload.kind),
-            language,
-        ));
-        facts.list(
+        let report = unplaced.find(|report| report.demand == demand.what);
+        let vocabulary = Vocabulary::of_kind(&workload.kind);
+        reasons.push(Because::new(why, language).with_demand_advice(report, vocabulary, language));
+
+        // A pool's backoff or failed launch may be why the demand is unplaced.
+        facts.add_list(
             workload
                 .pools
                 .iter()
                 .filter_map(|offering| Some((offering.name.clone(), offering.trouble.clone()?))),
         );
     } else {
-        capacity(status, workload, &mut facts);
+        add_starting_machines(status, workload, &mut facts);
     }
     Explanation {
         kind: demand.kind,
@@ -365,102 +430,112 @@ fn about_demand(
         workload: Some(workload.name.clone()),
         summary: demand.state.clone(),
         reasons,
-        facts: facts.all,
+        facts: facts.items,
         journal: Vec::new(),
         log: None,
         details: None,
     }
 }
 
-/// Where pending demand will run: nodes that are kept for it, and nodes that are starting.
-fn capacity(status: &WorkloadStatus, workload: &WorkloadView, facts: &mut Facts) {
+/// Adds the machines that are starting, on which the pending demand may soon run.
+fn add_starting_machines(status: &WorkloadStatus, workload: &WorkloadView, facts: &mut FactList) {
     use ostler_lifecycle::StateName as S;
     let language = facts.language;
-    let starting =
-        |one: &&MachineView| matches!(one.state, S::Queued | S::Requested | S::Allocated | S::Installing);
-    facts.list(workload.machines.iter().filter(starting).map(|one| {
-        let details = status.details.get(one.instance.as_str());
+    let starting = workload
+        .machines
+        .iter()
+        .filter(|machine| matches!(machine.state, S::Queued | S::Requested | S::Allocated | S::Installing));
+    facts.add_list(starting.map(|machine| {
+        let details = status.details.get(machine.instance.as_str());
         let details = details.map_or_else(String::new, |details| format!("; {details}"));
         (
             tr!(language, "starting", "起動中"),
-            format!("{} ({}), {}{details}", one.instance, one.pool, state(one, language)),
+            format!(
+                "{} ({}), {}{details}",
+                machine.instance,
+                machine.pool,
+                state_with_reason(machine, language)
+            ),
         )
     }));
 }
 
-/// `running for 3 min`.
-pub(super) fn state_for(machine: &MachineView, language: Language) -> String {
-    let (state, since) = (language.state(machine.state), &machine.since);
+/// A machine's state and the time spent in it, such as `running for 3 min`.
+pub(super) fn state_with_age(machine: &MachineView, language: Language) -> String {
+    let state = language.state(machine.state);
+    let since = &machine.since;
     tr!(language, "{state} for {since}", "{state}({since}前から)")
 }
 
-/// `running for 3 min: in use`.
-pub(super) fn state(machine: &MachineView, language: Language) -> String {
-    let why = machine.why.as_ref().map_or_else(String::new, |why| format!(": {}", why.text));
-    state_for(machine, language) + &why
+/// A machine's state followed by the reason, such as `running for 3 min: in use`.
+pub(super) fn state_with_reason(machine: &MachineView, language: Language) -> String {
+    let reason = machine.why.as_ref().map_or_else(String::new, |why| format!(": {}", why.text));
+    state_with_age(machine, language) + &reason
 }
 
-fn about_provider(provider: &ProviderStatus, status: &Status, mut facts: Facts) -> Explanation {
+fn explain_provider(provider: &ProviderStatus, status: &Status, mut facts: FactList) -> Explanation {
     let language = facts.language;
     facts.add(["last listed", "一覧の取得"], &language.ago(status.at, last_listed(provider)));
     facts.add(["machines", "マシン"], &provider.machines.to_string());
-    let failure = provider.failure.clone();
-    let held =
-        failure.map(|failure| Reason::ProviderHeld { provider: provider.provider.to_string(), failure });
-    let held = held.map(|reason| Because::new(language.why(&reason, Vocabulary::Ray, status.at), language));
+
+    let mut reasons = Vec::new();
+    if let Some(failure) = &provider.failure {
+        let reason =
+            Reason::ProviderHeld { provider: provider.provider.to_string(), failure: failure.clone() };
+        reasons.push(Because::new(language.reason_with_code(&reason, Vocabulary::Ray, status.at), language));
+    }
     Explanation {
         kind: "provider",
         term: "provider",
         name: provider.provider.to_string(),
         workload: None,
-        summary: match held {
+        summary: match provider.failure {
             Some(_) => {
                 tr!(language, "nothing is launched or removed there", "ここでは追加も削除もしていない")
             }
             None => tr!(language, "lists its machines", "マシンの一覧を取得できている"),
         },
-        reasons: held.into_iter().collect(),
-        facts: facts.all,
+        reasons,
+        facts: facts.items,
         journal: Vec::new(),
         log: None,
         details: None,
     }
 }
 
-pub(super) fn held(workload: &WorkloadView, language: Language) -> Vec<Because> {
-    workload.hold.clone().map(|why| Because::new(why, language)).into_iter().collect()
+/// The reason why scaling is suspended for the workload, as a list of at most one element.
+pub(super) fn hold_reasons(workload: &WorkloadView, language: Language) -> Vec<Because> {
+    workload.hold.iter().map(|why| Because::new(why.clone(), language)).collect()
 }
 
-fn pool_view<'w>(workload: &'w WorkloadView, name: &str) -> Option<&'w PoolView> {
-    workload.pools.iter().find(|offering| offering.name == name)
-}
-
-/// Facts in order, without those that have nothing to say.
+/// Collects the facts of one explanation in order. Facts with an empty value are skipped.
 #[derive(Debug)]
-pub(super) struct Facts {
+pub(super) struct FactList {
     pub(super) language: Language,
-    pub(super) all: Vec<Fact>,
+    pub(super) items: Vec<Fact>,
 }
 
-impl Facts {
-    /// `label` is in English and in Japanese.
-    pub(super) fn add(&mut self, label: [&'static str; 2], value: &str) {
-        self.named(self.language.pick(label), value);
+impl FactList {
+    /// Adds a fact whose `name` is given as `[English, Japanese]`.
+    pub(super) fn add(&mut self, name: [&'static str; 2], value: &str) {
+        self.add_untranslated(self.language.pick(name), value);
     }
 
-    fn named(&mut self, name: &str, value: &str) {
+    /// Adds a fact whose `name` needs no translation.
+    fn add_untranslated(&mut self, name: &str, value: &str) {
         if !value.is_empty() {
-            self.all.push(Fact::new(name, value.to_owned()));
+            self.items.push(Fact::new(name, value.to_owned()));
         }
     }
 
-    pub(super) fn list(&mut self, mut facts: impl Iterator<Item = (String, String)>) {
+    /// Adds the first [`LISTED_MAX`] pairs of name and value, and a count of the rest.
+    pub(super) fn add_list(&mut self, mut facts: impl Iterator<Item = (String, String)>) {
         for (name, value) in facts.by_ref().take(LISTED_MAX) {
-            self.named(&name, &value);
+            self.add_untranslated(&name, &value);
         }
-        match facts.count() {
-            0 => {}
-            more => self.add(["and", "ほか"], &tr!(self.language, "{more} more", "{more} 件")),
+        let more = facts.count();
+        if more > 0 {
+            self.add(["and", "ほか"], &tr!(self.language, "{more} more", "{more} 件"));
         }
     }
 }

@@ -1,41 +1,43 @@
-//! What a person may mean by a few words.
+//! Resolves the argument of `ostler explain` to objects in the status: workloads, pools, machines, pods, demand and
+//! providers. Exact matches take precedence over prefix matches.
 
-use crate::view::{DemandView, demand_views};
+use crate::demand::{DemandView, demand_views};
 use ostler_model::NodeStatus;
 use ostler_planner::{InstanceReport, PoolReport};
 use ostler_wire::{NodeStatusLine, PodStatusLine, ProviderStatus, Status, WorkloadStatus};
 use std::collections::{HashMap, HashSet};
 
-/// What is looked for.
+/// The parsed argument of `ostler explain`.
 #[derive(Debug)]
 pub struct Wanted<'a> {
+    /// The kind of object to search. `None` searches all kinds.
     kind: Option<&'a str>,
     name: &'a str,
-    /// All of `pod/NAME` or `node/NAME`, which could also be a pod with its namespace or an offering with its pool.
+    /// The whole argument, if it has the form `pod/NAME` or `node/NAME`. That form is ambiguous, because it can also be
+    /// `NAMESPACE/POD` or `POOL/OFFERING`.
     literal: Option<&'a str>,
+    /// The workload to search. `None` searches all workloads.
     workload: Option<&'a str>,
 }
 
-/// Something that was found.
+/// An object in the status that matches a query, together with its workload.
 #[derive(Debug)]
 pub enum Found<'s> {
-    /// A workload.
     Workload(&'s WorkloadStatus),
-    /// One of its pools.
+    /// A pool, or one of its offerings.
     Pool(&'s WorkloadStatus, &'s PoolReport),
-    /// A record, its node, or both.
+    /// An instance record, a node, or both.
     Machine(&'s WorkloadStatus, Option<&'s InstanceReport>, Option<&'s NodeStatusLine>),
-    /// Something that it asks for.
+    /// One entry of the workload's demand.
     Demand(&'s WorkloadStatus, DemandView),
-    /// A pod.
     Pod(&'s WorkloadStatus, &'s PodStatusLine),
-    /// A provider.
     Provider(&'s ProviderStatus),
 }
 
+/// The kinds that `KIND:NAME` accepts.
 const KINDS: [&str; 7] = ["pool", "instance", "node", "pod", "demand", "provider", "workload"];
 
-/// Splits `KIND:NAME`, or kubectl's `pod/NAME` or `node/NAME`.
+/// Splits `KIND:NAME`, or kubectl's `pod/NAME` or `node/NAME`. Returns `None` for a name without a kind.
 pub fn kind_and_name(what: &str) -> Option<(&str, &str)> {
     match what.split_once('/') {
         Some(("pod" | "pods" | "po", name)) => Some(("pod", name)),
@@ -45,26 +47,28 @@ pub fn kind_and_name(what: &str) -> Option<(&str, &str)> {
 }
 
 impl<'a> Wanted<'a> {
-    /// A [kind and a name](kind_and_name), or a name of any kind; of one workload, or of all.
+    /// Parses [a name with a kind](kind_and_name), or a bare name. `workload` restricts the search to one workload.
     pub fn new(what: &'a str, workload: Option<&'a str>) -> Self {
         let Some((kind, name)) = kind_and_name(what) else {
             return Self { kind: None, name: what, literal: None, workload };
         };
-        let literal = what.strip_suffix(name).is_some_and(|kind| kind.ends_with('/')).then_some(what);
+        let has_kubectl_form = what.strip_suffix(name).is_some_and(|prefix| prefix.ends_with('/'));
+        let literal = if has_kubectl_form { Some(what) } else { None };
         Self { kind: Some(kind), name, literal, workload }
     }
 
-    /// The name that was given.
+    /// The name to search for, without its kind.
     pub fn name(&self) -> &'a str {
         self.name
     }
 
-    /// The only workload that is searched.
+    /// The workload that the search is restricted to, if any.
     pub fn workload(&self) -> Option<&'a str> {
         self.workload
     }
 
-    /// Why Ostler cannot tell what exists in the workloads that are searched, if it cannot.
+    /// Why the search may miss objects that exist, for example because a workload cannot be observed.
+    /// `None` if the status of all searched workloads is known.
     pub fn blind_spot(&self, status: &Status) -> Option<String> {
         if status.workloads.is_empty() {
             let notice =
@@ -72,146 +76,176 @@ impl<'a> Wanted<'a> {
             return Some(notice.to_owned());
         }
 
-        let mut searched = status.workloads.iter().filter(|one| self.searches(one.workload.as_str()));
-        searched.find_map(|one| match (&one.failure, &one.report) {
-            (Some(failure), _) => Some(format!("Workload {} cannot be observed: {failure}", one.workload)),
-            (None, None) => Some(format!("Workload {} has not been planned yet", one.workload)),
-            (None, Some(_)) => None,
-        })
+        for workload in
+            status.workloads.iter().filter(|workload| self.includes_workload(workload.workload.as_str()))
+        {
+            if let Some(failure) = &workload.failure {
+                return Some(format!("Workload {} cannot be observed: {failure}", workload.workload));
+            }
+            if workload.report.is_none() {
+                return Some(format!("Workload {} has not been planned yet", workload.workload));
+            }
+        }
+        None
     }
 
-    pub(crate) fn searches(&self, workload: &str) -> bool {
+    pub(crate) fn includes_workload(&self, workload: &str) -> bool {
         self.workload.is_none_or(|name| name == workload)
     }
 
-    /// Whether things of this kind are searched.
+    /// Whether objects of `kind` are searched.
     pub fn kind(&self, kind: &str) -> bool {
-        self.kind.is_none_or(|wanted| wanted == kind)
+        self.kind.is_none_or(|searched| searched == kind)
     }
 }
 
-/// Everything that has the name; if there is none, everything whose name begins with it or whose words have it.
-pub fn find<'s>(status: &'s Status, wanted: &Wanted<'_>) -> Vec<Found<'s>> {
-    let exact = find_exactly(status, wanted);
-    if !exact.is_empty() || wanted.name.is_empty() {
+/// The objects with exactly the queried name. If there are none, returns the objects whose name starts with it, and the
+/// demand whose description contains it.
+pub fn find<'s>(status: &'s Status, query: &Wanted<'_>) -> Vec<Found<'s>> {
+    let exact = find_exactly(status, query);
+    if !exact.is_empty() || query.name.is_empty() {
         return exact;
     }
-    let part = wanted.name.to_lowercase();
-    matching(status, wanted, &|text| text.starts_with(wanted.name), &|demand| {
-        demand.what.to_lowercase().contains(&part)
+    let lowercase = query.name.to_lowercase();
+    find_matching(status, query, &|name| name.starts_with(query.name), &|demand| {
+        demand.what.to_lowercase().contains(&lowercase)
     })
 }
 
-pub(super) fn find_exactly<'s>(status: &'s Status, wanted: &Wanted<'_>) -> Vec<Found<'s>> {
-    if let Some(name) = wanted.literal {
-        let any_kind = Wanted { kind: None, name, literal: None, workload: wanted.workload };
-        let found = matching(status, &any_kind, &|text| text == name, &|_| false);
+/// The objects with exactly the queried name. Demand also matches by its index.
+pub(super) fn find_exactly<'s>(status: &'s Status, query: &Wanted<'_>) -> Vec<Found<'s>> {
+    // An object that is literally called `pod/NAME` or `node/NAME` takes precedence over kubectl's syntax.
+    if let Some(literal) = query.literal {
+        let any_kind = Wanted { kind: None, name: literal, literal: None, workload: query.workload };
+        let found = find_matching(status, &any_kind, &|name| name == literal, &|_| false);
         if !found.is_empty() {
             return found;
         }
     }
 
-    matching(status, wanted, &|text| text == wanted.name, &|demand| {
-        demand.what == wanted.name || wanted.name.parse() == Ok(demand.index)
+    find_matching(status, query, &|name| name == query.name, &|demand| {
+        demand.what == query.name || query.name.parse() == Ok(demand.index)
     })
 }
 
-/// The name that is most like the one that was given, if any is.
-pub fn nearest(status: &Status, wanted: &Wanted<'_>) -> Option<String> {
-    const ALIKE: f64 = 0.8;
-    let mut names: Vec<&str> = status.providers.iter().map(|one| one.provider.as_str()).collect();
+/// The existing name that is most similar to the queried one, for a "did you mean" hint. `None` if none is close.
+pub fn nearest(status: &Status, query: &Wanted<'_>) -> Option<String> {
+    const SIMILARITY_MIN: f64 = 0.8;
+
+    let mut names: Vec<&str> = status.providers.iter().map(|provider| provider.provider.as_str()).collect();
     for workload in &status.workloads {
         names.push(workload.workload.as_str());
         names.extend(workload.pods.iter().map(|pod| &*pod.name));
         names.extend(workload.nodes.iter().map(|line| line.node.id.as_str()));
-        let reports = || workload.report.iter();
-        names.extend(reports().flat_map(|report| &report.pools).map(|pool| pool.pool.as_str()));
-        names.extend(reports().flat_map(|report| &report.instances).map(|one| one.instance.as_str()));
+        if let Some(report) = &workload.report {
+            names.extend(report.pools.iter().map(|pool| pool.pool.as_str()));
+            names.extend(report.instances.iter().map(|record| record.instance.as_str()));
+        }
     }
-    let scored = names.into_iter().map(|name| (strsim::jaro_winkler(name, wanted.name), name));
-    let best = scored.filter(|(score, _)| *score >= ALIKE).max_by(|a, b| a.0.total_cmp(&b.0));
+
+    let scored = names.into_iter().map(|name| (strsim::jaro_winkler(name, query.name), name));
+    let best = scored.filter(|(score, _)| *score >= SIMILARITY_MIN).max_by(|a, b| a.0.total_cmp(&b.0));
     best.map(|(_, name)| name.to_owned())
 }
 
-fn matching<'s>(
+/// The objects of the queried kinds and workloads that satisfy `name_matches`, or `demand_matches` for demand.
+fn find_matching<'s>(
     status: &'s Status,
-    wanted: &Wanted<'_>,
-    named: &dyn Fn(&str) -> bool,
-    asked: &dyn Fn(&DemandView) -> bool,
+    query: &Wanted<'_>,
+    name_matches: &dyn Fn(&str) -> bool,
+    demand_matches: &dyn Fn(&DemandView) -> bool,
 ) -> Vec<Found<'s>> {
     let mut found = Vec::new();
-    for workload in status.workloads.iter().filter(|one| wanted.searches(one.workload.as_str())) {
-        if wanted.kind("workload") && named(workload.workload.as_str()) {
+    for workload in
+        status.workloads.iter().filter(|workload| query.includes_workload(workload.workload.as_str()))
+    {
+        if query.kind("workload") && name_matches(workload.workload.as_str()) {
             found.push(Found::Workload(workload));
         }
-        if wanted.kind("pool") {
+        if query.kind("pool") {
             let pools = workload.report.iter().flat_map(|report| &report.pools);
-            found.extend(pools.filter(|p| named(p.pool.as_str())).map(|pool| Found::Pool(workload, pool)));
+            found.extend(
+                pools.filter(|pool| name_matches(pool.pool.as_str())).map(|pool| Found::Pool(workload, pool)),
+            );
         }
-        machines(workload, wanted, named, &mut found);
-        if wanted.kind("pod") {
-            // With or without its namespace.
-            let is_named = |pod: &&PodStatusLine| {
-                named(&pod.name) || pod.name.split_once('/').is_some_and(|(_, name)| named(name))
-            };
-            found.extend(workload.pods.iter().filter(is_named).map(|pod| Found::Pod(workload, pod)));
+        find_machines(workload, query, name_matches, &mut found);
+        if query.kind("pod") {
+            let pods = workload.pods.iter().filter(|pod| pod_name_matches(&pod.name, name_matches));
+            found.extend(pods.map(|pod| Found::Pod(workload, pod)));
         }
-        if wanted.kind("demand") {
-            let is_pod = |view: &DemandView| view.kind == "pod" && !workload.pods.is_empty();
-            let demand = demand_views(workload).into_iter().filter(|view| asked(view) && !is_pod(view));
-            found.extend(demand.map(|view| Found::Demand(workload, view)));
+        if query.kind("demand") {
+            for view in demand_views(workload) {
+                // If the status lists the pods, they are found as pods rather than as demand.
+                let is_listed_pod = view.kind == "pod" && !workload.pods.is_empty();
+                if demand_matches(&view) && !is_listed_pod {
+                    found.push(Found::Demand(workload, view));
+                }
+            }
         }
     }
-    if wanted.kind("provider") && wanted.workload.is_none() {
-        let providers = status.providers.iter().filter(|one| named(one.provider.as_str()));
+
+    if query.kind("provider") && query.workload.is_none() {
+        let providers = status.providers.iter().filter(|provider| name_matches(provider.provider.as_str()));
         found.extend(providers.map(Found::Provider));
     }
     found
 }
 
-/// A record and the node on its machine are one thing, by whichever name it is called.
-fn machines<'s>(
+/// Whether a pod's `NAMESPACE/NAME` satisfies `name_matches`, with or without its namespace.
+pub(super) fn pod_name_matches(full_name: &str, name_matches: &dyn Fn(&str) -> bool) -> bool {
+    name_matches(full_name) || full_name.split_once('/').is_some_and(|(_, name)| name_matches(name))
+}
+
+/// Appends the matching machines to `found`. An instance record and its node are one result, whichever of them matches.
+fn find_machines<'s>(
     workload: &'s WorkloadStatus,
-    wanted: &Wanted<'_>,
-    named: &dyn Fn(&str) -> bool,
+    query: &Wanted<'_>,
+    name_matches: &dyn Fn(&str) -> bool,
     found: &mut Vec<Found<'s>>,
 ) {
-    let instance_named = |one: &InstanceReport| {
-        wanted.kind("instance")
-            && (named(one.instance.as_str()) || one.cloud.as_ref().is_some_and(|id| named(id.as_str())))
+    let record_matches = |record: &InstanceReport| {
+        query.kind("instance")
+            && (name_matches(record.instance.as_str())
+                || record.cloud.as_ref().is_some_and(|id| name_matches(id.as_str())))
     };
-    let node_named = |line: &NodeStatusLine| {
+    let node_matches = |line: &NodeStatusLine| {
         let node = &line.node;
-        wanted.kind("node")
-            && (named(node.id.as_str())
-                || named(&node.address)
-                || node.cloud.as_ref().is_some_and(|id| named(id.as_str())))
+        query.kind("node")
+            && (name_matches(node.id.as_str())
+                || name_matches(&node.address)
+                || node.cloud.as_ref().is_some_and(|id| name_matches(id.as_str())))
     };
-    let instances = || workload.report.iter().flat_map(|report| &report.instances);
-    let nodes: HashMap<_, _> = workload.nodes.iter().map(|line| (&line.node.id, line)).collect();
-    let living = workload.nodes.iter().filter(|line| line.node.status != NodeStatus::Dead);
-    let on_machine: HashMap<_, _> =
-        living.filter_map(|line| Some((line.node.cloud.as_ref()?, line))).collect();
-    let node_of = |one: &InstanceReport| match &one.node {
-        Some(id) => nodes.get(id).copied(),
-        // A record names its node only once that is ready.
-        None => on_machine.get(one.cloud.as_ref()?).copied().filter(|_| !one.state.is_final()),
-    };
-    for one in instances() {
-        let node = node_of(one);
-        if instance_named(one) || node.is_some_and(node_named) {
-            found.push(Found::Machine(workload, Some(one), node));
+
+    let nodes_by_id: HashMap<_, _> = workload.nodes.iter().map(|line| (&line.node.id, line)).collect();
+    let live_nodes = workload.nodes.iter().filter(|line| line.node.status != NodeStatus::Dead);
+    let nodes_by_cloud_id: HashMap<_, _> =
+        live_nodes.filter_map(|line| Some((line.node.cloud.as_ref()?, line))).collect();
+
+    let mut nodes_with_record = HashSet::new();
+    for record in workload.report.iter().flat_map(|report| &report.instances) {
+        // A record names its node only once the node is ready. Until then, find the node by its machine.
+        let node = match (&record.node, &record.cloud) {
+            (Some(id), _) => nodes_by_id.get(id).copied(),
+            (None, Some(cloud_id)) if !record.state.is_final() => nodes_by_cloud_id.get(cloud_id).copied(),
+            (None, _) => None,
+        };
+        if let Some(line) = node {
+            nodes_with_record.insert(&line.node.id);
+        }
+        if record_matches(record) || node.is_some_and(node_matches) {
+            found.push(Found::Machine(workload, Some(record), node));
         }
     }
-    let recorded: HashSet<_> = instances().filter_map(node_of).map(|line| &line.node.id).collect();
-    let alone = |line: &&NodeStatusLine| !recorded.contains(&line.node.id);
-    for line in workload.nodes.iter().filter(alone).filter(|line| node_named(line)) {
-        found.push(Found::Machine(workload, None, Some(line)));
+
+    for line in &workload.nodes {
+        if !nodes_with_record.contains(&line.node.id) && node_matches(line) {
+            found.push(Found::Machine(workload, None, Some(line)));
+        }
     }
 }
 
 impl<'s> Found<'s> {
-    /// Its workload's name.
+    /// The name of the object's workload. `None` for a provider.
     pub fn workload(&self) -> Option<&'s str> {
         match self {
             Self::Workload(workload)
@@ -223,13 +257,13 @@ impl<'s> Found<'s> {
         }
     }
 
-    /// What the journal calls it: kind and id.
+    /// The subjects under which the journal records the object, as pairs of kind and id.
     pub fn subjects(&self) -> Vec<(&'static str, String)> {
         match self {
             Self::Workload(_) => vec![("workload", String::new())],
             Self::Pool(_, pool) => vec![("pool", pool.pool.to_string())],
             Self::Machine(_, instance, node) => instance
-                .map(|one| ("instance", one.instance.to_string()))
+                .map(|record| ("instance", record.instance.to_string()))
                 .into_iter()
                 .chain(node.map(|line| ("node", line.node.id.to_string())))
                 .collect(),

@@ -1,4 +1,7 @@
-//! Why something waits, stays, goes, or was refused: what `ostler explain` prints and the page shows.
+//! The logic of `ostler explain` and of the web console's details panel.
+//!
+//! A name is first resolved to pools, machines, pods and other objects (`find`, and `past` for archived disruptions).
+//! Each match then gets an [`Explanation`] of its state, the planner's reasons, and advice on how to change it.
 
 mod advice;
 mod facts;
@@ -11,58 +14,59 @@ pub use facts::explanation;
 pub use find::{Found, Wanted, find, kind_and_name, nearest};
 pub use past::{Past, find_with_past};
 
+use crate::humanize::{Why, meaning};
 use crate::japanese;
 use crate::language::Language;
 use crate::read_model::{JournalLine, ReadModel};
-use crate::words::{Why, meaning};
 use serde::Serialize;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::PathBuf;
 
-/// Things that are explained at one time.
+/// The maximum number of objects that are explained for one name.
 pub const SHOWN_MAX: usize = 20;
-/// Entries of the journal that the page shows of each.
+/// The maximum number of journal entries that the web console shows for one object.
 const JOURNAL_LINES: usize = 20;
-/// Lines of a machine's log that are shown, and how much of its end is searched for them.
+/// The number of lines shown from the end of a machine's log.
 const LOG_LINES: usize = 10;
+/// How many bytes are read from the end of a machine's log.
 const LOG_BYTES: u64 = 8 * 1024;
 
-/// What there is to say about one thing.
+/// The state of one object, and the reasons for it.
 #[derive(Debug, Serialize)]
 pub struct Explanation {
-    /// `pool`, `instance`, `node`, `pod` …
+    /// The kind of object, such as `pool`, `instance`, `node` or `pod`.
     pub kind: &'static str,
-    /// The same in the terms of the workload's users.
+    /// The workload's term for `kind`, such as `node type` for a pool of Ray.
     #[serde(skip)]
     pub term: &'static str,
     pub name: String,
+    /// The workload that the object belongs to. `None` for a provider, and for a workload itself.
     pub workload: Option<String>,
-    /// In one sentence.
+    /// The object's state, in one sentence.
     pub summary: String,
-    /// Why it is so.
+    /// The planner's reasons for that state.
     pub reasons: Vec<Because>,
-    /// What else is known.
+    /// Further details, as a list of names and values.
     pub facts: Vec<Fact>,
-    /// Newest first.
+    /// The latest journal entries about the object, newest first.
     pub journal: Vec<JournalLine>,
-    /// The end of the machine's log, if it is on this host.
+    /// The last lines of the machine's log, if the file is on this host.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log: Option<LogEnd>,
-    /// What the provider knows of a machine whose node has not joined; it may name a log.
+    /// The provider's details about a machine whose node has not joined. They may name a log file.
     #[serde(skip)]
     pub details: Option<String>,
 }
 
-/// The last lines of a log.
+/// The last lines of a log file.
 #[derive(Debug, Serialize)]
 pub struct LogEnd {
-    /// Its file.
     pub path: PathBuf,
     pub lines: Vec<String>,
 }
 
 impl LogEnd {
-    /// `None` if the file cannot be read.
+    /// Reads the last lines of the file at `path`. Returns `None` if the file cannot be read.
     pub fn read(path: PathBuf) -> Option<Self> {
         let mut file = std::fs::File::open(&path).ok()?;
         let length = file.metadata().ok()?.len();
@@ -76,27 +80,26 @@ impl LogEnd {
     }
 }
 
-/// A reason, with what its code means.
+/// A reason, with the documented meaning of its code and advice for the user.
 #[derive(Debug, Serialize)]
 pub struct Because {
-    /// The reason.
+    /// The reason's code and sentence.
     #[serde(flatten)]
     pub why: Why,
-    /// What it means.
+    /// The meaning of the code, as in `docs/reference/reasons.md`.
     pub meaning: &'static str,
-    /// What to do about it; empty if nothing needs doing.
+    /// What the user can do. Empty if no action is needed.
     pub advice: String,
 }
 
-/// Something that is known.
+/// One detail of an explanation, such as `address: 10.0.0.1`.
 #[derive(Debug, Serialize)]
 pub struct Fact {
-    /// What it is about.
+    /// The detail's name. Scripts may depend on it, so a released name never changes.
     pub name: String,
-    /// What people are shown in place of the name, which stays as it was released because programs read it.
+    /// A better name to display instead of `name`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub label: Option<&'static str>,
-    /// What is so.
     pub value: String,
 }
 
@@ -105,13 +108,14 @@ impl Fact {
         Self { name: name.to_owned(), label: None, value }
     }
 
-    /// The name for people.
+    /// The name to display.
     pub fn title(&self) -> &str {
         self.label.unwrap_or(&self.name)
     }
 }
 
 impl Because {
+    /// Looks up the meaning and the general advice for the reason's code.
     fn new(why: Why, language: Language) -> Self {
         let (meaning, advice) = meaning(&why.code).map_or(("", ""), |doc| (doc.meaning, doc.advice));
         let advice = language.pick([advice, japanese::advice(&why.code).unwrap_or(advice)]);
@@ -125,29 +129,44 @@ impl From<Why> for Because {
     }
 }
 
-/// Everything that the words may mean, with what happened to it lately.
-pub(crate) fn explained(
+/// Explains every object that `name` matches, for `GET /api/v1/explain`. `workload` restricts the search.
+pub(crate) fn explain_all(
     model: &dyn ReadModel,
-    what: &str,
+    name: &str,
     workload: Option<&str>,
     language: Language,
 ) -> Vec<Explanation> {
-    let (status, recent) = (model.status(), model.recent());
-    let wanted = Wanted::new(what, workload);
-    let archive = Past::may_have(&wanted).then(|| model.archive()).flatten();
-    let past = archive.map(|(archive, now)| Past::search(&archive, &wanted, now));
-    let (found, disruptions) = past::find_with_past_in(&status, past.as_ref(), &wanted, language);
-    let lately = |one: &Found<'_>| -> Vec<JournalLine> {
-        let subjects: Vec<String> =
-            one.subjects().into_iter().map(|(kind, id)| format!("{kind}:{id}")).collect();
-        let of = |line: &&JournalLine| {
-            subjects.contains(&line.subject)
-                && one.workload().is_none_or(|workload| workload == line.workload)
-        };
-        recent.iter().filter(of).take(JOURNAL_LINES).cloned().collect()
+    let status = model.status();
+    let recent = model.recent();
+    let query = Wanted::new(name, workload);
+
+    let past = if Past::may_have(&query)
+        && let Some((archive, now)) = model.archive()
+    {
+        Some(Past::search(&archive, &query, now))
+    } else {
+        None
     };
-    let each = found.iter().take(SHOWN_MAX);
-    each.map(|one| Explanation { journal: lately(one), ..facts::explanation_in(one, &status, language) })
-        .chain(disruptions)
+    let (matches, disruptions) = past::find_with_past_in(&status, past.as_ref(), &query, language);
+
+    let mut explanations = Vec::new();
+    for found in matches.iter().take(SHOWN_MAX) {
+        let journal = journal_entries_about(found, &recent);
+        explanations.push(Explanation { journal, ..facts::explanation_in(found, &status, language) });
+    }
+    explanations.extend(disruptions);
+    explanations
+}
+
+/// The first [`JOURNAL_LINES`] entries of `recent` that are about `found`.
+fn journal_entries_about(found: &Found<'_>, recent: &[JournalLine]) -> Vec<JournalLine> {
+    let subjects: Vec<String> =
+        found.subjects().into_iter().map(|(kind, id)| format!("{kind}:{id}")).collect();
+    recent
+        .iter()
+        .filter(|line| subjects.contains(&line.subject))
+        .filter(|line| found.workload().is_none_or(|workload| workload == line.workload))
+        .take(JOURNAL_LINES)
+        .cloned()
         .collect()
 }

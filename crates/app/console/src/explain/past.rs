@@ -1,153 +1,191 @@
-//! Pods and nodes of past disruptions, found by their names in Kubernetes.
+//! Lets `ostler explain` find pods and nodes that no longer exist, by searching the archive of disruptions.
 
-use super::find::{Found, Wanted, find, find_exactly};
+use super::find::{Found, Wanted, find, find_exactly, pod_name_matches};
 use super::{Because, Explanation, Fact, SHOWN_MAX};
-use crate::disruptions::replacement;
+use crate::disruptions::replacement_label;
+use crate::humanize::utc;
 use crate::language::{Language, tr};
-use crate::words::utc;
 use ostler_model::{Millis, Timestamp, counted};
 use ostler_planner::{Reason, Vocabulary};
 use ostler_wire::archive::{Archive, KEPT};
 use ostler_wire::{DisruptedNode, DisruptedPod, Disruption, NodeOutcome, Status};
 use serde::{Deserialize, Serialize};
 
-/// Nodes, replacements and pods of one disruption that are listed. The API has all of them.
+/// The maximum length of each list of nodes, replacements or pods in an explanation. The API returns all of them.
 const LISTED_MAX: usize = 30;
 
-/// The disruptions that a name may mean.
+/// The archived disruptions that involve a pod or node with a given name.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Past {
-    /// No disruption after this time is missing from the archive.
+    /// The archive has every disruption since this time.
     pub since: Timestamp,
-    /// Whether they have the name itself, and not only names that begin with it.
+    /// Whether the disruptions match the name exactly. Otherwise, they only match it as a prefix.
     pub exact: bool,
-    /// The newest ones, newest first.
+    /// The newest matching disruptions, newest first.
     pub disruptions: Vec<Disruption>,
 }
 
-/// The part that something named had in a disruption.
-enum Part<'d> {
+/// A pod or node that was involved in a disruption.
+enum Participant<'d> {
+    /// A pod, with the drained node on which it ran.
     Pod(&'d DisruptedNode, &'d DisruptedPod),
+    /// A node that was chosen for removal.
     Node(&'d DisruptedNode),
+    /// The name of a node that was launched as a replacement.
     Replacement(&'d str),
 }
 
 impl Past {
-    /// Whether a search for this is worth the time.
-    pub fn may_have(wanted: &Wanted<'_>) -> bool {
-        wanted.kind("pod") || wanted.kind("node")
+    /// Whether the archive can have results for the query. It only records pods and nodes.
+    pub fn may_have(query: &Wanted<'_>) -> bool {
+        query.kind("pod") || query.kind("node")
     }
 
-    pub(crate) fn search(archive: &Archive, wanted: &Wanted<'_>, now: Timestamp) -> Self {
-        let (mut exact, mut similar) = (Vec::new(), Vec::new());
-        for one in archive.containing(wanted.name(), now).filter(|one| wanted.searches(one.workload.as_str()))
-        {
-            if !parts(&one, wanted, true).is_empty() {
-                exact.push(one);
-            } else if similar.len() < SHOWN_MAX && !parts(&one, wanted, false).is_empty() {
-                similar.push(one);
+    /// Finds up to [`SHOWN_MAX`] disruptions. Prefix matches are returned only if there is no exact match.
+    pub(crate) fn search(archive: &Archive, query: &Wanted<'_>, now: Timestamp) -> Self {
+        let mut exact = Vec::new();
+        let mut by_prefix = Vec::new();
+        for disruption in archive.containing(query.name(), now) {
+            if !query.includes_workload(disruption.workload.as_str()) {
+                continue;
             }
-            if exact.len() == SHOWN_MAX || wanted.name().is_empty() && similar.len() == SHOWN_MAX {
+            if !matching_participants(&disruption, query, true).is_empty() {
+                exact.push(disruption);
+            } else if by_prefix.len() < SHOWN_MAX
+                && !matching_participants(&disruption, query, false).is_empty()
+            {
+                by_prefix.push(disruption);
+            }
+
+            // With enough prefix matches, the search goes on for an exact one, which an empty name cannot have.
+            if exact.len() == SHOWN_MAX || query.name().is_empty() && by_prefix.len() == SHOWN_MAX {
                 break;
             }
         }
 
         let is_exact = !exact.is_empty();
-        let mut disruptions = if is_exact { exact } else { similar };
-        disruptions.sort_by_key(|one| std::cmp::Reverse(one.began_at));
+        let mut disruptions = if is_exact { exact } else { by_prefix };
+        disruptions.sort_by_key(|disruption| std::cmp::Reverse(disruption.began_at));
         Self { since: archive.reach(now), exact: is_exact, disruptions }
     }
 
-    /// How far back the search went, as in "the last 30 days of disruptions".
+    /// Describes the period that was searched, such as "the last 30 days of disruptions, which are recorded since …".
     pub fn reach(&self, now: Timestamp) -> String {
         let span = now.since(self.since).min(KEPT);
         let days = counted(span.0.div_ceil(Millis::DAY.0).max(1), "day");
         format!("the last {days} of disruptions, which are recorded since {}", utc(self.since))
     }
 
-    /// Whether the name has turned out to be a pod's.
-    pub fn has_a_pod(&self, wanted: &Wanted<'_>) -> bool {
-        let mut all = self.disruptions.iter().flat_map(|one| parts(one, wanted, self.exact));
-        all.any(|part| matches!(part, Part::Pod(..)))
+    /// Whether the query matches a pod in any of the disruptions.
+    pub fn has_a_pod(&self, query: &Wanted<'_>) -> bool {
+        self.disruptions
+            .iter()
+            .flat_map(|disruption| matching_participants(disruption, query, self.exact))
+            .any(|participant| matches!(participant, Participant::Pod(..)))
     }
 }
 
-/// What a name means now, and what it meant in the past. An exact name in either rules out similar names in both.
+/// Returns the current objects that match the query, and English explanations of the matches in `past`.
+/// An exact match in either place suppresses the prefix matches in both.
 pub fn find_with_past<'s>(
     status: &'s Status,
     past: Option<&Past>,
-    wanted: &Wanted<'_>,
+    query: &Wanted<'_>,
 ) -> (Vec<Found<'s>>, Vec<Explanation>) {
-    find_with_past_in(status, past, wanted, Language::English)
+    find_with_past_in(status, past, query, Language::English)
 }
 
+/// Like [`find_with_past`], in the given language.
 pub(super) fn find_with_past_in<'s>(
     status: &'s Status,
     past: Option<&Past>,
-    wanted: &Wanted<'_>,
+    query: &Wanted<'_>,
     language: Language,
 ) -> (Vec<Found<'s>>, Vec<Explanation>) {
-    let exact = find_exactly(status, wanted);
-    let Some(past) = past.filter(|past| past.exact || exact.is_empty() && !wanted.name().is_empty()) else {
-        return (find(status, wanted), Vec::new());
+    let exact = find_exactly(status, query);
+    let allows_prefix = exact.is_empty() && !query.name().is_empty();
+    let Some(past) = past.filter(|past| past.exact || allows_prefix) else {
+        return (find(status, query), Vec::new());
     };
 
     let mut explanations = Vec::new();
-    for one in &past.disruptions {
-        let parts = parts(one, wanted, past.exact).into_iter().take(SHOWN_MAX - explanations.len());
-        explanations.extend(parts.map(|part| explanation(one, &part, status.at, language)));
-    }
-    (if past.exact { exact } else { find(status, wanted) }, explanations)
-}
-
-fn parts<'d>(disruption: &'d Disruption, wanted: &Wanted<'_>, is_exact: bool) -> Vec<Part<'d>> {
-    let named = |name: &str| if is_exact { name == wanted.name() } else { name.starts_with(wanted.name()) };
-    let mut parts = Vec::new();
-
-    if wanted.kind("node") {
-        parts.extend(disruption.nodes.iter().filter(|node| named(node.name.as_str())).map(Part::Node));
-        let new = disruption.replacements.iter().filter_map(|one| Some(one.node.as_ref()?.as_str()));
-        parts.extend(new.filter(|name| named(name)).map(Part::Replacement));
-    }
-    if wanted.kind("pod") {
-        let is_named = |pod: &&DisruptedPod| {
-            named(&pod.name) || pod.name.split_once('/').is_some_and(|(_, name)| named(name))
-        };
-        for node in &disruption.nodes {
-            parts.extend(node.pods.iter().filter(is_named).map(|pod| Part::Pod(node, pod)));
+    for disruption in &past.disruptions {
+        let remaining = SHOWN_MAX - explanations.len();
+        for participant in matching_participants(disruption, query, past.exact).iter().take(remaining) {
+            explanations.push(explain_participant(disruption, participant, status.at, language));
         }
     }
-    parts
+    let current = if past.exact { exact } else { find(status, query) };
+    (current, explanations)
 }
 
-fn explanation(disruption: &Disruption, part: &Part<'_>, now: Timestamp, language: Language) -> Explanation {
-    let (term, name) = match part {
-        Part::Pod(_, pod) => ("pod", pod.name.as_str()),
-        Part::Node(node) => ("node", node.name.as_str()),
-        Part::Replacement(name) => ("node", *name),
+/// The pods and nodes of a disruption whose name equals the queried one or, without `is_exact`, starts with it.
+fn matching_participants<'d>(
+    disruption: &'d Disruption,
+    query: &Wanted<'_>,
+    is_exact: bool,
+) -> Vec<Participant<'d>> {
+    let name_matches =
+        |name: &str| if is_exact { name == query.name() } else { name.starts_with(query.name()) };
+    let mut found = Vec::new();
+
+    if query.kind("node") {
+        found.extend(
+            disruption.nodes.iter().filter(|node| name_matches(node.name.as_str())).map(Participant::Node),
+        );
+        let new_nodes =
+            disruption.replacements.iter().filter_map(|machine| Some(machine.node.as_ref()?.as_str()));
+        found.extend(new_nodes.filter(|name| name_matches(name)).map(Participant::Replacement));
+    }
+    if query.kind("pod") {
+        for node in &disruption.nodes {
+            let pods = node.pods.iter().filter(|pod| pod_name_matches(&pod.name, &name_matches));
+            found.extend(pods.map(|pod| Participant::Pod(node, pod)));
+        }
+    }
+    found
+}
+
+fn explain_participant(
+    disruption: &Disruption,
+    participant: &Participant<'_>,
+    now: Timestamp,
+    language: Language,
+) -> Explanation {
+    let (term, name) = match participant {
+        Participant::Pod(_, pod) => ("pod", pod.name.as_str()),
+        Participant::Node(node) => ("node", node.name.as_str()),
+        Participant::Replacement(name) => ("node", *name),
     };
-    let why = language.why(&Reason::Removed { cause: disruption.reason }, Vocabulary::Kubernetes, now);
+    let why =
+        language.reason_with_code(&Reason::Removed { cause: disruption.reason }, Vocabulary::Kubernetes, now);
     Explanation {
         kind: "disruption",
         term,
         name: name.to_owned(),
         workload: Some(disruption.workload.to_string()),
-        summary: summary(disruption, part, now, language),
+        summary: summary(disruption, participant, now, language),
         reasons: vec![Because::new(why, language)],
-        facts: facts(disruption, part, language),
+        facts: disruption_facts(disruption, participant, language),
         journal: Vec::new(),
         log: None,
         details: None,
     }
 }
 
-fn summary(disruption: &Disruption, part: &Part<'_>, now: Timestamp, language: Language) -> String {
+/// One sentence on what happened to a pod or node in the disruption, and when.
+fn summary(
+    disruption: &Disruption,
+    participant: &Participant<'_>,
+    now: Timestamp,
+    language: Language,
+) -> String {
     let when = |at: Option<Timestamp>| {
         let at = at.unwrap_or(disruption.began_at);
         format!("{} ({})", language.ago(now, Some(at)), utc(at))
     };
-    match part {
-        Part::Pod(DisruptedNode { name, .. }, DisruptedPod { evicted_at: Some(at), .. }) => {
+    match participant {
+        Participant::Pod(DisruptedNode { name, .. }, DisruptedPod { evicted_at: Some(at), .. }) => {
             let when = when(Some(*at));
             tr!(
                 language,
@@ -155,7 +193,7 @@ fn summary(disruption: &Disruption, part: &Part<'_>, now: Timestamp, language: L
                 "{when}に Ostler がノード {name} から退避"
             )
         }
-        Part::Pod(DisruptedNode { name, drained_at, .. }, _) => {
+        Participant::Pod(DisruptedNode { name, drained_at, .. }, _) => {
             let when = when(*drained_at);
             tr!(
                 language,
@@ -163,11 +201,12 @@ fn summary(disruption: &Disruption, part: &Part<'_>, now: Timestamp, language: L
                 "{when}に Ostler がドレインを始めたノード {name} で動いていた。退避の記録はない"
             )
         }
-        Part::Node(node) => {
-            let (when, outcome) = (when(node.drained_at), outcome(node, language));
+        Participant::Node(node) => {
+            let when = when(node.drained_at);
+            let outcome = outcome_text(node, language);
             tr!(language, "chosen for removal {when}: {outcome}", "{when}に削除の対象となった: {outcome}")
         }
-        Part::Replacement(_) => {
+        Participant::Replacement(_) => {
             let when = when(None);
             tr!(
                 language,
@@ -178,7 +217,7 @@ fn summary(disruption: &Disruption, part: &Part<'_>, now: Timestamp, language: L
     }
 }
 
-const fn outcome(node: &DisruptedNode, language: Language) -> &'static str {
+const fn outcome_text(node: &DisruptedNode, language: Language) -> &'static str {
     language.pick(match node.outcome {
         NodeOutcome::Waiting => ["waits for its drain", "ドレイン待ち"],
         NodeOutcome::Draining => ["draining", "ドレイン中"],
@@ -187,31 +226,49 @@ const fn outcome(node: &DisruptedNode, language: Language) -> &'static str {
     })
 }
 
-fn facts(disruption: &Disruption, part: &Part<'_>, language: Language) -> Vec<Fact> {
+/// The details of the whole disruption: its nodes, replacements, expected saving and pods.
+fn disruption_facts(disruption: &Disruption, participant: &Participant<'_>, language: Language) -> Vec<Fact> {
     let mut facts = Vec::new();
-    let mut list = |name: [&'static str; 2], mut values: Vec<String>| {
-        if let Some(more @ 1..) = values.len().checked_sub(LISTED_MAX) {
-            values.splice(LISTED_MAX.., [tr!(language, "… and {more} more", "… ほか {more} 件")]);
-        }
-        facts.extend(values.into_iter().map(|value| Fact::new(language.pick(name), value)));
-    };
-
-    if let Part::Pod(_, pod) = part {
-        list(["owner", "オーナー"], pod.owner.iter().cloned().collect());
+    if let Participant::Pod(_, pod) = participant
+        && let Some(owner) = &pod.owner
+    {
+        facts.push(Fact::new(language.pick(["owner", "オーナー"]), owner.clone()));
     }
-    let node =
-        |node: &DisruptedNode| format!("{} ({}), {}", node.name, node.offering, outcome(node, language));
-    list(["node", "ノード"], disruption.nodes.iter().map(node).collect());
-    list(["replaced by", "代わりのノード"], disruption.replacements.iter().map(replacement).collect());
-    let saving = disruption.saving.map(|saving| tr!(language, "{saving} per hour", "1時間あたり {saving}"));
-    list(["expected saving", "節約の見込み"], saving.into_iter().collect());
+
+    let nodes = disruption
+        .nodes
+        .iter()
+        .map(|node| format!("{} ({}), {}", node.name, node.offering, outcome_text(node, language)));
+    facts.extend(fact_list(["node", "ノード"], nodes, language));
+    let replacements = disruption.replacements.iter().map(replacement_label);
+    facts.extend(fact_list(["replaced by", "代わりのノード"], replacements, language));
+    if let Some(saving) = disruption.saving {
+        let value = tr!(language, "{saving} per hour", "1時間あたり {saving}");
+        facts.push(Fact::new(language.pick(["expected saving", "節約の見込み"]), value));
+    }
 
     let pods = disruption.nodes.iter().flat_map(|node| &node.pods);
     let (evicted, others): (Vec<_>, Vec<_>) = pods.partition(|pod| pod.evicted_at.is_some());
-    let pod = |pod: &DisruptedPod| {
-        pod.owner.as_ref().map_or_else(|| pod.name.clone(), |owner| format!("{} ({owner})", pod.name))
-    };
-    list(["evicted", "退避した Pod"], evicted.into_iter().map(pod).collect());
-    list(["other pod", "その他の Pod"], others.into_iter().map(pod).collect());
+    facts.extend(fact_list(["evicted", "退避した Pod"], evicted.into_iter().map(pod_label), language));
+    facts.extend(fact_list(["other pod", "その他の Pod"], others.into_iter().map(pod_label), language));
     facts
+}
+
+/// One fact for each of the first [`LISTED_MAX`] values, and a count of the rest. `name` is `[English, Japanese]`.
+fn fact_list(name: [&'static str; 2], values: impl Iterator<Item = String>, language: Language) -> Vec<Fact> {
+    let mut values: Vec<String> = values.collect();
+    if values.len() > LISTED_MAX {
+        let more = values.len() - LISTED_MAX;
+        values.truncate(LISTED_MAX);
+        values.push(tr!(language, "… and {more} more", "… ほか {more} 件"));
+    }
+    values.into_iter().map(|value| Fact::new(language.pick(name), value)).collect()
+}
+
+/// The pod's name, followed by its controller in parentheses.
+fn pod_label(pod: &DisruptedPod) -> String {
+    match &pod.owner {
+        Some(owner) => format!("{} ({owner})", pod.name),
+        None => pod.name.clone(),
+    }
 }

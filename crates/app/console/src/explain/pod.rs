@@ -1,6 +1,7 @@
-//! What there is to say about a pod: its node, or why it has none yet.
+//! Builds the output of `ostler explain` for a Kubernetes pod: whether it blocks the removal of its node, or why it is
+//! still pending.
 
-use super::facts::{Facts, held, state, state_for};
+use super::facts::{FactList, hold_reasons, state_with_age, state_with_reason};
 use super::{Because, Explanation};
 use crate::language::tr;
 use crate::view::{MachineView, WorkloadView};
@@ -8,20 +9,20 @@ use ostler_model::{NodeId, Timestamp};
 use ostler_planner::{NodeStays, Reason, Vocabulary};
 use ostler_wire::{PodStatusLine, WorkloadStatus};
 
-const WORDS: Vocabulary = Vocabulary::Kubernetes;
+const VOCABULARY: Vocabulary = Vocabulary::Kubernetes;
 
-pub(super) fn about_pod(
+pub(super) fn explain_pod(
     pod: &PodStatusLine,
     status: &WorkloadStatus,
     workload: &WorkloadView,
     now: Timestamp,
-    mut facts: Facts,
+    mut facts: FactList,
 ) -> Explanation {
     facts.add(["created", "作成"], &facts.language.ago(now, Some(pod.created_at)));
-    let mut reasons = held(workload, facts.language);
+    let mut reasons = hold_reasons(workload, facts.language);
     let summary = match &pod.node {
-        Some(node) => running(pod, node, status, workload, &mut facts),
-        None => pending(pod, status, workload, &mut facts, &mut reasons, now),
+        Some(node) => describe_bound_pod(pod, node, status, workload, &mut facts),
+        None => describe_pending_pod(pod, status, workload, &mut facts, &mut reasons, now),
     };
     Explanation {
         kind: "pod",
@@ -30,19 +31,20 @@ pub(super) fn about_pod(
         workload: Some(workload.name.clone()),
         summary,
         reasons,
-        facts: facts.all,
+        facts: facts.items,
         journal: Vec::new(),
         log: None,
         details: None,
     }
 }
 
-fn running(
+/// Adds the facts about the node of a bound pod, and returns the summary.
+fn describe_bound_pod(
     pod: &PodStatusLine,
     node: &NodeId,
     status: &WorkloadStatus,
     workload: &WorkloadView,
-    facts: &mut Facts,
+    facts: &mut FactList,
 ) -> String {
     let language = facts.language;
     let summary = tr!(language, "runs on node {node}", "ノード {node} で動いている");
@@ -54,18 +56,22 @@ fn running(
         );
         return summary;
     };
-    let (MachineView { instance, pool, .. }, state) = (machine, state_for(machine, language));
+
+    let MachineView { instance, pool, .. } = machine;
+    let state = state_with_age(machine, language);
     facts.add(
         ["node", "ノード"],
         &tr!(language, "{instance} of pool {pool}, {state}", "プール {pool} の {instance}、{state}"),
     );
-    let cause = machine.launched_for.map(|cause| language.launch_cause(cause, WORDS));
+    let cause = machine.launched_for.map(|cause| language.launch_cause(cause, VOCABULARY));
     facts.add(["node launched", "ノードを起動した理由"], &cause.unwrap_or_default());
+
+    // Say whether this pod is the reason why scale-down keeps the node.
     let mut records = status.report.iter().flat_map(|report| &report.instances);
     let record = records.find(|record| record.node.as_ref() == Some(node));
     let why = machine.why.as_ref().map_or("", |why| &why.text);
-    let keeps = match record.and_then(|record| record.reason.as_ref()) {
-        Some(Reason::NodeKept { why: stays }) if is_kept_by(stays, &pod.name) => {
+    let keeps_node = match record.and_then(|record| record.reason.as_ref()) {
+        Some(Reason::NodeKept { why: keep_reason }) if is_kept_by(keep_reason, &pod.name) => {
             tr!(language, "yes: {why}", "はい: {why}")
         }
         Some(Reason::NodeKept { .. }) => {
@@ -73,11 +79,11 @@ fn running(
         }
         _ => tr!(language, "no", "いいえ"),
     };
-    facts.add(["keeps the node", "ノードを残す理由か"], &keeps);
+    facts.add(["keeps the node", "ノードを残す理由か"], &keeps_node);
     summary
 }
 
-/// The planner names one pod that keeps a node, with or without its namespace.
+/// Whether `pod` is the one that `why` names as blocking the removal. The planner may omit the pod's namespace.
 fn is_kept_by(why: &NodeStays, pod: &str) -> bool {
     match why {
         NodeStays::NoPlace { pod: by, .. }
@@ -90,28 +96,30 @@ fn is_kept_by(why: &NodeStays, pod: &str) -> bool {
     }
 }
 
-fn pending(
+/// Adds the reasons why a pod is pending, or the nodes that are starting for it, and returns the summary.
+fn describe_pending_pod(
     pod: &PodStatusLine,
     status: &WorkloadStatus,
     workload: &WorkloadView,
-    facts: &mut Facts,
+    facts: &mut FactList,
     reasons: &mut Vec<Because>,
     now: Timestamp,
 ) -> String {
     let language = facts.language;
-    let because = |reason| Because::new(language.why(&reason, WORDS, now), language);
+    let explain_reason = |reason| Because::new(language.reason_with_code(&reason, VOCABULARY, now), language);
     let Some(report) = &status.report else {
         return tr!(language, "pending, not planned yet", "Pending。まだ判定していない");
     };
+
     let mut ignored = report.pods.iter().flat_map(|pods| &pods.ignored);
     if let Some((_, why)) = ignored.find(|(name, _)| *name == pod.name) {
-        reasons.push(because(Reason::PodIgnored { why: why.clone() }));
+        reasons.push(explain_reason(Reason::PodIgnored { why: why.clone() }));
         return tr!(language, "pending, and Ostler launches no node for it", "Pending。ノードは起動しない");
     }
-    if let Some(left) = report.unplaced.iter().find(|left| left.index == pod.spec.index()) {
-        reasons.push(because(Reason::Infeasible { why: left.why.clone() }).of_demand(
-            Some(left),
-            WORDS,
+    if let Some(demand) = report.unplaced.iter().find(|demand| demand.index == pod.spec.index()) {
+        reasons.push(explain_reason(Reason::Infeasible { why: demand.why.clone() }).with_demand_advice(
+            Some(demand),
+            VOCABULARY,
             language,
         ));
         return tr!(
@@ -120,6 +128,8 @@ fn pending(
             "Pending。置けるノードを起動できない"
         );
     }
+
+    // The plan has placed the pod, either on an existing node or on a new one.
     let Some(pool) = &pod.new_node_in else {
         return tr!(
             language,
@@ -127,9 +137,9 @@ fn pending(
             "Pending。既存のノードに空きがあり、まもなく配置される"
         );
     };
-    let is_starting = |one: &&MachineView| one.pool == pool.as_str() && one.node.is_none();
-    let starting = workload.machines.iter().filter(is_starting);
-    facts.list(starting.map(|one| (one.instance.clone(), state(one, language))));
+    let starting =
+        workload.machines.iter().filter(|machine| machine.pool == pool.as_str() && machine.node.is_none());
+    facts.add_list(starting.map(|machine| (machine.instance.clone(), state_with_reason(machine, language))));
     tr!(
         language,
         "pending, a new node of pool {pool} is starting for it",

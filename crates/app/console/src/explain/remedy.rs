@@ -1,14 +1,17 @@
-//! The changes after which a pending pod gets a node.
+//! Turns the planner's [`Remedy`] for an unschedulable pod into advice for `ostler explain`: the changes to the pod or
+//! the configuration after which Ostler can launch a node for it.
 
 use crate::language::{Language, tr};
 use ostler_model::Quantity;
 use ostler_scaling::decision::Unfit;
 use ostler_scaling::kubernetes::problem::Remedy;
 
+/// One mebibyte in ten-thousandths, the unit of [`Quantity`].
 const MEBIBYTE: i128 = (1 << 20) * 10_000;
 
+/// One sentence with all necessary changes. Returns `None` if any obstacle has no known fix.
 pub(super) fn advice(remedy: &Remedy, language: Language) -> Option<String> {
-    let changes = remedy.obstacles.iter().map(|obstacle| change(obstacle, language));
+    let changes = remedy.obstacles.iter().map(|obstacle| fix_for(obstacle, language));
     let mut changes: Vec<String> = changes.collect::<Option<_>>()?;
     changes.dedup();
 
@@ -21,7 +24,8 @@ pub(super) fn advice(remedy: &Remedy, language: Language) -> Option<String> {
     ))
 }
 
-fn change(obstacle: &Unfit, language: Language) -> Option<String> {
+/// The change that removes one obstacle, as a clause that follows "if you". Returns `None` if there is none.
+fn fix_for(obstacle: &Unfit, language: Language) -> Option<String> {
     Some(match obstacle {
         Unfit::BackingOff => {
             tr!(language, "wait until its launches succeed again", "起動が再び成功するまで待つ")
@@ -49,8 +53,8 @@ fn change(obstacle: &Unfit, language: Language) -> Option<String> {
             tr!(language, "request no {resource}", "{resource} の要求をやめる")
         }
         Unfit::NoRoom { resource, free, .. } => {
-            let most = request(resource, *free);
-            tr!(language, "request at most {most} of {resource}", "{resource} の要求を {most} 以下にする")
+            let max = format_request(resource, *free);
+            tr!(language, "request at most {max} of {resource}", "{resource} の要求を {max} 以下にする")
         }
 
         Unfit::Port { port } => {
@@ -97,11 +101,11 @@ fn change(obstacle: &Unfit, language: Language) -> Option<String> {
     })
 }
 
-/// As it is written in a manifest. It is rounded down, because a pod that asked for a little more would not fit.
-fn request(resource: &str, most: Quantity) -> String {
+/// Formats a resource request as in a manifest. Rounds down, because a slightly larger request would not fit.
+fn format_request(resource: &str, max: Quantity) -> String {
     let is_bytes =
         ["memory", "ephemeral-storage", "hugepages-"].iter().any(|name| resource.starts_with(name));
-    match most.as_ten_thousandths() {
+    match max.as_ten_thousandths() {
         amount if is_bytes && amount >= MEBIBYTE => format!("{}Mi", amount / MEBIBYTE),
         amount if amount % 10_000 == 0 => (amount / 10_000).to_string(),
         amount => format!("{}m", amount / 10),

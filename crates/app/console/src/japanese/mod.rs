@@ -1,6 +1,8 @@
-//! Reasons in Japanese: the template for a reason's code, filled with the reason's serialized fields.
+//! Renders the planner's reasons in Japanese.
 //!
-//! `reasons.txt` holds the templates, and describes their syntax.
+//! A reason is serialized to JSON, and its fields are substituted into the template for its code. `reasons.txt` holds
+//! the templates, and describes their syntax. A function returns `None` if a template or field is missing, and the
+//! caller then falls back to English.
 
 #[cfg(test)]
 mod tests;
@@ -13,58 +15,67 @@ use serde_json::Value;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-/// Pools that are named for one reason, and reasons that are listed. The rest are counted.
+/// The maximum number of pools named for one reason, and of reasons listed. Any others are only counted.
 const LISTED_MAX: usize = 5;
 
-/// Template and advice, by key and by the kind of workload if the line is for only one.
-type Lines = HashMap<(&'static str, &'static str), (&'static str, &'static str)>;
+/// One line of `reasons.txt`.
+struct Translation {
+    template: &'static str,
+    /// What the user can do about the reason. Empty if there is no advice.
+    advice: &'static str,
+}
 
-static LINES: LazyLock<Lines> = LazyLock::new(|| {
-    let lines = include_str!("reasons.txt").lines().filter(|line| !line.starts_with('#'));
-    let parts = |text: &'static str, by| text.split_once(by).unwrap_or((text, ""));
-    lines
-        .filter_map(|line| line.split_once(" = "))
-        .map(|(key, text)| (parts(key, "@"), parts(text, " | ")))
-        .collect()
+/// The lines of `reasons.txt`, by key and workload kind. The kind is empty if the line applies to all workloads.
+static TRANSLATIONS: LazyLock<HashMap<(&'static str, &'static str), Translation>> = LazyLock::new(|| {
+    let mut translations = HashMap::new();
+    for line in include_str!("reasons.txt").lines().filter(|line| !line.starts_with('#')) {
+        let Some((key, text)) = line.split_once(" = ") else { continue };
+        let key_and_kind = key.split_once('@').unwrap_or((key, ""));
+        let (template, advice) = text.split_once(" | ").unwrap_or((text, ""));
+        translations.insert(key_and_kind, Translation { template, advice });
+    }
+    translations
 });
 
-/// `None` if a template is missing.
-pub(crate) fn reason(reason: &Reason, words: Vocabulary, now: Timestamp) -> Option<String> {
-    Writer { words, now }.line(reason.code(), &serde_json::to_value(reason).ok()?)
+/// The sentence for a reason.
+pub(crate) fn reason(reason: &Reason, vocabulary: Vocabulary, now: Timestamp) -> Option<String> {
+    Renderer { vocabulary, now }.render(reason.code(), &serde_json::to_value(reason).ok()?)
 }
 
-/// What to do about a reason with this code.
+/// The advice for the reason with `code`, if it has any.
 pub(crate) fn advice(code: &str) -> Option<&'static str> {
-    LINES.get(&(code, "")).map(|(_, advice)| *advice).filter(|advice| !advice.is_empty())
+    TRANSLATIONS.get(&(code, "")).map(|translation| translation.advice).filter(|advice| !advice.is_empty())
 }
 
-/// A value of an enum whose lines begin with `group.`.
-pub(crate) fn variant(group: &str, value: &impl Serialize, words: Vocabulary) -> Option<String> {
-    Writer { words, now: Timestamp(0) }.variant(group, &serde_json::to_value(value).ok()?)
+/// Renders an enum value with the template `GROUP.VARIANT`.
+pub(crate) fn variant(group: &str, value: &impl Serialize, vocabulary: Vocabulary) -> Option<String> {
+    Renderer { vocabulary, now: Timestamp(0) }.render_variant(group, &serde_json::to_value(value).ok()?)
 }
 
-/// The line with this key, as the users of a workload say it.
-pub(crate) fn word(key: &str, words: Vocabulary) -> Option<&'static str> {
-    let kind = match words {
+/// The template for `key`. A template for the workload's kind takes precedence over the general one.
+pub(crate) fn template(key: &str, vocabulary: Vocabulary) -> Option<&'static str> {
+    let kind = match vocabulary {
         Vocabulary::Ray => "ray",
         Vocabulary::Kubernetes => "kubernetes",
         Vocabulary::Polars => "polars",
     };
-    LINES.get(&(key, kind)).or_else(|| LINES.get(&(key, ""))).map(|(text, _)| *text)
+    let translation = TRANSLATIONS.get(&(key, kind)).or_else(|| TRANSLATIONS.get(&(key, "")))?;
+    Some(translation.template)
 }
 
-pub(crate) fn span(length: Millis) -> String {
-    let unit = |part| match part {
+/// Formats a duration as in English, but with Japanese units.
+pub(crate) fn duration(length: Millis) -> String {
+    let translate_unit = |part| match part {
         "s" => "秒",
         "min" => "分",
         "h" => "時間",
         "d" => "日",
         number => number,
     };
-    crate::words::span(length).split(' ').map(unit).collect::<Vec<_>>().join(" ")
+    crate::humanize::span(length).split(' ').map(translate_unit).collect::<Vec<_>>().join(" ")
 }
 
-/// The message is the provider's own, and is quoted as it is.
+/// Describes a failure. Only its class is translated, and the provider's message is quoted unchanged.
 pub(crate) fn failure(failure: &Failure) -> Option<String> {
     let mut details = vec![variant("class", &failure.class, Vocabulary::Ray)?];
     if let Some(scope) = &failure.scope {
@@ -74,110 +85,156 @@ pub(crate) fn failure(failure: &Failure) -> Option<String> {
     Some(format!("{}({})", failure.message, details.join("、")))
 }
 
-/// Pools with the same reason share it, and those that would do but for a limit come first.
-pub(crate) fn unfits(why: &[(OfferingId, Unfit)], words: Vocabulary) -> Option<Vec<String>> {
-    let mut groups: Vec<(bool, String, Vec<&str>)> = Vec::new();
-    for one in why {
-        let text = variant("unfit", &one.1, words)?;
-        match groups.iter_mut().find(|(_, known, _)| *known == text) {
-            Some((.., pools)) => pools.push(one.0.as_str()),
-            None => groups.push((!would_fit(one, words), text, vec![one.0.as_str()])),
+/// The offerings that some demand does not fit for the same reason.
+struct UnfitGroup<'a> {
+    reason: String,
+    is_permanent: bool,
+    offerings: Vec<&'a str>,
+}
+
+/// Describes why some demand fits no offering, with one line for each distinct reason.
+/// Temporary reasons, such as a limit or a backoff, come first.
+pub(crate) fn unfits(reasons: &[(OfferingId, Unfit)], vocabulary: Vocabulary) -> Option<Vec<String>> {
+    let mut groups: Vec<UnfitGroup<'_>> = Vec::new();
+    for entry @ (offering, unfit) in reasons {
+        let reason = variant("unfit", unfit, vocabulary)?;
+        match groups.iter_mut().find(|group| group.reason == reason) {
+            Some(group) => group.offerings.push(offering.as_str()),
+            None => groups.push(UnfitGroup {
+                reason,
+                is_permanent: !is_temporary(entry, vocabulary),
+                offerings: vec![offering.as_str()],
+            }),
         }
     }
-    groups.sort_by_key(|(never, ..)| *never);
-    let more = |count: usize| (count > LISTED_MAX).then(|| format!("ほか {} 件", count - LISTED_MAX));
-    let line = |(_, text, pools): &(bool, String, Vec<&str>)| {
-        let names = pools.iter().take(LISTED_MAX).map(|name| (*name).to_owned()).chain(more(pools.len()));
-        format!("{}: {text}", names.collect::<Vec<_>>().join("、"))
+    groups.sort_by_key(|group| group.is_permanent);
+
+    let mut lines = Vec::new();
+    for UnfitGroup { reason, offerings, .. } in groups.iter().take(LISTED_MAX) {
+        let mut names: Vec<String> =
+            offerings.iter().take(LISTED_MAX).map(|name| (*name).to_owned()).collect();
+        names.extend(omitted_note(offerings.len()));
+        lines.push(format!("{}: {reason}", names.join("、")));
+    }
+    lines.extend(omitted_note(groups.len()));
+    Some(lines)
+}
+
+/// "And N more", for a list of `count` items. `None` if all of them are listed.
+fn omitted_note(count: usize) -> Option<String> {
+    (count > LISTED_MAX).then(|| format!("ほか {} 件", count - LISTED_MAX))
+}
+
+/// Summarizes whether demand that fits no offering is only waiting for capacity, or can never run.
+pub(crate) fn verdict(reasons: &[(OfferingId, Unfit)], vocabulary: Vocabulary) -> Option<String> {
+    let key = if reasons.is_empty() {
+        "verdict.no_pool"
+    } else if reasons.iter().any(|entry| is_temporary(entry, vocabulary)) {
+        "verdict.waiting"
+    } else {
+        "verdict.never"
     };
-    Some(groups.iter().take(LISTED_MAX).map(line).chain(more(groups.len())).collect())
+    Renderer { vocabulary, now: Timestamp(0) }.render(key, &Value::Null)
 }
 
-pub(crate) fn verdict(why: &[(OfferingId, Unfit)], words: Vocabulary) -> Option<String> {
-    let key = match why {
-        [] => "verdict.no_pool",
-        _ if why.iter().any(|one| would_fit(one, words)) => "verdict.waiting",
-        _ => "verdict.never",
-    };
-    Writer { words, now: Timestamp(0) }.line(key, &Value::Null)
+/// Whether a reason not to fit is temporary. That is the case if its English verdict equals that of a backoff.
+fn is_temporary(entry: &(OfferingId, Unfit), vocabulary: Vocabulary) -> bool {
+    vocabulary.verdict(std::slice::from_ref(entry))
+        == vocabulary.verdict(&[(entry.0.clone(), Unfit::BackingOff)])
 }
 
-/// Whether the planner judges this like a backoff, which passes.
-fn would_fit(one: &(OfferingId, Unfit), words: Vocabulary) -> bool {
-    words.verdict(std::slice::from_ref(one)) == words.verdict(&[(one.0.clone(), Unfit::BackingOff)])
-}
-
-struct Writer {
-    words: Vocabulary,
+/// Substitutes JSON fields into the templates of `reasons.txt`.
+struct Renderer {
+    vocabulary: Vocabulary,
+    /// The reference time for the formats `left` and `passed`.
     now: Timestamp,
 }
 
-impl Writer {
-    fn line(&self, key: &str, fields: &Value) -> Option<String> {
-        // Every second part stands in brackets.
-        let parts = word(key, self.words)?.split(['[', ']']).enumerate();
-        let part = |(n, part): (usize, &str)| match n % 2 {
-            0 => self.filled(part, fields, false),
-            _ => Some(self.filled(part, fields, true).unwrap_or_default()),
-        };
-        parts.map(part).collect()
+impl Renderer {
+    /// Renders the template for `key`.
+    fn render(&self, key: &str, fields: &Value) -> Option<String> {
+        let mut text = String::new();
+        // Every second section is in square brackets, and is omitted if it cannot be filled in.
+        for (index, section) in template(key, self.vocabulary)?.split(['[', ']']).enumerate() {
+            let is_optional = index % 2 == 1;
+            match self.render_section(section, fields, is_optional) {
+                Some(rendered) => text += &rendered,
+                None if is_optional => {}
+                None => return None,
+            }
+        }
+        Some(text)
     }
 
-    fn filled(&self, template: &str, fields: &Value, is_optional: bool) -> Option<String> {
-        let part = |(n, part): (usize, &str)| match part.strip_prefix('=') {
-            _ if n % 2 == 0 => Some(part.to_owned()),
-            Some(key) => self.line(key, fields),
-            None => {
+    /// Fills in the placeholders of one section. In an optional section, an empty or zero field counts as missing.
+    fn render_section(&self, section: &str, fields: &Value, is_optional: bool) -> Option<String> {
+        let mut text = String::new();
+        // The parts alternate between literal text and a placeholder, which is `{=KEY}` or `{PATH:FORMAT}`.
+        for (index, part) in section.split(['{', '}']).enumerate() {
+            if index % 2 == 0 {
+                text += part;
+            } else if let Some(key) = part.strip_prefix('=') {
+                text += &self.render(key, fields)?;
+            } else {
                 let (path, format) = part.split_once(':').unwrap_or((part, ""));
                 let value = fields.pointer(&format!("/{}", path.replace('.', "/")))?;
-                let is_empty = value.is_null()
-                    || *value == 0
-                    || *value == ""
-                    || value.as_array().is_some_and(Vec::is_empty);
-                if is_optional && is_empty { None } else { self.value(value, format, fields) }
+                if is_optional && is_empty(value) {
+                    return None;
+                }
+                text += &self.render_value(value, format, fields)?;
             }
-        };
-        template.split(['{', '}']).enumerate().map(part).collect()
+        }
+        Some(text)
     }
 
-    fn value(&self, value: &Value, format: &str, fields: &Value) -> Option<String> {
-        let whole_seconds = |length: Millis| span(Millis::secs(length.0.div_ceil(1000)));
+    /// Renders one of the `fields` in the `format` that its placeholder names.
+    fn render_value(&self, value: &Value, format: &str, fields: &Value) -> Option<String> {
+        let whole_seconds = |length: Millis| duration(Millis::secs(length.0.div_ceil(1000)));
         match format {
-            "" => plain(value),
-            "span" => Some(span(Millis(value.as_u64()?))),
+            "" => plain_text(value),
+            "span" => Some(duration(Millis(value.as_u64()?))),
             "left" => Some(whole_seconds(Timestamp(value.as_u64()?).since(self.now))),
             "passed" => Some(whole_seconds(self.now.since(Timestamp(value.as_u64()?)))),
             "amount" => {
-                Some(self.words.amount(fields["resource"].as_str()?, Quantity::deserialize(value).ok()?))
+                Some(self.vocabulary.amount(fields["resource"].as_str()?, Quantity::deserialize(value).ok()?))
             }
             "failure" => failure(&Failure::deserialize(value).ok()?),
             "unfits" => {
-                let why = Vec::<(OfferingId, Unfit)>::deserialize(value).ok()?;
-                Some([vec![verdict(&why, self.words)?], unfits(&why, self.words)?].concat().join("。"))
+                let reasons = Vec::<(OfferingId, Unfit)>::deserialize(value).ok()?;
+                let mut sentences = vec![verdict(&reasons, self.vocabulary)?];
+                sentences.extend(unfits(&reasons, self.vocabulary)?);
+                Some(sentences.join("。"))
             }
-            group => self.variant(group, value),
+            group => self.render_variant(group, value),
         }
     }
 
-    fn variant(&self, group: &str, value: &Value) -> Option<String> {
+    /// Renders an externally tagged enum value with the template `GROUP.VARIANT`.
+    fn render_variant(&self, group: &str, value: &Value) -> Option<String> {
         let (name, fields) = match value {
             Value::String(name) => (name, &Value::Null),
             value => value.as_object()?.iter().next()?,
         };
         let key = format!("{group}.{name}");
         if fields.is_object() {
-            self.line(&key, fields)
+            self.render(&key, fields)
         } else {
-            self.line(&key, &Value::Array(vec![fields.clone()]))
+            // Wrap an unnamed field in an array, so that the template can refer to it as `{0}`.
+            self.render(&key, &Value::Array(vec![fields.clone()]))
         }
     }
 }
 
-fn plain(value: &Value) -> Option<String> {
+fn is_empty(value: &Value) -> bool {
+    value.is_null() || *value == 0 || *value == "" || value.as_array().is_some_and(Vec::is_empty)
+}
+
+/// Renders a string, a number, or a list of those.
+fn plain_text(value: &Value) -> Option<String> {
     match value {
         Value::String(text) => Some(text.clone()),
         Value::Number(number) => Some(number.to_string()),
-        Value::Array(items) => Some(items.iter().map(plain).collect::<Option<Vec<_>>>()?.join("、")),
+        Value::Array(items) => Some(items.iter().map(plain_text).collect::<Option<Vec<_>>>()?.join("、")),
         _ => None,
     }
 }

@@ -1,4 +1,6 @@
-//! The samples come from the types themselves, through serde's errors, so a new variant is tested without being listed.
+//! Tests that every reason has a Japanese translation.
+//!
+//! Sample values are discovered from serde's error messages, so a new variant is covered without being listed here.
 
 use super::*;
 use ostler_planner::{Action, HoldReason, NodeStays, REASONS};
@@ -7,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, json};
 use std::collections::BTreeSet;
 
-const WORDS: [Vocabulary; 3] = [Vocabulary::Ray, Vocabulary::Kubernetes, Vocabulary::Polars];
+const VOCABULARIES: [Vocabulary; 3] = [Vocabulary::Ray, Vocabulary::Kubernetes, Vocabulary::Polars];
 
 fn error<T: DeserializeOwned>(value: &Value) -> Option<String> {
     T::deserialize(value).err().map(|error| error.to_string())
@@ -55,16 +57,16 @@ fn samples<T: DeserializeOwned>(tag: Option<&str>, nested: &[Value]) -> Vec<Valu
     };
     let names = expected(&error::<T>(&wrap("?", json!({}))).unwrap());
     assert!(names.len() > 1);
-    let of = |name: &String| {
-        let short = [json!(name), json!({name: "7"})].into_iter().find(|one| error::<T>(one).is_none());
+    let variant_samples = |name: &String| {
+        let short = [json!(name), json!({name: "7"})].into_iter().find(|sample| error::<T>(sample).is_none());
         let found = short.map_or_else(
             || completed::<T>(&|fields| wrap(name, fields), &Map::new(), nested),
-            |one| vec![one],
+            |sample| vec![sample],
         );
         assert!(!found.is_empty(), "no sample of `{name}`: add values of its fields' types to `reasons()`");
         found
     };
-    names.iter().flat_map(of).collect()
+    names.iter().flat_map(variant_samples).collect()
 }
 
 fn reasons() -> Vec<Reason> {
@@ -86,7 +88,7 @@ fn reasons() -> Vec<Reason> {
     ];
     samples::<Reason>(Some("reason"), &nested.concat())
         .iter()
-        .map(|one| Reason::deserialize(one).unwrap())
+        .map(|sample| Reason::deserialize(sample).unwrap())
         .collect()
 }
 
@@ -94,19 +96,26 @@ fn reasons() -> Vec<Reason> {
 fn every_reason_has_a_translation() {
     let reasons = reasons();
     let is_japanese = |text: String| text.chars().any(|c| ('ぁ'..='鿿').contains(&c));
-    let is_translated =
-        |one: &&Reason| WORDS.iter().all(|words| reason(one, *words, Timestamp(0)).is_some_and(is_japanese));
+    let is_translated = |sample: &&Reason| {
+        VOCABULARIES
+            .iter()
+            .all(|vocabulary| reason(sample, *vocabulary, Timestamp(0)).is_some_and(is_japanese))
+    };
     let missing: BTreeSet<String> = reasons
         .iter()
-        .filter(|one| !is_translated(one))
-        .map(|one| format!("{}: {}", one.code(), json!(one)))
+        .filter(|sample| !is_translated(sample))
+        .map(|sample| format!("{}: {}", sample.code(), json!(sample)))
         .collect();
     assert!(
         missing.is_empty(),
         "add a line to crates/app/console/src/japanese/reasons.txt for: {missing:#?}"
     );
     for doc in REASONS {
-        assert!(reasons.iter().any(|one| one.code() == doc.code), "no sample has the code {}", doc.code);
+        assert!(
+            reasons.iter().any(|sample| sample.code() == doc.code),
+            "no sample has the code {}",
+            doc.code
+        );
         assert_eq!(
             advice(doc.code).is_some(),
             !doc.advice.is_empty(),
@@ -118,7 +127,7 @@ fn every_reason_has_a_translation() {
 
 #[test]
 fn names_stay_as_they_are() {
-    let said = [
+    let texts = [
         json!({"reason": "node_kept", "why": {"blocked": {"pod": "running {pod} [x]", "by": "budget"}}}),
         json!({"reason": "infeasible", "why": [
             ["node", {"too_large": {"resource": "memory", "asked": "2147483648", "has": "1073741824"}}],
@@ -128,12 +137,13 @@ fn names_stay_as_they_are() {
         json!({"reason": "target_accepted", "seq": 2, "amount": 3, "keep": 1, "delete": 0}),
         json!({"reason": "pool_rests", "until": 89_500}),
     ];
-    let said =
-        said.map(|one| reason(&Reason::deserialize(one).unwrap(), Vocabulary::Polars, Timestamp(0)).unwrap());
+    let texts = texts.map(|sample| {
+        reason(&Reason::deserialize(sample).unwrap(), Vocabulary::Polars, Timestamp(0)).unwrap()
+    });
     expect_test::expect![[r#"
         Pod running {pod} [x] を退避できない: PodDisruptionBudget が今は許可しない
         空きを待っている。夜の "pool": a: 失敗の後なので避けている。node: memory が足りない(要求 2GiB、1 台あたり 1GiB)
         起動を断られた: in use(クォータ超過)
         スケジューラが 3 台を要求、1 台は維持(2 件目の要求)
-        ワーカーが起動中に失敗する。あと 1 分 30 秒は避ける"#]].assert_eq(&said.join("\n"));
+        ワーカーが起動中に失敗する。あと 1 分 30 秒は避ける"#]].assert_eq(&texts.join("\n"));
 }

@@ -1,0 +1,130 @@
+//! The warnings and informational lines at the top of the web console, in English and Japanese.
+
+use super::{LISTED_MAX, Problem};
+use crate::language::{BilingualText, CodedText};
+use crate::view::{target_text, warning_text};
+use ostler_model::{Price, Timestamp};
+use ostler_planner::{HeadroomReport, HoldReason, Reason, Report, Vocabulary};
+use ostler_scaling::quote::{Caveat, Quote};
+use ostler_wire::{Status, WorkloadStatus};
+
+/// Everything that needs an operator's attention: general notices first, then failing providers, then workloads.
+pub(super) fn problems(status: &Status) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for notice in &status.notices {
+        let reason = CodedText { code: "notice", text: BilingualText::new(|_| notice.clone()) };
+        problems.push(Problem { workload: String::new(), reason });
+    }
+
+    for provider in &status.providers {
+        let Some(failure) = &provider.failure else { continue };
+        let reason =
+            Reason::ProviderHeld { provider: provider.provider.to_string(), failure: failure.clone() };
+        let text = BilingualText::new(|language| {
+            format!("{}: {}", provider.provider, language.reason(&reason, Vocabulary::Ray, status.at))
+        });
+        problems.push(Problem { workload: String::new(), reason: CodedText { code: reason.code(), text } });
+    }
+
+    for workload in &status.workloads {
+        for reason in workload_problems(workload, status.at) {
+            problems.push(Problem { workload: workload.workload.to_string(), reason });
+        }
+    }
+    problems
+}
+
+/// Why scaling is suspended for a workload, followed by its inconsistent records and the planner's warnings.
+/// The last two are each cut off at [`LISTED_MAX`], because the dashboard shows no more.
+fn workload_problems(workload: &WorkloadStatus, now: Timestamp) -> Vec<CodedText> {
+    let vocabulary = Vocabulary::of_kind(&workload.kind);
+    let mut problems = Vec::new();
+
+    // A failed observation suspends scaling too, even if no plan has reported that yet.
+    let mut hold = workload.report.as_ref().and_then(|report| report.hold.clone());
+    if hold.is_none()
+        && let Some(failure) = &workload.failure
+    {
+        hold = Some(HoldReason::Unobserved { failure: Some(failure.clone()) });
+    }
+    if let Some(why) = hold {
+        problems.push(CodedText::new(&Reason::WorkloadHeld { why }, vocabulary, now));
+    }
+
+    let Some(report) = &workload.report else { return problems };
+    for fault in report.faults.iter().take(LISTED_MAX) {
+        problems.push(CodedText::new(&Reason::BadRecord { fault: fault.clone() }, vocabulary, now));
+    }
+    for note in report.warnings.iter().take(LISTED_MAX) {
+        let text = BilingualText::new(|language| warning_text(note, vocabulary, now, language));
+        problems.push(CodedText { code: note.reason.code(), text });
+    }
+    problems
+}
+
+/// The informational lines of a workload: the Polars scheduler's last request, the cost of the last scale-up and of
+/// the headroom, and what Ostler would do outside shadow mode.
+pub(super) fn workload_notes(report: &Report, vocabulary: Vocabulary, now: Timestamp) -> Vec<BilingualText> {
+    let mut notes = Vec::new();
+    if let Some(target) = &report.target {
+        notes.push(BilingualText::new(|language| target_text(target, now, language)));
+    }
+    if let Some(launch) = report.last_launch {
+        notes.push(BilingualText { text: launch.text(vocabulary), ja: quote_in_japanese(launch.quote) });
+    }
+    if let Some(headroom) = &report.headroom {
+        notes.push(BilingualText { text: headroom.text(vocabulary), ja: headroom_in_japanese(headroom) });
+    }
+
+    // The two languages may have different numbers of lines. The web console hides a line that is empty.
+    let japanese = shadow_actions_in_japanese(report);
+    for index in 0..report.would.len().max(japanese.len()) {
+        notes.push(BilingualText {
+            text: report.would.get(index).cloned().unwrap_or_default(),
+            ja: japanese.get(index).cloned().unwrap_or_default(),
+        });
+    }
+    notes
+}
+
+/// The launches and removals that shadow mode has suppressed in a Kubernetes cluster.
+fn shadow_actions_in_japanese(report: &Report) -> Vec<String> {
+    let Some(pods) = &report.pods else { return Vec::new() };
+    let mut lines = Vec::new();
+    for (pool, count) in &pods.would_launch {
+        lines.push(format!("実運用なら、プール {pool} に {count} 台を追加する"));
+    }
+    for node in pods.would_remove.keys() {
+        lines.push(format!("実運用なら、ノード {node} を削除する"));
+    }
+    lines
+}
+
+/// Describes the configured headroom, the number of spare nodes, and their hourly cost.
+fn headroom_in_japanese(headroom: &HeadroomReport) -> String {
+    let HeadroomReport { machines, price, .. } = headroom;
+    let places = headroom.list().unwrap_or_else(|| "なし".to_owned());
+    let cost = if price.is_zero() { String::new() } else { format!("、1時間あたり {price}") };
+    format!("余裕: {places}。予備のノードは {machines} 台{cost}")
+}
+
+/// Describes the cost of the last scale-up, and its gap to `bound`, the proven lower bound. A zero bound is unknown.
+fn quote_in_japanese(Quote { machines, cost, bound, caveat }: Quote) -> String {
+    let gap = if bound.is_zero() {
+        "最安との差は不明".to_owned()
+    } else if bound >= cost {
+        "これより安い組み合わせはない".to_owned()
+    } else {
+        let tenths_of_percent = (u128::from((cost - bound).0) * 1000).div_ceil(bound.0.into());
+        format!("最安との差は {}.{}% 以内", tenths_of_percent / 10, tenths_of_percent % 10)
+    };
+    let caveat = caveat.map_or("", |caveat| match caveat {
+        Caveat::MissingPrice => "(価格のないプールがあるため最適化していない)",
+        Caveat::AbsurdPrice => "(価格が極端に高いプールがあるため最適化していない)",
+        Caveat::TooLarge => "(要求の種類が多すぎるため最適化していない)",
+        Caveat::OutOfTime => "(探索が時間切れになった)",
+    });
+    // Prices are in millionths. Round to four decimal places.
+    let cost = Price(cost.0.saturating_add(50) / 100 * 100);
+    format!("直近の起動計画: {machines} 台、1時間あたり {cost}。{gap}{caveat}")
+}

@@ -1,0 +1,120 @@
+//! Turns the steps and notes of a plan into messages for the journal, the log and the web console.
+//!
+//! A step is a state change of one instance. A note is any other finding of the planner, such as a warning.
+
+use crate::language::{BilingualText, CodedText, Language};
+use crate::read_model::JournalLine;
+use ostler_lifecycle::Event;
+use ostler_model::{InstanceId, Timestamp, WorkloadId};
+use ostler_planner::{Note, Plan, Reason, Step, Subject, Vocabulary};
+use std::collections::BTreeMap;
+
+/// Formats the plans of one workload.
+#[derive(Debug)]
+pub struct Wording {
+    /// The workload's terms for nodes and pools.
+    pub terms: Vocabulary,
+    /// The provider's details about failed machines, such as their exit status and the location of their logs.
+    pub failures: BTreeMap<InstanceId, String>,
+}
+
+/// The message for one step or note of a plan.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Line {
+    /// The kind of object that the message is about, such as `instance` or `pool`.
+    pub kind: &'static str,
+    /// The object's name or id.
+    pub id: String,
+    /// The stable code of the reason.
+    pub code: &'static str,
+    /// The text in English.
+    pub message: String,
+    /// The text in Japanese.
+    pub ja: String,
+}
+
+impl Wording {
+    /// The English message for a step, prefixed with the instance's offering.
+    pub fn step(&self, step: &Step, plan: &Plan) -> String {
+        format!("{}: {}", step.pool, self.step_text(step, plan, Language::English))
+    }
+
+    /// The reason for a step, followed by the provider's details if the machine has failed.
+    fn step_text(&self, step: &Step, plan: &Plan, language: Language) -> String {
+        let failure = self.failures.get(&step.instance).map_or_else(String::new, |text| format!(" ({text})"));
+        reason_sentence(&step.reason, step.event.as_ref(), self.terms, plan.report.at, language) + &failure
+    }
+
+    /// The messages for all steps of a plan, followed by those for its notes.
+    pub fn lines(&self, plan: &Plan) -> impl Iterator<Item = Line> {
+        let steps = plan.steps.iter().map(move |step| Line {
+            kind: "instance",
+            id: step.instance.to_string(),
+            code: step.reason.code(),
+            message: self.step(step, plan),
+            ja: self.step_text(step, plan, Language::Japanese),
+        });
+        let notes = plan.notes.iter().map(move |note| Line::note(note, self.terms, plan.report.at));
+        steps.chain(notes).map(Line::without_control_characters)
+    }
+}
+
+/// The sentence for a reason. All steps of a removal have the same reason, so the later ones also state the progress.
+pub(crate) fn reason_sentence(
+    reason: &Reason,
+    event: Option<&Event>,
+    terms: Vocabulary,
+    at: Timestamp,
+    language: Language,
+) -> String {
+    let progress = match (reason, event) {
+        (Reason::Removed { .. }, Some(Event::TerminationRequested { .. })) => {
+            ["; terminating its machine", "。マシンの削除を依頼"]
+        }
+        (Reason::Removed { .. }, Some(Event::MachineGone { .. })) => {
+            ["; its machine is gone", "。マシンの削除が完了"]
+        }
+        _ => ["", ""],
+    };
+    language.reason(reason, terms, at) + language.pick(progress)
+}
+
+impl Line {
+    /// The message for a note.
+    pub fn note(note: &Note, terms: Vocabulary, at: Timestamp) -> Self {
+        let (kind, id) = subject_kind_and_id(&note.subject);
+        let CodedText { code, text: BilingualText { text, ja } } = CodedText::new(&note.reason, terms, at);
+        Self { kind, id, code, message: text, ja }
+    }
+
+    /// Replaces control characters with spaces, so that a line break in a user's name cannot forge a log entry.
+    fn without_control_characters(self) -> Self {
+        let sanitize = |text: String| text.replace(char::is_control, " ");
+        Self { id: sanitize(self.id), message: sanitize(self.message), ..self }
+    }
+
+    /// Converts the message to the form that the API serves. It has no sequence number, as it is not stored yet.
+    pub fn of(self, workload: &WorkloadId, at: Timestamp) -> JournalLine {
+        JournalLine {
+            seq: 0,
+            at,
+            workload: workload.to_string(),
+            subject: format!("{}:{}", self.kind, self.id),
+            code: self.code.to_owned(),
+            message: self.message,
+            ja: self.ja,
+        }
+    }
+}
+
+fn subject_kind_and_id(subject: &Subject) -> (&'static str, String) {
+    match subject {
+        Subject::Workload => ("workload", String::new()),
+        Subject::Provider(id) => ("provider", id.to_string()),
+        Subject::Pool(id) => ("pool", id.to_string()),
+        Subject::Instance(id) => ("instance", id.to_string()),
+        Subject::Node(id) => ("node", id.to_string()),
+        Subject::Demand(description) => ("demand", description.clone()),
+        Subject::Record(description) => ("record", description.clone()),
+    }
+}
