@@ -1,5 +1,5 @@
-//! The contract as tests. An implementation gives a [`Subject`], its own provider with a place behind it that
-//! machines really come from, and runs [`suite`]; each broken promise is named by the panic.
+//! The conformance tests of the [`Provider`] contract. A provider's tests implement [`ProviderFixture`] on top of a
+//! real or mock service, and call [`suite`]. A violation panics with a message that names the rule.
 
 mod disturbances;
 mod open_launches;
@@ -14,70 +14,72 @@ use ostler_model::{CloudId, CloudInstance, CloudPhase, FailureClass, LaunchToken
 use std::sync::Arc;
 use std::time::Duration;
 
-/// No call takes longer beyond what its capabilities say, even on a loaded machine.
-const PATIENCE: Millis = Millis(30_000);
-/// Between two looks while waiting for something to be seen.
-const PAUSE: Millis = Millis(20);
-/// Callers at once, where several matter.
-const CROWD: usize = 6;
+/// The slack that is added to each time limit in a provider's capabilities, for test hosts under load.
+const TIMEOUT_SLACK: Millis = Millis(30_000);
+/// The time between two listings while a test waits for a change.
+const POLL_INTERVAL: Millis = Millis(20);
+/// The number of simultaneous launches in the tests of concurrency.
+const CONCURRENT_LAUNCHES: usize = 6;
+/// How often a concurrent launch is tried if it fails with transient errors.
 const ATTEMPTS: usize = 3;
 
-/// A provider with a place behind it.
+/// The provider under test, together with control over the service behind it.
 #[async_trait]
 pub trait Subject: Send + Sync {
-    /// A new provider object over the same place, like after a restart; the one before is dropped.
+    /// Creates a new provider object for the same service, as after a restart. The suite drops the previous one first.
     async fn connect(&self) -> Arc<dyn Provider>;
-    /// A small machine. The suite puts numbers behind `instance`, so that must be new in each run.
+    /// The specification of a small machine. The suite appends numbers to `instance`, which must differ between runs.
     fn spec(&self) -> LaunchSpec;
-    /// A machine that is refused; `None` if that cannot be arranged.
+    /// A specification that the service rejects, or `None` if that cannot be arranged.
     fn refused(&self) -> Option<LaunchSpec>;
-    /// Makes machines that are not of this site, as like ours as can be, and gives their ids.
+    /// Creates machines that resemble this site's as closely as possible without belonging to it. Returns their ids.
     async fn foreign(&self) -> Vec<CloudId>;
-    /// Are all those still there?
+    /// Whether all machines from [`create_foreign_machines`](Self::create_foreign_machines) still exist.
     async fn foreign_lives(&self) -> bool;
-    /// Has the place announce that it will take this machine away. For providers with [`Capabilities::announces_ends`].
+    /// Makes the service issue a termination notice. Required with [`Capabilities::has_termination_notices`].
     async fn announce_end(&self, id: &CloudId) {
         panic!("the end of {id} cannot be announced here");
     }
-    /// A provider of another site over the same place. `None` if the place belongs to one cluster, as the pods of a RayCluster do.
+    /// A provider for another installation of Ostler on the same service. `None` if the service belongs to one cluster,
+    /// as the pods of a RayCluster do.
     async fn second_site(&self) -> Option<Arc<dyn Provider>> {
         None
     }
-    /// Makes the place misbehave in this way until it is called with `None`. Returns `false` if the real service cannot do that.
+    /// Injects a fault until the method is called with `None`. Returns `false` if the real service has no such fault.
     async fn disturb(&self, disturbance: Option<Disturbance>) -> bool {
         let _ = disturbance;
         false
     }
-    /// While stalled, the place takes requests but creates no machine, and afterwards it catches up.
-    /// Returns `false` if the real service creates a machine within the call or not at all.
+    /// Stalls or resumes the service. A stalled service accepts requests, but creates their machines only once resumed.
+    /// Returns `false` if the real service creates a machine either within the call or not at all.
     async fn stall(&self, is_stalled: bool) -> bool {
         let _ = is_stalled;
         false
     }
-    /// Lets time pass.
+    /// Waits for `span`. A fixture with a simulated clock advances that clock instead.
     async fn pause(&self, span: Millis) {
         tokio::time::sleep(Duration::from_millis(span.0)).await;
     }
 }
 
-/// Every promise of the contract, one after the other. Expects an empty place, and leaves it so.
-pub async fn suite(subject: &dyn Subject) {
-    let foreign = subject.foreign().await;
-    let mut suite = Suite { subject, provider: Some(subject.connect().await), made: 0 };
-    suite.an_empty_place_lists_nothing().await;
+/// Runs all conformance tests in sequence. The site must have no machines at the start, and has none at the end.
+pub async fn suite(fixture: &dyn Subject) {
+    let foreign = fixture.foreign().await;
+    let mut suite = Suite { fixture, provider: Some(fixture.connect().await), spec_count: 0 };
+    suite.a_new_site_lists_nothing().await;
     suite.a_launch_is_listed_with_its_tags().await;
-    suite.a_token_makes_one_machine().await;
+    suite.a_token_creates_one_machine().await;
     suite.a_restart_finds_machines_and_tokens().await;
     suite.a_machine_is_listed_without_a_gap_while_it_starts().await;
-    suite.an_announced_end_is_listed().await;
+    suite.a_termination_notice_is_listed().await;
     suite.a_dropped_launch_is_repeated_harmlessly().await;
     suite.a_stalled_launch_is_listed_until_it_is_cancelled().await;
     suite.a_refused_launch_leaves_nothing().await;
-    suite.a_tag_of_ours_is_refused().await;
-    suite.an_end_is_seen_and_asking_again_is_fine().await;
-    suite.an_ended_token_stays_ended().await;
-    suite.an_accepted_end_survives_a_restart().await;
-    suite.a_listing_never_shows_half_a_machine().await;
+    suite.a_reserved_tag_is_refused().await;
+    suite.termination_is_idempotent().await;
+    suite.the_token_of_a_terminated_machine_creates_no_other().await;
+    suite.an_accepted_termination_survives_a_restart().await;
+    suite.a_listing_never_shows_a_partly_tagged_machine().await;
     suite.a_second_site_has_its_own_machines().await;
     suite.an_empty_listing_loses_no_machine().await;
     suite.a_denied_termination_is_an_error().await;
@@ -85,118 +87,121 @@ pub async fn suite(subject: &dyn Subject) {
     suite.foreign_machines_are_left_alone(&foreign).await;
 }
 
+/// The state that the conformance tests share. Each test is a method.
 struct Suite<'a> {
-    subject: &'a dyn Subject,
-    // `None` only while it is made anew.
+    fixture: &'a dyn Subject,
+    /// `None` only during [`restart`](Self::restart).
     provider: Option<Arc<dyn Provider>>,
-    made: u32,
+    /// The number of launch specifications handed out so far, which makes their instance ids unique.
+    spec_count: u32,
 }
 
 impl Suite<'_> {
-    async fn an_empty_place_lists_nothing(&self) {
+    async fn a_new_site_lists_nothing(&self) {
         assert_eq!(self.list().await, Listing::default(), "the suite expects an empty place");
     }
 
     async fn a_launch_is_listed_with_its_tags(&mut self) {
-        let (spec, token) = self.next();
+        let (spec, token) = self.next_launch();
         self.launch(&spec, &token).await.expect("a good launch is accepted");
-        let seen = self.until_listed(&spec).await;
-        assert_eq!(seen.workload, spec.workload, "workload of a listed machine");
-        assert_eq!(seen.pool, spec.pool, "pool of a listed machine");
-        assert_eq!(seen.kind, spec.kind, "kind of a listed machine");
-        self.clear().await;
+        let machine = self.until_listed(&spec).await;
+        assert_eq!(machine.workload, spec.workload, "workload of a listed machine");
+        assert_eq!(machine.pool, spec.pool, "pool of a listed machine");
+        assert_eq!(machine.kind, spec.kind, "kind of a listed machine");
+        self.terminate_all().await;
     }
 
-    async fn a_token_makes_one_machine(&mut self) {
-        let (spec, token) = self.next();
-        let ids = self.crowd(vec![(spec.clone(), token.clone()); CROWD]).await;
+    async fn a_token_creates_one_machine(&mut self) {
+        let (spec, token) = self.next_launch();
+        let ids = self.launch_concurrently(vec![(spec.clone(), token.clone()); CONCURRENT_LAUNCHES]).await;
         let first = ids[0].clone();
         assert!(ids.iter().all(|id| *id == first), "one token, launched at the same time, one id: {ids:?}");
         self.until_listed(&spec).await;
-        self.expect_same(&spec, &token, &first, "a repeated launch").await;
-        self.expect_alone(&spec).await;
+        self.expect_same_machine(&spec, &token, &first, "a repeated launch").await;
+        self.expect_only_machine(&spec).await;
 
-        let next = LaunchSpec { attempt: spec.attempt + 1, ..spec };
-        let other = self.launch(&next, &LaunchToken::of(&next.instance, next.attempt)).await;
+        let retry = LaunchSpec { attempt: spec.attempt + 1, ..spec };
+        let other = self.launch(&retry, &LaunchToken::of(&retry.instance, retry.attempt)).await;
         let other = other.expect("another attempt is another launch");
         assert_ne!(other, first, "another attempt is another machine");
-        self.until_listed(&next).await;
-        self.clear().await;
+        self.until_listed(&retry).await;
+        self.terminate_all().await;
     }
 
     async fn a_restart_finds_machines_and_tokens(&mut self) {
-        let (spec, token) = self.next();
+        let (spec, token) = self.next_launch();
         let id = self.launch(&spec, &token).await.expect("a good launch is accepted");
         let before = self.until_running(&spec).await;
         self.restart().await;
         assert_eq!(self.until_running(&spec).await, before, "a machine looks the same after a restart");
-        self.expect_same(&spec, &token, &id, "a launch that is repeated after a restart").await;
-        self.expect_cancelling_ends_no_machine(&spec, &token).await;
-        self.expect_alone(&spec).await;
-        self.clear().await;
+        self.expect_same_machine(&spec, &token, &id, "a launch that is repeated after a restart").await;
+        self.expect_cancel_keeps_machine(&spec, &token).await;
+        self.expect_only_machine(&spec).await;
+        self.terminate_all().await;
     }
 
     /// Some machines get their final id only while they start.
     async fn a_machine_is_listed_without_a_gap_while_it_starts(&mut self) {
-        let (spec, token) = self.next();
+        let (spec, token) = self.next_launch();
         self.launch(&spec, &token).await.expect("a good launch is accepted");
-        let mut seen = self.until_listed(&spec).await;
-        while seen.phase == CloudPhase::Pending {
-            self.subject.pause(PAUSE).await;
-            seen = self.find(&spec).await.expect("a machine that starts stays in the listing");
+        let mut machine = self.until_listed(&spec).await;
+        while machine.phase == CloudPhase::Pending {
+            self.fixture.pause(POLL_INTERVAL).await;
+            machine = self.find(&spec).await.expect("a machine that starts stays in the listing");
         }
-        self.clear().await;
+        self.terminate_all().await;
     }
 
-    async fn an_announced_end_is_listed(&mut self) {
-        if !self.can().announces_ends {
+    async fn a_termination_notice_is_listed(&mut self) {
+        if !self.capabilities().announces_ends {
             return;
         }
-        let (spec, token) = self.next();
+        let (spec, token) = self.next_launch();
         self.launch(&spec, &token).await.expect("a good launch is accepted");
-        let seen = self.until_running(&spec).await;
-        assert_eq!(seen.notice, None, "nothing was announced");
-        self.subject.announce_end(&seen.id).await;
-        let announced = |listing: &Listing| self.of(listing, &spec).is_some_and(|seen| seen.notice.is_some());
-        self.until("the announced end is listed", self.can().appears_within, announced).await;
-        self.clear().await;
+        let machine = self.until_running(&spec).await;
+        assert_eq!(machine.notice, None, "nothing was announced");
+        self.fixture.announce_end(&machine.id).await;
+        let announced =
+            |listing: &Listing| self.find_in(listing, &spec).is_some_and(|machine| machine.notice.is_some());
+        self.poll_until("the announced end is listed", self.capabilities().appears_within, announced).await;
+        self.terminate_all().await;
     }
 
     async fn a_dropped_launch_is_repeated_harmlessly(&mut self) {
-        let (spec, token) = self.next();
+        let (spec, token) = self.next_launch();
         drop(tokio::time::timeout(Duration::ZERO, self.provider().launch(&spec, &token)).await);
         self.launch(&spec, &token).await.expect("a launch is repeated after it was dropped");
         self.until_listed(&spec).await;
-        self.expect_alone(&spec).await;
-        self.clear().await;
+        self.expect_only_machine(&spec).await;
+        self.terminate_all().await;
     }
 
     async fn a_refused_launch_leaves_nothing(&mut self) {
-        let Some(refused) = self.subject.refused() else { return };
-        let (named, token) = self.next();
+        let Some(refused) = self.fixture.refused() else { return };
+        let (named, token) = self.next_launch();
         let spec = LaunchSpec { instance: named.instance.clone(), ..refused };
         for _ in 0..2 {
             let error = self.launch(&spec, &token).await.expect_err("what is to be refused is refused");
             assert_ne!(error.class, FailureClass::Transient, "a refusal is no transient trouble: {error}");
             assert!(error.to_string().ends_with(&format!("[{}]", error.code)), "ends with its code: {error}");
         }
-        self.subject.pause(self.can().appears_within).await;
+        self.fixture.pause(self.capabilities().appears_within).await;
         assert_eq!(self.list().await, Listing::default(), "a refused launch leaves nothing");
         self.launch(&named, &token).await.expect("a refused token can be launched when it is right");
         self.until_listed(&named).await;
-        self.clear().await;
+        self.terminate_all().await;
     }
 
-    async fn a_tag_of_ours_is_refused(&mut self) {
-        let (mut spec, token) = self.next();
+    async fn a_reserved_tag_is_refused(&mut self) {
+        let (mut spec, token) = self.next_launch();
         spec.tags.insert(tags::POOL.into(), "another".into());
         let error = self.launch(&spec, &token).await.expect_err("a user's tag cannot replace one of ours");
         assert_eq!(error.class, FailureClass::Permanent, "{error}");
         assert_eq!(self.list().await, Listing::default(), "a refused launch leaves nothing");
     }
 
-    async fn an_end_is_seen_and_asking_again_is_fine(&mut self) {
-        let (spec, token) = self.next();
+    async fn termination_is_idempotent(&mut self) {
+        let (spec, token) = self.next_launch();
         self.launch(&spec, &token).await.expect("a good launch is accepted");
         let id = self.until_running(&spec).await.id;
         for _ in 0..2 {
@@ -208,11 +213,11 @@ impl Suite<'_> {
         self.terminate(&CloudId::from("")).await.expect("an unknown machine has ended");
     }
 
-    async fn an_ended_token_stays_ended(&mut self) {
-        let (spec, token) = self.next();
+    async fn the_token_of_a_terminated_machine_creates_no_other(&mut self) {
+        let (spec, token) = self.next_launch();
         self.launch(&spec, &token).await.expect("a good launch is accepted");
         let id = self.until_running(&spec).await.id;
-        self.clear().await;
+        self.terminate_all().await;
         assert_eq!(self.launch(&spec, &token).await.as_ref(), Ok(&id), "the token of an ended machine");
         self.restart().await;
         assert_eq!(
@@ -220,12 +225,12 @@ impl Suite<'_> {
             Ok(&id),
             "the token of an ended machine, after a restart"
         );
-        self.subject.pause(self.can().appears_within).await;
+        self.fixture.pause(self.capabilities().appears_within).await;
         assert_eq!(self.list().await, Listing::default(), "the token of an ended machine makes no other");
     }
 
-    async fn an_accepted_end_survives_a_restart(&mut self) {
-        let (spec, token) = self.next();
+    async fn an_accepted_termination_survives_a_restart(&mut self) {
+        let (spec, token) = self.next_launch();
         self.launch(&spec, &token).await.expect("a good launch is accepted");
         let id = self.until_running(&spec).await.id;
         self.terminate(&id).await.expect("an end is accepted");
@@ -233,34 +238,39 @@ impl Suite<'_> {
         self.until_gone(&id).await;
     }
 
-    async fn a_listing_never_shows_half_a_machine(&mut self) {
-        let specs: Vec<_> = (0..CROWD).map(|_| self.next()).collect();
-        let launches = self.crowd(specs.clone());
+    async fn a_listing_never_shows_a_partly_tagged_machine(&mut self) {
+        let specs: Vec<_> = (0..CONCURRENT_LAUNCHES).map(|_| self.next_launch()).collect();
+        let launches = self.launch_concurrently(specs.clone());
         let mut launches = std::pin::pin!(launches);
         loop {
             tokio::select! {
                 biased;
                 _ = &mut launches => break,
-                listing = self.list() => self.expect_whole(&listing, &specs),
+                listing = self.list() => self.expect_fully_tagged(&listing, &specs),
             }
-            self.subject.pause(Millis(1)).await;
+            self.fixture.pause(Millis(1)).await;
         }
         for (spec, _) in &specs {
             self.until_listed(spec).await;
         }
         let listing = self.list().await;
-        self.expect_whole(&listing, &specs);
+        self.expect_fully_tagged(&listing, &specs);
         assert_eq!(listing.instances.len(), specs.len(), "one machine for each token");
-        self.clear().await;
+        self.terminate_all().await;
     }
 
-    fn expect_whole(&self, listing: &Listing, specs: &[(LaunchSpec, LaunchToken)]) {
+    /// Asserts that every listed machine has complete tags, and comes from one of the launches in `specs`.
+    fn expect_fully_tagged(&self, listing: &Listing, specs: &[(LaunchSpec, LaunchToken)]) {
         assert_eq!(listing.skipped, [""; 0], "no half-tagged machine while launching");
-        for seen in &listing.instances {
-            let asked = |(spec, _): &(LaunchSpec, _)| {
-                seen.launched_for == Some((spec.instance.clone(), spec.attempt)) && seen.pool == spec.pool
+        for machine in &listing.instances {
+            let was_requested = |(spec, _): &(LaunchSpec, _)| {
+                machine.launched_for == Some((spec.instance.clone(), spec.attempt))
+                    && machine.pool == spec.pool
             };
-            assert!(specs.iter().any(asked), "a machine that nobody asked for, while launching: {seen:?}");
+            assert!(
+                specs.iter().any(was_requested),
+                "a machine that nobody asked for, while launching: {machine:?}"
+            );
         }
     }
 
@@ -268,22 +278,23 @@ impl Suite<'_> {
         for id in foreign {
             self.terminate(id).await.expect("a foreign machine is unknown");
         }
-        // One of ours, ended later, shows when an end would have been seen.
-        let (spec, token) = self.next();
+        // By the time that a later termination has taken effect, the earlier ones would have too.
+        let (spec, token) = self.next_launch();
         self.launch(&spec, &token).await.expect("a good launch is accepted");
         self.until_listed(&spec).await;
-        self.clear().await;
+        self.terminate_all().await;
         assert_eq!(self.list().await, Listing::default(), "foreign machines are not listed");
-        assert!(self.subject.foreign_lives().await, "foreign machines are not ended");
+        assert!(self.fixture.foreign_lives().await, "foreign machines are not ended");
     }
 }
 
-/// What the promises are made of.
+/// Helpers for the tests.
 impl Suite<'_> {
-    fn next(&mut self) -> (LaunchSpec, LaunchToken) {
-        self.made += 1;
-        let mut spec = self.subject.spec();
-        spec.instance = format!("{}-{}", spec.instance, self.made).into();
+    /// The arguments for a launch with a new instance id.
+    fn next_launch(&mut self) -> (LaunchSpec, LaunchToken) {
+        self.spec_count += 1;
+        let mut spec = self.fixture.spec();
+        spec.instance = format!("{}-{}", spec.instance, self.spec_count).into();
         spec.attempt = 1;
         let token = LaunchToken::of(&spec.instance, spec.attempt);
         (spec, token)
@@ -293,44 +304,47 @@ impl Suite<'_> {
         self.provider.as_ref().expect("connected, except within `restart`")
     }
 
-    fn can(&self) -> Capabilities {
+    fn capabilities(&self) -> Capabilities {
         self.provider().capabilities()
     }
 
     async fn restart(&mut self) {
-        // The old object goes first: it may hold what the new one needs.
+        // Drop the old provider first, because it may hold resources that the new one needs.
         self.provider = None;
-        self.provider = Some(self.subject.connect().await);
+        self.provider = Some(self.fixture.connect().await);
     }
 
-    async fn bounded<T>(&self, what: &str, call: impl Future<Output = T>) -> T {
-        let limit = Duration::from_millis(self.can().answers_within.0 + PATIENCE.0);
+    async fn with_timeout<T>(&self, what: &str, call: impl Future<Output = T>) -> T {
+        let limit = Duration::from_millis(self.capabilities().answers_within.0 + TIMEOUT_SLACK.0);
         tokio::time::timeout(limit, call).await.unwrap_or_else(|_| panic!("{what}: no answer in {limit:?}"))
     }
 
     async fn list(&self) -> Listing {
-        self.bounded("list", self.provider().list()).await.expect("a listing is given")
+        self.with_timeout("list", self.provider().list()).await.expect("a listing is given")
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
-        self.bounded("launch", self.provider().launch(spec, token)).await
+        self.with_timeout("launch", self.provider().launch(spec, token)).await
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
-        self.bounded("terminate", self.provider().terminate(id)).await
+        self.with_timeout("terminate", self.provider().terminate(id)).await
     }
 
-    /// Several launches at once, from tasks of their own.
-    fn crowd(&self, specs: Vec<(LaunchSpec, LaunchToken)>) -> impl Future<Output = Vec<CloudId>> + use<> {
+    /// Starts the launches concurrently, each in its own task. The future returns their ids.
+    fn launch_concurrently(
+        &self,
+        specs: Vec<(LaunchSpec, LaunchToken)>,
+    ) -> impl Future<Output = Vec<CloudId>> + use<> {
         let mut tasks = tokio::task::JoinSet::new();
         for (spec, token) in specs {
             let provider = self.provider().clone();
             tasks.spawn(async move {
-                // A slow service may need longer than one call waits. The contract then has the caller repeat it.
+                // A slow service may outlast one call. The contract then requires the caller to retry.
                 for _ in 1..ATTEMPTS {
                     match provider.launch(&spec, &token).await {
                         Err(error) if error.class == FailureClass::Transient => {}
-                        answer => return answer.expect("launches at once are accepted"),
+                        result => return result.expect("launches at once are accepted"),
                     }
                 }
                 provider.launch(&spec, &token).await.expect("launches at once are accepted in the end")
@@ -339,64 +353,68 @@ impl Suite<'_> {
         tasks.join_all()
     }
 
-    /// The machine of this launch, whatever its id is.
-    fn of(&self, listing: &Listing, spec: &LaunchSpec) -> Option<CloudInstance> {
+    /// Finds the machine of a launch by its instance record and attempt, since its id may change.
+    fn find_in(&self, listing: &Listing, spec: &LaunchSpec) -> Option<CloudInstance> {
         let launch = Some((spec.instance.clone(), spec.attempt));
-        listing.instances.iter().find(|seen| seen.launched_for == launch).cloned()
+        listing.instances.iter().find(|machine| machine.launched_for == launch).cloned()
     }
 
     async fn find(&self, spec: &LaunchSpec) -> Option<CloudInstance> {
-        self.of(&self.list().await, spec)
+        self.find_in(&self.list().await, spec)
     }
 
-    async fn until(&self, what: &str, within: Millis, seen: impl Fn(&Listing) -> bool) -> Listing {
+    /// Polls until a listing satisfies `condition`, and returns that listing. Panics with `what` on a timeout.
+    async fn poll_until(&self, what: &str, within: Millis, condition: impl Fn(&Listing) -> bool) -> Listing {
         let mut waited = Millis(0);
         loop {
             let listing = self.list().await;
-            if seen(&listing) {
+            if condition(&listing) {
                 return listing;
             }
-            assert!(waited.0 <= within.0 + PATIENCE.0, "{what}: not within {within}");
-            self.subject.pause(PAUSE).await;
-            waited.0 += PAUSE.0;
+            assert!(waited.0 <= within.0 + TIMEOUT_SLACK.0, "{what}: not within {within}");
+            self.fixture.pause(POLL_INTERVAL).await;
+            waited.0 += POLL_INTERVAL.0;
         }
     }
 
     async fn until_listed(&self, spec: &LaunchSpec) -> CloudInstance {
-        let is_there = |listing: &Listing| self.of(listing, spec).is_some();
+        let is_there = |listing: &Listing| self.find_in(listing, spec).is_some();
         let what = format!("the machine of {} is listed", spec.instance);
-        let listing = self.until(&what, self.can().appears_within, is_there).await;
-        self.of(&listing, spec).expect("it is there")
+        let listing = self.poll_until(&what, self.capabilities().appears_within, is_there).await;
+        self.find_in(&listing, spec).expect("it is there")
     }
 
     async fn until_running(&self, spec: &LaunchSpec) -> CloudInstance {
-        let runs =
-            |listing: &Listing| self.of(listing, spec).is_some_and(|seen| seen.phase == CloudPhase::Running);
+        let runs = |listing: &Listing| {
+            self.find_in(listing, spec).is_some_and(|machine| machine.phase == CloudPhase::Running)
+        };
         let what = format!("the machine of {} runs", spec.instance);
-        let listing = self.until(&what, self.can().appears_within, runs).await;
-        self.of(&listing, spec).expect("it is there")
+        let listing = self.poll_until(&what, self.capabilities().appears_within, runs).await;
+        self.find_in(&listing, spec).expect("it is there")
     }
 
     async fn until_gone(&self, id: &CloudId) {
-        let gone = |listing: &Listing| listing.instances.iter().all(|seen| seen.id != *id);
-        self.until(&format!("{id} is gone"), self.can().gone_within, gone).await;
+        let gone = |listing: &Listing| listing.instances.iter().all(|machine| machine.id != *id);
+        self.poll_until(&format!("{id} is gone"), self.capabilities().gone_within, gone).await;
     }
 
-    async fn expect_alone(&self, spec: &LaunchSpec) {
-        self.subject.pause(self.can().appears_within).await;
+    /// Asserts that the machine of `spec` is the only one, after waiting long enough for a duplicate to appear.
+    async fn expect_only_machine(&self, spec: &LaunchSpec) {
+        self.fixture.pause(self.capabilities().appears_within).await;
         let listing = self.list().await;
         assert_eq!(listing.instances.len(), 1, "one token, one machine: {listing:?}");
-        assert!(self.of(&listing, spec).is_some(), "one token, one machine: {listing:?}");
+        assert!(self.find_in(&listing, spec).is_some(), "one token, one machine: {listing:?}");
     }
 
-    /// Launches once more, which gives the id of the first time, or the one that the machine has by now.
-    async fn expect_same(&self, spec: &LaunchSpec, token: &LaunchToken, first: &CloudId, what: &str) {
+    /// Repeats a launch, and asserts that it returns the `first` id or the machine's current id.
+    async fn expect_same_machine(&self, spec: &LaunchSpec, token: &LaunchToken, first: &CloudId, what: &str) {
         let again = self.launch(spec, token).await.expect("a launch can be repeated");
-        let is_new_id = self.find(spec).await.is_some_and(|seen| seen.id == again);
+        let is_new_id = self.find(spec).await.is_some_and(|machine| machine.id == again);
         assert!(again == *first || is_new_id, "{what} gives the same machine, not {again} after {first}");
     }
 
-    async fn clear(&self) {
+    /// Terminates all machines of the site, and waits until they are gone.
+    async fn terminate_all(&self) {
         while let Some(machine) = self.list().await.instances.first() {
             self.terminate(&machine.id).await.expect("an end is accepted");
             self.until_gone(&machine.id).await;

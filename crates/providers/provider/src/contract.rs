@@ -1,4 +1,7 @@
-//! What every provider promises.
+//! The [`Provider`] trait, which every source of machines implements, and the types of its arguments and results.
+//!
+//! A *site* is one installation of Ostler. Several sites can share a cloud account, and each manages only the machines
+//! that carry its own site tag.
 
 use crate::error::ProviderError;
 use async_trait::async_trait;
@@ -13,51 +16,51 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Where machines come from.
+/// A source of machines, such as EC2, Cluster API or a set of SSH hosts.
 ///
-/// All methods can be called at any time and by several callers at once. A caller that stops waiting drops the future. What the
-/// call has begun may still happen: [`list`](Self::list) shows it, and so does the same call when it is repeated. After a crash, a
-/// provider needs nothing that was only in memory.
+/// All methods can be called at any time and concurrently. A caller that stops waiting drops the future, but the
+/// operation may still take effect; [`list`](Self::list) or a retry of the call then shows the result. A provider must
+/// be able to resume after a crash without any in-memory state.
 #[async_trait]
 pub trait Provider: Any + Send + Sync + fmt::Debug {
-    /// What it can do, and how long that takes. Always the same for one object. Makes no calls.
+    /// The provider's features and time limits. They are constant for one object, and need no API call.
     fn capabilities(&self) -> Capabilities;
 
-    /// All pools that use this provider. Called before everything else, and again whenever the configuration changes. Most providers
-    /// can ignore it, because [`launch`](Self::launch) says what they need.
+    /// Sets the pools that use this provider. Called before any other method, and whenever the configuration changes.
+    /// Most providers can ignore the call, because [`LaunchSpec`] has all that they need.
     ///
     /// # Errors
-    /// A pool's template is invalid. The previous pools stay in force.
+    /// A pool's template is invalid. The previous pools stay in effect.
     fn configure(&self, pools: &[ServedPool]) -> Result<(), ProviderError> {
         let _ = pools;
         Ok(())
     }
 
-    /// All machines of this site that exist, of all workloads and pools.
+    /// Lists all existing machines of this site, across workloads and pools.
     ///
-    /// The listing is complete, or the call fails: a machine that is missing counts as gone. Only a record that cannot be understood is
-    /// left out, and named in [`Listing::skipped`]. Machines without the [tags](crate::tags) of this site are not listed. A new machine
-    /// may be missing for [`Capabilities::appears_within`].
+    /// The listing must be complete or the call must fail, because a missing machine counts as terminated. Only a
+    /// record that cannot be parsed is left out, and is reported in [`Listing::skipped`]. Machines without this site's
+    /// [tags](crate::tags) are not listed. A new machine may be missing for [`Capabilities::appears_within`].
     async fn list(&self) -> Result<Listing, ProviderError>;
 
-    /// Launches one machine and returns its id. [`list`](Self::list) shows when it runs.
+    /// Launches one machine and returns its id. [`list`](Self::list) shows when the machine is running.
     ///
-    /// A `token` creates one machine, however often the call is repeated: at the same time, or after a restart of either side. Each
-    /// successful call returns the same id, also when the machine has ended, for as long as the provider remembers it (usually an
-    /// hour). Ids are never used again. The machine has its tags from the first moment.
+    /// The call is idempotent: a `token` creates one machine, even if calls are concurrent or either side restarts.
+    /// Each successful call returns the same id, even after the machine was terminated, for as long as the provider
+    /// remembers the token (usually an hour). Ids are never reused. The machine has its tags from the moment it exists.
     ///
-    /// The machine may get another id while it starts. Then each listing has one of the two, and a repeated launch returns either.
+    /// The machine's id may change while it starts. Each listing then has one of the two ids, and a retry returns
+    /// either.
     ///
-    /// An error means that no machine was created, with one exception: after [`FailureClass::Transient`], or without an answer in time,
-    /// it may exist, and the caller repeats the call with the same token.
-    /// If the service keeps the request and may carry it out later, listings have it among their
-    /// [`open_launches`](Listing::open_launches).
+    /// An error means that no machine was created, except after [`FailureClass::Transient`] or a timeout. In those
+    /// cases the machine may exist, and the caller retries with the same token. If the service has queued the request,
+    /// listings report it in [`open_launches`](Listing::open_launches).
     ///
     /// [`FailureClass::Transient`]: ostler_model::FailureClass::Transient
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError>;
 
-    /// Withdraws one of the [`Listing::open_launches`]. `Ok` means that no machine will come of it any more.
-    /// A machine that has come already stays, and is listed. The caller does not use the token again.
+    /// Cancels one of the [`Listing::open_launches`]. `Ok` means that the launch will no longer create a machine.
+    /// A machine that already exists is kept and listed. The caller does not use the token again.
     async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
         let _ = launch;
         Ok(())
@@ -65,113 +68,119 @@ pub trait Provider: Any + Send + Sync + fmt::Debug {
 
     /// Terminates one machine, gracefully if possible, and in any case within [`Capabilities::gone_within`].
     ///
-    /// `Ok` means that the termination was accepted, and that a restart of the provider does not stop it. [`list`](Self::list) shows when
-    /// the machine is gone. A machine that has ended or never existed is `Ok` as well, and so is one of another site, which is left alone.
+    /// `Ok` means that the termination was accepted and survives a restart of the provider. [`list`](Self::list) shows
+    /// when the machine is gone. The result is also `Ok` for a machine that is already terminated, never existed, or
+    /// belongs to another site. A machine of another site is not touched.
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError>;
 
-    /// Makes a running machine join its workload, for providers whose machines do not do that [by themselves](Capabilities::joins_by_itself).
+    /// Makes a running machine join its workload. Only needed if [`Capabilities::joins_by_itself`] is false.
     ///
-    /// `Ok` means that the workload's program has been started. The call is repeated after a crash, and must not disturb a program that
-    /// already runs for the same [session](crate::variables::SESSION). It may take minutes. Dropping the future stops it.
+    /// `Ok` means that the workload's program has been started. The call is retried after a crash, and must not disturb
+    /// a program that already runs for the same [session](crate::variables::SESSION). The call may take minutes, and
+    /// dropping the future aborts it.
     async fn install(&self, id: &CloudId, spec: &LaunchSpec) -> Result<(), ProviderError> {
         let _ = (id, spec);
         Ok(())
     }
 
-    /// Looks for what would keep machines of these pools from being launched, without launching any: a wrong credential, a
-    /// missing permission, a template that does not exist. `ostler check --live` asks this.
+    /// Finds what would prevent launches in these pools, such as wrong credentials, a missing permission or a missing
+    /// template. Launches nothing. Called by `ostler check --live`.
     async fn check(&self, pools: &[ServedPool]) -> Vec<Problem> {
         let configured = self.configure(pools);
         let listed = self.list().await.map(drop);
-        configured.and(listed).err().map(|error| Problem { pool: None, error }).into_iter().collect()
+        match configured.and(listed) {
+            Ok(()) => Vec::new(),
+            Err(error) => vec![Problem { pool: None, error }],
+        }
     }
 
-    /// What a person should know before relying on a pool in which [`check`](Self::check) has found nothing, such as a permission that
-    /// cannot be tried. `ostler check --live` prints it, and still succeeds.
+    /// Caveats about a pool that passed [`check`](Self::check), such as a permission that cannot be tested.
+    /// `ostler check --live` prints them, and still succeeds.
     async fn check_warnings(&self, pool: &ServedPool) -> Vec<String> {
         let _ = pool;
         Vec::new()
     }
 
-    /// The machines of these pools, if they can be listed without any change while another Ostler manages them.
-    /// `ostler check --live` compares them with the nodes of their workload.
+    /// Lists the machines of these pools without side effects, so that it is safe while another Ostler manages them.
+    /// `None` if that is not possible. `ostler check --live` compares the machines with the nodes of their workload.
     async fn peek(&self, pools: &[ServedPool]) -> Option<Vec<CloudInstance>> {
         let _ = pools;
         None
     }
 
-    /// Asks whether such a launch would be accepted, without launching anything. `ostler check --live` asks this for each pool in which
-    /// [`check`](Self::check) has found nothing.
+    /// Tests whether a launch would be accepted, without launching anything. `ostler check --live` calls this for each
+    /// pool that passed [`check`](Self::check).
     async fn dry_run(&self, spec: &LaunchSpec) -> Result<DryRun, ProviderError> {
         let _ = spec;
         Ok(DryRun::Passed)
     }
 
-    /// What the machine of such a launch has and costs, as far as the provider knows. This is asked at the start and every few minutes, and
-    /// stands in for what the configuration leaves out.
+    /// The resources and price of the machine that `spec` would launch, as far as the provider knows them. Called at
+    /// startup and every few minutes, to fill in values that the configuration omits.
     async fn offer(&self, spec: &LaunchSpec) -> Result<Offer, ProviderError> {
         let _ = spec;
         Ok(Offer::default())
     }
 
-    /// Where a person finds more about a machine, e.g. its log file; `None` if there is nothing to say.
-    /// Answers at once, from what is known.
+    /// Where a user finds more about a machine, such as the path of its log file. Must return at once, from cached
+    /// data.
     fn details(&self, id: &CloudId) -> Option<String> {
         let _ = id;
         None
     }
 
-    /// What the launch of this record waits for while it has no machine. Answers at once, from what is known.
+    /// What the launch of an instance record is waiting for while it has no machine. Must return at once, from cached
+    /// data.
     fn launch_details(&self, instance: &InstanceId) -> Option<String> {
         let _ = instance;
         None
     }
 
-    /// Tells the nodes of a workload after each observation; `None`: it has failed. For providers whose machines somebody else may
-    /// remove, and that must say which of them are at work. Answers at once.
+    /// Receives the nodes of a workload after each observation, or `None` if the observation failed. A provider needs
+    /// them if another controller can remove its machines and must be told which are busy. Must return at once.
     fn nodes(&self, workload: &WorkloadId, nodes: Option<&Arc<Vec<Node>>>) {
         let _ = (workload, nodes);
     }
 
-    /// The log of a machine, if the provider keeps one on this host.
+    /// The path of a machine's log, if the provider keeps one on this host.
     fn log_file(&self, id: &CloudId) -> Option<PathBuf> {
         let _ = id;
         None
     }
 }
 
-/// What a provider can do. `..Capabilities::default()` stands for what it cannot.
+/// A provider's features and time limits. In the default value, every feature is off and every limit is zero.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Capabilities {
-    /// Its machines join the workload by themselves; otherwise [`Provider::install`] makes them.
+    /// Whether machines join their workload without a call of [`Provider::install`].
     pub joins_by_itself: bool,
-    /// It decides itself which machine ends: `terminate` ends *some* machine of the pool, not always the one named.
+    /// Whether [`Provider::terminate`] may remove a different machine of the pool than the one that was named.
     pub chooses_victims: bool,
-    /// Each call answers within this time. A shorter deadline would give up too early.
+    /// The longest that a call takes. Callers must not use a shorter timeout.
     pub answers_within: Millis,
-    /// A new machine is listed within this time. If a later listing does not show it, it counts as gone, and another one is launched.
+    /// The longest that a new machine can be missing from listings. After that it counts as lost, and is replaced.
     pub appears_within: Millis,
-    /// A terminated machine has left the listing within this time.
+    /// The longest that a terminated machine stays in listings.
     pub gone_within: Millis,
-    /// The provider's own tools show the [user's tags](LaunchSpec::tags).
+    /// Whether the service's own tools show the [user's tags](LaunchSpec::tags).
     pub shows_tags: bool,
-    /// Its listing says when it is about to take a machine away, see [`CloudInstance::notice`].
+    /// Whether listings warn before the service reclaims a machine, see [`CloudInstance::notice`].
     pub announces_ends: bool,
 }
 
-/// A pool, as far as the provider of its machines is concerned.
+/// The part of a pool's configuration that its provider needs, for one offering of the pool.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServedPool {
-    /// Whose pool it is.
+    /// The workload that the pool belongs to.
     pub workload: WorkloadId,
-    /// Its name.
+    /// The offering that `template` describes.
     pub pool: OfferingId,
-    /// How machines of it are made, in the provider's own words; `null` if there is nothing to say.
+    /// Provider-specific launch settings, or `null` if there are none.
     pub template: serde_json::Value,
 }
 
 impl ServedPool {
-    /// A launch in this pool, as far as its template says what it is: to try out what would be created.
+    /// A launch specification with this pool's template and placeholders for the rest, for dry runs and price lookups.
     pub fn trial(&self) -> LaunchSpec {
         LaunchSpec {
             workload: self.workload.clone(),
@@ -190,95 +199,97 @@ impl ServedPool {
     }
 }
 
-/// Something that keeps machines from being launched.
+/// An error found by [`Provider::check`] that would prevent launches.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
-    /// The pool that it concerns; `None` if it concerns all pools of the provider.
+    /// The affected offering, or `None` if all pools of the provider are affected.
     pub pool: Option<OfferingId>,
-    /// What is wrong, and what to do.
+    /// What is wrong, and how to fix it.
     pub error: ProviderError,
 }
 
 impl Problem {
-    /// Those that a trial of each pool runs into.
-    pub async fn of_pools<'p, T>(trials: impl Iterator<Item = (&'p ServedPool, T)>) -> Vec<Self>
+    /// Runs one check per pool, in order, and collects the failures.
+    pub async fn of_pools<'p, T>(checks: impl Iterator<Item = (&'p ServedPool, T)>) -> Vec<Self>
     where
         T: Future<Output = Result<(), ProviderError>>,
     {
-        let mut problems = Vec::new();
-        for (pool, trial) in trials {
-            problems.extend(trial.await.err().map(|error| Self { pool: Some(pool.pool.clone()), error }));
+        let mut failures = Vec::new();
+        for (pool, check) in checks {
+            if let Err(error) = check.await {
+                failures.push(Self { pool: Some(pool.pool.clone()), error });
+            }
         }
-        problems
+        failures
     }
 }
 
-/// How a dry run ended that was not refused.
+/// The outcome of a [`Provider::dry_run`] that did not fail.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DryRun {
-    /// Nothing speaks against the launch.
+    /// Nothing was found that would prevent the launch.
     Passed,
-    /// It was left out, because it might have created a machine. The text says why.
+    /// The dry run was skipped because it might have created a machine. Holds the explanation for the user.
     Skipped(String),
 }
 
-/// A machine as its provider sells it. Zero: not known.
+/// The resources and price of a machine type, according to its provider. Zero means unknown.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Offer {
-    /// Processors, as the machine's operating system counts them.
+    /// The number of logical CPUs, as the machine's operating system counts them.
     pub cpus: u32,
-    /// GPUs.
+    /// The number of GPUs.
     pub gpus: u32,
-    /// The model of the GPUs, such as `L4`.
+    /// The GPU model, such as `L4`.
     pub accelerator: Option<String>,
     /// Memory in bytes.
     pub memory: u64,
-    /// Price for an hour.
+    /// The price per hour.
     pub price: Price,
 }
 
-/// What machine is wanted, for whom.
+/// Everything that a provider needs to launch one machine.
 #[derive(Clone, PartialEq)]
 pub struct LaunchSpec {
-    /// Whose machine it will be.
+    /// The workload that the machine will join.
     pub workload: WorkloadId,
-    /// The pool that it counts for.
+    /// The offering to launch.
     pub pool: OfferingId,
-    /// The record that asks for it.
+    /// The instance record that the machine is launched for.
     pub instance: InstanceId,
-    /// Which attempt of that record this is, from 1.
+    /// The number of this launch attempt for the instance record, starting at 1.
     pub attempt: u32,
-    /// Head or worker.
+    /// Whether the machine is a head or a worker.
     pub kind: NodeKind,
-    /// The workload's name of the machine type (Ray: instance type name), for reports.
+    /// The workload's name for the machine type (in Ray, the instance type name). Only used in reports.
     pub instance_type: String,
-    /// What the machine must offer.
+    /// The resources that the machine must offer.
     pub resources: Resources,
-    /// Labels that the workload's node must have.
+    /// Labels that the machine's node must have.
     pub labels: Labels,
     /// Taints that a Kubernetes node must register with.
     pub taints: Taints,
-    /// The user's tags, which every machine must carry. Those that begin with [`tags::PREFIX`](crate::tags::PREFIX) are
-    /// refused.
+    /// The user's tags, which the machine must carry. Keys that begin with [`tags::PREFIX`](crate::tags::PREFIX) are
+    /// rejected.
     pub tags: BTreeMap<String, String>,
-    /// How this provider makes machines of this pool, in its own words; `null` if there is nothing to say.
+    /// Provider-specific launch settings, or `null` if there are none.
     pub template: serde_json::Value,
-    /// What programs on the machine must know to join (e.g. `RAY_ADDRESS`). May hold secrets: a provider passes
-    /// them on, and never logs or stores them.
+    /// Environment variables that the machine needs to join, such as `RAY_ADDRESS`. They may hold secrets, so a
+    /// provider passes them on but never logs or stores them.
     pub environment: BTreeMap<String, String>,
 }
 
 /// The taints of a pool's nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Taints {
-    /// Those that stay.
+    /// Taints that a node keeps for its whole life.
     pub permanent: Vec<Taint>,
-    /// Those that something in the cluster removes once the node has started.
+    /// Taints that a controller in the cluster removes once the node has started.
     pub startup: Vec<Taint>,
 }
 
 impl fmt::Debug for LaunchSpec {
-    /// Whose machine it is, and the names alone of the environment: its values may be secrets.
+    /// Prints only the names of the environment variables, because their values may be secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("LaunchSpec")
             .field("workload", &self.workload)
@@ -295,48 +306,49 @@ impl fmt::Debug for LaunchSpec {
 /// A launch that the service has received and may still carry out, but that has no machine yet.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OpenLaunch {
-    /// Whose machine it will be.
+    /// The workload that the machine will join.
     pub workload: WorkloadId,
-    /// The pool that it counts for.
+    /// The offering that is being launched.
     pub pool: OfferingId,
-    /// The token of the launch.
+    /// The idempotency token that was passed to [`Provider::launch`].
     pub token: LaunchToken,
 }
 
 impl OpenLaunch {
-    /// The launch that was made with these arguments.
+    /// Identifies the call of [`Provider::launch`] that had these arguments.
     pub fn of(spec: &LaunchSpec, token: &LaunchToken) -> Self {
         Self { workload: spec.workload.clone(), pool: spec.pool.clone(), token: token.clone() }
     }
 }
 
-/// What exists.
+/// The result of [`Provider::list`]: a site's machines, and the provider's current restrictions.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Listing {
-    /// The machines, by id.
+    /// The machines, ordered by id.
     pub instances: Vec<CloudInstance>,
     /// Launches that may still become machines, unless they are [cancelled](Provider::cancel).
     pub open_launches: Vec<OpenLaunch>,
-    /// Machines with the tags of this site that are not where the configuration puts them, such as in another Auto Scaling group.
-    /// They belong to another cluster or to an earlier configuration, so only those that the store has launched count.
+    /// Machines with this site's tags in an unexpected place, such as another Auto Scaling group. They belong to
+    /// another cluster or to an earlier configuration, so Ostler only manages those whose launch its store has
+    /// recorded.
     pub strays: Vec<CloudInstance>,
-    /// Records that carry our tags and could not be understood, each with the reason; the others stand.
+    /// One message for each record that has this site's tags but could not be parsed. The rest of the listing is valid.
     pub skipped: Vec<String>,
-    /// What a person should know, such as that something else changes these machines too. `ostler status` shows it.
+    /// Warnings for `ostler status`, such as that another controller also changes these machines.
     pub warnings: Vec<String>,
-    /// Pools that the provider itself keeps at a minimum. Ostler does not go below it either, because [`Provider::terminate`] would fail.
+    /// Minimum sizes that the service enforces. Ostler respects them, because [`Provider::terminate`] would fail.
     pub minimums: Minimums,
-    /// Pools that another autoscaler runs at present. Ostler launches nothing for them.
+    /// Pools that another autoscaler currently scales. Ostler launches nothing for them.
     pub suspended: Suspended,
-    /// Labels that the provider leaves off a pool's new nodes at present. Ostler plans as if their values were empty.
+    /// Labels that the provider currently omits from a pool's new nodes. Ostler plans as if their values were empty.
     pub withheld_labels: WithheldLabels,
 }
 
-/// The fewest machines that pools can have.
+/// The minimum number of machines, by workload and offering.
 pub type Minimums = BTreeMap<(WorkloadId, OfferingId), u32>;
 
-/// Labels by the workload and the name of their pool.
+/// Labels that new nodes will not get, by workload and pool.
 pub type WithheldLabels = BTreeMap<(WorkloadId, PoolName), Labels>;
 
-/// Pools by their workload and name.
+/// The pools that another autoscaler scales, each with its workload.
 pub type Suspended = BTreeSet<(WorkloadId, PoolName)>;

@@ -1,35 +1,35 @@
-//! How a provider fails.
+//! The error type of all provider calls.
 
 use ostler_model::access::READ_ONLY;
 use ostler_model::{Failure, FailureClass, Scope};
 
-/// A call that was refused, or of which nobody knows what it did ([`FailureClass::Transient`]).
+/// A provider call that was rejected, or whose outcome is unknown ([`FailureClass::Transient`]).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message} [{code}]")]
 pub struct ProviderError {
-    /// What kind of trouble it is, which decides what the caller does next.
+    /// The kind of failure, which determines how the caller reacts.
     pub class: FailureClass,
-    /// What is wrong, where, and what to do; for people, without secrets.
+    /// What is wrong, where, and how to fix it. Shown to users, so it must not contain secrets.
     pub message: String,
-    /// Stable name of this trouble, e.g. `OSTLER-P001`.
+    /// The stable error code, such as `OSTLER-P001`.
     pub code: &'static str,
-    /// What else is refused, see [`covering`](Self::covering).
+    /// Which other launches would fail for the same reason, see [`with_scope`](Self::with_scope).
     pub scope: Option<Box<Scope>>,
 }
 
 impl ProviderError {
-    /// An error of this class.
+    /// Creates an error without a scope.
     pub fn new(class: FailureClass, code: &'static str, message: impl Into<String>) -> Self {
         Self { class, message: message.into(), code, scope: None }
     }
 
-    /// The answer of a read-only client to a `call` that would change something.
+    /// The error that a read-only client returns for a mutating `call`.
     pub fn read_only(call: &str) -> Self {
         Self::new(FailureClass::Permanent, "OSTLER-P004", format!("{call}: {READ_ONLY}"))
     }
 
-    /// A refused launch that says what else would be refused: a zone, a capacity type, a machine type, a quota. Ostler then
-    /// asks for nothing of that until a single launch has shown that it is available again.
+    /// Records that a launch failure applies to a whole zone, capacity type, machine type or quota. Ostler then
+    /// launches nothing in that scope until a single test launch has succeeded.
     #[must_use]
     pub fn covering(self, scope: Scope) -> Self {
         Self { scope: Some(Box::new(scope)), ..self }

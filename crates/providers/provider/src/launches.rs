@@ -1,9 +1,9 @@
-//! Which launches have been made, on disk, for machines from places that know no launch tokens: a repeated launch never creates a
-//! second machine.
+//! An on-disk journal that makes launches idempotent for services that have no idempotency tokens.
 //!
-//! Each launch token has a log file. It exists from before the launch begins. It is also locked, and a lock belongs to the open file: a
-//! command that got the file as its standard error holds the lock for as long as it runs, even after Ostler was killed, and nobody else can
-//! begin the same launch. Once the launch has succeeded, the machine's id is stored next to the log.
+//! Each launch token has a log file, which is created and locked before the launch begins. The lock belongs to the open
+//! file, so a command that inherits the file as its standard error holds the lock until it exits, even if Ostler is
+//! killed. A retry therefore cannot overlap with the first launch. After a successful launch, the machine's id is
+//! stored next to the log.
 
 use crate::ProviderError;
 use ostler_model::{Access, CloudId, FailureClass, LaunchToken, Millis};
@@ -14,59 +14,61 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
-/// How long launches are remembered. A launch is repeated within minutes, or after Ostler has been down for a while.
-const REMEMBERED: Duration = Duration::from_secs(7 * 24 * 3600);
-/// Between two searches for launches to forget.
-const CLEANUP: Duration = Duration::from_secs(3600);
-/// A log that is larger is emptied before the next call.
+/// How long the files of a launch are kept. A retry comes within minutes, or after Ostler has been down for a while.
+const RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
+/// The time between two scans for expired files.
+const CLEANUP_INTERVAL: Duration = Duration::from_secs(3600);
+/// An operation log with more bytes than this is truncated before the next call.
 const LOG_MAX: u64 = 1 << 20;
 
-/// Where a provider keeps its files. The logs and scripts of a read-only one stay apart from those of a live Ostler.
+/// The directory for a provider's files. A read-only provider gets a subdirectory, so that it does not overwrite the
+/// logs and scripts of a running Ostler.
 pub fn own_dir(state_dir: &Path, access: Access) -> PathBuf {
     if access.may_write() { state_dir.to_owned() } else { state_dir.join("read-only") }
 }
 
-/// The launches of one provider.
+/// The journal of one provider's launches: a directory with a log file and an id file per launch token.
 #[derive(Debug)]
 pub struct Launches {
     dir: PathBuf,
+    /// When expired files were last removed. `None` before the first cleanup.
     cleaned_at: Mutex<Option<Instant>>,
 }
 
-/// The right to launch, for as long as `log` is open.
+/// The exclusive right to launch with one token. The lock is held until every handle of `log` is closed.
 #[derive(Debug)]
 pub struct Attempt {
-    /// For what the launch has to say.
+    /// The locked log file, which takes the output of the launch.
     pub log: File,
-    /// A launch for this token has begun before, and how it ended is not known.
+    /// Whether an earlier launch with this token has begun. That launch may have created a machine.
     pub is_repeated: bool,
 }
 
 impl Launches {
-    /// Creates the directory if it is missing.
+    /// Opens the journal under `state_dir`, and creates its directory if necessary.
     ///
     /// # Errors
-    /// `OSTLER-P401`, here and below: the directory cannot be used.
+    /// `OSTLER-P401` if the directory cannot be used.
     pub fn open(state_dir: &Path) -> Result<Self, ProviderError> {
         let dir = state_dir.join("launches");
-        std::fs::create_dir_all(&dir).map_err(|error| unusable(&dir, &error))?;
+        std::fs::create_dir_all(&dir).map_err(|error| io_error(&dir, &error))?;
         Ok(Self { dir, cleaned_at: Mutex::new(None) })
     }
 
-    /// The log of `list` or `terminate`.
+    /// Opens the log that all calls of one `operation` share, such as `list` or `terminate`.
     ///
     /// # Errors
     /// As [`open`](Self::open).
     pub fn log(&self, operation: &str) -> Result<File, ProviderError> {
         let path = self.dir.with_file_name(format!("{operation}.log"));
-        let log = append(&path)?;
+        let log = open_for_append(&path)?;
         if log.metadata().is_ok_and(|metadata| metadata.len() > LOG_MAX) {
-            log.set_len(0).map_err(|error| unusable(&path, &error))?;
+            log.set_len(0).map_err(|error| io_error(&path, &error))?;
         }
         Ok(log)
     }
 
-    /// The machine that was launched for a token.
+    /// The id of the machine that was launched with `token`, or `None` if no success was recorded.
     ///
     /// # Errors
     /// As [`open`](Self::open).
@@ -75,25 +77,25 @@ impl Launches {
         match std::fs::read_to_string(&path) {
             Ok(id) => Ok(Some(CloudId::new(id))),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(unusable(&path, &error)),
+            Err(error) => Err(io_error(&path, &error)),
         }
     }
 
-    /// Waits until no other launch for this token is running.
+    /// Locks the token's log file, waiting for any running launch with the same token to finish.
     ///
     /// # Errors
-    /// As [`open`](Self::open); `OSTLER-P402` if it still runs after `patience`.
-    pub async fn begin(&self, token: &LaunchToken, patience: Millis) -> Result<Attempt, ProviderError> {
+    /// As [`open`](Self::open); `OSTLER-P402` if the other launch is still running after `timeout`.
+    pub async fn begin(&self, token: &LaunchToken, timeout: Millis) -> Result<Attempt, ProviderError> {
         let path = self.path(token, "log");
         let is_repeated = path.exists();
-        let log = append(&path)?;
-        let deadline = Instant::now() + Duration::from_millis(patience.0);
+        let log = open_for_append(&path)?;
+        let deadline = Instant::now() + Duration::from_millis(timeout.0);
         loop {
             match log.try_lock() {
-                // Whoever had the lock may have failed and removed the file: then there is a new one to lock.
+                // If the previous holder's launch was rejected, it has removed the file. Then lock a new one.
                 Ok(()) if path.exists() => return Ok(Attempt { log, is_repeated }),
-                Ok(()) => return Box::pin(self.begin(token, patience)).await,
-                Err(TryLockError::Error(error)) => return Err(unusable(&path, &error)),
+                Ok(()) => return Box::pin(self.begin(token, timeout)).await,
+                Err(TryLockError::Error(error)) => return Err(io_error(&path, &error)),
                 Err(TryLockError::WouldBlock) if Instant::now() >= deadline => {
                     let message = format!("launch {token} is still running; its log is {}", path.display());
                     return Err(ProviderError::new(FailureClass::Transient, "OSTLER-P402", message));
@@ -103,33 +105,35 @@ impl Launches {
         }
     }
 
-    /// The launch has succeeded.
+    /// Durably stores the id of the machine that was launched with `token`.
     ///
     /// # Errors
     /// As [`open`](Self::open).
     pub fn remember(&self, token: &LaunchToken, id: &CloudId) -> Result<(), ProviderError> {
-        // A launch and its repetition can get here at the same time, so each writes a file of its own.
+        // A launch and its retry can get here concurrently, so each writes its own temporary file.
         static WRITES: AtomicU64 = AtomicU64::new(0);
-        let own = format!("{}-{}.part", std::process::id(), WRITES.fetch_add(1, Ordering::Relaxed));
-        let (part, path) = (self.path(token, &own), self.path(token, "id"));
+        let extension = format!("{}-{}.part", std::process::id(), WRITES.fetch_add(1, Ordering::Relaxed));
+        let temporary = self.path(token, &extension);
+        let path = self.path(token, "id");
         let write = || {
-            let mut file = File::create(&part)?;
+            let mut file = File::create(&temporary)?;
             file.write_all(id.as_str().as_bytes())?;
             file.sync_all()?;
-            std::fs::rename(&part, &path)
+            std::fs::rename(&temporary, &path)
         };
-        write().map_err(|error| unusable(&path, &error))
+        write().map_err(|error| io_error(&path, &error))
     }
 
-    /// The launch was refused, so it may begin afresh.
+    /// Removes the log of a rejected launch, so that the next launch with `token` does not count as a retry.
     pub fn forget(&self, token: &LaunchToken) {
-        let _ = std::fs::remove_file(self.path(token, "log")); // if it stays, the next launch only takes a look first
+        // A failure is harmless: the next launch then just checks for an existing machine first.
+        let _ = std::fs::remove_file(self.path(token, "log"));
     }
 
-    /// Removes files of launches that nobody repeats any more.
+    /// Removes files that are too old to be needed by a retry. Scans the directory at most once an hour.
     pub fn forget_old(&self) {
         let mut cleaned_at = self.cleaned_at.lock();
-        if cleaned_at.is_some_and(|at| at.elapsed() < CLEANUP) {
+        if cleaned_at.is_some_and(|at| at.elapsed() < CLEANUP_INTERVAL) {
             return;
         }
         *cleaned_at = Some(Instant::now());
@@ -138,24 +142,26 @@ impl Launches {
             SystemTime::now().duration_since(modified).ok()
         };
         for entry in std::fs::read_dir(&self.dir).into_iter().flatten().flatten() {
-            if age(&entry).is_some_and(|age| age > REMEMBERED) {
-                let _ = std::fs::remove_file(entry.path()); // tried again in an hour
+            if age(&entry).is_some_and(|age| age > RETENTION) {
+                // After a failure, the next cleanup tries again.
+                let _ = std::fs::remove_file(entry.path());
             }
         }
     }
 
-    /// A file for a token: forgotten with the launch.
+    /// The path of a file that belongs to `token`. The file expires like the rest of the journal.
     pub fn path(&self, token: &LaunchToken, extension: &str) -> PathBuf {
-        let safe = |c: char| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '_' };
-        let name: String = token.as_str().chars().map(safe).collect();
+        let sanitize = |c: char| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '_' };
+        let name: String = token.as_str().chars().map(sanitize).collect();
         self.dir.join(format!("{name}.{extension}"))
     }
 }
 
-/// Makes a call in a task of its own: it keeps its own time limit, and is never left half done because its caller stops waiting.
+/// Runs `call` in its own task, so that it finishes even if the caller drops the future. `call` must enforce its own
+/// timeout.
 ///
 /// # Errors
-/// Those of the call; `OSTLER-P402` if it was interrupted.
+/// The errors of `call`; `OSTLER-P402` if the task panicked or was cancelled.
 pub async fn complete<T: Send + 'static>(
     call: impl Future<Output = Result<T, ProviderError>> + Send + 'static,
 ) -> Result<T, ProviderError> {
@@ -165,11 +171,11 @@ pub async fn complete<T: Send + 'static>(
     })
 }
 
-fn append(path: &Path) -> Result<File, ProviderError> {
-    OpenOptions::new().create(true).read(true).append(true).open(path).map_err(|error| unusable(path, &error))
+fn open_for_append(path: &Path) -> Result<File, ProviderError> {
+    OpenOptions::new().create(true).read(true).append(true).open(path).map_err(|error| io_error(path, &error))
 }
 
-fn unusable(path: &Path, error: &std::io::Error) -> ProviderError {
+fn io_error(path: &Path, error: &std::io::Error) -> ProviderError {
     let message = format!("cannot use {}: {error}", path.display());
     ProviderError::new(FailureClass::Transient, "OSTLER-P401", message)
 }

@@ -1,4 +1,4 @@
-//! A provider for commands that promise to change nothing.
+//! A wrapper that blocks all mutating calls of a provider, for commands that must change nothing.
 
 use crate::contract::{
     Capabilities, DryRun, LaunchSpec, Listing, Offer, OpenLaunch, Problem, Provider, ServedPool,
@@ -9,13 +9,13 @@ use ostler_model::{CloudId, CloudInstance, InstanceId, LaunchToken};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Passes on only the calls that ask. A method that is added to [`Provider`] does not reach the inner provider until it
-/// is added here, and neither does a downcast.
+/// Forwards queries to the inner provider, and rejects mutating calls. A method that is added to [`Provider`] does not
+/// reach the inner provider until it is added here. A downcast does not reach it either.
 #[derive(Debug)]
 pub struct ReadOnlyProvider(Arc<dyn Provider>);
 
 impl ReadOnlyProvider {
-    /// Some providers tidy up while they list, so the clients of `inner` must be read-only too.
+    /// Wraps `inner`, whose API clients must be read-only too, because some providers clean up while they list.
     pub fn new(inner: Arc<dyn Provider>) -> Self {
         Self(inner)
     }

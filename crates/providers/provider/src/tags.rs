@@ -1,6 +1,6 @@
-//! How a machine is known again: tags that it carries from its first moment.
+//! The tags that identify a machine as Ostler's and link it to its instance record. They are set at launch.
 //!
-//! The keys are lower-case letters and dashes, which every cloud and Kubernetes allow as they are.
+//! The keys consist of lower-case letters and dashes, which every cloud and Kubernetes accept unchanged.
 
 use crate::contract::LaunchSpec;
 use crate::error::ProviderError;
@@ -8,40 +8,40 @@ use ostler_model::{FailureClass, InstanceId, LaunchToken, NodeKind, OfferingId, 
 use std::collections::BTreeMap;
 
 pub use ostler_model::TAG_PREFIX as PREFIX;
-/// Which Ostler launched it: two of them in one account do not see each other's machines.
+/// The tag for the installation of Ostler that launched the machine. It separates installations that share an account.
 pub const SITE: &str = "ostler-site";
-/// The workload.
+/// The tag for the id of the machine's workload.
 pub const WORKLOAD: &str = "ostler-workload";
-/// The pool.
+/// The tag for the id of the machine's offering.
 pub const POOL: &str = "ostler-pool";
-/// The record that asked for it.
+/// The tag for the id of the instance record that the machine was launched for.
 pub const INSTANCE: &str = "ostler-instance";
-/// The attempt of that record.
+/// The tag for the number of the launch attempt.
 pub const ATTEMPT: &str = "ostler-attempt";
-/// `head` or `worker`.
+/// The tag for the node kind: `head` or `worker`.
 pub const KIND: &str = "ostler-kind";
-/// The launch token, by which a repeated launch finds it.
+/// The tag for the launch token, by which a retried launch finds the machine.
 pub const TOKEN: &str = "ostler-token";
 
-/// What the tags of one machine say.
+/// The parsed values of Ostler's tags on one machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tagged {
-    /// The workload.
+    /// The workload that the machine belongs to.
     pub workload: WorkloadId,
-    /// The pool.
+    /// The offering that the machine was launched from.
     pub pool: OfferingId,
-    /// The record and attempt that asked for it.
+    /// The instance record and the number of its launch attempt.
     pub launched_for: (InstanceId, u32),
-    /// Head or worker.
+    /// Whether the machine is a head or a worker.
     pub kind: NodeKind,
-    /// The launch token.
+    /// The idempotency token of the launch.
     pub token: LaunchToken,
 }
 
-/// All tags of a machine: ours and the user's.
+/// Builds the tags of a new machine: Ostler's and the user's.
 ///
 /// # Errors
-/// `OSTLER-P001` if a tag of the user has our prefix.
+/// `OSTLER-P001` if one of the user's tags begins with the reserved [`PREFIX`].
 pub fn write(
     site: &str,
     spec: &LaunchSpec,
@@ -55,7 +55,7 @@ pub fn write(
         return Err(ProviderError::new(FailureClass::Permanent, "OSTLER-P001", message));
     }
     let kind = if spec.kind == NodeKind::Head { "head" } else { "worker" };
-    let ours = [
+    let reserved = [
         (SITE, site),
         (WORKLOAD, spec.workload.as_str()),
         (POOL, spec.pool.as_str()),
@@ -65,14 +65,17 @@ pub fn write(
         (TOKEN, token.as_str()),
     ];
     let mut tags = spec.tags.clone();
-    tags.extend(ours.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    tags.extend(reserved.map(|(key, value)| (key.to_owned(), value.to_owned())));
     Ok(tags)
 }
 
-/// Reads the tags of one machine. `None`: it is not of this site. `Some(Err)`: it is, and a tag is missing or
-/// wrong; the text says which.
+/// Parses the tags of one machine. Returns `None` if the machine does not belong to `site`, and `Some(Err)` with a
+/// message if it does but a tag is missing or invalid.
 pub fn read(site: &str, tags: &BTreeMap<String, String>) -> Option<Result<Tagged, String>> {
-    (tags.get(SITE).map(String::as_str) == Some(site)).then(|| parse(tags))
+    if tags.get(SITE)? != site {
+        return None;
+    }
+    Some(parse(tags))
 }
 
 fn parse(tags: &BTreeMap<String, String>) -> Result<Tagged, String> {

@@ -1,20 +1,20 @@
-//! Texts from and for other programs.
+//! Helpers for quoting another program's output in messages, and for building shell commands.
 
-/// Characters of a quotation.
+/// The most characters of another program's output that a message quotes.
 const LENGTH_MAX: usize = 500;
 
-/// The beginning of a text, on one line and without control characters.
+/// Trims and truncates `text`, and replaces line breaks and other control characters with spaces.
 pub fn one_line(text: &str) -> String {
-    let plain = |c: char| if c.is_control() { ' ' } else { c };
-    text.trim().chars().take(LENGTH_MAX).map(plain).collect()
+    let control_to_space = |c: char| if c.is_control() { ' ' } else { c };
+    text.trim().chars().take(LENGTH_MAX).map(control_to_space).collect()
 }
 
-/// The last line that says something.
+/// The last non-blank line of `text`, cleaned up by [`one_line`].
 pub fn last_line(text: &str) -> Option<String> {
     text.lines().rev().find(|line| !line.trim().is_empty()).map(one_line)
 }
 
-/// One word for a shell, whatever is in it.
+/// Quotes `text` so that a POSIX shell treats it as one literal word.
 pub fn quote(text: &str) -> String {
     format!("'{}'", text.replace('\'', r"'\''"))
 }

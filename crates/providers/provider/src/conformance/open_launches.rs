@@ -1,4 +1,4 @@
-//! What a provider promises about launches whose outcome is not known yet.
+//! Conformance tests for open launches: requests that the service has accepted but not carried out yet.
 
 use super::Suite;
 use crate::{LaunchSpec, Listing, OpenLaunch};
@@ -6,52 +6,53 @@ use ostler_model::{CloudPhase, LaunchToken};
 
 impl Suite<'_> {
     pub(super) async fn a_stalled_launch_is_listed_until_it_is_cancelled(&mut self) {
-        if !self.subject.stall(true).await {
+        if !self.fixture.stall(true).await {
             return;
         }
 
-        let (spec, token) = self.next();
+        let (spec, token) = self.next_launch();
         let open = OpenLaunch::of(&spec, &token);
         let is_open = |listing: &Listing| listing.open_launches.contains(&open);
         tokio::select! {
-            _ = self.until("a stalled launch is listed as open", self.can().appears_within, is_open) => {}
-            answer = self.launch(&spec, &token) => {
-                assert!(answer.is_err(), "a stalled launch has no machine: {answer:?}");
+            _ = self.poll_until("a stalled launch is listed as open", self.capabilities().appears_within, is_open) => {}
+            result = self.launch(&spec, &token) => {
+                assert!(result.is_err(), "a stalled launch has no machine: {result:?}");
             }
         }
         assert!(is_open(&self.list().await), "a launch stays open when its caller is gone");
 
-        // A service that has nowhere to store the token still knows that it owes a machine.
+        // Even a service that cannot store the token knows that a launch is outstanding, so compare only the offering.
         self.restart().await;
-        let owed = self.list().await.open_launches;
+        let open_launches = self.list().await.open_launches;
         assert!(
-            owed.len() == 1 && owed[0].pool == open.pool,
-            "a launch stays open after a restart: {owed:?}"
+            open_launches.len() == 1 && open_launches[0].pool == open.pool,
+            "a launch stays open after a restart: {open_launches:?}"
         );
 
         for _ in 0..2 {
-            self.cancel(&owed[0]).await;
+            self.cancel(&open_launches[0]).await;
         }
         assert_eq!(self.list().await.open_launches, [], "a cancelled launch is no longer open");
-        self.subject.stall(false).await;
+        self.fixture.stall(false).await;
 
-        // A later launch shows when the place has caught up.
-        let (later, token) = self.next();
+        // Once a later launch is running, the service would also have carried out the cancelled one.
+        let (later, token) = self.next_launch();
         self.launch(&later, &token).await.expect("a good launch is accepted");
         self.until_running(&later).await;
-        self.expect_alone(&later).await;
-        self.clear().await;
+        self.expect_only_machine(&later).await;
+        self.terminate_all().await;
     }
 
-    pub(super) async fn expect_cancelling_ends_no_machine(&self, spec: &LaunchSpec, token: &LaunchToken) {
+    /// Asserts that cancelling a launch that already has its machine leaves the machine running.
+    pub(super) async fn expect_cancel_keeps_machine(&self, spec: &LaunchSpec, token: &LaunchToken) {
         assert_eq!(self.list().await.open_launches, [], "a launch with a machine is not open");
 
         self.cancel(&OpenLaunch::of(spec, token)).await;
-        let phase = self.find(spec).await.map(|seen| seen.phase);
+        let phase = self.find(spec).await.map(|machine| machine.phase);
         assert_eq!(phase, Some(CloudPhase::Running), "a late cancellation leaves the machine alone");
     }
 
     async fn cancel(&self, launch: &OpenLaunch) {
-        self.bounded("cancel", self.provider().cancel(launch)).await.expect("a launch can be cancelled");
+        self.with_timeout("cancel", self.provider().cancel(launch)).await.expect("a launch can be cancelled");
     }
 }

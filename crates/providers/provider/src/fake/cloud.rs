@@ -1,4 +1,4 @@
-//! The cloud itself, as a plain value.
+//! The state and behaviour of the fake cloud: machines, launch tokens, injected faults and a simulated clock.
 
 use super::fault::{self, Call, Fault, Trouble};
 use crate::{LaunchSpec, Listing, OpenLaunch, ProviderError, tags};
@@ -10,54 +10,57 @@ use std::collections::BTreeMap;
 /// How long a call waits for the machine of an open launch before it fails.
 const OPEN_LAUNCH_WAIT: Millis = Millis::secs(5);
 
-/// How long things take when all goes well.
+/// How long the fake cloud's machines take to change state when no fault is injected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Habits {
-    /// From the launch until a listing shows the machine.
+    /// The time from a launch until listings show the machine.
     pub appears_in: Millis,
-    /// From the launch until it runs.
+    /// The time from a launch until the machine is running.
     pub boots_in: Millis,
-    /// From the termination until it is gone.
+    /// The time from a termination until the machine is gone.
     pub stops_in: Millis,
 }
 
-/// What a call gives, and when its answer arrives: never before the cloud's time at the call.
+/// The result of a call, with the simulated time at which the caller receives it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[must_use]
 pub struct Answer<T> {
-    /// When the caller has it.
+    /// When the response arrives. Never earlier than the time of the call.
     pub at: Timestamp,
-    /// What it says.
+    /// What the provider method returns.
     pub result: Result<T, ProviderError>,
 }
 
 /// How often each method was called.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Calls {
-    /// Listings.
+    /// The number of `list` calls.
     pub list: u64,
-    /// Launches, repeated ones too.
+    /// The number of `launch` calls, including retries.
     pub launch: u64,
-    /// Terminations, repeated ones too.
+    /// The number of `terminate` calls, including retries.
     pub terminate: u64,
 }
 
-/// A cloud with one account. It outlives whoever talks to it, so a restart of Ostler is a new caller.
+/// An in-memory cloud account. It outlives its clients, so a test can restart Ostler against the same machines.
 #[derive(Debug, Clone)]
 pub struct FakeCloud {
+    /// The installation of Ostler on whose behalf calls are made.
     site: String,
     habits: Habits,
     now: Timestamp,
     machines: BTreeMap<CloudId, Machine>,
+    /// The machine that each token has created. Entries outlive their machines.
     tokens: BTreeMap<LaunchToken, CloudId>,
     queue: BTreeMap<LaunchToken, QueuedLaunch>,
     faults: Vec<Fault>,
     calls: Calls,
-    renames: bool,
-    /// Counts changes of machines.
+    /// Whether machines have a temporary id until they are running.
+    uses_pending_ids: bool,
+    /// Increases whenever the machines or the queued launches change.
     changes: u64,
-    /// Machines may be about to end.
-    some_end: bool,
+    /// Whether a machine may be stopping or have a termination notice. If not, `set_now` skips its scan.
+    may_have_terminations: bool,
 }
 
 /// An open launch, which the cloud carries out when it is due.
@@ -71,7 +74,7 @@ struct QueuedLaunch {
 #[derive(Debug, Clone)]
 struct Machine {
     site: String,
-    /// What [`tags::read`] makes of its tags.
+    /// The machine's tags, as parsed by [`tags::read`].
     tags: Option<Result<tags::Tagged, String>>,
     created_at: Timestamp,
     appears_at: Timestamp,
@@ -81,77 +84,86 @@ struct Machine {
 }
 
 impl FakeCloud {
-    /// An empty cloud at time zero, as the Ostler of this site sees it.
-    pub fn new(site: impl Into<String>, habits: Habits) -> Self {
+    /// Creates an empty cloud at time zero, whose calls are made for `site`.
+    pub fn new(site: impl Into<String>, latencies: Habits) -> Self {
         Self {
             site: site.into(),
-            habits,
+            habits: latencies,
             now: Timestamp(0),
             machines: BTreeMap::new(),
             tokens: BTreeMap::new(),
             queue: BTreeMap::new(),
             faults: Vec::new(),
             calls: Calls::default(),
-            renames: false,
+            uses_pending_ids: false,
             changes: 0,
-            some_end: false,
+            may_have_terminations: false,
         }
     }
 
     /// Makes calls for another site in the same account.
     pub(super) fn for_site<R>(&mut self, site: &str, calls: impl FnOnce(&mut Self) -> R) -> R {
-        let own = std::mem::replace(&mut self.site, site.to_owned());
+        let previous_site = std::mem::replace(&mut self.site, site.to_owned());
         let result = calls(self);
-        self.site = own;
+        self.site = previous_site;
         result
     }
 
-    /// Its time.
+    /// The current simulated time.
     pub fn now(&self) -> Timestamp {
         self.now
     }
-    /// Moves its time forward; an earlier time changes nothing.
+
+    /// Advances the clock, and carries out the launches and terminations that are due. The clock never goes back.
     pub fn set_now(&mut self, now: Timestamp) {
         self.now = self.now.max(now);
-        self.launch_what_is_due();
-        if !self.some_end {
+        self.run_due_launches();
+        if !self.may_have_terminations {
             return;
         }
-        let (now, before) = (self.now, self.machines.len());
+
+        let now = self.now;
+        let count_before = self.machines.len();
         self.machines.retain(|_, machine| {
-            let taken_away = machine.notice.as_ref().and_then(|notice| notice.at);
-            machine.gone_at.into_iter().chain(taken_away).all(|at| now < at)
+            let reclaimed_at = machine.notice.as_ref().and_then(|notice| notice.at);
+            machine.gone_at.into_iter().chain(reclaimed_at).all(|at| now < at)
         });
-        self.changes += (before - self.machines.len()) as u64;
-        self.some_end =
+        self.changes += (count_before - self.machines.len()) as u64;
+        self.may_have_terminations =
             self.machines.values().any(|machine| machine.gone_at.is_some() || machine.notice.is_some());
     }
-    /// While this is the same, [`existing`](Self::existing) is too.
+
+    /// A cache key for [`existing`](Self::existing): while the version is unchanged, so is that result.
     pub fn version(&self) -> (u64, usize) {
         (self.changes, self.machines.values().filter(|machine| machine.runs_at <= self.now).count())
     }
-    /// From now on machines have another id, `pending-N`, until they run.
+
+    /// From now on, machines have the temporary id `pending-N` until they are running.
     pub fn rename_machines(&mut self) {
-        self.renames = true;
+        self.uses_pending_ids = true;
     }
-    /// How long things take.
+
+    /// The latencies that the cloud was created with.
     pub fn habits(&self) -> Habits {
         self.habits
     }
-    /// Orders a fault.
+
+    /// Adds a fault for future calls.
     pub fn order(&mut self, fault: Fault) {
         if fault.times > 0 {
             self.faults.push(fault);
         }
     }
-    /// Takes back every fault that was ordered and is not used up. Open launches are carried out as soon as time moves on.
+
+    /// Removes all remaining faults. Queued launches are carried out at the next [`set_now`](Self::set_now).
     pub fn cancel_faults(&mut self) {
         self.faults.clear();
         for launch in self.queue.values_mut() {
             launch.due = self.now;
         }
     }
-    /// How often it was called.
+
+    /// How often each method has been called.
     pub fn calls(&self) -> Calls {
         self.calls
     }
@@ -160,20 +172,20 @@ impl FakeCloud {
     pub fn launch(&mut self, spec: &LaunchSpec, token: &LaunchToken) -> Answer<CloudId> {
         self.calls.launch += 1;
         if self.is_open(token) {
-            return self.wait_in_vain();
+            return self.open_launch_timeout();
         }
 
-        let trouble = fault::take(&mut self.faults, Call::Launch, Some(&spec.pool));
-        if let Some(Trouble::Queue(delay)) = trouble
+        let fault_kind = fault::take(&mut self.faults, Call::Launch, Some(&spec.pool));
+        if let Some(Trouble::Queue(delay)) = fault_kind
             && !self.tokens.contains_key(token)
-            && refusal(spec).is_none()
+            && requested_failure(spec).is_none()
         {
             let launch = QueuedLaunch { site: self.site.clone(), spec: spec.clone(), due: self.now + delay };
             self.queue.insert(token.clone(), launch);
             self.changes += 1;
-            return self.wait_in_vain();
+            return self.open_launch_timeout();
         }
-        self.answer(trouble, "launch", |cloud, lag| cloud.make(spec, token, lag))
+        self.respond(fault_kind, "launch", |cloud, lag| cloud.create_machine(spec, token, lag))
     }
 
     /// [`Provider::cancel`](crate::Provider::cancel)
@@ -190,17 +202,18 @@ impl FakeCloud {
 
     /// The launches of this site that are still to be carried out.
     pub fn open_launches(&self) -> impl Iterator<Item = OpenLaunch> {
-        let own = self.queue.iter().filter(|(_, launch)| launch.site == self.site);
-        own.map(|(token, launch)| OpenLaunch::of(&launch.spec, token))
+        let queued = self.queue.iter().filter(|(_, launch)| launch.site == self.site);
+        queued.map(|(token, launch)| OpenLaunch::of(&launch.spec, token))
     }
 
     /// [`Provider::terminate`](crate::Provider::terminate)
     pub fn terminate(&mut self, id: &CloudId) -> Answer<()> {
         self.calls.terminate += 1;
-        let pool = self.machines.get(id).and_then(|m| m.tags.clone()?.ok()).map(|tags| tags.pool);
-        let trouble = fault::take(&mut self.faults, Call::Terminate, pool.as_ref());
-        self.answer(trouble, "terminate", |cloud, lag| {
-            cloud.end(id, lag);
+        let offering =
+            self.machines.get(id).and_then(|machine| machine.tags.clone()?.ok()).map(|tags| tags.pool);
+        let fault_kind = fault::take(&mut self.faults, Call::Terminate, offering.as_ref());
+        self.respond(fault_kind, "terminate", |cloud, lag| {
+            cloud.schedule_removal(id, lag);
             Ok(())
         })
     }
@@ -208,52 +221,49 @@ impl FakeCloud {
     /// [`Provider::list`](crate::Provider::list)
     pub fn list(&mut self) -> Answer<Listing> {
         self.calls.list += 1;
-        let trouble = fault::take(&mut self.faults, Call::List, None);
-        self.answer(trouble, "list", |cloud, _| {
-            let mut listing =
-                cloud.listing(|machine| machine.appears_at <= cloud.now && trouble != Some(Trouble::Empty));
+        let fault_kind = fault::take(&mut self.faults, Call::List, None);
+        self.respond(fault_kind, "list", |cloud, _| {
+            let mut listing = cloud
+                .listing(|machine| machine.appears_at <= cloud.now && fault_kind != Some(Trouble::Empty));
             listing.open_launches = cloud.open_launches().collect();
-            if trouble == Some(Trouble::Partial) {
-                let mut n = 0;
-                listing.instances.retain(|_| {
-                    n += 1;
-                    n % 2 == 0
-                });
+            if fault_kind == Some(Trouble::Partial) {
+                listing.instances = listing.instances.into_iter().skip(1).step_by(2).collect();
             }
             Ok(listing)
         })
     }
 
-    /// The truth: all machines of this site that exist, listed already or not.
+    /// All existing machines of this site, including those that listings do not show yet.
     pub fn existing(&self) -> Vec<CloudInstance> {
         self.listing(|_| true).instances
     }
 
-    /// How many machines it has ever launched.
+    /// The number of machines that were ever launched, by any site.
     pub fn launched(&self) -> usize {
         self.tokens.len()
     }
 
-    /// A machine dies by itself, at once.
+    /// Removes a machine at once, as if it had crashed.
     pub fn kill(&mut self, id: &CloudId) {
         self.changes += 1;
         self.machines.remove(id);
     }
 
-    /// Announces that a machine will be taken away, which happens at that time.
+    /// Gives a machine a termination notice. If the notice has a time, the machine is removed at that time.
     pub fn announce(&mut self, id: &CloudId, notice: EndNotice) {
         self.changes += 1;
         if let Some(machine) = self.machines.get_mut(id) {
             machine.notice = Some(notice);
-            self.some_end = true;
+            self.may_have_terminations = true;
         }
     }
 
-    /// Puts in a machine with these tags, as somebody else would; it runs until it is killed.
+    /// Adds a running machine with these tags, as if another client had launched it.
     pub fn insert(&mut self, id: CloudId, tags: BTreeMap<String, String>) {
         self.changes += 1;
         let site = tags.get(tags::SITE).cloned().unwrap_or_default();
-        let (now, tags) = (self.now, tags::read(&site, &tags));
+        let now = self.now;
+        let tags = tags::read(&site, &tags);
         let machine = Machine {
             site,
             tags,
@@ -266,62 +276,67 @@ impl FakeCloud {
         self.machines.insert(id, machine);
     }
 
-    /// Is there a machine of this id, whosever it is?
+    /// Whether a machine with this id exists, at any site.
     pub fn has(&self, id: &CloudId) -> bool {
         self.machines.contains_key(id)
     }
 
-    fn wait_in_vain(&self) -> Answer<CloudId> {
+    /// The response to a launch that is still queued: a transient error after [`OPEN_LAUNCH_WAIT`].
+    fn open_launch_timeout(&self) -> Answer<CloudId> {
         let error =
             ProviderError::new(FailureClass::Transient, "OSTLER-P003", "launch: no machine has come yet");
         Answer { at: self.now + OPEN_LAUNCH_WAIT, result: Err(error) }
     }
 
-    fn launch_what_is_due(&mut self) {
+    fn run_due_launches(&mut self) {
         let now = self.now;
         let due: Vec<_> = self.queue.extract_if(.., |_, launch| launch.due <= now).collect();
         for (token, QueuedLaunch { site, spec, .. }) in due {
-            let _nobody_waits_for_it = self.for_site(&site, |cloud| cloud.make(&spec, &token, Millis(0)));
+            // No caller is waiting for the result of a queued launch.
+            let _ = self.for_site(&site, |cloud| cloud.create_machine(&spec, &token, Millis(0)));
         }
     }
 
-    fn answer<T>(
+    /// Runs `operation` under the given fault, if any. `operation` is passed the extra delay until listings show its
+    /// effect. `call` names the method in error messages.
+    fn respond<T>(
         &mut self,
-        trouble: Option<Trouble>,
+        fault_kind: Option<Trouble>,
         call: &str,
-        work: impl Fn(&mut Self, Millis) -> Result<T, ProviderError>,
+        operation: impl Fn(&mut Self, Millis) -> Result<T, ProviderError>,
     ) -> Answer<T> {
         let now = self.now;
-        let (at, result) = match trouble {
+        let (at, result) = match fault_kind {
             None | Some(Trouble::Partial | Trouble::Empty | Trouble::Queue(_)) => {
-                (now, work(self, Millis(0)))
+                (now, operation(self, Millis(0)))
             }
             Some(Trouble::Twice) => {
-                let _same_answer = work(self, Millis(0));
-                (now, work(self, Millis(0)))
+                let _first_delivery = operation(self, Millis(0));
+                (now, operation(self, Millis(0)))
             }
-            Some(Trouble::Lag(lag)) => (now, work(self, lag)),
-            Some(Trouble::Slow(delay)) => (now + delay, work(self, Millis(0))),
-            Some(Trouble::Refuse(class)) => (now, Err(refused(class, call))),
+            Some(Trouble::Lag(lag)) => (now, operation(self, lag)),
+            Some(Trouble::Slow(delay)) => (now + delay, operation(self, Millis(0))),
+            Some(Trouble::Refuse(class)) => (now, Err(refusal_error(class, call))),
             Some(Trouble::LoseAnswer) => {
-                let done = work(self, Millis(0));
-                (now, done.and_then(|_| Err(lost(call))))
+                let done = operation(self, Millis(0));
+                (now, done.and_then(|_| Err(lost_response_error(call))))
             }
         };
         Answer { at, result }
     }
 
-    fn make(
+    /// Creates the machine for `token`, or returns the id of the one that the token has already created.
+    fn create_machine(
         &mut self,
         spec: &LaunchSpec,
         token: &LaunchToken,
         lag: Millis,
     ) -> Result<CloudId, ProviderError> {
         if let Some(id) = self.tokens.get(token) {
-            return Ok(self.shown(id));
+            return Ok(self.visible_id(id));
         }
-        if let Some(class) = refusal(spec) {
-            return Err(refused(class, "launch"));
+        if let Some(class) = requested_failure(spec) {
+            return Err(refusal_error(class, "launch"));
         }
         let tags = tags::read(&self.site, &tags::write(&self.site, spec, token)?);
         let id = CloudId::new(format!("fake-{}", self.tokens.len() + 1));
@@ -337,42 +352,46 @@ impl FakeCloud {
         self.changes += 1;
         self.tokens.insert(token.clone(), id.clone());
         self.machines.insert(id.clone(), machine);
-        Ok(self.shown(&id))
+        Ok(self.visible_id(&id))
     }
 
-    /// What the machine is called now.
-    fn shown(&self, id: &CloudId) -> CloudId {
-        let starts = self.renames && self.machines.get(id).is_some_and(|machine| self.now < machine.runs_at);
-        match id.as_str().strip_prefix("fake-").filter(|_| starts) {
-            Some(number) => CloudId::new(format!("pending-{number}")),
-            None => id.clone(),
+    /// The id under which callers currently see a machine: `pending-N` while it has a temporary id.
+    fn visible_id(&self, id: &CloudId) -> CloudId {
+        let is_pending =
+            self.uses_pending_ids && self.machines.get(id).is_some_and(|machine| self.now < machine.runs_at);
+        if is_pending && let Some(number) = id.as_str().strip_prefix("fake-") {
+            return CloudId::new(format!("pending-{number}"));
         }
+        id.clone()
     }
 
-    fn end(&mut self, id: &CloudId, lag: Millis) {
+    /// Schedules the removal of a machine of this site. A repeated call keeps the first removal time.
+    fn schedule_removal(&mut self, id: &CloudId, lag: Millis) {
         self.changes += 1;
         let gone_at = self.now + self.habits.stops_in + lag;
         let id = &CloudId::new(id.as_str().replace("pending-", "fake-"));
-        let ours = |machine: &&mut Machine| machine.site == self.site;
-        if let Some(machine) = self.machines.get_mut(id).filter(ours) {
+        if let Some(machine) = self.machines.get_mut(id)
+            && machine.site == self.site
+        {
             machine.gone_at.get_or_insert(gone_at);
-            self.some_end = true;
+            self.may_have_terminations = true;
         }
         self.set_now(self.now);
     }
 
-    fn listing(&self, seen: impl Fn(&Machine) -> bool) -> Listing {
+    /// Lists the machines of this site for which `is_visible` holds.
+    fn listing(&self, is_visible: impl Fn(&Machine) -> bool) -> Listing {
         let mut listing = Listing::default();
         listing.instances.reserve(self.machines.len());
         for (id, machine) in
-            self.machines.iter().filter(|(_, machine)| machine.site == self.site && seen(machine))
+            self.machines.iter().filter(|(_, machine)| machine.site == self.site && is_visible(machine))
         {
             match machine.tags.clone() {
                 None => {}
                 Some(Ok(tagged)) => {
-                    listing.instances.push(machine.describe(&self.shown(id), tagged, self.now))
+                    listing.instances.push(machine.describe(&self.visible_id(id), tagged, self.now))
                 }
-                Some(Err(why)) => listing.skipped.push(format!("{id}: {why}")),
+                Some(Err(reason)) => listing.skipped.push(format!("{id}: {reason}")),
             }
         }
         listing
@@ -405,15 +424,16 @@ impl Machine {
     }
 }
 
-fn refusal(spec: &LaunchSpec) -> Option<FailureClass> {
+/// The failure class that a template `{"refuse": CLASS}` requests.
+fn requested_failure(spec: &LaunchSpec) -> Option<FailureClass> {
     serde_json::from_value(spec.template.get("refuse")?.clone()).ok()
 }
 
-fn refused(class: FailureClass, call: &str) -> ProviderError {
+fn refusal_error(class: FailureClass, call: &str) -> ProviderError {
     ProviderError::new(class, "OSTLER-P002", format!("{call}: refused, as ordered of this fake cloud"))
 }
 
-fn lost(call: &str) -> ProviderError {
+fn lost_response_error(call: &str) -> ProviderError {
     let message = format!("{call}: the answer was lost, as ordered of this fake cloud; call again");
     ProviderError::new(FailureClass::Transient, "OSTLER-P003", message)
 }

@@ -1,18 +1,17 @@
-//! Faults on order.
+//! The faults that can be injected into calls of the fake cloud.
 
 use ostler_model::{FailureClass, Millis, OfferingId};
 
-/// The next `times` calls that match meet this trouble. Faults are used up in the order in which they were
-/// ordered, one for each call.
+/// A fault that affects the next `times` matching calls. A call gets at most one fault: the earliest that matches.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fault {
-    /// Which calls.
+    /// The method whose calls are affected.
     pub call: Call,
-    /// Only calls about this pool; `None` is all. A listing is about no pool.
+    /// Restricts the fault to calls for one offering, so that it matches no listing. `None` matches all calls.
     pub pool: Option<OfferingId>,
-    /// How many calls.
+    /// The number of calls that are still to be affected.
     pub times: u32,
-    /// What happens to them.
+    /// What happens to an affected call.
     pub trouble: Trouble,
 }
 
@@ -27,35 +26,37 @@ pub enum Call {
     Terminate,
 }
 
-/// What happens to a call.
+/// How a call of the fake cloud misbehaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trouble {
-    /// It fails with this class; nothing is done.
+    /// The call fails with this class, and has no effect.
     Refuse(FailureClass),
-    /// All is done, and the caller gets [`FailureClass::Transient`].
+    /// The call takes effect, but the caller gets [`FailureClass::Transient`].
     LoseAnswer,
-    /// All is done at once, and the answer comes this much later.
+    /// The call takes effect at once, but its response is delayed by this long.
     Slow(Millis),
-    /// It is answered at once, and a listing shows what was done this much later than usual. No meaning for a listing.
+    /// A launch or termination returns at once, but listings show its effect this much later than usual.
     Lag(Millis),
-    /// A launch stays open for this long, and is then carried out unless it was cancelled. No meaning for other calls.
+    /// A launch stays open for this long, and is then carried out unless it was cancelled. Other calls are unaffected.
     Queue(Millis),
-    /// It arrives twice.
+    /// The request is delivered twice.
     Twice,
-    /// A listing leaves out every other machine. No meaning for other calls.
+    /// A listing omits every second machine. Other calls are unaffected.
     Partial,
-    /// A listing leaves out all machines. No meaning for other calls.
+    /// A listing omits all machines. Other calls are unaffected.
     Empty,
 }
 
-/// Takes the first fault that matches, and counts it down.
-pub(super) fn take(faults: &mut Vec<Fault>, call: Call, pool: Option<&OfferingId>) -> Option<Trouble> {
-    let matches = |f: &Fault| f.call == call && (f.pool.is_none() || f.pool.as_ref() == pool);
-    let at = faults.iter().position(matches)?;
-    let trouble = faults[at].trouble;
-    faults[at].times = faults[at].times.saturating_sub(1);
-    if faults[at].times == 0 {
-        faults.remove(at);
+/// Uses the first fault that matches a call, and removes the fault from `faults` once it is used up.
+pub(super) fn take(faults: &mut Vec<Fault>, call: Call, offering: Option<&OfferingId>) -> Option<Trouble> {
+    let matches =
+        |fault: &Fault| fault.call == call && (fault.pool.is_none() || fault.pool.as_ref() == offering);
+    let index = faults.iter().position(matches)?;
+    let fault = &mut faults[index];
+    let kind = fault.trouble;
+    fault.times = fault.times.saturating_sub(1);
+    if fault.times == 0 {
+        faults.remove(index);
     }
-    Some(trouble)
+    Some(kind)
 }

@@ -1,7 +1,8 @@
-//! A cloud in memory, for simulation and for tests: deterministic, in its own time, with faults on order.
+//! A deterministic in-memory cloud with a simulated clock and fault injection, for simulations and tests.
 //!
-//! [`FakeCloud`] is a plain value with synchronous methods: time stands until [`FakeCloud::set_now`] moves it, and
-//! each call says when its answer arrives. [`FakeProvider`] puts the [`Provider`](crate::Provider) trait in front.
+//! [`FakeCloud`] is a plain value with synchronous methods. Its clock only advances through [`FakeCloud::set_now`], and
+//! each call returns the time at which its response arrives. [`FakeProvider`] wraps it in the
+//! [`Provider`](crate::Provider) trait.
 
 mod cloud;
 mod fault;

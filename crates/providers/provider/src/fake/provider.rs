@@ -1,4 +1,4 @@
-//! The trait in front of the cloud.
+//! Implements the asynchronous [`Provider`] trait on top of the synchronous [`FakeCloud`].
 
 use super::cloud::{Answer, FakeCloud, Habits};
 use crate::{Capabilities, LaunchSpec, Listing, OpenLaunch, Provider, ProviderError};
@@ -11,7 +11,7 @@ use std::task::{Poll, Waker};
 
 /// One caller's connection to a [`FakeCloud`]; a clone is another connection to the same cloud.
 ///
-/// A slow answer waits until the cloud's time has come, so some other task must move it on.
+/// A delayed response waits for the cloud's clock, so another task must advance that clock.
 #[derive(Debug, Clone)]
 pub struct FakeProvider {
     site: String,
@@ -21,14 +21,15 @@ pub struct FakeProvider {
 #[derive(Debug)]
 struct Shared {
     cloud: FakeCloud,
+    /// The calls whose responses have not arrived yet. They are woken after each access to the cloud.
     waiting: Vec<Waker>,
 }
 
 impl FakeProvider {
     /// A connection to an empty cloud, see [`FakeCloud::new`].
-    pub fn new(site: impl Into<String>, habits: Habits) -> Self {
+    pub fn new(site: impl Into<String>, latencies: Habits) -> Self {
         let site = site.into();
-        let shared = Shared { cloud: FakeCloud::new(site.clone(), habits), waiting: Vec::new() };
+        let shared = Shared { cloud: FakeCloud::new(site.clone(), latencies), waiting: Vec::new() };
         Self { site, shared: Arc::new(Mutex::new(shared)) }
     }
 
@@ -38,13 +39,15 @@ impl FakeProvider {
         Self { site: site.into(), shared: self.shared.clone() }
     }
 
-    /// Looks at the cloud or changes it: its time, its faults, its machines.
-    pub fn with<R>(&self, act: impl FnOnce(&mut FakeCloud) -> R) -> R {
+    /// Runs `action` on the cloud as this connection's site, for example to move the clock or inject a fault.
+    pub fn with<R>(&self, action: impl FnOnce(&mut FakeCloud) -> R) -> R {
         let mut shared = self.shared.lock();
-        let result = shared.cloud.for_site(&self.site, act);
+        let result = shared.cloud.for_site(&self.site, action);
         let waiting = std::mem::take(&mut shared.waiting);
         drop(shared);
-        waiting.into_iter().for_each(Waker::wake);
+        for waker in waiting {
+            waker.wake();
+        }
         result
     }
 
@@ -53,43 +56,44 @@ impl FakeProvider {
         self.with(|cloud| cloud.set_now(cloud.now() + span));
     }
 
-    async fn deliver<T>(&self, answer: Answer<T>) -> Result<T, ProviderError> {
+    /// Waits until the cloud's clock reaches the response's arrival time.
+    async fn deliver<T>(&self, response: Answer<T>) -> Result<T, ProviderError> {
         poll_fn(|context| {
             let mut shared = self.shared.lock();
-            if shared.cloud.now() >= answer.at {
+            if shared.cloud.now() >= response.at {
                 return Poll::Ready(());
             }
             shared.waiting.push(context.waker().clone());
             Poll::Pending
         })
         .await;
-        answer.result
+        response.result
     }
 }
 
 #[async_trait]
 impl Provider for FakeProvider {
     fn capabilities(&self) -> Capabilities {
-        let habits = self.shared.lock().cloud.habits();
+        let latencies = self.shared.lock().cloud.habits();
         Capabilities {
             joins_by_itself: true,
             chooses_victims: false,
             answers_within: Millis::secs(1),
-            appears_within: habits.appears_in,
-            gone_within: habits.stops_in,
+            appears_within: latencies.appears_in,
+            gone_within: latencies.stops_in,
             shows_tags: true,
             announces_ends: true,
         }
     }
 
     async fn list(&self) -> Result<Listing, ProviderError> {
-        let answer = self.with(FakeCloud::list);
-        self.deliver(answer).await
+        let response = self.with(FakeCloud::list);
+        self.deliver(response).await
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
-        let answer = self.with(|cloud| cloud.launch(spec, token));
-        self.deliver(answer).await
+        let response = self.with(|cloud| cloud.launch(spec, token));
+        self.deliver(response).await
     }
 
     async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
@@ -98,7 +102,7 @@ impl Provider for FakeProvider {
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
-        let answer = self.with(|cloud| cloud.terminate(id));
-        self.deliver(answer).await
+        let response = self.with(|cloud| cloud.terminate(id));
+        self.deliver(response).await
     }
 }

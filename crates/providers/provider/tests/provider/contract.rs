@@ -1,4 +1,4 @@
-//! Tags and errors, text by text.
+//! Tests of machine tags, provider errors, and the redaction of secrets in a `LaunchSpec`.
 
 use ostler_model::{Failure, FailureClass, LaunchToken, NodeKind};
 use ostler_provider::{LaunchSpec, ProviderError, tags};

@@ -1,4 +1,4 @@
-//! The fake keeps the contract, and its faults do what they say.
+//! Runs the conformance suite against the fake cloud, and tests each fault that can be injected.
 
 use async_trait::async_trait;
 use expect_test::{Expect, expect};

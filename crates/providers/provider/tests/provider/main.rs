@@ -1,4 +1,4 @@
-//! The contract of providers, and the fake cloud that keeps it.
+//! Tests of the provider contract's types, and of the fake cloud.
 
 mod contract;
 mod fake;
