@@ -1,8 +1,10 @@
-//! Signed calls to AWS, over its query protocol.
+//! A minimal AWS client: signs requests with Signature Version 4, retries throttled calls, and follows pagination.
+//!
+//! EC2 and Auto Scaling use the query protocol, with XML responses. EKS uses REST with JSON.
 
-use crate::login::{Ring, Sources, signer};
-use crate::map::Page;
-use crate::refusal::Refusal;
+use crate::credentials::{Ring, Sources, signer};
+use crate::instances::Page;
+use crate::refusal::ApiError;
 use http::{Request, header};
 use ostler_config::AwsConfig;
 use ostler_http::Client;
@@ -15,27 +17,30 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::time::{Duration, Instant};
 
-/// How long one call may take.
+/// The timeout of one HTTP request.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
-/// How long it may take to fetch credentials.
-const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// For this long, a call that AWS refuses because there were too many is repeated. AWS counts the calls of each kind by themselves, so
-/// others need not wait.
-pub(crate) const THROTTLED: Duration = Duration::from_secs(10);
-const PAUSE: Duration = Duration::from_secs(1);
-/// A page has 1,000 instances at most, of some kilobytes each.
-const ANSWER_MAX: u64 = 64 << 20;
+/// The timeout of a request for credentials.
+const CREDENTIALS_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a throttled call is retried. AWS limits each action separately, so other calls do not have to wait.
+pub(crate) const THROTTLE_RETRY_WINDOW: Duration = Duration::from_secs(10);
+/// The delay before a throttled call is retried.
+const THROTTLE_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The largest accepted response, in bytes. A page has at most 1,000 instances of a few kilobytes each.
+const RESPONSE_BYTES_MAX: u64 = 64 << 20;
+/// A paginated call fails after this many pages, so that it cannot loop forever.
 const PAGES_MAX: usize = 1_000;
 
-/// What a call says, by the names of AWS's API reference.
+/// The parameters of a call, under their names in AWS's API reference.
 pub(crate) type Parameters = BTreeMap<String, String>;
 
-/// A part of AWS.
+/// An AWS service that Ostler calls.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Service {
+    /// The name in host names and signatures.
     pub(crate) name: &'static str,
+    /// The API version for the query protocol. Empty for a REST service.
     pub(crate) version: &'static str,
-    /// The environment variable with its endpoint.
+    /// The environment variable that overrides the service's endpoint.
     pub(crate) variable: &'static str,
 }
 
@@ -46,6 +51,7 @@ pub(crate) const AUTO_SCALING: Service =
 
 pub(crate) const EKS: Service = Service { name: "eks", version: "", variable: "AWS_ENDPOINT_URL_EKS" };
 
+/// A client for one service in one region.
 #[derive(Debug)]
 pub(crate) struct Api {
     version: &'static str,
@@ -55,18 +61,18 @@ pub(crate) struct Api {
     signer: Signer<Credential>,
 }
 
-/// Where calls go, and whose credentials they use.
+/// The region and endpoint that calls are sent to, and the profile whose credentials sign them.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Location<'a> {
     pub(crate) region: &'a str,
-    /// `None`: AWS's own for the region.
+    /// `None` selects the endpoint from the environment, or else the region's default.
     pub(crate) endpoint: Option<&'a str>,
-    /// `None`: the credentials of the environment.
+    /// `None` selects the credentials from the environment.
     pub(crate) profile: Option<&'a str>,
 }
 
 impl<'a> Location<'a> {
-    pub(crate) fn of(config: &'a AwsConfig) -> Self {
+    pub(crate) fn from_config(config: &'a AwsConfig) -> Self {
         let endpoint = config.endpoint.as_ref().map(|url| url.0.as_str());
         Self { region: &config.region, endpoint, profile: config.profile.as_deref() }
     }
@@ -79,26 +85,29 @@ impl Api {
         sources: &Sources,
         access: Access,
     ) -> Result<Self, ProviderError> {
-        let client = |timeout| Client::new(timeout, None).map_err(|error| failed("", &error.to_string()));
+        let client =
+            |timeout| Client::new(timeout, None).map_err(|error| transient_error("", &error.to_string()));
         let url = crate::endpoint::url(service, region, endpoint, |name| std::env::var(name).ok());
-        let signer = signer(client(LOGIN_TIMEOUT)?, service.name, region, profile, sources.clone())?;
+        let signer = signer(client(CREDENTIALS_TIMEOUT)?, service.name, region, profile, sources.clone())?;
         Ok(Self { version: service.version, access, url, client: client(TIMEOUT)?, signer })
     }
 
-    /// What AWS answers, or its refusal.
+    /// Makes a query-protocol call, and retries it while it is throttled. The inner error is AWS's error response. The
+    /// outer error means that the call could not be sent, or got no valid response.
     pub(crate) async fn call<T: DeserializeOwned>(
         &self,
         action: &'static str,
         parameters: &Parameters,
-    ) -> Result<Result<T, Refusal>, ProviderError> {
+    ) -> Result<Result<T, ApiError>, ProviderError> {
         let began_at = Instant::now();
         loop {
-            let answer = self.call_once(action, parameters).await?;
-            let too_often = matches!(&answer, Err(refusal) if refusal.class() == FailureClass::Throttled);
-            if !too_often || began_at.elapsed() > THROTTLED {
-                return Ok(answer);
+            let response = self.call_once(action, parameters).await?;
+            let is_throttled =
+                matches!(&response, Err(api_error) if api_error.class() == FailureClass::Throttled);
+            if !is_throttled || began_at.elapsed() > THROTTLE_RETRY_WINDOW {
+                return Ok(response);
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(THROTTLE_RETRY_DELAY).await;
         }
     }
 
@@ -106,25 +115,26 @@ impl Api {
         &self,
         action: &'static str,
         parameters: &Parameters,
-    ) -> Result<Result<T, Refusal>, ProviderError> {
-        if !self.access.may_write() && !changes_nothing(self.version, action, parameters) {
+    ) -> Result<Result<T, ApiError>, ProviderError> {
+        if !self.access.may_write() && !is_read_only(self.version, action, parameters) {
             return Err(ProviderError::read_only(action));
         }
 
-        let body = form([("Action", action), ("Version", self.version)].into_iter().chain(pairs(parameters)));
+        let body =
+            form_encode([("Action", action), ("Version", self.version)].into_iter().chain(pairs(parameters)));
         let request = Request::post(&self.url)
             .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded; charset=utf-8");
-        let answer = self.send(action, request, body).await?;
-        let text = String::from_utf8_lossy(answer.body());
-        if !answer.status().is_success() {
-            return Ok(Err(Refusal::read(action, answer.status(), &text)));
+        let response = self.send(action, request, body).await?;
+        let text = String::from_utf8_lossy(response.body());
+        if !response.status().is_success() {
+            return Ok(Err(ApiError::parse(action, response.status(), &text)));
         }
-        let read = quick_xml::de::from_str(&text);
-        read.map(Ok)
-            .map_err(|error| failed(action, &format!("{} sent something unexpected: {error}", self.url)))
+        quick_xml::de::from_str(&text).map(Ok).map_err(|error| {
+            transient_error(action, &format!("{} sent something unexpected: {error}", self.url))
+        })
     }
 
-    /// Reads a resource of a service that speaks JSON, as EKS does.
+    /// Reads a resource of a REST service such as EKS. `action` only names the call in error messages.
     pub(crate) async fn get<T: DeserializeOwned>(
         &self,
         action: &'static str,
@@ -132,28 +142,29 @@ impl Api {
     ) -> Result<T, ProviderError> {
         let path: Vec<String> =
             path.iter().map(|part| form_urlencoded::byte_serialize(part.as_bytes()).collect()).collect();
-        let answer =
+        let response =
             self.send(action, Request::get(format!("{}{}", self.url, path.join("/"))), String::new()).await?;
 
-        if !answer.status().is_success() {
-            let said: serde_json::Value = serde_json::from_slice(answer.body()).unwrap_or_default();
-            let why = ostler_provider::one_line(said["message"].as_str().unwrap_or("no reason given"));
-            return Err(failed(action, &format!("{}: {why}", answer.status())));
+        if !response.status().is_success() {
+            let body: serde_json::Value = serde_json::from_slice(response.body()).unwrap_or_default();
+            let reason = ostler_provider::one_line(body["message"].as_str().unwrap_or("no reason given"));
+            return Err(transient_error(action, &format!("{}: {reason}", response.status())));
         }
-        serde_json::from_slice(answer.body())
-            .map_err(|error| failed(action, &format!("{} sent something unexpected: {error}", self.url)))
+        serde_json::from_slice(response.body()).map_err(|error| {
+            transient_error(action, &format!("{} sent something unexpected: {error}", self.url))
+        })
     }
 
-    /// The items of all pages.
-    pub(crate) async fn all<T: DeserializeOwned>(
+    /// Makes a `Describe…` call with `filters`, each a name and its accepted values. Returns the items of all pages.
+    pub(crate) async fn describe<T: DeserializeOwned>(
         &self,
         action: &'static str,
         filters: &[(&str, &[&str])],
     ) -> Result<Vec<T>, ProviderError> {
-        self.pages(action, filtered(filters)).await
+        self.pages(action, filter_parameters(filters)).await
     }
 
-    /// The same with any parameters.
+    /// Makes a paginated EC2 call, and returns the items of all pages.
     pub(crate) async fn pages<T: DeserializeOwned>(
         &self,
         action: &'static str,
@@ -163,41 +174,44 @@ impl Api {
         let mut items = Vec::new();
         for _ in 0..PAGES_MAX {
             let page = self.call::<Page<T>>(action, &parameters).await?;
-            let page = page.map_err(|refusal| refusal.error())?;
+            let page = page.map_err(|api_error| api_error.to_provider_error())?;
             items.extend(page.items.item);
             match page.next_token.filter(|token| !token.is_empty()) {
                 Some(token) => parameters.insert("NextToken".to_owned(), token),
                 None => return Ok(items),
             };
         }
-        Err(failed(action, "the answer has no end"))
+        Err(transient_error(action, "the answer has no end"))
     }
 
+    /// Signs and sends one HTTP request.
     async fn send(
         &self,
         action: &str,
         request: http::request::Builder,
         body: String,
     ) -> Result<http::Response<Vec<u8>>, ProviderError> {
-        let sum = hash::hex_sha256(&Ring, body.as_bytes());
-        let sum = sum.map_err(|error| failed(action, &error.to_string()))?;
-        let request = request.header("x-amz-content-sha256", sum).body(());
-        let (mut head, ()) = request.map_err(|error| failed(action, &error.to_string()))?.into_parts();
+        let digest = hash::hex_sha256(&Ring, body.as_bytes());
+        let digest = digest.map_err(|error| transient_error(action, &error.to_string()))?;
+        let request = request.header("x-amz-content-sha256", digest).body(());
+        let (mut head, ()) =
+            request.map_err(|error| transient_error(action, &error.to_string()))?.into_parts();
         self.signer.sign(&mut head, None).await.map_err(|error| {
             let message = format!(
                 "no AWS credentials found: {error}{}. docs/providers/aws.md says where Ostler looks",
-                cause(&error)
+                root_cause(&error)
             );
             ProviderError::new(FailureClass::Denied, "OSTLER-P821", message)
         })?;
 
-        let answer = self.client.send(Request::from_parts(head, body.into_bytes()), ANSWER_MAX).await;
-        answer.map_err(|error| failed(action, &format!("no answer from {}: {error}", self.url)))
+        let response =
+            self.client.send(Request::from_parts(head, body.into_bytes()), RESPONSE_BYTES_MAX).await;
+        response.map_err(|error| transient_error(action, &format!("no answer from {}: {error}", self.url)))
     }
 }
 
-/// Only EC2 has dry runs. Auto Scaling would ignore the parameter.
-fn changes_nothing(version: &str, action: &str, parameters: &Parameters) -> bool {
+/// Whether a read-only client may make the call. Only EC2 supports `DryRun`; Auto Scaling would ignore the parameter.
+fn is_read_only(version: &str, action: &str, parameters: &Parameters) -> bool {
     let is_dry_run = version == EC2.version && parameters.get("DryRun").is_some_and(|value| value == "true");
     is_dry_run || action.starts_with("Describe")
 }
@@ -206,35 +220,36 @@ fn pairs(parameters: &Parameters) -> impl Iterator<Item = (&str, &str)> {
     parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()))
 }
 
-fn form<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> String {
+fn form_encode<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> String {
     form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish()
 }
 
-/// The same for the same parameters, and no others.
+/// A SHA-256 hash of `parameters`, in hexadecimal.
 pub(crate) fn fingerprint(parameters: &Parameters) -> String {
-    let sum = ring::digest::digest(&ring::digest::SHA256, form(pairs(parameters)).as_bytes());
-    sum.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+    let digest = ring::digest::digest(&ring::digest::SHA256, form_encode(pairs(parameters)).as_bytes());
+    digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn filtered(filters: &[(&str, &[&str])]) -> Parameters {
+/// Encodes filters as the parameters `Filter.N.Name` and `Filter.N.Value.M`.
+fn filter_parameters(filters: &[(&str, &[&str])]) -> Parameters {
     let mut parameters = Parameters::new();
     for (n, (name, values)) in (1..).zip(filters) {
         parameters.insert(format!("Filter.{n}.Name"), (*name).to_owned());
-        let values =
-            (1..).zip(*values).map(|(m, value)| (format!("Filter.{n}.Value.{m}"), (*value).to_owned()));
-        parameters.extend(values);
+        for (m, value) in (1..).zip(*values) {
+            parameters.insert(format!("Filter.{n}.Value.{m}"), (*value).to_owned());
+        }
     }
     parameters
 }
 
-/// What an error began with, if it says so.
-fn cause(error: &dyn Error) -> String {
-    let first = std::iter::successors(error.source(), |error| (**error).source()).last();
-    first.map(|first| format!(": {first}")).unwrap_or_default().chars().take(300).collect()
+/// The innermost source of `error` as a suffix for a message, or an empty string if there is none.
+fn root_cause(error: &dyn Error) -> String {
+    let root = std::iter::successors(error.source(), |error| (**error).source()).last();
+    root.map(|root| format!(": {root}")).unwrap_or_default().chars().take(300).collect()
 }
 
-fn failed(action: &str, why: &str) -> ProviderError {
-    ProviderError::new(FailureClass::Transient, "OSTLER-P823", format!("{action}: {why}"))
+fn transient_error(action: &str, reason: &str) -> ProviderError {
+    ProviderError::new(FailureClass::Transient, "OSTLER-P823", format!("{action}: {reason}"))
 }
 
 #[cfg(test)]
@@ -244,9 +259,9 @@ mod tests {
     #[test]
     fn a_read_only_client_only_describes_and_tries() {
         let dry_run = Parameters::from([("DryRun".to_owned(), "true".to_owned())]);
-        assert!(changes_nothing(AUTO_SCALING.version, "DescribeAutoScalingGroups", &Parameters::new()));
-        assert!(changes_nothing(EC2.version, "RunInstances", &dry_run));
-        assert!(!changes_nothing(EC2.version, "RunInstances", &Parameters::new()));
-        assert!(!changes_nothing(AUTO_SCALING.version, "SetDesiredCapacity", &dry_run));
+        assert!(is_read_only(AUTO_SCALING.version, "DescribeAutoScalingGroups", &Parameters::new()));
+        assert!(is_read_only(EC2.version, "RunInstances", &dry_run));
+        assert!(!is_read_only(EC2.version, "RunInstances", &Parameters::new()));
+        assert!(!is_read_only(AUTO_SCALING.version, "SetDesiredCapacity", &dry_run));
     }
 }

@@ -1,40 +1,45 @@
-//! Permissions that no launch or listing shows.
+//! Dry runs for `ostler check --live` that test the IAM permissions which a launch or a listing does not exercise.
 
 use crate::api::{Api, Parameters};
-use crate::refusal::Refusal;
+use crate::refusal::ApiError;
 use ostler_provider::{ProviderError, tags};
 use serde::de::IgnoredAny;
 
-/// No instance has this id. The policy in `docs/providers/aws.md` names it, because it has no tag that a condition could match.
+/// An id that no instance has. The IAM policy in `docs/providers/aws.md` allows it explicitly, because it has no tag
+/// that a condition could match.
 const NO_INSTANCE: &str = "i-00000000000000000";
 
-/// Asks whether Ostler may terminate an instance of its own, or if it has none, any instance.
-pub(crate) async fn termination(ec2: &Api, instance: Option<&str>) -> Result<(), ProviderError> {
+/// Tests the permission to terminate `instance`, or [`NO_INSTANCE`] if Ostler has no instance yet.
+pub(crate) async fn can_terminate(ec2: &Api, instance: Option<&str>) -> Result<(), ProviderError> {
     let parameters = [("InstanceId.1", instance.unwrap_or(NO_INSTANCE))];
-    let Some(refusal) = dry_run(ec2, "TerminateInstances", &parameters).await? else { return Ok(()) };
-    let mut error = refusal.error();
-    if refusal.lacks_permission() && instance.is_none() {
+    let Some(api_error) = dry_run(ec2, "TerminateInstances", &parameters).await? else { return Ok(()) };
+    let mut error = api_error.to_provider_error();
+    if api_error.is_permission_denied() && instance.is_none() {
         error.message +=
             &format!(". While no machine runs, the check needs it for {NO_INSTANCE}, which does not exist");
     }
     Err(error)
 }
 
-/// Asks whether Ostler may give a member of an Auto Scaling group the tags of a launch.
-pub(crate) async fn tagging(ec2: &Api, instance: &str, site: &str) -> Result<(), ProviderError> {
+/// Tests the permission to put Ostler's tags on a member of an Auto Scaling group.
+pub(crate) async fn can_tag(ec2: &Api, instance: &str, site: &str) -> Result<(), ProviderError> {
     let parameters = [("ResourceId.1", instance), ("Tag.1.Key", tags::SITE), ("Tag.1.Value", site)];
-    dry_run(ec2, "CreateTags", &parameters).await?.map_or(Ok(()), |refusal| Err(refusal.error()))
+    match dry_run(ec2, "CreateTags", &parameters).await? {
+        Some(api_error) => Err(api_error.to_provider_error()),
+        None => Ok(()),
+    }
 }
 
-/// Why AWS would refuse the call, apart from not knowing the instance.
+/// Makes a call with `DryRun`, and returns the error that the real call would get. An unknown instance id is ignored.
 async fn dry_run(
     ec2: &Api,
     action: &'static str,
     parameters: &[(&str, &str)],
-) -> Result<Option<Refusal>, ProviderError> {
+) -> Result<Option<ApiError>, ProviderError> {
     let parameters = parameters.iter().chain(&[("DryRun", "true")]);
     let parameters: Parameters =
         parameters.map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
-    let refusal = ec2.call::<IgnoredAny>(action, &parameters).await?.err();
-    Ok(refusal.filter(|it| it.code != "DryRunOperation" && !it.code.starts_with("InvalidInstanceID.")))
+    let api_error = ec2.call::<IgnoredAny>(action, &parameters).await?.err();
+    Ok(api_error
+        .filter(|error| error.code != "DryRunOperation" && !error.code.starts_with("InvalidInstanceID.")))
 }

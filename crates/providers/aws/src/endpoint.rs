@@ -1,11 +1,12 @@
-//! Where the API of a service is. Pure.
+//! Resolves the URL of an AWS service from the configuration, the environment and the region.
 
 use crate::api::Service;
 
-/// The beginnings of the names of regions that have a domain of their own.
+/// Region prefixes whose partition does not use `amazonaws.com`, each with its domain.
 const DOMAINS: [(&str, &str); 2] = [("cn-", "amazonaws.com.cn"), ("eusc-", "amazonaws.eu")];
 
-/// The URL of a service. `setting` is the provider's `endpoint`, and `variable` reads the environment.
+/// The URL of `service`, with a trailing slash. `setting` is the provider's `endpoint`, and `variable` reads an
+/// environment variable.
 pub(crate) fn url(
     service: Service,
     region: &str,
@@ -15,15 +16,20 @@ pub(crate) fn url(
     let is_ignored =
         variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS").is_some_and(|text| text.eq_ignore_ascii_case("true"));
     let variable = |name: &str| variable(name).filter(|url| !url.is_empty() && !is_ignored);
-    let (name, own) = (service.name, variable(service.variable));
-    // The setting names EC2. AWS has a host for each service, while a mock serves all of them.
+    let name = service.name;
+    let service_variable = variable(service.variable);
+
+    // The setting is the URL of EC2. Real AWS has a host for each service, so replace the service's name in the host.
+    // Any other URL, such as that of a mock, is used for all services.
     let setting = setting.map(|url| match url.strip_prefix("https://ec2") {
         Some(rest) if rest.starts_with(['.', '-']) && rest.contains(".amazonaws.") => {
             format!("https://{name}{rest}")
         }
         _ => url.to_owned(),
     });
-    let chosen = if name == "ec2" { setting.or(own) } else { own.or(setting) };
+    // The setting wins for EC2. For other services, their own variable is more specific.
+    let chosen = if name == "ec2" { setting.or(service_variable) } else { service_variable.or(setting) };
+
     let domain = DOMAINS
         .iter()
         .find(|(start, _)| region.starts_with(start))
@@ -39,7 +45,8 @@ mod tests {
     use crate::api::{AUTO_SCALING, EC2};
 
     fn both(region: &str, setting: Option<&str>, variables: &[(&str, &str)]) -> String {
-        let variable = |name: &str| variables.iter().find(|one| one.0 == name).map(|one| one.1.to_owned());
+        let variable =
+            |name: &str| variables.iter().find(|pair| pair.0 == name).map(|pair| pair.1.to_owned());
         [EC2, AUTO_SCALING].map(|service| url(service, region, setting, variable)).join(" ")
     }
 

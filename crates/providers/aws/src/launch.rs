@@ -1,4 +1,7 @@
-//! How an instance is asked for. Pure.
+//! Builds the parameters of `RunInstances` from a launch specification and the configured templates. Makes no calls.
+//!
+//! Launches that differ only in their identity can share one call. The tags and the user data then list the values of
+//! all its instances, and an instance's launch index selects the value that applies to it.
 
 use crate::api::{Parameters, fingerprint};
 use crate::network;
@@ -12,16 +15,16 @@ use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// What the tags of a machine say about it alone.
-pub(crate) const OWN_TAGS: [&str; 3] = [tags::INSTANCE, tags::ATTEMPT, tags::TOKEN];
-/// Characters of a tag's value.
+/// The tags whose values differ between the instances of one call.
+pub(crate) const PER_INSTANCE_TAGS: [&str; 3] = [tags::INSTANCE, tags::ATTEMPT, tags::TOKEN];
+/// EC2's limit on the characters in a tag value.
 const TAG_MAX: usize = 256;
-/// Bytes of user data, less what Ostler writes once.
+/// EC2's limit on the bytes of user data (16 KiB), less room for the variables that all instances share.
 const USER_DATA_MAX: usize = 14 << 10;
-/// Room for the variables of one machine.
+/// The bytes of user data that are reserved for the variables of each instance.
 const VARIABLES_MAX: usize = 512;
-/// Parameters of a launch that Ostler needs for itself or has a setting for, and what to use instead.
-const TAKEN: [(&str, &str); 9] = [
+/// The `RunInstances` parameters that users may not set directly, each with a hint for the error message.
+const RESERVED_PARAMETERS: [(&str, &str); 9] = [
     ("ClientToken", ""),
     ("ImageId", "; set `image`"),
     ("InstanceMarketOptions", "; set `capacity_types`"),
@@ -33,45 +36,49 @@ const TAKEN: [(&str, &str); 9] = [
     ("UserData", "; set `user_data`"),
 ];
 
-/// One of the instances that would do.
+/// One combination of capacity type, instance type and subnet that would satisfy a launch.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Offer {
+pub(crate) struct LaunchOption {
     pub(crate) capacity_type: CapacityType,
-    /// `None`: that of the launch template.
+    /// `None` uses the instance type of the launch template.
     pub(crate) instance_type: Option<String>,
-    /// `None`: that of the launch template, or a default one.
+    /// `None` uses the subnet of the launch template, or a default subnet.
     pub(crate) subnet: Option<String>,
 }
 
-impl fmt::Display for Offer {
+impl fmt::Display for LaunchOption {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.capacity_type, self.instance_type.as_deref().unwrap_or("instance"))?;
-        self.subnet.iter().try_for_each(|subnet| write!(f, " in {subnet}"))
+        if let Some(subnet) = &self.subnet {
+            write!(f, " in {subnet}")?;
+        }
+        Ok(())
     }
 }
 
-/// A machine that is wanted.
+/// A validated request for one machine, with the provider's and the pool's templates merged.
 #[derive(Clone)]
 pub(crate) struct Launch {
     pub(crate) spec: LaunchSpec,
     pub(crate) token: LaunchToken,
-    /// In order of preference.
-    pub(crate) offers: Vec<Offer>,
+    /// The alternatives to try, in order of preference.
+    pub(crate) options: Vec<LaunchOption>,
     pub(crate) tags: BTreeMap<String, String>,
-    /// The Auto Scaling group that it must come from.
+    /// The Auto Scaling group that must supply the instance, or `None` for a standalone instance.
     pub(crate) group: Option<String>,
+    /// The `RunInstances` parameters that are the same for all options.
     pub(crate) parameters: Parameters,
     user_data: Option<String>,
-    /// For the user data.
+    /// The environment variables to export in the user data.
     variables: BTreeMap<String, String>,
 }
 
 impl fmt::Debug for Launch {
-    /// Without the user data, which may hold secrets.
+    /// Omits the user data, which may hold secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Launch")
             .field("token", &self.token)
-            .field("offers", &self.offers)
+            .field("offers", &self.options)
             .finish_non_exhaustive()
     }
 }
@@ -79,24 +86,30 @@ impl fmt::Debug for Launch {
 impl Launch {
     pub(crate) fn new(
         site: &str,
-        general: &AwsLaunch,
+        defaults: &AwsLaunch,
         spec: &LaunchSpec,
         token: &LaunchToken,
     ) -> Result<Self, ProviderError> {
         let tags = tags::write(site, spec, token)?;
-        let AwsTemplate { launch: template, auto_scaling_group, .. } = template(general, spec)?;
+        let AwsTemplate { launch: template, auto_scaling_group, .. } = merge_templates(defaults, spec)?;
+
         let mut parameters = Parameters::new();
-        // Nothing is left when the machine shuts itself down.
+        // An instance that shuts itself down must not linger in the state `stopped`.
         parameters.insert("InstanceInitiatedShutdownBehavior".to_owned(), "terminate".to_owned());
         for (name, value) in template.parameters() {
             flatten(name, value, &mut parameters);
         }
-        parameters.extend(template.image.as_ref().map(|image| ("ImageId".to_owned(), image.clone())));
-        parameters.extend(template.launch_template.iter().flat_map(|name| launch_template(name)));
+        if let Some(image) = &template.image {
+            parameters.insert("ImageId".to_owned(), image.clone());
+        }
+        if let Some(name) = &template.launch_template {
+            parameters.extend(launch_template_parameters(name));
+        }
+
         Ok(Self {
             spec: spec.clone(),
             token: token.clone(),
-            offers: offers(&template),
+            options: options(&template),
             tags,
             variables: environment(&template, spec, token),
             group: auto_scaling_group,
@@ -105,179 +118,218 @@ impl Launch {
         })
     }
 
-    /// The same for launches that can be one call.
-    pub(crate) fn kind(&self) -> String {
-        let mut all = self.parameters.clone();
-        let mut tags = self.tags.clone();
-        OWN_TAGS.iter().for_each(|key| drop(tags.remove(*key)));
-        tag("", &tags, &mut all);
-        all.insert("UserData".to_owned(), self.user_data.clone().unwrap_or_default());
-        all.insert("Offers".to_owned(), format!("{:?}", self.offers));
-        fingerprint(&all)
+    /// A key that is equal for launches that can share one `RunInstances` call.
+    pub(crate) fn batch_key(&self) -> String {
+        let mut shared_tags = self.tags.clone();
+        for key in PER_INSTANCE_TAGS {
+            shared_tags.remove(key);
+        }
+
+        let mut parameters = self.parameters.clone();
+        add_tags("", &shared_tags, &mut parameters);
+        parameters.insert("UserData".to_owned(), self.user_data.clone().unwrap_or_default());
+        parameters.insert("Offers".to_owned(), format!("{:?}", self.options));
+        fingerprint(&parameters)
     }
 
-    /// How many launches like this one fit into a call: AWS limits the length of tags and of user data.
-    pub(crate) fn most(&self) -> usize {
-        let script = self.user_data.as_ref().map_or(0, String::len);
-        let by_script = USER_DATA_MAX.saturating_sub(script) / VARIABLES_MAX;
-        (TAG_MAX / (self.token.as_str().len() + 1)).min(by_script).max(1)
+    /// How many launches like this one fit into a call, given EC2's limits on tag values and user data.
+    /// For example, a tag holds 17 tokens of 14 characters.
+    pub(crate) fn max_batch_size(&self) -> usize {
+        let script_bytes = self.user_data.as_ref().map_or(0, String::len);
+        let limit_by_user_data = USER_DATA_MAX.saturating_sub(script_bytes) / VARIABLES_MAX;
+        let limit_by_tags = TAG_MAX / (self.token.as_str().len() + 1);
+        limit_by_tags.min(limit_by_user_data).max(1)
     }
 }
 
-/// What `RunInstances` is called with. AWS numbers the instances of a call, so what differs between the launches is written down in their
-/// order. `interfaces` are those of the launch template.
-pub(crate) fn request(launches: &[&Launch], offer: &Offer, interfaces: &Parameters) -> Parameters {
+/// The parameters of one `RunInstances` call for `launches`, which must have the same batch key. The instance with
+/// launch index `i` belongs to `launches[i]`. `interfaces` are the network interfaces of the launch template.
+pub(crate) fn request(launches: &[&Launch], option: &LaunchOption, interfaces: &Parameters) -> Parameters {
     let Some(first) = launches.first() else { return Parameters::new() };
     let mut parameters = first.parameters.clone();
-    let count = launches.len().to_string();
-    parameters
-        .extend([("MinCount", "1"), ("MaxCount", count.as_str())].map(|(k, v)| (k.to_owned(), v.to_owned())));
-    let tags = values(launches, |launch| &launch.tags);
+
+    // Accept fewer instances than requested. The caller tries the next option for the rest.
+    parameters.insert("MinCount".to_owned(), "1".to_owned());
+    parameters.insert("MaxCount".to_owned(), launches.len().to_string());
+
+    let tags = merge_values(launches, |launch| &launch.tags);
     let tags = tags.into_iter().map(|(key, values)| (key.to_owned(), values.join(" "))).collect();
     for (n, resource) in [(1, "instance"), (2, "volume")] {
-        tag(&format!("TagSpecification.{n}."), &tags, &mut parameters);
+        add_tags(&format!("TagSpecification.{n}."), &tags, &mut parameters);
         parameters.insert(format!("TagSpecification.{n}.ResourceType"), resource.to_owned());
     }
+
     if let Some(text) = &first.user_data {
-        let mut variables = values(launches, |launch| &launch.variables);
-        // The node reports this, so that `ostler status` and `ray status` show which of the offers was launched.
-        let market = if offer.capacity_type == CapacityType::Spot { " (spot)" } else { "" };
-        let launched = offer.instance_type.as_ref().map(|name| format!("{name}{market}"));
-        variables.extend(launched.as_deref().map(|name| ("RAY_CLOUD_INSTANCE_TYPE_NAME", vec![name])));
+        let mut variables = merge_values(launches, |launch| &launch.variables);
+        // The node reports this name, so that `ostler status` and `ray status` show which option was launched.
+        let suffix = if option.capacity_type == CapacityType::Spot { " (spot)" } else { "" };
+        let type_name = option.instance_type.as_ref().map(|name| format!("{name}{suffix}"));
+        if let Some(name) = &type_name {
+            variables.insert("RAY_CLOUD_INSTANCE_TYPE_NAME", vec![name]);
+        }
         let text = user_data(text, &variables);
         parameters.insert("UserData".to_owned(), base64_encode(text.as_bytes()));
     }
-    parameters.extend(offer.instance_type.clone().map(|name| ("InstanceType".to_owned(), name)));
+
+    if let Some(name) = &option.instance_type {
+        parameters.insert("InstanceType".to_owned(), name.clone());
+    }
     parameters.extend(interfaces.clone());
-    network::place(&mut parameters, offer.subnet.as_deref());
-    if offer.capacity_type == CapacityType::Spot {
+    network::set_subnet(&mut parameters, option.subnet.as_deref());
+    if option.capacity_type == CapacityType::Spot {
         parameters.insert("InstanceMarketOptions.MarketType".to_owned(), "spot".to_owned());
     }
-    // AWS refuses a token that it has seen with other parameters. Ostler's own tokens are among the tags.
+
+    // EC2 rejects a client token that it has seen with other parameters, so derive the token from all of them.
+    // Ostler's launch tokens are among the tags, so different launches get different client tokens.
     parameters.insert("ClientToken".to_owned(), fingerprint(&parameters));
     parameters
 }
 
-/// By name, the one value that all launches have, or the value of each.
-fn values<'l>(
+/// Merges one map from each launch. A name gets a single value if all launches agree, and otherwise one per launch.
+fn merge_values<'l>(
     launches: &[&'l Launch],
-    of: impl Fn(&'l Launch) -> &'l BTreeMap<String, String>,
+    select: impl Fn(&'l Launch) -> &'l BTreeMap<String, String>,
 ) -> BTreeMap<&'l str, Vec<&'l str>> {
-    let mut all: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for (name, value) in launches.iter().flat_map(|launch| of(launch)) {
-        all.entry(name).or_default().push(value);
+    let mut merged: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (name, value) in launches.iter().flat_map(|launch| select(launch)) {
+        merged.entry(name).or_default().push(value);
     }
-    for values in all.values_mut() {
+    for values in merged.values_mut() {
         if values.iter().all(|value| *value == values[0]) {
             values.truncate(1);
         }
     }
-    all
+    merged
 }
 
-/// The provider's template with what the pool sets.
-pub(crate) fn template(general: &AwsLaunch, spec: &LaunchSpec) -> Result<AwsTemplate, ProviderError> {
+/// Merges the pool's template over the provider's `defaults`, and validates the result.
+pub(crate) fn merge_templates(defaults: &AwsLaunch, spec: &LaunchSpec) -> Result<AwsTemplate, ProviderError> {
     let invalid = |text: String| {
         let message = format!("pool {}: `template`: {text}", spec.pool);
         ProviderError::new(FailureClass::Permanent, "OSTLER-P820", message)
     };
-    let own = Some(&spec.template).filter(|template| !template.is_null());
-    let AwsTemplate { launch: own, auto_scaling_group, allow_unprotected } = own
-        .map_or(Ok(AwsTemplate::default()), AwsTemplate::deserialize)
-        .map_err(|error| match error.to_string() {
+    let parsed = if spec.template.is_null() {
+        Ok(AwsTemplate::default())
+    } else {
+        AwsTemplate::deserialize(&spec.template)
+    };
+    let AwsTemplate { launch: overrides, auto_scaling_group, allow_unprotected } =
+        parsed.map_err(|error| match error.to_string() {
             text if text.starts_with("unknown field") => {
                 invalid(format!("{text}, expected one of `{}`", AwsTemplate::setting_names().join("`, `")))
             }
             text => invalid(text),
         })?;
-    let or = |own: Vec<String>, general: &Vec<String>| if own.is_empty() { general.clone() } else { own };
-    let of_pool = Some(spec.instance_type.clone()).filter(|name| !name.is_empty());
-    let parameters = general.parameters().chain(own.parameters());
+
+    let parameters = defaults.parameters().chain(overrides.parameters());
     let parameters: Map<_, _> = parameters.map(|(name, value)| (name.clone(), value.clone())).collect();
-    let taken = TAKEN.iter().find(|(name, _)| parameters.contains_key(*name));
+    let reserved = RESERVED_PARAMETERS.iter().find(|(name, _)| parameters.contains_key(*name));
+    let instance_types = if !overrides.instance_types.is_empty() {
+        overrides.instance_types
+    } else if !spec.instance_type.is_empty() {
+        vec![spec.instance_type.clone()]
+    } else {
+        defaults.instance_types.clone()
+    };
     let launch = AwsLaunch {
-        image: own.image.or_else(|| general.image.clone()),
-        launch_template: own.launch_template.or_else(|| general.launch_template.clone()),
-        instance_types: or(or(own.instance_types, &of_pool.into_iter().collect()), &general.instance_types),
-        capacity_types: if own.capacity_types.is_empty() {
-            general.capacity_types.clone()
+        image: overrides.image.or_else(|| defaults.image.clone()),
+        launch_template: overrides.launch_template.or_else(|| defaults.launch_template.clone()),
+        instance_types,
+        capacity_types: if overrides.capacity_types.is_empty() {
+            defaults.capacity_types.clone()
         } else {
-            own.capacity_types
+            overrides.capacity_types
         },
-        subnets: or(own.subnets, &general.subnets),
-        user_data: own.user_data.or_else(|| general.user_data.clone()),
+        subnets: if overrides.subnets.is_empty() { defaults.subnets.clone() } else { overrides.subnets },
+        user_data: overrides.user_data.or_else(|| defaults.user_data.clone()),
         environment: Environment(
-            general.environment.0.clone().into_iter().chain(own.environment.0).collect(),
+            defaults.environment.0.clone().into_iter().chain(overrides.environment.0).collect(),
         ),
         parameters: Some(Value::Object(parameters)),
     };
+
     if auto_scaling_group.is_none() && launch.image.is_none() && launch.launch_template.is_none() {
         return Err(invalid("`image` or `launch_template` is required".to_owned()));
     }
-    match taken {
-        Some((name, instead)) => Err(invalid(format!("`parameters` cannot have `{name}`{instead}"))),
+    match reserved {
+        Some((name, hint)) => Err(invalid(format!("`parameters` cannot have `{name}`{hint}"))),
         None => Ok(AwsTemplate { auto_scaling_group, allow_unprotected, launch }),
     }
 }
 
-/// A preferred capacity type is tried with all instance types, and those in all subnets, before the next one.
-fn offers(template: &AwsLaunch) -> Vec<Offer> {
-    let all = |names: &[String]| -> Vec<Option<String>> {
+/// All combinations that `template` allows, ordered by capacity type, then by instance type, then by subnet.
+fn options(template: &AwsLaunch) -> Vec<LaunchOption> {
+    // An empty list yields one choice, which leaves the decision to the launch template.
+    let choices = |names: &[String]| -> Vec<Option<String>> {
         if names.is_empty() { vec![None] } else { names.iter().cloned().map(Some).collect() }
     };
     let capacity_types = match &*template.capacity_types {
         [] => &[CapacityType::OnDemand][..],
-        some => some,
+        configured => configured,
     };
-    let (instance_types, subnets) = (all(&template.instance_types), all(&template.subnets));
-    let mut offers = Vec::new();
+    let instance_types = choices(&template.instance_types);
+    let subnets = choices(&template.subnets);
+
+    let mut options = Vec::new();
     for capacity_type in capacity_types.iter().copied() {
         for instance_type in &instance_types {
-            let in_subnet = |subnet: &Option<String>| Offer {
-                capacity_type,
-                instance_type: instance_type.clone(),
-                subnet: subnet.clone(),
-            };
-            offers.extend(subnets.iter().map(in_subnet));
+            for subnet in &subnets {
+                options.push(LaunchOption {
+                    capacity_type,
+                    instance_type: instance_type.clone(),
+                    subnet: subnet.clone(),
+                });
+            }
         }
     }
-    offers
+    options
 }
 
-fn launch_template(name: &str) -> [(String, String); 2] {
+/// Converts the setting `launch_template`, such as `workers:3` or `lt-0abc`, to `RunInstances` parameters.
+fn launch_template_parameters(name: &str) -> [(String, String); 2] {
     let (name, version) = name.split_once(':').unwrap_or((name, "$Default"));
     let key = if name.starts_with("lt-") { "LaunchTemplateId" } else { "LaunchTemplateName" };
     [(key, name), ("Version", version)]
         .map(|(key, value)| (format!("LaunchTemplate.{key}"), value.to_owned()))
 }
 
-/// Lists are numbered from 1, and the parts of a name are separated by dots.
+/// Encodes a JSON value as query parameters. For example, `{"B": ["x"]}` under the name `A` becomes `A.B.1=x`.
 fn flatten(name: &str, value: &Value, parameters: &mut Parameters) {
     match value {
         Value::Null => {}
         Value::Object(fields) => {
-            fields.iter().for_each(|(field, value)| flatten(&format!("{name}.{field}"), value, parameters));
+            for (field, value) in fields {
+                flatten(&format!("{name}.{field}"), value, parameters);
+            }
         }
         Value::Array(items) => {
-            (1..).zip(items).for_each(|(n, item)| flatten(&format!("{name}.{n}"), item, parameters));
+            for (n, item) in (1..).zip(items) {
+                flatten(&format!("{name}.{n}"), item, parameters);
+            }
         }
-        Value::String(text) => drop(parameters.insert(name.to_owned(), text.clone())),
-        other => drop(parameters.insert(name.to_owned(), other.to_string())),
+        Value::String(text) => {
+            parameters.insert(name.to_owned(), text.clone());
+        }
+        other => {
+            parameters.insert(name.to_owned(), other.to_string());
+        }
     }
 }
 
-/// `at` is where AWS expects the list.
-pub(crate) fn tag(at: &str, tags: &BTreeMap<String, String>, parameters: &mut Parameters) {
+/// Adds `tags` to `parameters` as `Tag.N.Key` and `Tag.N.Value`, each name preceded by `prefix`.
+pub(crate) fn add_tags(prefix: &str, tags: &BTreeMap<String, String>, parameters: &mut Parameters) {
     for (n, (key, value)) in (1..).zip(tags) {
-        parameters.insert(format!("{at}Tag.{n}.Key"), key.clone());
-        parameters.insert(format!("{at}Tag.{n}.Value"), value.clone());
+        parameters.insert(format!("{prefix}Tag.{n}.Key"), key.clone());
+        parameters.insert(format!("{prefix}Tag.{n}.Value"), value.clone());
     }
 }
 
+/// The environment variables for the machine's startup script.
 fn environment(template: &AwsLaunch, spec: &LaunchSpec, token: &LaunchToken) -> BTreeMap<String, String> {
     let mut environment = template.environment.variables();
     environment.extend(variables::for_installation(&"".into(), spec, token));
-    // The id is known only once the instance exists.
+    // The id is not known before the launch. The user data looks it up on the instance.
     environment.remove("RAY_CLOUD_INSTANCE_ID");
     environment
 }
@@ -320,7 +372,7 @@ mod tests {
             "parameters": {"SecurityGroupId": ["sg-1", "sg-2"], "BlockDeviceMapping": [{"DeviceName": "/dev/xvda", "Ebs": {"VolumeSize": 100}}]},
         }));
         let launch = launch.expect("it is valid");
-        let parameters = request(&[&launch], &launch.offers[0], &Parameters::new());
+        let parameters = request(&[&launch], &launch.options[0], &Parameters::new());
         let text: String = parameters.iter().map(|(name, value)| format!("{name}={value}\n")).collect();
         expect![[r#"
             BlockDeviceMapping.1.DeviceName=/dev/xvda
@@ -374,7 +426,7 @@ mod tests {
         .assert_eq(&text);
     }
 
-    /// Each machine finds what is its own by its number.
+    /// Each instance selects its own tag values and variables by its launch index.
     #[test]
     fn launches_that_come_together_are_one_request() {
         let template = json!({"image": "ami-1", "user_data": "#!/bin/sh\nwork\n"});
@@ -384,16 +436,17 @@ mod tests {
             Launch::new("here", &AwsLaunch::default(), &spec, &token).expect("it is valid")
         };
         let (one, two) = (launch("i-0123abcd-1"), launch("i-0123abcd-2"));
-        assert!(one.kind() == two.kind() && one.most() == 17, "{}", one.most());
-        let parameters = request(&[&one, &two], &one.offers[0], &Parameters::new());
+        assert!(one.batch_key() == two.batch_key() && one.max_batch_size() == 17, "{}", one.max_batch_size());
+        let parameters = request(&[&one, &two], &one.options[0], &Parameters::new());
         let tags = (1..=7).map(|n| {
             ["Key", "Value"].map(|part| &*parameters[&format!("TagSpecification.1.Tag.{n}.{part}")])
         });
-        let tags: Vec<_> = tags.filter(|[key, _]| OWN_TAGS.contains(key)).map(|[_, value]| value).collect();
+        let tags: Vec<_> =
+            tags.filter(|[key, _]| PER_INSTANCE_TAGS.contains(key)).map(|[_, value]| value).collect();
         assert_eq!(tags, ["1", "i-0123abcd-1 i-0123abcd-2", "i-0123abcd-1.1 i-0123abcd-2.1"]);
         let script = reqsign_core::hash::base64_decode(&parameters["UserData"]).expect("base64");
         let script = String::from_utf8(script).expect("a text");
-        let own: Vec<_> = script.lines().skip_while(|line| !line.starts_with("case")).collect();
+        let case_lines: Vec<_> = script.lines().skip_while(|line| !line.starts_with("case")).collect();
         expect![[r#"
             case $(cloud-init query ds.meta_data.ami-launch-index) in
             0) export OSTLER_INSTANCE_ID='i-0123abcd-1' OSTLER_LAUNCH_TOKEN='i-0123abcd-1.1' ;;
@@ -401,16 +454,16 @@ mod tests {
             esac
             export RAY_CLOUD_INSTANCE_ID="aws:///$(cloud-init query v1.availability_zone)/$(cloud-init query v1.instance_id)"
             work"#]]
-        .assert_eq(&own.join("\n"));
+        .assert_eq(&case_lines.join("\n"));
     }
 
     #[test]
-    fn offers_are_in_order_of_preference() {
+    fn options_are_in_order_of_preference() {
         let all = launch(json!({
             "image": "ami-1", "instance_types": ["m7i.large", "m6i.large"], "capacity_types": ["spot", "on-demand"],
             "subnets": ["subnet-a", "subnet-b"],
         }));
-        let all: Vec<_> = all.expect("it is valid").offers.iter().map(Offer::to_string).collect();
+        let all: Vec<_> = all.expect("it is valid").options.iter().map(LaunchOption::to_string).collect();
         expect![[r#"
             spot m7i.large in subnet-a
             spot m7i.large in subnet-b
@@ -423,14 +476,14 @@ mod tests {
         .assert_eq(&all.join("\n"));
     }
 
-    /// What the pool says comes before what the provider says.
+    /// The pool's settings take precedence over the provider's.
     #[test]
     fn the_instance_type_of_a_pool_counts() {
         let general = AwsLaunch { instance_types: vec!["m5.large".into()], ..AwsLaunch::default() };
         let types = |of_pool: &str, template| {
             let spec = LaunchSpec { instance_type: of_pool.into(), ..spec(template) };
             let launch = Launch::new("here", &general, &spec, &"i.1".into()).expect("it is valid");
-            launch.offers[0].instance_type.clone().unwrap_or_default()
+            launch.options[0].instance_type.clone().unwrap_or_default()
         };
         assert_eq!(types("", json!({"image": "ami-1"})), "m5.large");
         assert_eq!(types("r5.large", json!({"image": "ami-1"})), "r5.large");

@@ -1,24 +1,29 @@
-//! Where a launch names its subnet. If it has network interfaces, AWS accepts subnet and security groups only inside of them.
+//! Puts the subnet into a `RunInstances` request.
+//!
+//! If a request or its launch template has network interfaces, EC2 accepts the subnet and the security groups only
+//! inside those interfaces.
 
 use crate::api::{Api, Parameters};
-use crate::map::{Page, Set};
+use crate::instances::{Page, Set};
 use ostler_model::FailureClass;
 use ostler_provider::ProviderError;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-const INTERFACE: &str = "NetworkInterface.";
+/// The prefix of the parameters that describe network interfaces.
+const INTERFACE_PREFIX: &str = "NetworkInterface.";
 
+/// An item of `DescribeLaunchTemplateVersions`.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Version {
-    launch_template_data: Data,
+struct TemplateVersion {
+    launch_template_data: TemplateData,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Data {
+struct TemplateData {
     #[serde(default)]
     network_interface_set: Set<Interface>,
 }
@@ -27,64 +32,75 @@ struct Data {
 #[serde(rename_all = "camelCase")]
 struct Interface {
     #[serde(default)]
-    group_set: Groups,
+    group_set: SecurityGroups,
     #[serde(flatten)]
     settings: BTreeMap<String, Value>,
 }
 
 #[derive(Default, Deserialize)]
-struct Groups {
+struct SecurityGroups {
     #[serde(default, rename = "groupId", alias = "item")]
     ids: Vec<String>,
 }
 
 impl Interface {
-    fn write(&self, at: &str, parameters: &mut Parameters) {
-        let groups = (1..).zip(&self.group_set.ids);
-        parameters.extend(groups.map(|(n, id)| (format!("{at}.SecurityGroupId.{n}"), id.clone())));
-        // Lists name particular addresses, which belong to one subnet and one instance.
-        let settings = self.settings.iter().filter(|(name, _)| *name != "subnetId" && !name.ends_with("Set"));
-        settings.for_each(|(name, value)| write(at, name, value, parameters));
+    /// Adds the interface's settings, except its subnet, to `parameters` under `prefix`, such as `NetworkInterface.1`.
+    fn write(&self, prefix: &str, parameters: &mut Parameters) {
+        for (n, id) in (1..).zip(&self.group_set.ids) {
+            parameters.insert(format!("{prefix}.SecurityGroupId.{n}"), id.clone());
+        }
+        for (name, value) in &self.settings {
+            // Skip the lists too: they hold specific addresses, which belong to one subnet and one instance.
+            if name != "subnetId" && !name.ends_with("Set") {
+                write_element(prefix, name, value, parameters);
+            }
+        }
     }
 }
 
-/// A parameter has the name of the answer's element, with a capital first letter.
-fn write(at: &str, name: &str, element: &Value, parameters: &mut Parameters) {
+/// Converts an XML element of a response to request parameters. For example, `deviceIndex` becomes `DeviceIndex`.
+fn write_element(prefix: &str, name: &str, element: &Value, parameters: &mut Parameters) {
     let (first, rest) = name.split_at_checked(1).unwrap_or_default();
-    let at = format!("{at}.{}{rest}", first.to_uppercase());
-    match element.as_str().or_else(|| element["$text"].as_str()) {
-        Some(text) => drop(parameters.insert(at, text.to_owned())),
-        None => element
-            .as_object()
-            .into_iter()
-            .flatten()
-            .for_each(|(name, inner)| write(&at, name, inner, parameters)),
+    let key = format!("{prefix}.{}{rest}", first.to_uppercase());
+    if let Some(text) = element.as_str().or_else(|| element["$text"].as_str()) {
+        parameters.insert(key, text.to_owned());
+    } else if let Some(children) = element.as_object() {
+        for (name, child) in children {
+            write_element(&key, name, child, parameters);
+        }
     }
 }
 
-/// Adds the subnet to the parameters of `RunInstances`.
-pub(crate) fn place(parameters: &mut Parameters, subnet: Option<&str>) {
-    let number = |name: &String| Some(name.strip_prefix(INTERFACE)?.split_once('.')?.0.to_owned());
-    let interfaces: BTreeSet<String> = parameters.keys().filter_map(number).collect();
+/// Adds `subnet` to the parameters of `RunInstances`. If they have network interfaces, also moves the security groups
+/// into the interfaces. An interface keeps a subnet or security groups of its own.
+pub(crate) fn set_subnet(parameters: &mut Parameters, subnet: Option<&str>) {
+    let interface_number =
+        |name: &String| Some(name.strip_prefix(INTERFACE_PREFIX)?.split_once('.')?.0.to_owned());
+    let interfaces: BTreeSet<String> = parameters.keys().filter_map(interface_number).collect();
     if interfaces.is_empty() {
-        parameters.extend(subnet.map(|subnet| ("SubnetId".to_owned(), subnet.to_owned())));
+        if let Some(subnet) = subnet {
+            parameters.insert("SubnetId".to_owned(), subnet.to_owned());
+        }
         return;
     }
+
     let groups: Vec<_> = parameters.extract_if(.., |name, _| name.starts_with("SecurityGroupId.")).collect();
-    for at in interfaces.iter().map(|n| format!("{INTERFACE}{n}.")) {
-        let has_groups = parameters.keys().any(|name| name.starts_with(&format!("{at}SecurityGroupId.")));
+    for prefix in interfaces.iter().map(|n| format!("{INTERFACE_PREFIX}{n}.")) {
+        let has_groups = parameters.keys().any(|name| name.starts_with(&format!("{prefix}SecurityGroupId.")));
         if !has_groups {
-            parameters.extend(groups.iter().map(|(name, id)| (format!("{at}{name}"), id.clone())));
+            parameters.extend(groups.iter().map(|(name, id)| (format!("{prefix}{name}"), id.clone())));
         }
         if let Some(subnet) = subnet {
-            parameters.entry(format!("{at}SubnetId")).or_insert_with(|| subnet.to_owned());
+            parameters.entry(format!("{prefix}SubnetId")).or_insert_with(|| subnet.to_owned());
         }
     }
 }
 
-/// The network interfaces of the launch template that `parameters` name, without their subnets. A launch that has interfaces replaces
-/// those of its template, so it must repeat all of their settings.
-pub(crate) async fn of_launch_template(
+/// Fetches the network interfaces of the launch template that `parameters` name, without their subnets. Interfaces in a
+/// request replace those of the template, so the request must repeat all of their settings.
+///
+/// The result is empty if there is no launch template, or if `parameters` already have interfaces.
+pub(crate) async fn launch_template_interfaces(
     ec2: &Api,
     parameters: &Parameters,
 ) -> Result<Parameters, ProviderError> {
@@ -92,25 +108,26 @@ pub(crate) async fn of_launch_template(
         "Version" => Some("LaunchTemplateVersion.1".to_owned()),
         name => Some(name.to_owned()),
     };
-    let question: Parameters =
+    let request: Parameters =
         parameters.iter().filter_map(|(name, value)| Some((key(name)?, value.clone()))).collect();
     let mut interfaces = Parameters::new();
-    if question.is_empty() || parameters.keys().any(|name| name.starts_with(INTERFACE)) {
+    if request.is_empty() || parameters.keys().any(|name| name.starts_with(INTERFACE_PREFIX)) {
         return Ok(interfaces);
     }
-    match ec2.call::<Page<Version>>("DescribeLaunchTemplateVersions", &question).await? {
+    match ec2.call::<Page<TemplateVersion>>("DescribeLaunchTemplateVersions", &request).await? {
         Ok(page) => {
             let versions = page.items.item.into_iter().take(1);
-            for (n, interface) in
-                (1..).zip(versions.flat_map(|one| one.launch_template_data.network_interface_set.item))
+            for (n, interface) in (1..)
+                .zip(versions.flat_map(|version| version.launch_template_data.network_interface_set.item))
             {
-                interface.write(&format!("{INTERFACE}{n}"), &mut interfaces);
+                interface.write(&format!("{INTERFACE_PREFIX}{n}"), &mut interfaces);
             }
             Ok(interfaces)
         }
-        // Templates without interfaces work without this permission. For others, the refusal of the launch names it.
-        Err(refusal) if refusal.class() == FailureClass::Denied => Ok(interfaces),
-        Err(refusal) => Err(refusal.error()),
+        // A template without interfaces works without this permission. For any other, the launch's error message names
+        // it.
+        Err(api_error) if api_error.class() == FailureClass::Denied => Ok(interfaces),
+        Err(api_error) => Err(api_error.to_provider_error()),
     }
 }
 
@@ -130,7 +147,7 @@ mod tests {
         let mut parameters = Parameters::from([("SecurityGroupId.1".into(), "sg-3".into())]);
         parameters.insert("NetworkInterface.2.DeviceIndex".into(), "1".into());
         interface.write("NetworkInterface.1", &mut parameters);
-        place(&mut parameters, Some("subnet-a"));
+        set_subnet(&mut parameters, Some("subnet-a"));
         expect![[r#"
             NetworkInterface.1.AssociatePublicIpAddress=true
             NetworkInterface.1.DeviceIndex=0

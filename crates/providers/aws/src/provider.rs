@@ -1,15 +1,18 @@
-//! The provider contract on top of EC2.
+//! Implements the [`Provider`] trait for EC2.
+//!
+//! A pool either names an Auto Scaling group, which [`Groups`] scales, or gets standalone instances from
+//! `RunInstances`. Concurrent launches and terminations of standalone instances are batched.
 
-use crate::api::{AUTO_SCALING, Api, EC2, Location, THROTTLED, TIMEOUT};
+use crate::api::{AUTO_SCALING, Api, EC2, Location, THROTTLE_RETRY_WINDOW, TIMEOUT};
 use crate::batch::Batch;
 use crate::check;
+use crate::credentials::Sources;
 use crate::events::Events;
 use crate::group::Groups;
+use crate::instance_types;
+use crate::instances::{self, Instance, OwnershipContext, Reservation};
 use crate::launch::{self, Launch};
-use crate::login::Sources;
-use crate::map::{self, Instance, Ours, Reservation};
-use crate::market;
-use crate::runs::Runs;
+use crate::run_instances::Launcher;
 use crate::strays;
 use async_trait::async_trait;
 use ostler_catalogue::Identity;
@@ -29,169 +32,185 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// For this long, a launch goes on to the next instance that would do.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(35);
-/// Instances that one call terminates.
-const ENDS_MAX: usize = 100;
-/// Instances and launches that are remembered.
-const KNOWN_MAX: usize = 100_000;
+/// How long a launch keeps trying alternative instances, and how long a call waits for an Auto Scaling group.
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(35);
+/// The most instances in one `TerminateInstances` call.
+const TERMINATION_BATCH_MAX: usize = 100;
+/// A collection in [`Cache`] is cleared when it has more entries than this.
+const CACHE_ENTRIES_MAX: usize = 100_000;
 
-/// Machines that are EC2 instances.
+/// The provider whose machines are EC2 instances.
 pub struct AwsProvider {
     config: AwsConfig,
     ec2: Arc<Api>,
     groups: Groups,
-    /// Auto Scaling groups, and for which pool each of them is.
-    pools: Mutex<BTreeMap<String, (WorkloadId, OfferingId)>>,
-    /// By kind.
-    launches: Mutex<BTreeMap<String, Arc<Launches>>>,
-    ends: Batch<String, Result<(), ProviderError>>,
-    runs: Runs,
+    /// The workload and offering of each configured Auto Scaling group, by the group's name.
+    group_pools: Mutex<BTreeMap<String, (WorkloadId, OfferingId)>>,
+    /// Pending launches, by [`Launch::batch_key`].
+    launch_batches: Mutex<BTreeMap<String, Arc<LaunchBatch>>>,
+    /// Pending terminations. Each request is an EC2 instance id.
+    terminations: Batch<String, Result<(), ProviderError>>,
+    launcher: Launcher,
     events: Events,
-    /// Why the price of a pool is not known.
-    unpriced: Mutex<BTreeMap<(WorkloadId, OfferingId), ProviderError>>,
-    /// What the machines of each pool were at the last listing.
+    /// The error of each offering whose last price lookup failed. Listings report them as warnings.
+    price_errors: Mutex<BTreeMap<(WorkloadId, OfferingId), ProviderError>>,
+    /// The instance type, capacity type and zone of each offering's machines at the last listing, for pricing.
     running: Mutex<BTreeMap<(WorkloadId, OfferingId), Vec<Identity>>>,
-    known: Mutex<Known>,
+    cache: Mutex<Cache>,
 }
 
 impl fmt::Debug for AwsProvider {
-    /// Without the user data and the parameters, which may hold secrets.
+    /// Omits the user data and the launch parameters, which may hold secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let AwsConfig { site, region, .. } = &self.config;
         f.debug_struct("AwsProvider").field("site", site).field("region", region).finish_non_exhaustive()
     }
 }
 
-type Launches = Batch<Launch, Result<CloudId, ProviderError>>;
+type LaunchBatch = Batch<Launch, Result<CloudId, ProviderError>>;
 
-/// What needs no look.
+/// Facts about instances that save a `DescribeInstances` call.
 #[derive(Debug, Default)]
-struct Known {
-    /// Instances with our tags that are in no Auto Scaling group.
-    alone: BTreeSet<String>,
+struct Cache {
+    /// The EC2 ids of this site's instances that are in no Auto Scaling group.
+    standalone: BTreeSet<String>,
+    /// The results of successful launches.
     launched: BTreeMap<LaunchToken, CloudId>,
 }
 
 impl AwsProvider {
-    /// Nothing is requested yet.
+    /// Creates the provider without making any API call.
     ///
     /// # Errors
     /// `OSTLER-P823` if the system's certificates cannot be read.
     pub fn open(config: AwsConfig, access: Access) -> Result<Self, ProviderError> {
         let sources = Sources::new(config.profile.as_deref());
-        let api = |service| Api::new(service, Location::of(&config), &sources, access);
+        let api = |service| Api::new(service, Location::from_config(&config), &sources, access);
         let ec2 = Arc::new(api(EC2)?);
         Ok(Self {
-            runs: Runs::new(ec2.clone()),
+            launcher: Launcher::new(ec2.clone()),
             events: Events::new(ec2.clone()),
             groups: Groups::new(ec2.clone(), api(AUTO_SCALING)?, api(crate::api::EKS)?, &config.site),
             ec2,
             config,
-            pools: Mutex::default(),
-            launches: Mutex::default(),
-            ends: Batch::default(),
-            unpriced: Mutex::default(),
+            group_pools: Mutex::default(),
+            launch_batches: Mutex::default(),
+            terminations: Batch::default(),
+            price_errors: Mutex::default(),
             running: Mutex::default(),
-            known: Mutex::default(),
+            cache: Mutex::default(),
         })
     }
 
-    /// The instances of this site, and the members of these groups, that have not ended.
-    async fn alive(&self, groups: &[&str]) -> Result<Vec<Instance>, ProviderError> {
-        let alive = ["pending", "running", "stopping", "stopped", "shutting-down"];
-        let mut instances = self.instances(("instance-state-name", &alive)).await?;
+    /// The instances of this site that are not terminated, plus the other instances of the Auto Scaling `groups`.
+    async fn list_instances(&self, groups: &[&str]) -> Result<Vec<Instance>, ProviderError> {
+        let live_states = ["pending", "running", "stopping", "stopped", "shutting-down"];
+        let mut instances = self.describe_instances(("instance-state-name", &live_states)).await?;
         if !groups.is_empty() {
             let members = self.groups.members(groups).await?;
-            instances.extend(members.into_iter().filter(|one| !one.is_of(&self.config.site)));
+            instances
+                .extend(members.into_iter().filter(|instance| !instance.belongs_to_site(&self.config.site)));
         }
         Ok(instances)
     }
 
-    /// Instances of this site that one more filter accepts, those that have ended recently, too.
-    async fn instances(&self, filter: (&str, &[&str])) -> Result<Vec<Instance>, ProviderError> {
+    /// The instances of this site that match `filter`. EC2 also returns recently terminated ones.
+    async fn describe_instances(&self, filter: (&str, &[&str])) -> Result<Vec<Instance>, ProviderError> {
         let site = format!("tag:{}", tags::SITE);
         let filters = [(site.as_str(), &[self.config.site.as_str()][..]), filter];
-        let reservations: Vec<Reservation> = self.ec2.all("DescribeInstances", &filters).await?;
-        let instances: Vec<_> = reservations.into_iter().flat_map(|all| all.instances.item).collect();
-        let mut known = self.known.lock();
-        if known.alone.len() > KNOWN_MAX {
-            known.alone.clear();
+        let reservations: Vec<Reservation> = self.ec2.describe("DescribeInstances", &filters).await?;
+        let instances: Vec<_> =
+            reservations.into_iter().flat_map(|reservation| reservation.instances.item).collect();
+
+        let mut cache = self.cache.lock();
+        if cache.standalone.len() > CACHE_ENTRIES_MAX {
+            cache.standalone.clear();
         }
-        let alone = instances.iter().filter(|instance| instance.group().is_none());
-        known.alone.extend(alone.map(|instance| instance.instance_id.clone()));
+        let standalone = instances.iter().filter(|instance| instance.group().is_none());
+        cache.standalone.extend(standalone.map(|instance| instance.instance_id.clone()));
         Ok(instances)
     }
 
-    /// The instances that were launched for these tokens, even if they have ended.
-    async fn launched(&self, launches: &[Launch]) -> Result<BTreeMap<LaunchToken, CloudId>, ProviderError> {
-        // The tag of instances that were launched together lists all of their tokens.
+    /// Finds the instances that already exist for the tokens of `launches`, including terminated ones.
+    async fn find_launched(
+        &self,
+        launches: &[Launch],
+    ) -> Result<BTreeMap<LaunchToken, CloudId>, ProviderError> {
+        // Instances that were launched in one call share a tag that lists all of their tokens, so match a substring.
         let patterns: Vec<String> = launches.iter().map(|launch| format!("*{}*", launch.token)).collect();
         let patterns: Vec<&str> = patterns.iter().map(String::as_str).collect();
-        let mut found = self.instances((&format!("tag:{}", tags::TOKEN), &patterns)).await?;
-        // If there are several for a token, one that exists counts.
+        let mut found = self.describe_instances((&format!("tag:{}", tags::TOKEN), &patterns)).await?;
+
+        // If a token has several instances, prefer one that is not terminated: the last entry wins in the map.
         found.sort_by_key(|instance| instance.phase().is_some());
         Ok(found.iter().filter_map(|instance| Some((instance.token()?, instance.id()))).collect())
     }
 
-    /// Launches of one kind, and what came of each.
-    async fn run_all(&self, launches: Vec<Launch>) -> Vec<Result<CloudId, ProviderError>> {
-        let mut made = match self.launched(&launches).await {
+    /// Carries out launches that have the same batch key, and returns their results in order.
+    async fn launch_batch(&self, launches: Vec<Launch>) -> Vec<Result<CloudId, ProviderError>> {
+        // A retried launch may already have its instance.
+        let mut launched = match self.find_launched(&launches).await {
             Ok(found) => found,
             Err(error) => return vec![Err(error); launches.len()],
         };
-        let outcome = self.runs.run(&launches, &mut made).await;
-        let new = made.values().filter_map(map::instance_id);
-        self.known.lock().alone.extend(new.clone().map(str::to_owned));
-        self.events.watch(new);
-        let answer = |launch: &Launch| match (made.get(&launch.token), &outcome) {
+        let outcome = self.launcher.run(&launches, &mut launched).await;
+
+        let instance_ids = launched.values().filter_map(instances::instance_id);
+        self.cache.lock().standalone.extend(instance_ids.clone().map(str::to_owned));
+        self.events.watch(instance_ids);
+
+        let result_for = |launch: &Launch| match (launched.get(&launch.token), &outcome) {
             (Some(id), _) => Ok(id.clone()),
             (None, Err(error)) => Err(error.clone()),
             (None, Ok(())) => Err(no_instance()),
         };
-        launches.iter().map(answer).collect()
+        launches.iter().map(result_for).collect()
     }
 
-    /// Terminates instances, and says what came of each.
-    async fn end_all(&self, ids: Vec<String>) -> Vec<Result<(), ProviderError>> {
-        let ended = self.end(&ids).await;
-        if ended.is_ok() || ids.len() == 1 {
-            return vec![ended; ids.len()];
+    /// Terminates standalone instances, and returns their results in order.
+    async fn terminate_batch(&self, ids: Vec<String>) -> Vec<Result<(), ProviderError>> {
+        let result = self.terminate_instances(&ids).await;
+        if result.is_ok() || ids.len() == 1 {
+            return vec![result; ids.len()];
         }
-        // AWS terminates all of them or none, and one may be unknown by now.
-        let mut answers = Vec::new();
+
+        // One bad id, such as that of an instance that no longer exists, fails the whole call. Retry one by one.
+        let mut results = Vec::new();
         for id in ids {
-            answers.push(self.end(&[id]).await);
+            results.push(self.terminate_instances(&[id]).await);
         }
-        answers
+        results
     }
 
-    async fn end(&self, ids: &[String]) -> Result<(), ProviderError> {
+    /// Calls `TerminateInstances`. With a single id, an unknown instance counts as terminated.
+    async fn terminate_instances(&self, ids: &[String]) -> Result<(), ProviderError> {
         let ids = (1..).zip(ids).map(|(n, id)| (format!("InstanceId.{n}"), id.clone())).collect();
         match self.ec2.call::<IgnoredAny>("TerminateInstances", &ids).await? {
-            Err(refusal) if refusal.code != "InvalidInstanceID.NotFound" || ids.len() > 1 => {
-                Err(refusal.error())
+            Err(api_error) if api_error.code != "InvalidInstanceID.NotFound" || ids.len() > 1 => {
+                Err(api_error.to_provider_error())
             }
             _ => Ok(()),
         }
     }
 
-    fn remember_types(&self, instances: &[Instance], listing: &Listing) {
+    /// Records which instance types each offering runs, so that [`offer`](Provider::offer) can report their mean price.
+    fn record_instance_types(&self, instances: &[Instance], listing: &Listing) {
         let identities: BTreeMap<CloudId, Identity> =
-            instances.iter().map(|one| (one.id(), one.identity())).collect();
+            instances.iter().map(|instance| (instance.id(), instance.identity())).collect();
         let mut running: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for machine in &listing.instances {
-            let identity = identities.get(&machine.id).filter(|identity| !identity.instance_type.is_empty());
-            running
-                .entry((machine.workload.clone(), machine.pool.clone()))
-                .or_default()
-                .extend(identity.cloned());
+            let types = running.entry((machine.workload.clone(), machine.pool.clone())).or_default();
+            if let Some(identity) = identities.get(&machine.id)
+                && !identity.instance_type.is_empty()
+            {
+                types.push(identity.clone());
+            }
         }
         *self.running.lock() = running;
     }
 
-    /// Checks a pool's template, and its Auto Scaling group.
-    async fn try_out(&self, pool: &ServedPool) -> Result<(), ProviderError> {
+    /// Validates a pool's template, and checks its Auto Scaling group if it has one.
+    async fn check_pool(&self, pool: &ServedPool) -> Result<(), ProviderError> {
         let token = LaunchToken::from("ostler-check");
         let launch = Launch::new(&self.config.site, &self.config.template, &pool.trial(), &token)?;
         if let Some(group) = &launch.group {
@@ -207,8 +226,8 @@ impl Provider for AwsProvider {
     fn capabilities(&self) -> Capabilities {
         Capabilities {
             joins_by_itself: true,
-            answers_within: Millis((PATIENCE + THROTTLED + TIMEOUT).as_millis() as u64),
-            // EC2's lists are eventually consistent.
+            answers_within: Millis((WAIT_TIMEOUT + THROTTLE_RETRY_WINDOW + TIMEOUT).as_millis() as u64),
+            // EC2's API is eventually consistent.
             appears_within: Millis::secs(30),
             gone_within: Millis::secs(600),
             shows_tags: true,
@@ -233,119 +252,139 @@ impl Provider for AwsProvider {
             self.groups.allow_unprotected(group, pool.template["allow_unprotected"] == true);
             groups.insert(group.to_owned(), (pool.workload.clone(), pool.pool.clone()));
         }
-        *self.pools.lock() = groups;
-        self.unpriced.lock().clear();
+        *self.group_pools.lock() = groups;
+        self.price_errors.lock().clear();
         Ok(())
     }
 
     async fn list(&self) -> Result<Listing, ProviderError> {
-        let groups = self.pools.lock().clone();
-        let instances = self.alive(&groups.keys().map(String::as_str).collect::<Vec<_>>()).await?;
+        let groups = self.group_pools.lock().clone();
+        let instances = self.list_instances(&groups.keys().map(String::as_str).collect::<Vec<_>>()).await?;
         let (notices, warnings) = self.events.update(&instances).await;
+
         let adopted = self.groups.adopted();
-        let ours = Ours { site: &self.config.site, groups: &groups, adopted: &adopted, now: now() };
-        let mut listing = map::listing(&ours, &instances, &notices);
-        strays::separate(&ours, &instances, &mut listing);
+        let context =
+            OwnershipContext { site: &self.config.site, groups: &groups, adopted: &adopted, now: now() };
+        let mut listing = instances::listing(&context, &instances, &notices);
+        strays::separate(&context, &instances, &mut listing);
+
         listing.warnings.extend(warnings);
-        let unpriced = |((_, pool), error): (&(_, OfferingId), &ProviderError)| {
-            format!("pool {pool}: cannot find out its price: {error}")
-        };
-        listing.warnings.extend(self.unpriced.lock().iter().map(unpriced));
-        self.groups.correct(&groups, &instances, &mut listing).await?;
-        self.remember_types(&instances, &listing);
+        for ((_, offering), error) in self.price_errors.lock().iter() {
+            listing.warnings.push(format!("pool {offering}: cannot find out its price: {error}"));
+        }
+
+        self.groups.reconcile_listing(&groups, &instances, &mut listing).await?;
+        self.record_instance_types(&instances, &listing);
         Ok(listing)
     }
 
     async fn peek(&self, pools: &[ServedPool]) -> Option<Vec<CloudInstance>> {
         self.configure(pools).ok()?;
-        let groups = self.pools.lock().clone();
-        let instances = self.alive(&groups.keys().map(String::as_str).collect::<Vec<_>>()).await.ok()?;
+        let groups = self.group_pools.lock().clone();
+        let instances =
+            self.list_instances(&groups.keys().map(String::as_str).collect::<Vec<_>>()).await.ok()?;
         let adopted = self.groups.adopted();
-        let ours = Ours { site: &self.config.site, groups: &groups, adopted: &adopted, now: now() };
-        let mut listing = map::listing(&ours, &instances, &BTreeMap::new());
-        strays::separate(&ours, &instances, &mut listing);
+        let context =
+            OwnershipContext { site: &self.config.site, groups: &groups, adopted: &adopted, now: now() };
+        let mut listing = instances::listing(&context, &instances, &BTreeMap::new());
+        strays::separate(&context, &instances, &mut listing);
         Some(listing.instances)
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
         let launch = Launch::new(&self.config.site, &self.config.template, spec, token)?;
-        if let Some(id) = self.known.lock().launched.get(token) {
+        if let Some(id) = self.cache.lock().launched.get(token) {
             return Ok(id.clone());
         }
+
         let id = match launch.group.clone() {
-            // An instance that has ended may have left its group.
-            Some(group) => match self.launched(std::slice::from_ref(&launch)).await?.remove(token) {
+            // Search by token first, because a terminated instance may no longer be a member of its group.
+            Some(group) => match self.find_launched(std::slice::from_ref(&launch)).await?.remove(token) {
                 Some(id) => id,
-                None => self.groups.launch(&group, launch, PATIENCE).await?,
+                None => self.groups.launch(&group, launch, WAIT_TIMEOUT).await?,
             },
             None => {
-                let most = launch.most();
+                let max_size = launch.max_batch_size();
                 let batch = {
-                    let mut launches = self.launches.lock();
-                    launches.retain(|_, batch| Arc::strong_count(batch) > 1);
-                    launches.entry(launch.kind()).or_default().clone()
+                    let mut batches = self.launch_batches.lock();
+                    // Drop the batches that no caller is using.
+                    batches.retain(|_, batch| Arc::strong_count(batch) > 1);
+                    batches.entry(launch.batch_key()).or_default().clone()
                 };
-                let made = batch.ask(launch, most, |launches| self.run_all(launches)).await;
-                made.unwrap_or_else(|| Err(interrupted()))?
+                let result = batch.submit(launch, max_size, |launches| self.launch_batch(launches)).await;
+                result.unwrap_or_else(|| Err(interrupted()))?
             }
         };
-        let mut known = self.known.lock();
-        if known.launched.len() > KNOWN_MAX {
-            known.launched.clear();
+
+        let mut cache = self.cache.lock();
+        if cache.launched.len() > CACHE_ENTRIES_MAX {
+            cache.launched.clear();
         }
-        known.launched.insert(token.clone(), id.clone());
+        cache.launched.insert(token.clone(), id.clone());
         Ok(id)
     }
 
     async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
-        let groups = self.pools.lock().clone();
+        let groups = self.group_pools.lock().clone();
         for (group, (workload, pool)) in groups {
             if workload == launch.workload && pool == launch.pool {
-                return self.groups.cancel(&group, &launch.token, PATIENCE).await;
+                return self.groups.cancel(&group, &launch.token, WAIT_TIMEOUT).await;
             }
         }
         Ok(())
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
-        let Some(instance) = map::instance_id(id) else { return Ok(()) };
-        self.events.forget(instance);
-        if !self.known.lock().alone.contains(instance) {
+        let Some(instance) = instances::instance_id(id) else { return Ok(()) };
+        self.events.unwatch(instance);
+
+        // Unless the instance is known to be a standalone one of this site, look up its owner and its group.
+        if !self.cache.lock().standalone.contains(instance) {
             let found: Vec<Reservation> =
-                self.ec2.all("DescribeInstances", &[("instance-id", &[instance])]).await?;
-            let found = found.into_iter().flat_map(|all| all.instances.item).next();
-            let Some(found) = found.filter(|one| !matches!(one.phase(), None | Some(CloudPhase::Stopping)))
+                self.ec2.describe("DescribeInstances", &[("instance-id", &[instance])]).await?;
+            let found = found.into_iter().flat_map(|reservation| reservation.instances.item).next();
+            let Some(found) =
+                found.filter(|instance| !matches!(instance.phase(), None | Some(CloudPhase::Stopping)))
             else {
                 return Ok(());
             };
+
+            // An instance without a launch token belongs to Ostler if it is in a configured group.
             let is_adopted = found.token().is_none()
-                && found.group().is_some_and(|group| self.pools.lock().contains_key(group));
-            if !found.is_of(&self.config.site) && !is_adopted {
+                && found.group().is_some_and(|group| self.group_pools.lock().contains_key(group));
+            if !found.belongs_to_site(&self.config.site) && !is_adopted {
                 return Ok(());
             }
-            // This may be a former group of the pool. If EC2 terminated the instance, the group would replace it.
+
+            // Go through the group even if the pool no longer names it, or the group would replace the instance.
             if let Some(group) = found.group() {
-                return self.groups.terminate(group, &found.id(), PATIENCE).await;
+                return self.groups.terminate(group, &found.id(), WAIT_TIMEOUT).await;
             }
         }
-        let ended = self.ends.ask(instance.to_owned(), ENDS_MAX, |ids| self.end_all(ids)).await;
-        ended.unwrap_or_else(|| Err(interrupted()))
+
+        let result = self
+            .terminations
+            .submit(instance.to_owned(), TERMINATION_BATCH_MAX, |ids| self.terminate_batch(ids))
+            .await;
+        result.unwrap_or_else(|| Err(interrupted()))
     }
 
     async fn check(&self, pools: &[ServedPool]) -> Vec<Problem> {
         if let Err(error) = self.list().await {
             return vec![Problem { pool: None, error }];
         }
-        let mut problems = Problem::of_pools(pools.iter().map(|pool| (pool, self.try_out(pool)))).await;
-        let mut errors = vec![self.events.check().await];
+        let mut failures = Problem::of_pools(pools.iter().map(|pool| (pool, self.check_pool(pool)))).await;
+
+        let mut results = vec![self.events.check().await];
+        // Only pools without an Auto Scaling group need the permission `ec2:TerminateInstances`.
         if pools.iter().any(|pool| pool.template.get("auto_scaling_group").is_none()) {
-            let instance = self.known.lock().alone.first().cloned();
-            errors.push(check::termination(&self.ec2, instance.as_deref()).await);
+            let instance = self.cache.lock().standalone.first().cloned();
+            results.push(check::can_terminate(&self.ec2, instance.as_deref()).await);
         }
-        problems.extend(
-            errors.into_iter().filter_map(|result| Some(Problem { pool: None, error: result.err()? })),
-        );
-        problems
+        for error in results.into_iter().filter_map(Result::err) {
+            failures.push(Problem { pool: None, error });
+        }
+        failures
     }
 
     async fn check_warnings(&self, pool: &ServedPool) -> Vec<String> {
@@ -358,30 +397,34 @@ impl Provider for AwsProvider {
     async fn dry_run(&self, spec: &LaunchSpec) -> Result<DryRun, ProviderError> {
         let token = LaunchToken::of(&spec.instance, spec.attempt);
         let launch = Launch::new(&self.config.site, &self.config.template, spec, &token)?;
-        let template = launch::template(&self.config.template, spec)?;
-        market::size(&self.ec2, &template.launch).await?;
-        market::cost(&self.ec2, &self.config, &template.launch, &[]).await?;
+        let template = launch::merge_templates(&self.config.template, spec)?;
+        instance_types::minimum_resources(&self.ec2, &template.launch).await?;
+        instance_types::hourly_price(&self.ec2, &self.config, &template.launch, &[]).await?;
         if launch.group.is_none() {
-            self.runs.dry_run(&launch).await?;
+            self.launcher.dry_run(&launch).await?;
         }
         Ok(DryRun::Passed)
     }
 
     async fn offer(&self, spec: &LaunchSpec) -> Result<ostler_provider::Offer, ProviderError> {
-        let template = launch::template(&self.config.template, spec)?;
-        let size = market::size(&self.ec2, &template.launch).await?;
-        // Work needs the size to get machines at all, so that does not depend on the price.
-        let pool = (spec.workload.clone(), spec.pool.clone());
-        let running = self.running.lock().get(&pool).cloned().unwrap_or_default();
-        let cost = market::cost(&self.ec2, &self.config, &template.launch, &running).await;
-        let mut unpriced = self.unpriced.lock();
-        unpriced.remove(&pool);
-        unpriced.extend(cost.clone().err().map(|error| (pool, error)));
+        let template = launch::merge_templates(&self.config.template, spec)?;
+        let size = instance_types::minimum_resources(&self.ec2, &template.launch).await?;
+
+        // Without the size, no machine can be launched for pending work. So a failed price lookup is only a warning.
+        let key = (spec.workload.clone(), spec.pool.clone());
+        let running = self.running.lock().get(&key).cloned().unwrap_or_default();
+        let cost = instance_types::hourly_price(&self.ec2, &self.config, &template.launch, &running).await;
+        let mut price_errors = self.price_errors.lock();
+        price_errors.remove(&key);
+        if let Err(error) = &cost {
+            price_errors.insert(key, error.clone());
+        }
         Ok(ostler_provider::Offer { price: cost.unwrap_or_default(), ..size })
     }
 
     fn details(&self, id: &CloudId) -> Option<String> {
-        let (region, instance) = (&self.config.region, map::instance_id(id)?);
+        let region = &self.config.region;
+        let instance = instances::instance_id(id)?;
         let command = format!(
             "aws ec2 get-console-output --latest --output text --region {region} --instance-id {instance}"
         );

@@ -1,6 +1,6 @@
-//! What it means that AWS refuses a call. Pure.
+//! Parses AWS's error responses, classifies them, and turns them into messages that tell the user what to do.
 
-use crate::launch::Offer;
+use crate::launch::LaunchOption;
 use http::StatusCode;
 use ostler_catalogue::{CAPACITY_TYPE, quota_scope};
 use ostler_config::CapacityType;
@@ -9,60 +9,65 @@ use ostler_model::{FailureClass, Labels, Scope};
 use ostler_provider::{LaunchSpec, ProviderError};
 use serde::Deserialize;
 
-/// Labels of pools that say in which zone its machines are.
-const ZONES: [&str; 2] = [ZONE, "ray.io/availability-zone"];
-/// Labels of pools that say how its machines are paid for.
-const CAPACITY_TYPES: [&str; 3] =
+/// Pool labels that name the zone of the pool's machines.
+const ZONE_LABELS: [&str; 2] = [ZONE, "ray.io/availability-zone"];
+/// Pool labels that name the capacity type (spot or on-demand) of the pool's machines.
+const CAPACITY_TYPE_LABELS: [&str; 3] =
     ["karpenter.sh/capacity-type", "eks.amazonaws.com/capacityType", "ray.io/market-type"];
-/// The account has never used spot instances, and Ostler may not create the role that they need.
+/// The error code for an account that has never used spot instances, if Ostler may not create their service-linked
+/// role.
 const NO_SPOT_ROLE: &str = "AuthFailure.ServiceLinkedRoleCreationNotPermitted";
-/// More refusals are not listed.
-const NAMED_MAX: usize = 4;
+/// The most failed launch options that one message lists.
+const LISTED_FAILURES_MAX: usize = 4;
 
-/// AWS's answer to a call that it did not carry out.
+/// An error response from AWS.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Refusal {
+pub(crate) struct ApiError {
     action: &'static str,
     status: StatusCode,
     pub(crate) code: String,
     message: String,
 }
 
-/// `<Response><Errors><Error>` of EC2, `<ErrorResponse><Error>` of others.
+/// The body of an error response: `<Response><Errors><Error>` for EC2, `<ErrorResponse><Error>` for other services.
 #[derive(Deserialize)]
-struct Answer {
+struct ErrorResponse {
     #[serde(rename = "Errors")]
     errors: Option<Errors>,
     #[serde(rename = "Error")]
-    error: Option<Reason>,
+    error: Option<ErrorDetail>,
 }
 
 #[derive(Deserialize)]
 struct Errors {
     #[serde(rename = "Error")]
-    error: Reason,
+    error: ErrorDetail,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Reason {
+struct ErrorDetail {
     code: String,
     #[serde(default)]
     message: String,
 }
 
-impl Refusal {
-    pub(crate) fn read(action: &'static str, status: StatusCode, text: &str) -> Self {
-        let answer = quick_xml::de::from_str::<Answer>(text).ok();
-        let reason = answer.and_then(|answer| answer.error.or(answer.errors.map(|errors| errors.error)));
-        // A proxy or a load balancer may have answered.
-        let reason = reason
-            .unwrap_or_else(|| Reason { code: status.to_string(), message: "no reason given".to_owned() });
-        Self { action, status, code: reason.code, message: one_line(&reason.message) }
+impl ApiError {
+    /// Parses the body of an error response to `action`.
+    pub(crate) fn parse(action: &'static str, status: StatusCode, text: &str) -> Self {
+        let response = quick_xml::de::from_str::<ErrorResponse>(text).ok();
+        let detail =
+            response.and_then(|response| response.error.or(response.errors.map(|errors| errors.error)));
+        // A response from a proxy or a load balancer has no AWS error code, so fall back to the HTTP status.
+        let detail = detail.unwrap_or_else(|| ErrorDetail {
+            code: status.to_string(),
+            message: "no reason given".to_owned(),
+        });
+        Self { action, status, code: detail.code, message: one_line(&detail.message) }
     }
 
-    /// AWS launched fewer instances than it was asked for.
-    pub(crate) fn too_few() -> Self {
+    /// The error to record when `RunInstances` succeeds with fewer instances than requested.
+    pub(crate) fn partial_capacity() -> Self {
         Self {
             action: "RunInstances",
             status: StatusCode::OK,
@@ -71,49 +76,42 @@ impl Refusal {
         }
     }
 
-    fn is(&self, codes: &[&str]) -> bool {
+    fn has_code(&self, codes: &[&str]) -> bool {
         codes.contains(&self.code.as_str())
     }
 
+    /// The failure class, which determines whether and when Ostler tries again.
     pub(crate) fn class(&self) -> FailureClass {
+        // The order matters: `RequestLimitExceeded` is not a quota, and capacity errors come with HTTP status 500.
         let code = self.code.as_str();
-        match () {
-            () if code.starts_with("Insufficient")
-                || self.is(&[
-                    "ReservationCapacityExceeded",
-                    "SpotMaxPriceTooLow",
-                    "UnfulfillableCapacity",
-                ]) =>
-            {
-                FailureClass::OutOfCapacity
-            }
-            () if self.is(&["RequestLimitExceeded", "Throttling", "ThrottlingException"]) => {
-                FailureClass::Throttled
-            }
-            () if code.ends_with("LimitExceeded") || self.is(&["MaxSpotInstanceCountExceeded"]) => {
-                FailureClass::Quota
-            }
-            () if self.lacks_permission()
-                || self.is(&["PendingVerification", "Blocked", NO_SPOT_ROLE])
-                || self.rejects_login() =>
-            {
-                FailureClass::Denied
-            }
-            () if self.status.is_server_error()
-                || self.is(&["ResourceContention", "ScalingActivityInProgress"]) =>
-            {
-                FailureClass::Transient
-            }
-            () => FailureClass::Permanent,
+        if code.starts_with("Insufficient")
+            || self.has_code(&["ReservationCapacityExceeded", "SpotMaxPriceTooLow", "UnfulfillableCapacity"])
+        {
+            FailureClass::OutOfCapacity
+        } else if self.has_code(&["RequestLimitExceeded", "Throttling", "ThrottlingException"]) {
+            FailureClass::Throttled
+        } else if code.ends_with("LimitExceeded") || self.has_code(&["MaxSpotInstanceCountExceeded"]) {
+            FailureClass::Quota
+        } else if self.is_permission_denied()
+            || self.has_code(&["PendingVerification", "Blocked", NO_SPOT_ROLE])
+            || self.is_authentication_failure()
+        {
+            FailureClass::Denied
+        } else if self.status.is_server_error()
+            || self.has_code(&["ResourceContention", "ScalingActivityInProgress"])
+        {
+            FailureClass::Transient
+        } else {
+            FailureClass::Permanent
         }
     }
 
-    pub(crate) fn lacks_permission(&self) -> bool {
-        self.is(&["AccessDenied", "UnauthorizedOperation"])
+    pub(crate) fn is_permission_denied(&self) -> bool {
+        self.has_code(&["AccessDenied", "UnauthorizedOperation"])
     }
 
-    fn rejects_login(&self) -> bool {
-        self.is(&[
+    fn is_authentication_failure(&self) -> bool {
+        self.has_code(&[
             "AuthFailure",
             "ExpiredToken",
             "IncompleteSignature",
@@ -124,99 +122,110 @@ impl Refusal {
         ])
     }
 
-    /// Is this only about the instance that was asked for, so that another one may be had?
-    pub(crate) fn allows_others(&self) -> bool {
-        // Not every zone has every type.
+    /// Whether the error is specific to the launch option that was tried, so that another option may succeed.
+    pub(crate) fn is_option_specific(&self) -> bool {
+        // `Unsupported` means that the zone does not offer the instance type.
         matches!(self.class(), FailureClass::OutOfCapacity | FailureClass::Quota)
-            || self.is(&["Unsupported", NO_SPOT_ROLE])
+            || self.has_code(&["Unsupported", NO_SPOT_ROLE])
     }
 
-    /// Would an offer be refused, too, since another one was?
-    pub(crate) fn covers(&self, refused: &Offer, other: &Offer) -> bool {
+    /// Whether this error for the option `failed` implies that `other` would fail too.
+    pub(crate) fn covers(&self, failed: &LaunchOption, other: &LaunchOption) -> bool {
         if self.code == NO_SPOT_ROLE {
             return other.capacity_type == CapacityType::Spot;
         }
-        let same =
-            (refused.capacity_type, &refused.instance_type) == (other.capacity_type, &other.instance_type);
-        same && (self.class() == FailureClass::Quota || refused.subnet == other.subnet)
+        // A quota applies to the whole region, but a lack of capacity only to one zone.
+        let is_same_type =
+            failed.capacity_type == other.capacity_type && failed.instance_type == other.instance_type;
+        is_same_type && (self.class() == FailureClass::Quota || failed.subnet == other.subnet)
     }
 
-    /// For any call.
-    pub(crate) fn error(&self) -> ProviderError {
-        let (action, code, message) = (self.action, &self.code, &self.message);
-        let text = match () {
-            () if self.lacks_permission() => {
-                let denied = message.split_once("to perform: ").map(|(_, rest)| rest);
-                let denied = denied.and_then(|rest| rest.split(" because ").next());
-                let denied = denied.map_or_else(|| (*action).to_owned(), str::to_owned);
-                format!(
-                    "AWS does not let Ostler use {denied}. Grant it the permissions in docs/providers/aws.md"
-                )
-            }
-            () if self.rejects_login() => format!("AWS does not accept the credentials: {message}"),
-            () if message.starts_with("Network interfaces and an instance-level subnet") => format!(
+    /// Converts the error for the caller of the provider, with advice if the cause is a common one.
+    pub(crate) fn to_provider_error(&self) -> ProviderError {
+        let Self { action, code, message, .. } = self;
+        let text = if self.is_permission_denied() {
+            // Extract the action and resource from "… is not authorized to perform: ACTION on resource: ARN because …".
+            let denied = message.split_once("to perform: ").map(|(_, rest)| rest);
+            let denied = denied.and_then(|rest| rest.split(" because ").next()).unwrap_or(action);
+            format!("AWS does not let Ostler use {denied}. Grant it the permissions in docs/providers/aws.md")
+        } else if self.is_authentication_failure() {
+            format!("AWS does not accept the credentials: {message}")
+        } else if message.starts_with("Network interfaces and an instance-level subnet") {
+            format!(
                 "{action}: {message}. Allow ec2:DescribeLaunchTemplateVersions, so that Ostler can put the subnet into the interfaces"
-            ),
-            () => format!("{action}: {message}"),
+            )
+        } else {
+            format!("{action}: {message}")
         };
         ProviderError::new(self.class(), "OSTLER-P822", format!("{text} ({code})"))
     }
 
-    /// What else this refusal covers, in the words of the pool: its labels say which of the others are like it.
-    fn scope(&self, offer: &Offer, spec: &LaunchSpec) -> Option<Scope> {
-        let of_pool = |keys: &[&str]| -> Labels {
-            let has =
-                |key: &&str| spec.labels.get_key_value(*key).map(|(key, value)| (key.clone(), value.clone()));
-            keys.iter().filter_map(has).collect()
+    /// The labels of the offerings that would fail for the same reason. `None` if the instance type is unknown, or if
+    /// the error is not about a quota and the pool has no zone label.
+    fn scope(&self, option: &LaunchOption, spec: &LaunchSpec) -> Option<Scope> {
+        let pool_labels = |keys: &[&str]| -> Labels {
+            let present = keys.iter().filter_map(|key| spec.labels.get_key_value(*key));
+            present.map(|(key, value)| (key.clone(), value.clone())).collect()
         };
-        let instance_type = offer.instance_type.as_deref()?;
-        let mut capacity_type = of_pool(&CAPACITY_TYPES);
-        let is_spot = offer.capacity_type == CapacityType::Spot;
-        // The offerings of a pool with `requirements` know their capacity type, although their nodes have no label for it.
-        let is_offering = spec.pool.presumed_pool() != spec.pool.as_str();
-        if capacity_type.is_empty() && (is_spot || is_offering || self.class() == FailureClass::Quota) {
+        let instance_type = option.instance_type.as_deref()?;
+
+        let mut capacity_type = pool_labels(&CAPACITY_TYPE_LABELS);
+        let is_spot = option.capacity_type == CapacityType::Spot;
+        // An offering of a pool with `requirements` has a capacity type, even if its nodes have no label for it.
+        let is_from_requirements = spec.pool.presumed_pool() != spec.pool.as_str();
+        if capacity_type.is_empty()
+            && (is_spot || is_from_requirements || self.class() == FailureClass::Quota)
+        {
             capacity_type.insert(CAPACITY_TYPE.into(), if is_spot { "spot" } else { "on-demand" }.into());
         }
         if self.class() == FailureClass::Quota {
             return Some(quota_scope(instance_type, &spec.resources, capacity_type));
         }
 
-        let mut labels = Some(of_pool(&ZONES)).filter(|zone| !zone.is_empty())?;
+        let mut labels = pool_labels(&ZONE_LABELS);
+        if labels.is_empty() {
+            return None;
+        }
         labels.insert(INSTANCE_TYPE.into(), instance_type.into());
         labels.extend(capacity_type);
         Some(Scope { labels, ..Scope::default() })
     }
 }
 
-/// No offer of a launch could be had.
-pub(crate) fn nothing_left(spec: &LaunchSpec, refused: &[(Offer, Refusal)]) -> ProviderError {
-    let describe = |(offer, refusal): &(Offer, Refusal)| format!("{offer}: {}", refusal.code);
-    // What may end by itself counts more.
-    let has = |class: &FailureClass| refused.iter().any(|(_, refusal)| refusal.class() == *class);
-    let class = [FailureClass::OutOfCapacity, FailureClass::Quota].into_iter().find(has);
+/// The error for a launch whose options have all failed or been skipped. `failures` has the options that were tried.
+pub(crate) fn all_options_failed(spec: &LaunchSpec, failures: &[(LaunchOption, ApiError)]) -> ProviderError {
+    let describe = |(option, api_error): &(LaunchOption, ApiError)| format!("{option}: {}", api_error.code);
+    // Report the class that is most likely to clear up without the user's help.
+    let occurred = |class: &FailureClass| failures.iter().any(|(_, api_error)| api_error.class() == *class);
+    let class = [FailureClass::OutOfCapacity, FailureClass::Quota].into_iter().find(occurred);
     let class = class.unwrap_or(FailureClass::Permanent);
+
     let error = |text| ProviderError::new(class, "OSTLER-P822", format!("pool {}: {text}", spec.pool));
-    match refused {
-        [(offer, refusal)] => {
-            let error = error(format!("{offer}: {} ({})", refusal.message, refusal.code));
-            refusal.scope(offer, spec).map_or(error.clone(), |scope| error.covering(scope))
+    match failures {
+        [(option, api_error)] => {
+            let error = error(format!("{option}: {} ({})", api_error.message, api_error.code));
+            match api_error.scope(option, spec) {
+                Some(scope) => error.covering(scope),
+                None => error,
+            }
         }
         _ => {
-            let named: Vec<_> = refused.iter().take(NAMED_MAX).map(describe).collect();
-            let more = if refused.len() > NAMED_MAX { ", …" } else { "" };
+            let listed: Vec<_> = failures.iter().take(LISTED_FAILURES_MAX).map(describe).collect();
+            let more = if failures.len() > LISTED_FAILURES_MAX { ", …" } else { "" };
             error(format!(
                 "AWS has no capacity for any instance that the pool allows ({}{more})",
-                named.join(", ")
+                listed.join(", ")
             ))
         }
     }
 }
 
+/// Shortens AWS's error message to one line without a final full stop.
 fn one_line(text: &str) -> String {
-    // An encoded explanation, which only administrators can read, may follow.
+    // Drop the encoded details of an authorization failure, which only administrators can decode.
     let text = text.split("Encoded authorization failure message").next().unwrap_or_default();
-    let plain = |c: char| if c.is_control() { ' ' } else { c };
-    text.trim().trim_end_matches('.').chars().take(400).map(plain).collect()
+    let control_to_space = |c: char| if c.is_control() { ' ' } else { c };
+    text.trim().trim_end_matches('.').chars().take(400).map(control_to_space).collect()
 }
 
 #[cfg(test)]
@@ -225,12 +234,12 @@ mod tests {
     use expect_test::expect;
     use ostler_provider::ServedPool;
 
-    fn refusal(status: u16, code: &str, message: &str) -> Refusal {
-        let answer = format!(
+    fn api_error(status: u16, code: &str, message: &str) -> ApiError {
+        let response = format!(
             "<?xml version=\"1.0\"?><Response><Errors><Error><Code>{code}</Code><Message>{message}</Message></Error></Errors>\
              <RequestID>x</RequestID></Response>"
         );
-        Refusal::read("RunInstances", StatusCode::from_u16(status).expect("a status"), &answer)
+        ApiError::parse("RunInstances", StatusCode::from_u16(status).expect("a status"), &response)
     }
 
     #[test]
@@ -251,9 +260,9 @@ mod tests {
             (500, "InternalError", Transient),
             (503, "Unavailable", Transient),
         ] {
-            assert_eq!(refusal(status, code, "").class(), class, "{code}");
+            assert_eq!(api_error(status, code, "").class(), class, "{code}");
         }
-        let of_proxy = Refusal::read("RunInstances", StatusCode::BAD_GATEWAY, "<html>Bad Gateway</html>");
+        let of_proxy = ApiError::parse("RunInstances", StatusCode::BAD_GATEWAY, "<html>Bad Gateway</html>");
         assert_eq!(of_proxy.class(), Transient);
     }
 
@@ -263,34 +272,34 @@ mod tests {
                       ec2:RunInstances on resource: arn:aws:ec2:eu-central-1:1:instance/* because no identity-based policy allows the \
                       ec2:RunInstances action. Encoded authorization failure message: AAAA";
         let text = [
-            refusal(403, "UnauthorizedOperation", denied),
-            refusal(401, "AuthFailure", "AWS was not able to validate the provided access credentials"),
-            refusal(400, "InvalidAMIID.NotFound", "The image id '[ami-1]' does not exist"),
+            api_error(403, "UnauthorizedOperation", denied),
+            api_error(401, "AuthFailure", "AWS was not able to validate the provided access credentials"),
+            api_error(400, "InvalidAMIID.NotFound", "The image id '[ami-1]' does not exist"),
         ];
-        let text: Vec<_> = text.iter().map(|refusal| refusal.error().to_string()).collect();
+        let text: Vec<_> = text.iter().map(|api_error| api_error.to_provider_error().to_string()).collect();
         expect![[r#"
             AWS does not let Ostler use ec2:RunInstances on resource: arn:aws:ec2:eu-central-1:1:instance/*. Grant it the permissions in docs/providers/aws.md (UnauthorizedOperation) [OSTLER-P822]
             AWS does not accept the credentials: AWS was not able to validate the provided access credentials (AuthFailure) [OSTLER-P822]
             RunInstances: The image id '[ami-1]' does not exist (InvalidAMIID.NotFound) [OSTLER-P822]"#]].assert_eq(&text.join("\n"));
     }
 
-    fn told(labels: &[(&str, &str)], refused: &[(Offer, Refusal)]) -> String {
+    fn describe_failure(labels: &[(&str, &str)], failures: &[(LaunchOption, ApiError)]) -> String {
         let pool = ServedPool { workload: "w".into(), pool: "p".into(), template: serde_json::Value::Null };
         let labels = labels.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
         let spec = LaunchSpec { labels, ..pool.trial() };
-        let error = nothing_left(&spec, refused);
+        let error = all_options_failed(&spec, failures);
         format!("{:?} {error}\n{:?}", error.class, error.scope)
     }
 
-    fn offer(capacity_type: CapacityType, subnet: &str) -> Offer {
-        Offer { capacity_type, instance_type: Some("m5.large".into()), subnet: Some(subnet.into()) }
+    fn option(capacity_type: CapacityType, subnet: &str) -> LaunchOption {
+        LaunchOption { capacity_type, instance_type: Some("m5.large".into()), subnet: Some(subnet.into()) }
     }
 
-    /// Other pools are avoided only if their labels say that they are like this one.
+    /// A failure only extends to other pools whose labels match this pool's.
     #[test]
     fn a_refusal_covers_what_the_labels_say() {
-        let on_demand = offer(CapacityType::OnDemand, "subnet-a");
-        let out_of_stock = refusal(
+        let on_demand = option(CapacityType::OnDemand, "subnet-a");
+        let out_of_stock = api_error(
             500,
             "InsufficientInstanceCapacity",
             "We currently do not have sufficient m5.large capacity.",
@@ -298,16 +307,16 @@ mod tests {
         let stock = [(on_demand.clone(), out_of_stock.clone())];
         let quota = [(
             on_demand.clone(),
-            refusal(400, "VcpuLimitExceeded", "You have requested more vCPU capacity than 32."),
+            api_error(400, "VcpuLimitExceeded", "You have requested more vCPU capacity than 32."),
         )];
-        let spot = (offer(CapacityType::Spot, "subnet-b"), out_of_stock);
+        let spot = (option(CapacityType::Spot, "subnet-b"), out_of_stock);
         let zone = (ZONE, "eu-central-1a");
         let text = [
-            told(&[zone, ("team", "data")], &stock),
-            told(&[], &stock),
-            told(&[zone], std::slice::from_ref(&spot)),
-            told(&[("karpenter.sh/capacity-type", "on-demand")], &quota),
-            told(&[zone], &[stock[0].clone(), spot]),
+            describe_failure(&[zone, ("team", "data")], &stock),
+            describe_failure(&[], &stock),
+            describe_failure(&[zone], std::slice::from_ref(&spot)),
+            describe_failure(&[("karpenter.sh/capacity-type", "on-demand")], &quota),
+            describe_failure(&[zone], &[stock[0].clone(), spot]),
         ];
         expect![[r#"
             OutOfCapacity pool p: on-demand m5.large in subnet-a: We currently do not have sufficient m5.large capacity (InsufficientInstanceCapacity) [OSTLER-P822]
@@ -324,18 +333,20 @@ mod tests {
 
     #[test]
     fn without_the_role_for_spot_instances_only_on_demand_ones_are_tried() {
-        let (refused, spot) = (refusal(403, NO_SPOT_ROLE, ""), offer(CapacityType::Spot, "subnet-a"));
-        assert!(refused.allows_others() && refused.covers(&spot, &offer(CapacityType::Spot, "subnet-b")));
-        assert!(!refused.covers(&spot, &offer(CapacityType::OnDemand, "subnet-a")));
+        let (failures, spot) = (api_error(403, NO_SPOT_ROLE, ""), option(CapacityType::Spot, "subnet-a"));
+        assert!(
+            failures.is_option_specific() && failures.covers(&spot, &option(CapacityType::Spot, "subnet-b"))
+        );
+        assert!(!failures.covers(&spot, &option(CapacityType::OnDemand, "subnet-a")));
     }
 
     #[test]
     fn a_quota_is_the_same_in_all_subnets() {
-        let (a, b) = (offer(CapacityType::Spot, "subnet-a"), offer(CapacityType::Spot, "subnet-b"));
-        assert!(refusal(400, "MaxSpotInstanceCountExceeded", "").covers(&a, &b));
-        assert!(!refusal(500, "InsufficientInstanceCapacity", "").covers(&a, &b));
+        let (a, b) = (option(CapacityType::Spot, "subnet-a"), option(CapacityType::Spot, "subnet-b"));
+        assert!(api_error(400, "MaxSpotInstanceCountExceeded", "").covers(&a, &b));
+        assert!(!api_error(500, "InsufficientInstanceCapacity", "").covers(&a, &b));
         assert!(
-            !refusal(400, "VcpuLimitExceeded", "").covers(&a, &offer(CapacityType::OnDemand, "subnet-a"))
+            !api_error(400, "VcpuLimitExceeded", "").covers(&a, &option(CapacityType::OnDemand, "subnet-a"))
         );
     }
 }

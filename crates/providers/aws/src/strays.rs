@@ -1,32 +1,38 @@
-//! Instances with the tags of this site that are not where the configuration puts them. Pure.
+//! Finds strays: instances that have this site's tags, but are not in the Auto Scaling group that their pool names.
 //!
-//! Clusters that are made from one file have the same tags, even if each has an Auto Scaling group of its own.
+//! Clusters that are created from one configuration file have the same tags, even if each has its own group. A stray
+//! may therefore belong to another cluster.
 
-use crate::map::{Instance, Ours};
+use crate::instances::{Instance, OwnershipContext};
 use ostler_model::{CloudId, CloudInstance};
 use ostler_provider::Listing;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Moves the members of groups that no pool names to the strays, and so the instances without a group whose pool names one.
-pub(crate) fn separate(ours: &Ours<'_>, instances: &[Instance], listing: &mut Listing) {
+/// Moves two kinds of machines to `listing.strays`, with a warning: members of a group that no pool names, and
+/// instances outside any group whose pool names one.
+pub(crate) fn separate(context: &OwnershipContext<'_>, instances: &[Instance], listing: &mut Listing) {
     let groups: BTreeMap<CloudId, &str> =
-        instances.iter().filter_map(|one| Some((one.id(), one.group()?))).collect();
-    let grouped_pools: BTreeSet<_> = ours.groups.values().map(|(workload, pool)| (workload, pool)).collect();
+        instances.iter().filter_map(|instance| Some((instance.id(), instance.group()?))).collect();
+    let grouped_pools: BTreeSet<_> =
+        context.groups.values().map(|(workload, pool)| (workload, pool)).collect();
     let is_stray = |machine: &CloudInstance| match groups.get(&machine.id) {
-        Some(group) => !ours.groups.contains_key(*group),
+        Some(group) => !context.groups.contains_key(*group),
         None => grouped_pools.contains(&(&machine.workload, &machine.pool)),
     };
-    (listing.strays, listing.instances) =
-        std::mem::take(&mut listing.instances).into_iter().partition(is_stray);
+    let (strays, others) = std::mem::take(&mut listing.instances).into_iter().partition(is_stray);
+    listing.strays = strays;
+    listing.instances = others;
 
-    let places: BTreeSet<_> = listing.strays.iter().map(|one| (&one.pool, groups.get(&one.id))).collect();
-    for (pool, group) in places {
-        let place = match group {
+    // Warn once for each combination of pool and group.
+    let locations: BTreeSet<_> =
+        listing.strays.iter().map(|stray| (&stray.pool, groups.get(&stray.id))).collect();
+    for (pool, group) in locations {
+        let location = match group {
             Some(group) => format!("in Auto Scaling group {group}, which no pool names"),
             None => "outside its Auto Scaling group".to_owned(),
         };
         listing.warnings.push(format!(
-            "instances with the tags of pool {pool} are {place}. Ostler manages those that its store has launched, and leaves the \
+            "instances with the tags of pool {pool} are {location}. Ostler manages those that its store has launched, and leaves the \
              others alone. If several clusters share the account, give each its own `site`"
         ));
     }

@@ -1,17 +1,18 @@
-//! The groups of an account, for `ostler init` and `ostler handover`.
+//! Reads all Auto Scaling groups of an account and changes their scale-in protection, for `ostler init` and
+//! `ostler handover`.
 
-use super::api::{AutoScaling, Description, Specification};
+use super::api::{AutoScaling, GroupDescription, LaunchTemplateRef};
 use super::managed::NodeGroup;
 use crate::api::{AUTO_SCALING, Api, EC2, EKS, Location, Parameters};
-use crate::login::Sources;
-use crate::map::{Page, Set};
+use crate::credentials::Sources;
+use crate::instances::{Page, Set};
 use ostler_model::Access;
 use ostler_provider::ProviderError;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
 
-/// One region, with the credentials of the environment.
+/// A client for the Auto Scaling groups of one region. Uses the credentials from the environment.
 #[derive(Debug)]
 pub struct Account {
     ec2: Api,
@@ -27,21 +28,22 @@ pub struct Group {
     pub max: i64,
     pub zones: Vec<String>,
     pub tags: BTreeMap<String, String>,
-    /// Whether each instance is protected from scale-in, by its id.
+    /// Whether each instance that is in service is protected from scale-in, by EC2 instance id.
     pub instances: BTreeMap<String, bool>,
     pub protects_new_instances: bool,
-    /// It belongs to a managed node group.
+    /// Whether the group belongs to an EKS managed node group.
     pub is_managed: bool,
+    /// Whether the group measures its size in something other than instances, such as weights or vCPUs.
     pub has_weights: bool,
-    description: Description,
+    description: GroupDescription,
 }
 
-/// What a group launches.
+/// The kind of instances that an Auto Scaling group launches.
 #[derive(Debug, Default)]
 pub struct Hardware {
     pub instance_types: Vec<String>,
     pub is_spot: bool,
-    /// In GiB, if a size is set.
+    /// The size of the largest EBS volume in GiB, or `None` if no size is set.
     pub largest_volume: Option<u32>,
 }
 
@@ -58,19 +60,21 @@ struct Volume {
     size: String,
 }
 
+/// The size in GiB of the largest EBS volume among `devices`.
 pub(super) fn largest_volume(devices: &[Device]) -> Option<u32> {
     devices.iter().filter_map(|device| device.ebs.as_ref()?.size.parse().ok()).max()
 }
 
+/// An item of `DescribeLaunchTemplateVersions`.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Version {
-    launch_template_data: Data,
+struct TemplateVersion {
+    launch_template_data: TemplateData,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Data {
+struct TemplateData {
     instance_type: Option<String>,
     instance_market_options: Option<IgnoredAny>,
     #[serde(default)]
@@ -87,8 +91,9 @@ impl Account {
         Ok(Self { ec2: api(EC2)?, scaling: AutoScaling(api(AUTO_SCALING)?), eks: api(EKS)? })
     }
 
+    /// All Auto Scaling groups of the region.
     pub async fn groups(&self) -> Result<Vec<Group>, ProviderError> {
-        let group = |description: Description| Group {
+        let group = |description: GroupDescription| Group {
             name: description.name.clone(),
             min: description.min_size,
             max: description.max_size,
@@ -97,7 +102,7 @@ impl Account {
             instances: description
                 .members()
                 .iter()
-                .filter_map(|one| Some((one.instance_id.clone(), one.protection()?)))
+                .filter_map(|member| Some((member.instance_id.clone(), member.protection()?)))
                 .collect(),
             protects_new_instances: description.new_instances_protected_from_scale_in,
             is_managed: description.node_group().is_some(),
@@ -107,50 +112,58 @@ impl Account {
         Ok(self.scaling.describe_all().await?.into_iter().map(group).collect())
     }
 
-    /// `None` if the group is self-managed.
+    /// The EKS managed node group that owns `group`, or `None` if the group is self-managed.
     pub async fn node_group(&self, group: &Group) -> Result<Option<NodeGroup>, ProviderError> {
         let Some(names) = group.description.node_group() else { return Ok(None) };
         NodeGroup::read(&self.eks, names).await.map(Some)
     }
 
+    /// What `group` launches, according to its mixed instances policy, launch template or launch configuration.
     pub async fn hardware(&self, group: &Group) -> Result<Hardware, ProviderError> {
-        let described = &group.description;
-        let mixed = described.mixed_hardware();
-        let of_template = match (described.specification(), &described.launch_configuration_name) {
-            (Some(template), _) => self.of_launch_template(template).await,
-            (None, Some(name)) => self.scaling.of_launch_configuration(name).await,
+        let description = &group.description;
+        let mixed = description.mixed_hardware();
+        let from_template = match (description.template_ref(), &description.launch_configuration_name) {
+            (Some(template), _) => self.launch_template_hardware(template).await,
+            (None, Some(name)) => self.scaling.launch_configuration_hardware(name).await,
             (None, None) => return Ok(mixed),
         };
         if mixed.instance_types.is_empty() {
-            return of_template;
+            return from_template;
         }
 
-        // The template adds only the disk here, so the group can be converted without it.
-        Ok(Hardware { largest_volume: of_template.unwrap_or_default().largest_volume, ..mixed })
+        // The policy names the instance types, so the template only adds the disk size. Ignore a failure to read it.
+        Ok(Hardware { largest_volume: from_template.unwrap_or_default().largest_volume, ..mixed })
     }
 
+    /// Turns scale-in protection for the group's future instances on or off.
     pub async fn protect_new_instances(&self, group: &Group, is_on: bool) -> Result<(), ProviderError> {
         self.scaling.protect_new_instances(&group.name, is_on).await
     }
 
+    /// Removes scale-in protection from the given EC2 instance ids.
     pub async fn unprotect(&self, group: &Group, instances: &[&str]) -> Result<(), ProviderError> {
         self.scaling.set_protection(&group.name, instances, false).await
     }
 
-    async fn of_launch_template(&self, template: &Specification) -> Result<Hardware, ProviderError> {
-        let by_id = template.launch_template_id.clone().map(|id| ("LaunchTemplateId", id));
-        let which = by_id.or_else(|| Some(("LaunchTemplateName", template.launch_template_name.clone()?)));
-        let version =
-            ("LaunchTemplateVersion.1", template.version.clone().unwrap_or_else(|| "$Default".to_owned()));
-        let question: Parameters =
-            which.into_iter().chain([version]).map(|(key, value)| (key.to_owned(), value)).collect();
+    async fn launch_template_hardware(
+        &self,
+        template: &LaunchTemplateRef,
+    ) -> Result<Hardware, ProviderError> {
+        let mut request = Parameters::new();
+        if let Some(id) = &template.launch_template_id {
+            request.insert("LaunchTemplateId".to_owned(), id.clone());
+        } else if let Some(name) = &template.launch_template_name {
+            request.insert("LaunchTemplateName".to_owned(), name.clone());
+        }
+        let version = template.version.clone().unwrap_or_else(|| "$Default".to_owned());
+        request.insert("LaunchTemplateVersion.1".to_owned(), version);
 
-        let page: Page<Version> = self
+        let page: Page<TemplateVersion> = self
             .ec2
-            .call("DescribeLaunchTemplateVersions", &question)
+            .call("DescribeLaunchTemplateVersions", &request)
             .await?
-            .map_err(|refusal| refusal.error())?;
-        let hardware = |Version { launch_template_data: data }| Hardware {
+            .map_err(|api_error| api_error.to_provider_error())?;
+        let hardware = |TemplateVersion { launch_template_data: data }| Hardware {
             instance_types: Vec::from_iter(data.instance_type),
             is_spot: data.instance_market_options.is_some(),
             largest_volume: largest_volume(&data.block_device_mapping_set.item),

@@ -1,39 +1,41 @@
-//! The calls of Auto Scaling, and what they answer.
+//! A client for the EC2 Auto Scaling API, with the types of its responses and checks of a group's settings.
 
 use super::account::{Device, Hardware, largest_volume};
-use super::managed::Update;
+use super::managed::UpdateStatus;
 use crate::api::{Api, Parameters};
-use crate::map::time;
+use crate::instances::parse_time;
 use ostler_model::{CloudId, FailureClass, Millis, Timestamp};
 use ostler_provider::{ProviderError, one_line};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
-/// How far the clocks of AWS and of this host may be apart.
-const CLOCKS: Millis = Millis::secs(10);
-/// AWS accepts this many groups or instances in one call.
+/// The tolerated difference between the clocks of AWS and of this host.
+const CLOCK_SKEW: Millis = Millis::secs(10);
+/// The most group names or instance ids that AWS accepts in one call.
 const NAMES_MAX: usize = 50;
+/// The most pages that are read when all groups are listed.
 const PAGES_MAX: usize = 200;
 
-/// `<…Result><AutoScalingGroups><member>`, and the same with activities.
+/// The response to a `Describe…` call, such as `<DescribeAutoScalingGroupsResult><AutoScalingGroups><member>…`.
 #[derive(Deserialize)]
-struct Answer<T> {
+struct DescribeResponse<T> {
     #[serde(
         alias = "DescribeAutoScalingGroupsResult",
         alias = "DescribeScalingActivitiesResult",
         alias = "DescribeLaunchConfigurationsResult"
     )]
-    result: Lists<T>,
+    result: DescribeResult<T>,
 }
 
 #[derive(Deserialize)]
-struct Lists<T> {
+struct DescribeResult<T> {
     #[serde(alias = "AutoScalingGroups", alias = "Activities", alias = "LaunchConfigurations")]
     list: Members<T>,
     #[serde(rename = "NextToken")]
     next_token: Option<String>,
 }
 
+/// A list in an Auto Scaling response, which is a sequence of `<member>` elements.
 #[derive(Debug, Deserialize)]
 #[serde(bound = "T: Deserialize<'de>")]
 struct Members<T> {
@@ -41,10 +43,10 @@ struct Members<T> {
     member: Vec<T>,
 }
 
-/// A group as Auto Scaling sees it.
+/// An item of `DescribeAutoScalingGroups`, plus two fields that Ostler fills in afterwards.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(super) struct Description {
+pub(super) struct GroupDescription {
     #[serde(rename = "AutoScalingGroupName")]
     pub(super) name: String,
     pub(super) min_size: i64,
@@ -55,17 +57,18 @@ pub(super) struct Description {
     #[serde(default)]
     pub(super) new_instances_protected_from_scale_in: bool,
     instances: Option<Members<Member>>,
-    mixed_instances_policy: Option<Policy>,
+    mixed_instances_policy: Option<MixedInstancesPolicy>,
     suspended_processes: Option<Members<Process>>,
     availability_zones: Option<Members<String>>,
     tags: Option<Members<Tag>>,
-    launch_template: Option<Specification>,
+    launch_template: Option<LaunchTemplateRef>,
     pub(super) launch_configuration_name: Option<String>,
-    /// Its pool has `allow_unprotected`.
+    /// Whether the group's pool sets `allow_unprotected`.
     #[serde(skip)]
     pub(super) may_be_unprotected: bool,
+    /// Whether EKS is changing the group.
     #[serde(skip)]
-    pub(super) update: Update,
+    pub(super) update: UpdateStatus,
 }
 
 #[derive(Debug, Deserialize)]
@@ -76,10 +79,10 @@ struct Tag {
     value: String,
 }
 
-/// Names a launch template.
+/// A reference to one version of a launch template.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(super) struct Specification {
+pub(super) struct LaunchTemplateRef {
     pub(super) launch_template_id: Option<String>,
     pub(super) launch_template_name: Option<String>,
     pub(super) version: Option<String>,
@@ -107,6 +110,7 @@ struct Process {
     process_name: String,
 }
 
+/// An instance of an Auto Scaling group.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Member {
@@ -119,7 +123,7 @@ pub(super) struct Member {
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Policy {
+struct MixedInstancesPolicy {
     launch_template: Option<PolicyTemplate>,
     instances_distribution: Option<Distribution>,
 }
@@ -128,7 +132,7 @@ struct Policy {
 #[serde(rename_all = "PascalCase")]
 struct PolicyTemplate {
     overrides: Option<Members<Override>>,
-    launch_template_specification: Option<Specification>,
+    launch_template_specification: Option<LaunchTemplateRef>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -139,6 +143,7 @@ struct Override {
     instance_type: Option<String>,
 }
 
+/// An item of `DescribeScalingActivities`.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Activity {
@@ -150,13 +155,14 @@ struct Activity {
 
 /// What the lifecycle state of an instance means for the size of its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Role {
-    /// It is part of the desired capacity.
+pub(super) enum MemberRole {
+    /// The instance counts towards the desired capacity.
     Counted,
-    /// The group terminates it. A lifecycle hook may keep it running for hours.
+    /// The group is terminating the instance. A lifecycle hook may keep it running for hours.
     Terminating,
+    /// The instance is in standby, or is entering it.
     Standby,
-    /// It is in the warm pool, or is being detached.
+    /// The instance is in the warm pool, or is being detached.
     Outside,
 }
 
@@ -165,42 +171,44 @@ impl Member {
         CloudId::new(format!("aws:///{}/{}", self.availability_zone, self.instance_id))
     }
 
-    /// `None` unless it is in service, because only then can its protection be changed.
+    /// Whether the instance is protected from scale-in. `None` unless it is in service, since only then can that
+    /// change.
     pub(super) fn protection(&self) -> Option<bool> {
         (self.lifecycle_state == "InService").then_some(self.protected_from_scale_in)
     }
 
-    pub(super) fn role(&self) -> Role {
+    pub(super) fn role(&self) -> MemberRole {
         match self.lifecycle_state.split(':').next().unwrap_or_default() {
-            "Terminating" | "Terminated" => Role::Terminating,
-            "Standby" | "EnteringStandby" => Role::Standby,
-            "Warmed" | "Detaching" | "Detached" => Role::Outside,
-            _ => Role::Counted,
+            "Terminating" | "Terminated" => MemberRole::Terminating,
+            "Standby" | "EnteringStandby" => MemberRole::Standby,
+            "Warmed" | "Detaching" | "Detached" => MemberRole::Outside,
+            _ => MemberRole::Counted,
         }
     }
 }
 
-impl Description {
+impl GroupDescription {
     pub(super) fn members(&self) -> &[Member] {
-        self.instances.as_ref().map_or(&[], |all| &all.member)
+        self.instances.as_ref().map_or(&[], |list| &list.member)
     }
 
     pub(super) fn zones(&self) -> &[String] {
-        self.availability_zones.as_ref().map_or(&[], |all| &all.member)
+        self.availability_zones.as_ref().map_or(&[], |list| &list.member)
     }
 
     pub(super) fn tags(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.tags.iter().flat_map(|all| &all.member).map(|tag| (&*tag.key, &*tag.value))
+        self.tags.iter().flat_map(|list| &list.member).map(|tag| (&*tag.key, &*tag.value))
     }
 
-    /// The cluster and the name of its managed node group.
+    /// The EKS cluster name and node group name, if the group belongs to a managed node group.
     pub(super) fn node_group(&self) -> Option<(&str, &str)> {
         let tag = |wanted: &str| self.tags().find(|(key, _)| *key == wanted).map(|(_, value)| value);
         tag("eks:cluster-name").zip(tag("eks:nodegroup-name"))
     }
 
-    /// Such a group is used as Cluster Autoscaler uses it. AWS may then choose an instance to terminate.
-    pub(super) fn goes_unprotected(&self) -> bool {
+    /// Whether Ostler scales the group without scale-in protection, as Cluster Autoscaler does. AWS may then choose an
+    /// instance to terminate.
+    pub(super) fn is_scaled_unprotected(&self) -> bool {
         !self.new_instances_protected_from_scale_in
             && (self.may_be_unprotected || self.node_group().is_some())
     }
@@ -210,112 +218,125 @@ impl Description {
     }
 
     fn overrides(&self) -> &[Override] {
-        self.policy_template().and_then(|template| template.overrides.as_ref()).map_or(&[], |all| &all.member)
+        self.policy_template()
+            .and_then(|template| template.overrides.as_ref())
+            .map_or(&[], |list| &list.member)
     }
 
-    pub(super) fn specification(&self) -> Option<&Specification> {
+    /// The group's launch template, named either directly or in its mixed instances policy.
+    pub(super) fn template_ref(&self) -> Option<&LaunchTemplateRef> {
         self.launch_template
             .as_ref()
             .or_else(|| self.policy_template()?.launch_template_specification.as_ref())
     }
 
-    /// What its mixed instances policy says.
+    /// The instance types and capacity type of the group's mixed instances policy. Empty if it has no such policy.
     pub(super) fn mixed_hardware(&self) -> Hardware {
         let distribution =
             self.mixed_instances_policy.as_ref().and_then(|policy| policy.instances_distribution.as_ref());
         Hardware {
-            instance_types: self.overrides().iter().filter_map(|one| one.instance_type.clone()).collect(),
-            is_spot: distribution.is_some_and(|one| one.on_demand_percentage_above_base_capacity == "0"),
+            instance_types: self.overrides().iter().filter_map(|entry| entry.instance_type.clone()).collect(),
+            is_spot: distribution
+                .is_some_and(|distribution| distribution.on_demand_percentage_above_base_capacity == "0"),
             largest_volume: None,
         }
     }
 
+    /// Whether the group measures its size in something other than instances, such as weights or vCPUs.
     pub(super) fn has_weights(&self) -> bool {
-        self.overrides().iter().any(|one| !["", "1"].contains(&one.weighted_capacity.as_str()))
+        self.overrides().iter().any(|entry| !["", "1"].contains(&entry.weighted_capacity.as_str()))
             || !["", "units"].contains(&self.desired_capacity_type.as_str())
     }
 
-    /// Why the group terminates nothing, and the command that changes it.
-    pub(super) fn suspension(&self) -> Option<ProviderError> {
-        let mut suspended = self.suspended_processes.iter().flat_map(|all| &all.member);
+    /// An error if the group's `Terminate` process is suspended. The message has the command that resumes it.
+    pub(super) fn suspension_error(&self) -> Option<ProviderError> {
+        let mut suspended = self.suspended_processes.iter().flat_map(|list| &list.member);
+        if !suspended.any(|process| process.process_name == "Terminate") {
+            return None;
+        }
         let name = &self.name;
-        suspended.any(|process| process.process_name == "Terminate").then(|| {
-            let why = format!(
-                "has its process Terminate suspended, so Ostler removes none of its machines. Run `aws autoscaling resume-processes \
-                 --auto-scaling-group-name {name} --scaling-processes Terminate`"
-            );
-            unusable(name, &why)
-        })
+        let reason = format!(
+            "has its process Terminate suspended, so Ostler removes none of its machines. Run `aws autoscaling resume-processes \
+             --auto-scaling-group-name {name} --scaling-processes Terminate`"
+        );
+        Some(unusable_group_error(name, &reason))
     }
 
-    /// Protection of new instances does not cover those that were there before it was turned on.
-    pub(super) fn unprotected(&self) -> Vec<&str> {
-        let is_exposed = |one: &&Member| one.protection() == Some(false) && !self.goes_unprotected();
-        self.members().iter().filter(is_exposed).map(|one| one.instance_id.as_str()).collect()
+    /// The ids of the instances that should be protected from scale-in, but are not. Turning on protection for new
+    /// instances does not cover existing ones.
+    pub(super) fn unprotected_ids(&self) -> Vec<&str> {
+        let needs_protection =
+            |member: &&Member| member.protection() == Some(false) && !self.is_scaled_unprotected();
+        self.members().iter().filter(needs_protection).map(|member| member.instance_id.as_str()).collect()
     }
 
-    /// Names the instances that AWS may terminate without a drain, and the command that protects them.
-    pub(super) fn exposure(&self) -> Option<ProviderError> {
-        let (name, ids) = (&self.name, self.unprotected());
+    /// An error if AWS may terminate instances without a drain. The message has the command that protects them.
+    pub(super) fn protection_error(&self) -> Option<ProviderError> {
+        let name = &self.name;
+        let ids = self.unprotected_ids();
         let first = ids.chunks(NAMES_MAX).next()?.join(" ");
-        let why = format!(
+        let reason = format!(
             "may terminate busy machines, because {} of its instances are not protected from scale-in. Run `aws autoscaling \
              set-instance-protection --auto-scaling-group-name {name} --protected-from-scale-in --instance-ids {first}`",
             ids.len()
         );
-        Some(unusable(name, &why))
+        Some(unusable_group_error(name, &reason))
     }
 
-    /// Why Ostler cannot launch instances in this group.
-    pub(super) fn unusable(&self) -> Option<ProviderError> {
+    /// An error if the group's settings prevent Ostler from launching instances in it.
+    pub(super) fn configuration_error(&self) -> Option<ProviderError> {
         let name = &self.name;
         if self.has_weights() {
-            let why = "does not count its size in instances, so Ostler cannot ask it for one. Remove its instance weights, and set its \
+            let reason = "does not count its size in instances, so Ostler cannot ask it for one. Remove its instance weights, and set its \
                        desired capacity type to units";
-            return Some(unusable(name, why));
+            return Some(unusable_group_error(name, reason));
         }
-        (!self.new_instances_protected_from_scale_in && !self.goes_unprotected()).then(|| {
-            let why = format!(
+        if !self.new_instances_protected_from_scale_in && !self.is_scaled_unprotected() {
+            let reason = format!(
                 "may terminate busy machines. Run `aws autoscaling update-auto-scaling-group --auto-scaling-group-name {name} \
                  --new-instances-protected-from-scale-in`"
             );
-            unusable(name, &why)
-        })
+            return Some(unusable_group_error(name, &reason));
+        }
+        None
     }
 }
 
-pub(super) fn unusable(name: &str, why: &str) -> ProviderError {
-    ProviderError::new(FailureClass::Permanent, "OSTLER-P824", format!("Auto Scaling group {name} {why}"))
+/// The permanent error for a misconfigured group. `reason` continues a sentence that begins with the group's name.
+pub(super) fn unusable_group_error(name: &str, reason: &str) -> ProviderError {
+    ProviderError::new(FailureClass::Permanent, "OSTLER-P824", format!("Auto Scaling group {name} {reason}"))
 }
 
-pub(super) fn missing(name: &str) -> ProviderError {
-    unusable(name, "does not exist in this region; correct `auto_scaling_group`")
+pub(super) fn missing_group_error(name: &str) -> ProviderError {
+    unusable_group_error(name, "does not exist in this region; correct `auto_scaling_group`")
 }
 
+/// A client for the Auto Scaling API.
 #[derive(Debug)]
 pub(super) struct AutoScaling(pub(super) Api);
 
 impl AutoScaling {
-    /// Groups that do not exist are left out.
-    pub(super) async fn describe(&self, names: &[&str]) -> Result<Vec<Description>, ProviderError> {
+    /// Describes the named groups. Groups that do not exist are omitted.
+    pub(super) async fn describe(&self, names: &[&str]) -> Result<Vec<GroupDescription>, ProviderError> {
         let mut groups = Vec::new();
         for names in names.chunks(NAMES_MAX) {
-            let answer: Answer<Description> =
+            let response: DescribeResponse<GroupDescription> =
                 self.call("DescribeAutoScalingGroups", &[], ("AutoScalingGroupNames", names)).await?;
-            groups.extend(answer.result.list.member);
+            groups.extend(response.result.list.member);
         }
         Ok(groups)
     }
 
-    pub(super) async fn describe_all(&self) -> Result<Vec<Description>, ProviderError> {
-        let (mut groups, mut token) = (Vec::new(), None::<String>);
+    pub(super) async fn describe_all(&self) -> Result<Vec<GroupDescription>, ProviderError> {
+        let mut groups = Vec::new();
+        let mut token: Option<String> = None;
         for _ in 0..PAGES_MAX {
             let values = Vec::from_iter(token.as_deref().map(|token| ("NextToken", token)));
-            let answer: Answer<Description> =
+            let response: DescribeResponse<GroupDescription> =
                 self.call("DescribeAutoScalingGroups", &values, ("", &[])).await?;
-            groups.extend(answer.result.list.member);
+            groups.extend(response.result.list.member);
 
-            token = answer.result.next_token.filter(|token| !token.is_empty());
+            token = response.result.next_token.filter(|token| !token.is_empty());
             if token.is_none() {
                 break;
             }
@@ -323,15 +344,15 @@ impl AutoScaling {
         Ok(groups)
     }
 
-    pub(super) async fn of_launch_configuration(&self, name: &str) -> Result<Hardware, ProviderError> {
-        let answer: Answer<LaunchConfiguration> =
+    pub(super) async fn launch_configuration_hardware(&self, name: &str) -> Result<Hardware, ProviderError> {
+        let response: DescribeResponse<LaunchConfiguration> =
             self.call("DescribeLaunchConfigurations", &[], ("LaunchConfigurationNames", &[name])).await?;
-        let hardware = |one: LaunchConfiguration| Hardware {
-            instance_types: vec![one.instance_type],
-            is_spot: !one.spot_price.is_empty(),
-            largest_volume: one.block_device_mappings.and_then(|all| largest_volume(&all.member)),
+        let hardware = |configuration: LaunchConfiguration| Hardware {
+            instance_types: vec![configuration.instance_type],
+            is_spot: !configuration.spot_price.is_empty(),
+            largest_volume: configuration.block_device_mappings.and_then(|list| largest_volume(&list.member)),
         };
-        Ok(answer.result.list.member.into_iter().next().map(hardware).unwrap_or_default())
+        Ok(response.result.list.member.into_iter().next().map(hardware).unwrap_or_default())
     }
 
     pub(super) async fn protect_new_instances(&self, name: &str, is_on: bool) -> Result<(), ProviderError> {
@@ -346,8 +367,9 @@ impl AutoScaling {
         self.call::<IgnoredAny>("SetDesiredCapacity", &values, ("", &[])).await.map(drop)
     }
 
-    pub(super) async fn protect(&self, group: &Description) -> Result<(), ProviderError> {
-        self.set_protection(&group.name, &group.unprotected(), true).await
+    /// Turns on scale-in protection for the instances of `group` that need it.
+    pub(super) async fn protect(&self, group: &GroupDescription) -> Result<(), ProviderError> {
+        self.set_protection(&group.name, &group.unprotected_ids(), true).await
     }
 
     pub(super) async fn set_protection(
@@ -363,29 +385,32 @@ impl AutoScaling {
         Ok(())
     }
 
+    /// Terminates an instance. Without `decrement`, the desired capacity stays and the group launches a replacement.
     pub(super) async fn terminate(&self, instance: &str, decrement: bool) -> Result<(), ProviderError> {
         let values = [("InstanceId", instance), ("ShouldDecrementDesiredCapacity", &decrement.to_string())];
         self.call::<IgnoredAny>("TerminateInstanceInAutoScalingGroup", &values, ("", &[])).await.map(drop)
     }
 
-    /// Why the group has given up since that time. After a failure in one zone, it first tries the others.
-    pub(super) async fn failure(
+    /// The error of the group's latest scaling activity, if that began after `since` and failed. Earlier activities are
+    /// ignored, because after a failure in one zone the group tries the others.
+    pub(super) async fn latest_failure(
         &self,
         name: &str,
         since: Timestamp,
     ) -> Result<Option<ProviderError>, ProviderError> {
-        let answer: Answer<Activity> =
+        let response: DescribeResponse<Activity> =
             self.call("DescribeScalingActivities", &[("AutoScalingGroupName", name)], ("", &[])).await?;
-        let newest = answer.result.list.member.into_iter().next().filter(|newest| {
-            let is_new = time(&newest.start_time).is_some_and(|at| at + CLOCKS >= since);
+        let newest = response.result.list.member.into_iter().next().filter(|newest| {
+            let is_new = parse_time(&newest.start_time).is_some_and(|at| at + CLOCK_SKEW >= since);
             is_new && ["Failed", "Cancelled"].contains(&newest.status_code.as_str())
         });
         Ok(newest.map(|newest| {
             let message = format!("Auto Scaling group {name}: {}", one_line(&newest.status_message));
-            ProviderError::new(class(&newest.status_message), "OSTLER-P825", message)
+            ProviderError::new(classify_activity(&newest.status_message), "OSTLER-P825", message)
         }))
     }
 
+    /// Makes a call with the scalar parameters `values`, and with `items` as the list parameter named `list`.
     async fn call<T: DeserializeOwned>(
         &self,
         action: &'static str,
@@ -395,17 +420,20 @@ impl AutoScaling {
         let mut parameters: Parameters =
             values.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
         parameters.extend((1..).zip(items).map(|(n, &item)| (format!("{list}.member.{n}"), item.to_owned())));
-        self.0.call(action, &parameters).await?.map_err(|refusal| refusal.error())
+        self.0.call(action, &parameters).await?.map_err(|api_error| api_error.to_provider_error())
     }
 }
 
-/// AWS explains failures only in words.
-fn class(message: &str) -> FailureClass {
-    let has = |words: &[&str]| words.iter().any(|word| message.contains(word));
-    match () {
-        () if has(&["limit", "Limit", "quota", "MaxSpotInstanceCountExceeded"]) => FailureClass::Quota,
-        () if has(&["capacity", "Capacity", "SpotMaxPriceTooLow"]) => FailureClass::OutOfCapacity,
-        () if has(&["not authorized", "UnauthorizedOperation", "AccessDenied"]) => FailureClass::Denied,
-        () => FailureClass::Permanent,
+/// Classifies a failed scaling activity by keywords in its message, because AWS gives no error code for it.
+fn classify_activity(message: &str) -> FailureClass {
+    let mentions = |words: &[&str]| words.iter().any(|word| message.contains(word));
+    if mentions(&["limit", "Limit", "quota", "MaxSpotInstanceCountExceeded"]) {
+        FailureClass::Quota
+    } else if mentions(&["capacity", "Capacity", "SpotMaxPriceTooLow"]) {
+        FailureClass::OutOfCapacity
+    } else if mentions(&["not authorized", "UnauthorizedOperation", "AccessDenied"]) {
+        FailureClass::Denied
+    } else {
+        FailureClass::Permanent
     }
 }

@@ -1,4 +1,5 @@
-//! The managed node groups of EKS. EKS owns their Auto Scaling groups, and replaces their instances during an update.
+//! Reads EKS managed node groups. EKS owns their Auto Scaling groups and replaces their instances during an update, so
+//! Ostler must not remove instances meanwhile.
 
 use crate::api::Api;
 use ostler_provider::ProviderError;
@@ -6,7 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// A managed node group as EKS describes it.
+/// The parts of a managed node group that Ostler reads from `DescribeNodegroup`.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct NodeGroup {
@@ -15,57 +16,57 @@ pub struct NodeGroup {
     pub capacity_type: Option<String>,
     pub ami_type: Option<String>,
     pub instance_types: Option<Vec<String>>,
-    /// In GiB. A node group with a launch template of its own has none.
+    /// The size of the root disk in GiB. `None` for a node group with a custom launch template.
     pub disk_size: Option<u32>,
     pub labels: Option<BTreeMap<String, String>>,
-    /// Their effects are written as in `NO_SCHEDULE`.
+    /// The taints in EKS's format, with effects such as `NO_SCHEDULE`.
     pub taints: Option<Vec<Value>>,
     pub tags: Option<BTreeMap<String, String>>,
 }
 
 #[derive(Deserialize)]
-struct Answer {
+struct DescribeNodegroupResponse {
     nodegroup: NodeGroup,
 }
 
 impl NodeGroup {
     pub(super) async fn read(eks: &Api, (cluster, name): (&str, &str)) -> Result<Self, ProviderError> {
-        let answer: Answer =
+        let response: DescribeNodegroupResponse =
             eks.get("DescribeNodegroup", &["clusters", cluster, "node-groups", name]).await?;
-        Ok(answer.nodegroup)
+        Ok(response.nodegroup)
     }
 
-    pub(super) fn update(&self) -> Update {
+    pub(super) fn update_status(&self) -> UpdateStatus {
         match &*self.status {
-            "UPDATING" => Update::InProgress,
-            "CREATING" | "DELETING" => Update::Unavailable,
-            _ => Update::None,
+            "UPDATING" => UpdateStatus::InProgress,
+            "CREATING" | "DELETING" => UpdateStatus::Unavailable,
+            _ => UpdateStatus::None,
         }
     }
 }
 
-/// Whether EKS is at work in a group.
+/// Whether EKS is currently changing a node group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) enum Update {
+pub(super) enum UpdateStatus {
     #[default]
     None,
-    /// The group may grow meanwhile, as it does under Cluster Autoscaler.
+    /// EKS is updating the group. Ostler may still scale it up, as Cluster Autoscaler does.
     InProgress,
-    /// It is being created or deleted.
+    /// EKS is creating or deleting the group.
     Unavailable,
-    /// EKS cannot be asked, for this reason.
+    /// The call to EKS failed with this message.
     Unknown(String),
 }
 
-impl Update {
-    /// A removal during an update can make it fail. The text continues a sentence about the group.
-    pub(super) fn blocker(&self) -> Option<String> {
+impl UpdateStatus {
+    /// Why no instance may be removed now, worded to follow the group's name. A removal can make an update fail.
+    pub(super) fn termination_blocker(&self) -> Option<String> {
         match self {
             Self::None => None,
             Self::InProgress => Some("is being updated by EKS".to_owned()),
             Self::Unavailable => Some("is being created or deleted by EKS".to_owned()),
-            Self::Unknown(why) => {
-                Some(format!("may be being updated by EKS. Allow eks:DescribeNodegroup ({why})"))
+            Self::Unknown(reason) => {
+                Some(format!("may be being updated by EKS. Allow eks:DescribeNodegroup ({reason})"))
             }
         }
     }

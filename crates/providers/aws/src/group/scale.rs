@@ -1,14 +1,14 @@
-//! One Auto Scaling group as a group of replicas.
+//! Reconciles one Auto Scaling group with the pending launches and terminations, as an `ostler_replicas` service.
 //!
-//! The ledger is kept in memory. Instances carry their launch in tags, and the size is always set to what is needed in all, so a launch
-//! that is repeated after a crash changes nothing.
+//! The ledger of launches is only kept in memory. That is safe because instances carry their launch token in a tag, and
+//! the desired capacity is always set to an absolute value, so a launch that is retried after a crash changes nothing.
 
-use super::api::{Description, Role, missing, unusable};
-use super::managed::Update;
-use super::{Groups, Known};
+use super::api::{GroupDescription, MemberRole, missing_group_error, unusable_group_error};
+use super::managed::UpdateStatus;
+use super::{GroupState, Groups};
 use crate::api::Parameters;
-use crate::launch::tag;
-use crate::map::{self, EXPECTED, Instance};
+use crate::instances::{self, CLAIM_WINDOW, Instance};
+use crate::launch::add_tags;
 use async_trait::async_trait;
 use ostler_model::{CloudId, CloudPhase, FailureClass, LaunchToken, Millis};
 use ostler_provider::{ProviderError, now, tags};
@@ -20,73 +20,88 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+/// How the service behaves and how long to wait for it, for the ledger in `ostler_replicas`.
 const RULES: Rules = Rules {
     replacements: Replacements::Adopted,
-    // Its instances are protected from scale-in.
+    // Scale-in protection keeps AWS from choosing instances. `reconcile` overrides this for unprotected groups.
     picks_victims: false,
-    grace: EXPECTED,
+    grace: CLAIM_WINDOW,
     patience: Some(Millis::secs(600)),
     abandon_after: Some(Millis::secs(120)),
     remembered: 2_000,
 };
 
-pub(super) struct Scaled<'a> {
+/// One Auto Scaling group, with the clients and state that are needed to reconcile it.
+pub(super) struct GroupReconciler<'a> {
     pub(super) groups: &'a Groups,
     pub(super) name: &'a str,
-    pub(super) known: &'a Known,
+    pub(super) state: &'a GroupState,
 }
 
+/// The results of terminations, by machine.
 type Terminations = BTreeMap<CloudId, Result<(), ProviderError>>;
 
 #[async_trait]
-impl Service for Scaled<'_> {
+impl Service for GroupReconciler<'_> {
     type State = ();
 
     async fn reconcile(&self, requests: &Requests) -> Result<((), Answers), ProviderError> {
+        // Read the group's current state.
         let scaling = &self.groups.scaling;
-        let described = self
+        let description = self
             .groups
             .describe(&[self.name], Duration::ZERO)
             .await?
             .pop()
-            .ok_or_else(|| missing(self.name))?;
+            .ok_or_else(|| missing_group_error(self.name))?;
         let instances = self.groups.members(&[self.name]).await?;
-        let mut ledger = self.known.ledger.lock().clone();
-        let mut group = self.observed(&described, &instances, &mut ledger);
+        let mut ledger = self.state.ledger.lock().clone();
+        let mut group = self.build_group(&description, &instances, &mut ledger);
         let counted = group.members.iter().filter(|member| member.stage != Stage::Ending).count() as i64;
-        if let Some(newest) = ledger.waiting.last().filter(|_| counted < group.replicas) {
-            group.failure = scaling.failure(self.name, newest.since).await?;
-        }
-        if requests.cancellations.contains(&LaunchToken::from(super::UNFILLED)) {
-            ledger.surplus = ledger.surplus.max(self.known.unfilled_capacity(&described));
-        }
-        let mut possible = requests.clone();
-        let mut terminations = self.hold_back(&described, &ledger, counted, &mut possible).await;
 
-        let rules = Rules { picks_victims: described.goes_unprotected(), ..RULES };
-        let decision = ledger.reconcile(&group, &rules, &possible, now());
-        let untagged = self.assign_all(&decision, &mut ledger, requests).await;
+        // If instances are missing, the group's last activity may explain why.
+        if let Some(newest) = ledger.waiting.last()
+            && counted < group.replicas
+        {
+            group.failure = scaling.latest_failure(self.name, newest.since).await?;
+        }
+        // Cancelling the placeholder launch gives up the desired capacity that no known launch accounts for.
+        if requests.cancellations.contains(&LaunchToken::from(super::UNFILLED_TOKEN)) {
+            ledger.surplus = ledger.surplus.max(self.state.unfilled_capacity(&description));
+        }
+        let mut allowed = requests.clone();
+        let mut terminations = self.screen_terminations(&description, &ledger, counted, &mut allowed).await;
+
+        // Decide, then tag and resize.
+        let rules = Rules { picks_victims: description.is_scaled_unprotected(), ..RULES };
+        let decision = ledger.reconcile(&group, &rules, &allowed, now());
+        let tagging_failures = self.tag_assigned_instances(&decision, &mut ledger, requests).await;
         let resized = self.resize(group.replicas, &decision, &mut ledger, &mut terminations).await;
+
         let explain = |launch: &LaunchToken, refusal: &Refusal| self.explain(group.max, launch, refusal);
-        let mut answers = Answers::new(&ledger, &possible, &decision.refused, explain);
-        answers.launches.extend(untagged.into_iter().map(|(launch, error)| (launch, Err(error))));
-        answers.terminations.extend(terminations);
+        let mut results = Answers::new(&ledger, &allowed, &decision.refused, explain);
+        results.launches.extend(tagging_failures.into_iter().map(|(launch, error)| (launch, Err(error))));
+        results.terminations.extend(terminations);
         match resized {
             Ok(()) => {}
+            // No launch is affected. Record the excess capacity, so that a later reconciliation removes it.
             Err(_) if ledger.waiting.is_empty() => {
                 ledger.surplus += (group.replicas - decision.replicas).max(0)
             }
             Err(error) => {
-                let open = if error.class == FailureClass::Transient {
-                    possible.launches.into_iter().filter(|launch| ledger.is_waiting(launch)).collect()
+                // After a transient error the resize may have happened, so the launches stay in the ledger for a retry.
+                // After any other error, drop the launches that the increase was for.
+                let failed = if error.class == FailureClass::Transient {
+                    allowed.launches.into_iter().filter(|launch| ledger.is_waiting(launch)).collect()
                 } else {
                     ledger.drop_newest(usize::try_from(decision.replicas - group.replicas).unwrap_or(0))
                 };
-                answers.launches.extend(open.into_iter().map(|launch| (launch, Err(error.clone()))));
+                results.launches.extend(failed.into_iter().map(|launch| (launch, Err(error.clone()))));
             }
         }
-        *self.known.ledger.lock() = ledger;
-        Ok(((), answers))
+
+        *self.state.ledger.lock() = ledger;
+        Ok(((), results))
     }
 
     fn poll(&self) -> Duration {
@@ -94,102 +109,134 @@ impl Service for Scaled<'_> {
     }
 }
 
-impl Scaled<'_> {
-    /// Auto Scaling says which instances count, and EC2 whose they are.
-    fn observed(&self, described: &Description, instances: &[Instance], ledger: &mut Ledger) -> Group {
+impl GroupReconciler<'_> {
+    /// Builds the group's state for the reconciler. Auto Scaling reports which instances count towards the desired
+    /// capacity. Their EC2 tags name the launch that each belongs to, which is recorded in `ledger`.
+    fn build_group(
+        &self,
+        description: &GroupDescription,
+        instances: &[Instance],
+        ledger: &mut Ledger,
+    ) -> Group {
         let instances: BTreeMap<&str, &Instance> =
-            instances.iter().map(|one| (one.instance_id.as_str(), one)).collect();
+            instances.iter().map(|instance| (instance.instance_id.as_str(), instance)).collect();
         let mut members = Vec::new();
-        for member in
-            described.members().iter().filter(|one| matches!(one.role(), Role::Counted | Role::Terminating))
-        {
-            let (id, instance) = (member.id(), instances.get(member.instance_id.as_str()));
+        for member in description.members() {
+            if !matches!(member.role(), MemberRole::Counted | MemberRole::Terminating) {
+                continue;
+            }
+            let id = member.id();
+            let instance = instances.get(member.instance_id.as_str());
             let stage = match instance.map(|instance| instance.phase()) {
-                _ if member.role() == Role::Terminating => Stage::Ending,
+                _ if member.role() == MemberRole::Terminating => Stage::Ending,
                 Some(None | Some(CloudPhase::Stopping)) => Stage::Ending,
                 Some(_) => Stage::Up,
-                None => Stage::Pending(self.late(RULES.patience.unwrap_or_default())),
+                // EC2 does not list the instance yet.
+                None => Stage::Pending(self.launch_timeout_error(RULES.patience.unwrap_or_default())),
             };
-            match instance.and_then(|instance| Some((instance.token()?, instance.is_of(&self.groups.site)))) {
-                Some((launch, true)) if stage == Stage::Up => ledger.record(&id, launch),
-                Some(_) if stage == Stage::Up => drop(ledger.machines.insert(id.clone(), None)),
-                _ => {}
+
+            if stage == Stage::Up
+                && let Some(instance) = instance
+                && let Some(launch) = instance.token()
+            {
+                if instance.belongs_to_site(&self.groups.site) {
+                    ledger.record(&id, launch);
+                } else {
+                    // Another site has claimed the instance, so no launch of this site may take it.
+                    ledger.machines.insert(id.clone(), None);
+                }
             }
-            members.push(Member::new(
-                id,
-                instance.and_then(|instance| instance.launched_at()).unwrap_or_else(now),
-                stage,
-            ));
+
+            let created_at = instance.and_then(|instance| instance.launched_at()).unwrap_or_else(now);
+            members.push(Member::new(id, created_at, stage));
         }
         members.sort_by_key(|member| member.created_at);
-        let (min, max, closed) = (described.min_size, described.max_size, described.unusable());
-        let mut group = Group { min, max, closed, ..Group::new(described.desired_capacity, members) };
-        match described.update {
-            Update::InProgress => group.pace = Pace::Rollout,
-            Update::Unavailable => (group.pace, group.closed) = (Pace::Frozen, self.updating(described)),
-            Update::None | Update::Unknown(_) => {}
+
+        let mut group = Group {
+            min: description.min_size,
+            max: description.max_size,
+            closed: description.configuration_error(),
+            ..Group::new(description.desired_capacity, members)
+        };
+        match description.update {
+            UpdateStatus::InProgress => group.pace = Pace::Rollout,
+            UpdateStatus::Unavailable => {
+                group.pace = Pace::Frozen;
+                group.closed = self.update_error(description);
+            }
+            UpdateStatus::None | UpdateStatus::Unknown(_) => {}
         }
         group
     }
 
-    /// Protects all instances. Then takes the terminations out of `requests` that must not lower the size, and answers them.
-    async fn hold_back(
+    /// Protects the group's instances from scale-in, and then handles the terminations that must not lower the desired
+    /// capacity: it terminates instances in standby, and rejects terminations that are blocked. Removes both kinds from
+    /// `requests`, and returns their results. `counted` is the number of members that are not shutting down.
+    async fn screen_terminations(
         &self,
-        described: &Description,
+        description: &GroupDescription,
         ledger: &Ledger,
         counted: i64,
         requests: &mut Requests,
     ) -> Terminations {
-        // A smaller group may rebalance its zones, at the cost of any instance that is not protected.
-        let exposure = self.groups.scaling.protect(described).await.err().and_then(|error| {
-            let exposure = described.exposure()?;
+        // After a scale-in, the group may rebalance its zones by terminating any unprotected instance.
+        let protection_error = self.groups.scaling.protect(description).await.err().and_then(|error| {
+            let protection_error = description.protection_error()?;
             Some(ProviderError {
-                message: format!("{}. {}", exposure.message, error.message),
+                message: format!("{}. {}", protection_error.message, error.message),
                 class: error.class,
-                ..exposure
+                ..protection_error
             })
         });
-        let is_denied = exposure.as_ref().is_some_and(|error| error.class == FailureClass::Denied);
-        self.known.is_exposed.store(is_denied, Ordering::Relaxed);
-        let (mut answers, mut left) = (Terminations::new(), counted.max(described.desired_capacity));
-        for member in described.members().iter().filter(|member| requests.terminations.contains(&member.id()))
+        let is_denied = protection_error.as_ref().is_some_and(|error| error.class == FailureClass::Denied);
+        self.state.is_protection_denied.store(is_denied, Ordering::Relaxed);
+
+        let mut results = Terminations::new();
+        let mut remaining_size = counted.max(description.desired_capacity);
+        for member in
+            description.members().iter().filter(|member| requests.terminations.contains(&member.id()))
         {
-            let answer = match member.role() {
-                Role::Standby => self.groups.scaling.terminate(&member.instance_id, false).await,
-                Role::Terminating | Role::Outside => continue,
-                Role::Counted if ledger.ending(&member.id()).is_some() => continue,
-                Role::Counted if left <= described.min_size => {
-                    let why = format!(
+            let result = match member.role() {
+                // An instance in standby is not part of the desired capacity.
+                MemberRole::Standby => self.groups.scaling.terminate(&member.instance_id, false).await,
+                MemberRole::Terminating | MemberRole::Outside => continue,
+                MemberRole::Counted if ledger.ending(&member.id()).is_some() => continue,
+                MemberRole::Counted if remaining_size <= description.min_size => {
+                    let reason = format!(
                         "is at its minimum of {} instances; lower its minimum size",
-                        described.min_size
+                        description.min_size
                     );
-                    Err(unusable(self.name, &why))
+                    Err(unusable_group_error(self.name, &reason))
                 }
-                Role::Counted => {
-                    left -= 1;
-                    let Some(error) = self.updating(described).or_else(|| exposure.clone()) else { continue };
+                MemberRole::Counted => {
+                    remaining_size -= 1;
+                    let Some(error) = self.update_error(description).or_else(|| protection_error.clone())
+                    else {
+                        continue;
+                    };
                     Err(error)
                 }
             };
-            answers.insert(member.id(), answer);
+            results.insert(member.id(), result);
         }
-        requests.terminations.retain(|id| !answers.contains_key(id));
-        answers
+        requests.terminations.retain(|id| !results.contains_key(id));
+        results
     }
 
-    /// Tags the instances that have got a launch, and returns the launches for which that has failed.
-    async fn assign_all(
+    /// Tags the instances that `decision` assigns to launches. Returns the launches whose tagging failed.
+    async fn tag_assigned_instances(
         &self,
         decision: &Decision,
         ledger: &mut Ledger,
         requests: &Requests,
     ) -> Vec<(LaunchToken, ProviderError)> {
-        let (mut failed, mut outage) = (Vec::new(), None);
+        let mut failed = Vec::new();
+        let mut outage = None;
         for (id, launch) in &decision.assigned {
-            // After one call without an answer, the others would only hold up the pass.
+            // After one transient failure, further calls would probably just delay the reconciliation.
             let tagged = match outage.clone() {
                 Some(error) => Err(error),
-                None => self.assign(id, launch, requests).await,
+                None => self.tag_instance(id, launch, requests).await,
             };
             let Err(mut error) = tagged else { continue };
             if matches!(error.class, FailureClass::Transient | FailureClass::Throttled) {
@@ -197,7 +244,8 @@ impl Scaled<'_> {
                 outage = Some(error.clone());
                 ledger.unassign(id, now());
             } else {
-                // The instance may have work already. As a machine without a launch it is listed, and goes when it is idle.
+                // The instance may already run work. Adopt it without a launch, so that it is listed, and removed once
+                // idle.
                 ledger.machines.insert(id.clone(), None);
             }
             failed.push((launch.clone(), error));
@@ -205,57 +253,67 @@ impl Scaled<'_> {
         failed
     }
 
-    async fn assign(
+    /// Claims an instance for a launch by giving it the launch's tags.
+    async fn tag_instance(
         &self,
         id: &CloudId,
         launch: &LaunchToken,
         requests: &Requests,
     ) -> Result<(), ProviderError> {
-        let (Some(instance), Some(spec)) = (map::instance_id(id), requests.specs.get(launch)) else {
-            return Ok(());
-        };
+        let Some(instance) = instances::instance_id(id) else { return Ok(()) };
+        let Some(spec) = requests.specs.get(launch) else { return Ok(()) };
+
         let mut parameters = Parameters::from([("ResourceId.1".to_owned(), instance.to_owned())]);
-        tag("", &tags::write(&self.groups.site, spec, launch)?, &mut parameters);
-        self.groups.ec2.call::<IgnoredAny>("CreateTags", &parameters).await?.map_err(|refusal| {
-            // EC2 may not know a new instance everywhere yet.
-            let is_early = refusal.code == "InvalidInstanceID.NotFound";
-            let class = if is_early { FailureClass::Transient } else { refusal.class() };
-            ProviderError { class, ..refusal.error() }
+        add_tags("", &tags::write(&self.groups.site, spec, launch)?, &mut parameters);
+        self.groups.ec2.call::<IgnoredAny>("CreateTags", &parameters).await?.map_err(|api_error| {
+            // EC2 is eventually consistent, so it may not know a new instance yet.
+            let is_early = api_error.code == "InvalidInstanceID.NotFound";
+            let class = if is_early { FailureClass::Transient } else { api_error.class() };
+            ProviderError { class, ..api_error.to_provider_error() }
         })?;
-        // AWS may show the tags late, and this pass may be dropped.
-        self.known.ledger.lock().record(id, launch.clone());
+        // Record the assignment at once, because EC2 may show the tags late and this future may be dropped.
+        self.state.ledger.lock().record(id, launch.clone());
         Ok(())
     }
 
-    /// Terminates the instances that go, each with its replica if the size falls, and then sets the size.
+    /// Terminates the instances in `decision.remove`, and then sets the desired capacity if it still differs from the
+    /// target. `size` is the current desired capacity. Failed terminations are added to `terminations`.
     async fn resize(
         &self,
         mut size: i64,
         decision: &Decision,
         ledger: &mut Ledger,
-        answers: &mut Terminations,
+        terminations: &mut Terminations,
     ) -> Result<(), ProviderError> {
-        let mut wanted = decision.replicas;
+        let mut target = decision.replicas;
         for id in &decision.remove {
-            let decrement = size > wanted;
-            match self.groups.scaling.terminate(map::instance_id(id).unwrap_or_default(), decrement).await {
+            let decrement = size > target;
+            match self
+                .groups
+                .scaling
+                .terminate(instances::instance_id(id).unwrap_or_default(), decrement)
+                .await
+            {
                 Ok(()) => size -= i64::from(decrement),
                 Err(error) => {
-                    wanted += i64::from(decrement);
+                    // The instance stays, so it keeps its share of the desired capacity.
+                    target += i64::from(decrement);
                     ledger.restore(id);
-                    answers.insert(id.clone(), Err(error));
+                    terminations.insert(id.clone(), Err(error));
                 }
             }
         }
-        if size == wanted { Ok(()) } else { self.groups.scaling.resize(self.name, wanted).await }
+        if size == target { Ok(()) } else { self.groups.scaling.resize(self.name, target).await }
     }
 
-    fn updating(&self, described: &Description) -> Option<ProviderError> {
-        let message = format!("Auto Scaling group {} {}", self.name, described.update.blocker()?);
+    /// The error for a request that an EKS update blocks, or `None` if there is no update.
+    fn update_error(&self, description: &GroupDescription) -> Option<ProviderError> {
+        let message =
+            format!("Auto Scaling group {} {}", self.name, description.update.termination_blocker()?);
         Some(ProviderError::new(FailureClass::OutOfCapacity, "OSTLER-P825", message))
     }
 
-    fn late(&self, waited: Millis) -> ProviderError {
+    fn launch_timeout_error(&self, waited: Millis) -> ProviderError {
         let message = format!(
             "Auto Scaling group {} launched no instance within {waited}; see its activity history",
             self.name
@@ -263,6 +321,7 @@ impl Scaled<'_> {
         ProviderError::new(FailureClass::OutOfCapacity, "OSTLER-P825", message)
     }
 
+    /// Converts the reconciler's reason for refusing a launch to an error. `max` is the group's maximum size.
     fn explain(&self, max: i64, launch: &LaunchToken, refusal: &Refusal) -> ProviderError {
         match refusal {
             Refusal::Full => {
@@ -277,7 +336,7 @@ impl Scaled<'_> {
                 "OSTLER-P825",
                 format!("launch {launch} was replaced by a later attempt"),
             ),
-            Refusal::TimedOut(waited) => self.late(*waited),
+            Refusal::TimedOut(waited) => self.launch_timeout_error(*waited),
             Refusal::Service(error) => error.clone(),
         }
     }

@@ -1,8 +1,8 @@
-//! What instance types have and cost.
+//! Looks up the resources and the hourly price of a pool's instance types, for [`ostler_provider::Provider::offer`].
 
 use crate::api::Api;
-use crate::map::{Page, Set};
-use crate::quotes;
+use crate::instances::{Page, Set};
+use crate::pricing;
 use ostler_catalogue::{Capacity, Catalogue, Identity, Prices};
 use ostler_config::{AwsConfig, AwsLaunch, CapacityType};
 use ostler_model::{FailureClass, Price};
@@ -11,6 +11,7 @@ use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+/// An item of `DescribeInstanceTypes`.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct InstanceType {
@@ -42,40 +43,51 @@ struct Gpus {
 struct Gpu {
     name: Option<String>,
     count: u32,
-    /// An instance with a part of a GPU has none by `count`, and one by this.
+    /// For an instance type with a fraction of a GPU, `count` is 0 and this field is 1.
     #[serde(default)]
     logical_gpu_count: u32,
 }
 
-/// What each instance that the pool allows has at least.
-pub(crate) async fn size(ec2: &Api, template: &AwsLaunch) -> Result<Offer, ProviderError> {
+impl InstanceType {
+    fn gpus(&self) -> impl Iterator<Item = &Gpu> {
+        self.gpu_info.iter().flat_map(|info| &info.gpus.item)
+    }
+
+    fn gpu_count(&self) -> u64 {
+        self.gpus().map(|gpu| u64::from(gpu.count.max(gpu.logical_gpu_count))).sum()
+    }
+}
+
+/// The resources that every instance type of `template` has at least. All zero if the template names no type.
+pub(crate) async fn minimum_resources(ec2: &Api, template: &AwsLaunch) -> Result<Offer, ProviderError> {
     if template.instance_types.is_empty() {
         return Ok(Offer::default());
     }
     let names = (1..).zip(&template.instance_types);
     let names = names.map(|(n, name)| (format!("InstanceType.{n}"), name.clone())).collect();
     let types = ec2.call::<Page<InstanceType>>("DescribeInstanceTypes", &names).await?;
-    Ok(smallest(&types.map_err(|refusal| refusal.error())?.items.item))
+    Ok(smallest(&types.map_err(|api_error| api_error.to_provider_error())?.items.item))
 }
 
+/// The minimum of each resource across `types`. The GPU model is only set if all types have the same one.
 fn smallest(types: &[InstanceType]) -> Offer {
-    fn gpus(one: &InstanceType) -> impl Iterator<Item = &Gpu> {
-        one.gpu_info.iter().flat_map(|info| &info.gpus.item)
-    }
-    let least = |of: fn(&InstanceType) -> u64| types.iter().map(of).min().unwrap_or_default();
-    let mut models = types.iter().map(|one| gpus(one).next().and_then(|gpu| gpu.name.clone()));
-    let first = models.next().flatten();
+    let minimum = |amount: fn(&InstanceType) -> u64| types.iter().map(amount).min().unwrap_or_default();
+    let mut models =
+        types.iter().map(|instance_type| instance_type.gpus().next().and_then(|gpu| gpu.name.clone()));
+    let first_model = models.next().flatten();
+    let has_one_model = models.all(|model| model == first_model);
     Offer {
-        cpus: least(|one| one.v_cpu_info.default.into()) as u32,
-        gpus: least(|one| gpus(one).map(|gpu| u64::from(gpu.count.max(gpu.logical_gpu_count))).sum()) as u32,
-        accelerator: models.all(|model| model == first).then_some(first).flatten(),
-        memory: least(|one| one.memory_info.mib << 20),
+        cpus: minimum(|instance_type| instance_type.v_cpu_info.default.into()) as u32,
+        gpus: minimum(InstanceType::gpu_count) as u32,
+        accelerator: if has_one_model { first_model } else { None },
+        memory: minimum(|instance_type| instance_type.memory_info.mib << 20),
         price: Price::ZERO,
     }
 }
 
-/// What a machine of the pool costs: the mean of those that it has, or else its first choice.
-pub(crate) async fn cost(
+/// The hourly price of a machine of the pool: the mean over its `running` machines, or, if there are none, the price of
+/// its preferred instance type and capacity type.
+pub(crate) async fn hourly_price(
     ec2: &Api,
     config: &AwsConfig,
     template: &AwsLaunch,
@@ -88,29 +100,31 @@ pub(crate) async fn cost(
         zone: String::new(),
     });
     let machines = if running.is_empty() { first.as_slice() } else { running };
+
+    // Spot prices change, so fetch the current ones.
     let mut catalogue = catalogue(config)?;
-    let spot = machines.iter().filter(|one| one.capacity == Capacity::Spot).map(|one| &*one.instance_type);
-    let spot = Vec::from_iter(spot.collect::<BTreeSet<_>>());
-    if !spot.is_empty() {
-        catalogue.live = quotes::spot(ec2, &spot).await?.into();
+    let spot_machines = machines.iter().filter(|machine| machine.capacity == Capacity::Spot);
+    let spot_types: BTreeSet<&str> = spot_machines.map(|machine| &*machine.instance_type).collect();
+    if !spot_types.is_empty() {
+        catalogue.live = pricing::spot_prices(ec2, &Vec::from_iter(spot_types)).await?.into();
     }
-    Ok(mean(&catalogue, machines))
+    Ok(mean_price(&catalogue, machines))
 }
 
-fn mean(catalogue: &Catalogue, machines: &[Identity]) -> Price {
-    let price = |one: &Identity| {
-        catalogue.price(&catalogue.machine(&one.instance_type), one.capacity, &one.zone).price
+fn mean_price(catalogue: &Catalogue, machines: &[Identity]) -> Price {
+    let price = |machine: &Identity| {
+        catalogue.price(&catalogue.machine(&machine.instance_type), machine.capacity, &machine.zone).price
     };
     let sum: Price = machines.iter().map(price).sum();
     Price(sum.0.checked_div(machines.len() as u64).unwrap_or_default())
 }
 
-/// The file is read each time, so that a change needs no restart.
+/// The price catalogue for the configured region. Reads `prices_file` each time, so that a change needs no restart.
 fn catalogue(config: &AwsConfig) -> Result<Catalogue, ProviderError> {
     let mut catalogue = Catalogue { is_ec2: true, ..config.prices.catalogue() };
     if let Some(file) = &config.prices.prices_file {
-        catalogue.own = read_prices(file).map(Arc::new).map_err(|why| {
-            let message = format!("`prices_file` {}: {why}", file.display());
+        catalogue.own = read_prices(file).map(Arc::new).map_err(|reason| {
+            let message = format!("`prices_file` {}: {reason}", file.display());
             ProviderError::new(FailureClass::Permanent, "OSTLER-P826", message)
         })?;
     }
@@ -118,6 +132,7 @@ fn catalogue(config: &AwsConfig) -> Result<Catalogue, ProviderError> {
     Ok(catalogue)
 }
 
+/// Reads a price file, which is either a price table or an export that the catalogue can convert to one.
 fn read_prices(file: &std::path::Path) -> Result<Prices, String> {
     let mut source = std::io::BufReader::new(std::fs::File::open(file).map_err(|error| error.to_string())?);
     let text = match ostler_catalogue::export::as_table(&mut source) {
@@ -132,12 +147,12 @@ mod tests {
     use super::*;
 
     fn size(gpus: &[&str]) -> (u32, Option<String>) {
-        let one = |gpu: &&str| {
+        let parse_type = |gpu: &&str| {
             let sizes = "<vCpuInfo><defaultVCpus>2</defaultVCpus></vCpuInfo><memoryInfo><sizeInMiB>1</sizeInMiB></memoryInfo>";
             let text = format!("<item>{sizes}<gpuInfo><gpus><item>{gpu}</item></gpus></gpuInfo></item>");
             quick_xml::de::from_str(&text).expect("it is valid")
         };
-        let offer = smallest(&gpus.iter().map(one).collect::<Vec<_>>());
+        let offer = smallest(&gpus.iter().map(parse_type).collect::<Vec<_>>());
         (offer.gpus, offer.accelerator)
     }
 
@@ -152,11 +167,11 @@ mod tests {
     fn a_pool_costs_the_mean_of_its_machines_and_none_is_free() {
         let own = Prices::read("m7i.large 0.04 a spot").expect("a table").into();
         let catalogue = Catalogue { is_ec2: true, own, ..Catalogue::default() };
-        let mean = |names: &[&str]| {
-            mean(&catalogue, &names.iter().filter_map(|name| Identity::read(name)).collect::<Vec<_>>())
+        let mean_price = |names: &[&str]| {
+            mean_price(&catalogue, &names.iter().filter_map(|name| Identity::read(name)).collect::<Vec<_>>())
         };
-        assert_eq!(mean(&["m7i.large-on-demand"]), Price(100_800));
-        assert_eq!(mean(&["m7i.large-spot-a", "m7i.xlarge-on-demand-a"]), Price(120_800));
-        assert!(!mean(&["x99.large-on-demand"]).is_zero());
+        assert_eq!(mean_price(&["m7i.large-on-demand"]), Price(100_800));
+        assert_eq!(mean_price(&["m7i.large-spot-a", "m7i.xlarge-on-demand-a"]), Price(120_800));
+        assert!(!mean_price(&["x99.large-on-demand"]).is_zero());
     }
 }

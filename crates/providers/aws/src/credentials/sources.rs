@@ -1,7 +1,7 @@
-//! Chooses one source of credentials, and stays with it.
+//! The chain of AWS credential sources. The first source that yields credentials is used until Ostler restarts.
 //!
-//! The next source may belong to another account. Ostler would not find its machines there, and would launch
-//! all of them again.
+//! Falling back to a later source would be dangerous, because it may belong to another account. Ostler would not find
+//! its machines there, and would launch all of them again.
 
 use reqsign_aws_v4::{
     AssumeRoleWithWebIdentityCredentialProvider, Credential, DefaultCredentialProvider,
@@ -10,15 +10,17 @@ use reqsign_aws_v4::{
 use reqsign_core::{Context, Error, ProvideCredential, ProvideCredentialDyn, Result};
 use std::sync::{Arc, OnceLock};
 
-/// The sources in the order in which they are tried. Clones share their choice.
+/// The credential sources, in the order in which they are tried.
 #[derive(Debug, Clone)]
 pub(crate) struct Sources {
     all: Arc<[Source]>,
+    /// The index of the first source that yielded credentials. Shared between clones.
     chosen: Arc<OnceLock<usize>>,
 }
 
 #[derive(Debug)]
 struct Source {
+    /// The name of the source in error messages.
     name: &'static str,
     provider: Box<dyn ProvideCredentialDyn<Credential = Credential>>,
 }
@@ -28,10 +30,10 @@ impl Source {
         Self { name, provider: Box::new(provider) }
     }
 
-    /// `None` if the source is not configured.
-    async fn ask(&self, context: &Context) -> Result<Option<Credential>> {
-        let answer = self.provider.provide_credential_dyn(context).await;
-        answer.map_err(|error| Error::unexpected(format!("{} failed", self.name)).with_source(error))
+    /// Loads the source's credentials. Returns `None` if the source is not configured.
+    async fn load(&self, context: &Context) -> Result<Option<Credential>> {
+        let result = self.provider.provide_credential_dyn(context).await;
+        result.map_err(|error| Error::unexpected(format!("{} failed", self.name)).with_source(error))
     }
 }
 
@@ -42,7 +44,7 @@ impl Sources {
         let mut process = ProcessCredentialProvider::new();
 
         let mut all = Vec::new();
-        // A profile that somebody chose counts more than variables.
+        // A profile in Ostler's configuration takes precedence over keys in the environment.
         if let Some(profile) = profile {
             files = files.with_profile(profile);
             process = process.with_profile(profile);
@@ -67,13 +69,13 @@ impl ProvideCredential for Sources {
     async fn provide_credential(&self, context: &Context) -> Result<Option<Credential>> {
         if let Some(&chosen) = self.chosen.get() {
             let source = &self.all[chosen];
-            let gone = format!("{} no longer has any; restart Ostler to use another source", source.name);
-            return source.ask(context).await?.map(Some).ok_or_else(|| Error::config_invalid(gone));
+            let message = format!("{} no longer has any; restart Ostler to use another source", source.name);
+            return source.load(context).await?.map(Some).ok_or_else(|| Error::config_invalid(message));
         }
 
         for (index, source) in self.all.iter().enumerate() {
-            // Another call may have chosen meanwhile.
-            if let Some(credential) = source.ask(context).await?
+            // A concurrent call may have chosen another source meanwhile.
+            if let Some(credential) = source.load(context).await?
                 && *self.chosen.get_or_init(|| index) == index
             {
                 return Ok(Some(credential));
@@ -86,7 +88,7 @@ impl ProvideCredential for Sources {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::login::{Programs, Ring};
+    use crate::credentials::{CommandRunner, Ring};
     use bytes::Bytes;
     use http::{Request, Response};
     use reqsign_core::{FileRead, HttpSend, StaticEnv};
@@ -127,7 +129,7 @@ mod tests {
             .with_env(StaticEnv { home_dir: Some("/home".into()), envs })
             .with_file_read(Container(profile))
             .with_http_send(Container(profile))
-            .with_command_execute(Programs);
+            .with_command_execute(CommandRunner);
 
         match sources.provide_credential(&context).await {
             Ok(credential) => credential.expect("a credential").access_key_id,

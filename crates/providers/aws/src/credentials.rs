@@ -1,4 +1,4 @@
-//! Where AWS's credentials come from.
+//! Builds the request signer, and connects the `reqsign` library to Ostler's HTTP client, `ring` and subprocesses.
 
 mod sources;
 
@@ -23,12 +23,14 @@ use std::process::Stdio;
 use std::time::Duration;
 use tokio::process::Command;
 
-const ANSWER_MAX: u64 = 1 << 20;
-/// Credentials are renewed two minutes before they expire, so this is once a minute.
-const KEYS_LAST: Duration = Duration::from_secs(180);
+/// The largest accepted response from a credentials endpoint, in bytes.
+const RESPONSE_BYTES_MAX: u64 = 1 << 20;
+/// The artificial lifetime of keys without an expiry. `reqsign` renews credentials two minutes before they expire, so
+/// the keys are read again once a minute.
+const STATIC_KEY_LIFETIME: Duration = Duration::from_secs(180);
 
-/// Signs calls to a service. The credentials are looked up when they are first needed, and again before they expire. `client` fetches them where
-/// they come from a service, such as the instance's own metadata.
+/// Creates the signer for one service. Credentials are loaded on first use, and again before they expire. `client`
+/// fetches those that come over HTTP, such as from the instance metadata service.
 pub(crate) fn signer(
     client: Client,
     service: &str,
@@ -36,12 +38,17 @@ pub(crate) fn signer(
     profile: Option<&str>,
     sources: Sources,
 ) -> std::result::Result<Signer<Credential>, ProviderError> {
-    // Keys in the environment count more than a profile there.
-    let of_environment = std::env::var("AWS_PROFILE").ok().filter(|name| !name.is_empty());
-    let of_environment = of_environment.filter(|_| std::env::var_os("AWS_ACCESS_KEY_ID").is_none());
-    profile.or(of_environment.as_deref()).map_or(Ok(()), exists)?;
+    // Check that the profile in use exists. `AWS_PROFILE` is not in use if the environment also has keys.
+    if let Some(profile) = profile {
+        ensure_profile_exists(profile)?;
+    } else if let Ok(profile) = std::env::var("AWS_PROFILE")
+        && !profile.is_empty()
+        && std::env::var_os("AWS_ACCESS_KEY_ID").is_none()
+    {
+        ensure_profile_exists(&profile)?;
+    }
 
-    // A web identity takes its endpoint from the profile, which only this variable can name.
+    // The web identity source reads its endpoint from the profile, and only learns the profile from this variable.
     let mut variables = StaticEnv { home_dir: OsEnv.home_dir(), envs: OsEnv.vars() };
     if let Some(profile) = profile {
         variables.envs.insert("AWS_PROFILE".to_owned(), profile.to_owned());
@@ -51,15 +58,16 @@ pub(crate) fn signer(
         .with_crypto(Ring)
         .with_env(variables)
         .with_file_read(TokioFileRead)
-        .with_http_send(Web(client))
-        .with_command_execute(Programs);
+        .with_http_send(HttpSender(client))
+        .with_command_execute(CommandRunner);
     Ok(Signer::new(context, Expiring(sources), RequestSigner::new(service, region)))
 }
 
-/// With a misspelled profile, the search would go on to the role of the instance, which may be in another account.
-fn exists(profile: &str) -> std::result::Result<(), ProviderError> {
-    let has_section = |(variable, usual): (&str, &str)| {
-        let file = std::env::var(variable).unwrap_or_else(|_| usual.to_owned());
+/// Fails unless AWS's configuration files define `profile`. With a misspelled profile, the search for credentials would
+/// fall through to the instance's role, which may belong to another account.
+fn ensure_profile_exists(profile: &str) -> std::result::Result<(), ProviderError> {
+    let has_section = |(variable, default_path): (&str, &str)| {
+        let file = std::env::var(variable).unwrap_or_else(|_| default_path.to_owned());
         let home = std::env::home_dir().unwrap_or_default();
         let file = file.strip_prefix("~/").map_or_else(|| PathBuf::from(&file), |rest| home.join(rest));
         let text = std::fs::read_to_string(file).unwrap_or_default();
@@ -74,7 +82,7 @@ fn exists(profile: &str) -> std::result::Result<(), ProviderError> {
     Err(ProviderError::new(FailureClass::Denied, "OSTLER-P821", message))
 }
 
-/// Has keys that never expire read again now and then, because people rotate them.
+/// Gives long-term keys an expiry, so that rotated keys are picked up without a restart.
 #[derive(Debug)]
 struct Expiring<P>(P);
 
@@ -84,50 +92,51 @@ impl<P: ProvideCredential<Credential = Credential>> ProvideCredential for Expiri
     async fn provide_credential(&self, context: &Context) -> Result<Option<Credential>> {
         let mut credential = self.0.provide_credential(context).await?;
         if let Some(credential) = &mut credential {
-            credential.expires_in.get_or_insert_with(|| Timestamp::now() + KEYS_LAST);
+            credential.expires_in.get_or_insert_with(|| Timestamp::now() + STATIC_KEY_LIFETIME);
         }
         Ok(credential)
     }
 }
 
-/// The cryptography that TLS uses already.
+/// Provides `reqsign` with hashes from `ring`, which TLS already depends on.
 #[derive(Debug)]
 pub(crate) struct Ring;
 
 impl CryptoProvider for Ring {
     fn sha1(&self, input: &[u8]) -> Result<[u8; 20]> {
-        sized(digest::digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, input).as_ref())
+        to_array(digest::digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, input).as_ref())
     }
     fn sha256(&self, input: &[u8]) -> Result<[u8; 32]> {
-        sized(digest::digest(&digest::SHA256, input).as_ref())
+        to_array(digest::digest(&digest::SHA256, input).as_ref())
     }
     fn hmac_sha1(&self, key: &[u8], input: &[u8]) -> Result<[u8; 20]> {
-        sized(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, key), input).as_ref())
+        to_array(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, key), input).as_ref())
     }
     fn hmac_sha256(&self, key: &[u8], input: &[u8]) -> Result<[u8; 32]> {
-        sized(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), input).as_ref())
+        to_array(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), input).as_ref())
     }
 }
 
-fn sized<const N: usize>(bytes: &[u8]) -> Result<[u8; N]> {
+fn to_array<const N: usize>(bytes: &[u8]) -> Result<[u8; N]> {
     bytes.try_into().map_err(|_| Error::unexpected("a digest of another length"))
 }
 
+/// Lets `reqsign` send requests with Ostler's HTTP client.
 #[derive(Debug)]
-struct Web(Client);
+struct HttpSender(Client);
 
-impl HttpSend for Web {
+impl HttpSend for HttpSender {
     async fn http_send(&self, request: Request<Bytes>) -> Result<Response<Bytes>> {
-        let answer = self.0.send(request.map(|body| body.to_vec()), ANSWER_MAX).await;
-        Ok(answer.map_err(Error::unexpected)?.map(Bytes::from))
+        let response = self.0.send(request.map(|body| body.to_vec()), RESPONSE_BYTES_MAX).await;
+        Ok(response.map_err(Error::unexpected)?.map(Bytes::from))
     }
 }
 
-/// For profiles with a `credential_process`.
+/// Lets `reqsign` run the `credential_process` of a profile.
 #[derive(Debug)]
-struct Programs;
+struct CommandRunner;
 
-impl CommandExecute for Programs {
+impl CommandExecute for CommandRunner {
     async fn command_execute<'a>(&'a self, program: &'a str, args: &'a [&'a str]) -> Result<CommandOutput> {
         let output = Command::new(program).args(args).stdin(Stdio::null()).kill_on_drop(true).output().await;
         let output = output.map_err(|error| Error::command_unavailable(format!("{program}: {error}")))?;
@@ -143,7 +152,7 @@ mod tests {
 
     #[test]
     fn a_profile_must_exist() {
-        let error = exists("no-such-profile").expect_err("it is misspelled");
+        let error = ensure_profile_exists("no-such-profile").expect_err("it is misspelled");
         assert!(error.message.starts_with("there is no AWS profile `no-such-profile`"), "{error}");
     }
 

@@ -1,6 +1,6 @@
-//! Instances and announced ends, as AWS describes them. Pure.
+//! Parses EC2's descriptions of instances and events, and converts them to machines and termination notices.
 
-use crate::launch::OWN_TAGS;
+use crate::launch::PER_INSTANCE_TAGS;
 use ostler_catalogue::{Capacity, Identity};
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndNotice, LaunchToken, Millis, NodeKind, OfferingId, Timestamp,
@@ -11,13 +11,14 @@ use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The tag with which AWS marks the instances of an Auto Scaling group.
-pub(crate) const GROUP: &str = "aws:autoscaling:groupName";
-/// For this long, a new instance of an Auto Scaling group waits for the launch that it came for. Launches are repeated within minutes.
-pub(crate) const EXPECTED: Millis = Millis::secs(600);
-/// A spot instance runs this long after its interruption is announced.
+pub(crate) const GROUP_TAG: &str = "aws:autoscaling:groupName";
+/// How long a new, untagged instance of an Auto Scaling group is reserved for a launch to claim. After that it is
+/// listed as a machine without a launch. A retry of a launch comes within minutes.
+pub(crate) const CLAIM_WINDOW: Millis = Millis::secs(600);
+/// The time from a spot interruption notice until the interruption.
 const SPOT_NOTICE_MS: u64 = 120_000;
 
-/// One page of a list, whatever it lists.
+/// One page of the response to any of EC2's `Describe…` calls that Ostler makes.
 #[derive(Debug, Deserialize)]
 #[serde(bound = "T: Deserialize<'de>")]
 pub(crate) struct Page<T> {
@@ -36,6 +37,7 @@ pub(crate) struct Page<T> {
     pub(crate) items: Set<T>,
 }
 
+/// A list in an EC2 response, which is a sequence of `<item>` elements.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(bound = "T: Deserialize<'de>")]
 pub(crate) struct Set<T> {
@@ -49,13 +51,14 @@ impl<T> Default for Set<T> {
     }
 }
 
-/// Instances that were launched together. It is also the answer to a launch.
+/// Instances that were launched in one call. This is also the response of `RunInstances`.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Reservation {
     #[serde(rename = "instancesSet")]
     pub(crate) instances: Set<Instance>,
 }
 
+/// An instance, as `DescribeInstances` and `RunInstances` report it.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Instance {
@@ -71,14 +74,14 @@ pub(crate) struct Instance {
     instance_lifecycle: Option<String>,
     #[serde(default)]
     pub(crate) state_reason: StateReason,
-    /// Its number among the instances of its launch.
+    /// The instance's position among the instances of its `RunInstances` call, from 0.
     #[serde(default)]
     pub(crate) ami_launch_index: usize,
     #[serde(default)]
     tag_set: Set<Tag>,
 }
 
-/// Why an instance has ended.
+/// The reason for an instance's last change of state, such as its termination.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct StateReason {
@@ -105,7 +108,7 @@ struct Tag {
 }
 
 impl Instance {
-    /// What Kubernetes calls the provider's id of a node.
+    /// The machine's id, in the format of `spec.providerID` of a Kubernetes node.
     pub(crate) fn id(&self) -> CloudId {
         CloudId::new(format!("aws:///{}/{}", self.placement.availability_zone, self.instance_id))
     }
@@ -114,7 +117,7 @@ impl Instance {
         self.instance_lifecycle.as_deref() == Some("spot")
     }
 
-    /// What was launched.
+    /// The instance type, capacity type and zone, which determine the price.
     pub(crate) fn identity(&self) -> Identity {
         Identity {
             instance_type: self.instance_type.clone(),
@@ -123,60 +126,67 @@ impl Instance {
         }
     }
 
-    /// `None` once it has ended.
+    /// The machine's phase, or `None` if the instance is terminated.
     pub(crate) fn phase(&self) -> Option<CloudPhase> {
         match self.instance_state.name.as_str() {
             "terminated" => None,
             "pending" => Some(CloudPhase::Pending),
             "shutting-down" => Some(CloudPhase::Stopping),
-            // One that somebody stopped exists, and costs money, until it is terminated.
+            // A stopped instance counts as running, because it exists and costs money until it is terminated.
             _ => Some(CloudPhase::Running),
         }
     }
 
-    /// A call that launched several instances has listed in some tags what belongs to each.
+    /// The instance's tags. Where a batched launch listed one value per instance, selects this instance's value.
     fn tags(&self) -> BTreeMap<String, String> {
-        let own = |tag: &Tag| match tag.value.split(' ').nth(self.ami_launch_index) {
-            Some(own) if OWN_TAGS.contains(&tag.key.as_str()) => own.to_owned(),
+        let own_value = |tag: &Tag| match tag.value.split(' ').nth(self.ami_launch_index) {
+            Some(value) if PER_INSTANCE_TAGS.contains(&tag.key.as_str()) => value.to_owned(),
             _ => tag.value.clone(),
         };
-        self.tag_set.item.iter().map(|tag| (tag.key.clone(), own(tag))).collect()
+        self.tag_set.item.iter().map(|tag| (tag.key.clone(), own_value(tag))).collect()
     }
 
     fn tag(&self, key: &str) -> Option<&str> {
         self.tag_set.item.iter().find(|tag| tag.key == key).map(|tag| tag.value.as_str())
     }
 
-    /// Its Auto Scaling group.
+    /// The name of the instance's Auto Scaling group, if it has one.
     pub(crate) fn group(&self) -> Option<&str> {
-        self.tag(GROUP)
+        self.tag(GROUP_TAG)
     }
 
     pub(crate) fn token(&self) -> Option<LaunchToken> {
         self.tags().remove(tags::TOKEN).map(LaunchToken::new)
     }
 
-    pub(crate) fn is_of(&self, site: &str) -> bool {
+    pub(crate) fn belongs_to_site(&self, site: &str) -> bool {
         self.tag(tags::SITE) == Some(site)
     }
 
     pub(crate) fn launched_at(&self) -> Option<Timestamp> {
-        self.launch_time.as_deref().and_then(time)
+        self.launch_time.as_deref().and_then(parse_time)
     }
 
     fn age(&self, now: Timestamp) -> Millis {
         self.launched_at().map_or(Millis(0), |at| now.since(at))
     }
 
-    /// `None` if it has ended or is none of ours.
-    fn machine(&self, ours: &Ours<'_>, notice: Option<&EndNotice>) -> Option<Result<CloudInstance, String>> {
+    /// Converts the instance to a machine. Returns `None` if it is terminated or is not managed by this site, and
+    /// `Some(Err)` if it has this site's tag but other tags are missing or invalid.
+    fn to_machine(
+        &self,
+        context: &OwnershipContext<'_>,
+        notice: Option<&EndNotice>,
+    ) -> Option<Result<CloudInstance, String>> {
         let phase = self.phase()?;
-        let named_for = self.group().and_then(|group| ours.groups.get(group));
-        let machine = |workload: WorkloadId, pool: OfferingId, launched_for, kind| CloudInstance {
+        let group_owner = self.group().and_then(|group| context.groups.get(group));
+        let machine = |workload: WorkloadId, offering: OfferingId, launched_for, kind| CloudInstance {
             id: self.id(),
-            in_named_group: named_for.is_some_and(|named| named.0 == workload && named.1 == pool),
+            in_named_group: group_owner.is_some_and(|(group_workload, group_offering)| {
+                *group_workload == workload && *group_offering == offering
+            }),
             workload,
-            pool,
+            pool: offering,
             launched_for,
             kind,
             phase,
@@ -188,63 +198,72 @@ impl Instance {
             outdated: None,
             cannot_end: None,
         };
-        let is_unclaimed = self.age(ours.now) >= EXPECTED || ours.adopted.contains(&self.id());
-        match tags::read(ours.site, &self.tags()) {
+
+        let is_unclaimed = self.age(context.now) >= CLAIM_WINDOW || context.adopted.contains(&self.id());
+        match tags::read(context.site, &self.tags()) {
             Some(Ok(tagged)) => {
                 let launched_for = Some(tagged.launched_for);
                 Some(Ok(machine(tagged.workload, tagged.pool, launched_for, tagged.kind)))
             }
             Some(Err(reason)) => Some(Err(format!("instance {}: {reason}", self.instance_id))),
-            // Somebody else has raised the size of the group, or the launch was given up or could not tag it.
+            // Adopt an untagged member of a configured group. Somebody else raised the group's size, or the launch was
+            // abandoned or could not tag its instance.
             None if self.tag(tags::SITE).is_none() && is_unclaimed => {
-                let (workload, pool) = named_for?.clone();
-                Some(Ok(machine(workload, pool, None, NodeKind::Worker)))
+                let (workload, offering) = group_owner?.clone();
+                Some(Ok(machine(workload, offering, None, NodeKind::Worker)))
             }
             None => None,
         }
     }
 }
 
-/// What makes an instance ours.
-pub(crate) struct Ours<'a> {
+/// The facts that decide whether an instance is managed by this installation of Ostler.
+pub(crate) struct OwnershipContext<'a> {
     pub(crate) site: &'a str,
-    /// Auto Scaling groups, and for which pool each of them is.
+    /// The workload and offering of each configured Auto Scaling group, by the group's name.
     pub(crate) groups: &'a BTreeMap<String, (WorkloadId, OfferingId)>,
-    /// Members of these groups that no launch will take.
+    /// Members of the configured groups that no launch will claim.
     pub(crate) adopted: &'a BTreeSet<CloudId>,
     pub(crate) now: Timestamp,
 }
 
-/// The last part of a machine's id; `None` if that cannot be an instance.
+/// The EC2 instance id in a machine's id, such as `i-1` in `aws:///eu-central-1a/i-1`. `None` if there is none.
 pub(crate) fn instance_id(id: &CloudId) -> Option<&str> {
     id.as_str().rsplit('/').next().filter(|id| id.starts_with("i-"))
 }
 
+/// Builds the listing of this site's machines. `notices` is keyed by EC2 instance id.
 pub(crate) fn listing(
-    ours: &Ours<'_>,
+    context: &OwnershipContext<'_>,
     instances: &[Instance],
     notices: &BTreeMap<String, EndNotice>,
 ) -> Listing {
     let mut listing = Listing::default();
     for instance in instances {
-        match instance.machine(ours, notices.get(&instance.instance_id)) {
+        match instance.to_machine(context, notices.get(&instance.instance_id)) {
             Some(Ok(machine)) => listing.instances.push(machine),
             Some(Err(reason)) => listing.skipped.push(reason),
             None => {}
         }
     }
+
+    // If Ostler was killed during a launch, the retry may have created a second instance of another type. The oldest
+    // instance keeps the launch. The others are listed without one, so they are removed once they are not needed.
     listing.instances.sort_by(|a, b| (a.created_at, &a.id).cmp(&(b.created_at, &b.id)));
-    // If Ostler was killed during a launch, repeating it may have made a second instance of another type. It is kept, but as a machine of
-    // its own, so it ends when it is not needed.
-    let mut seen = BTreeSet::new();
+    let mut claimed_launches = BTreeSet::new();
     for machine in &mut listing.instances {
-        machine.launched_for.take_if(|launch| !seen.insert(launch.clone()));
+        if let Some(launch) = &machine.launched_for
+            && !claimed_launches.insert(launch.clone())
+        {
+            machine.launched_for = None;
+        }
     }
+
     listing.instances.sort_by(|a, b| a.id.cmp(&b.id));
     listing
 }
 
-/// A spot instance that AWS takes back.
+/// The request of a spot instance that AWS has marked for interruption.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct SpotRequest {
@@ -259,8 +278,9 @@ struct SpotStatus {
 }
 
 impl SpotRequest {
+    /// The EC2 instance id and its interruption notice, or `None` if the request has no instance.
     pub(crate) fn notice(self) -> Option<(String, EndNotice)> {
-        let announced = self.status.update_time.as_deref().and_then(time);
+        let announced = self.status.update_time.as_deref().and_then(parse_time);
         let at = announced.map(|at| Timestamp(at.0 + SPOT_NOTICE_MS));
         Some((self.instance_id?, EndNotice { at, reason: "spot interruption".to_owned(), is_request: false }))
     }
@@ -284,23 +304,26 @@ struct Event {
     not_before: Option<String>,
 }
 
-/// Events that end an instance. One that is rebooted comes back.
-pub(crate) const ENDS: [&str; 2] = ["instance-retirement", "instance-stop"];
+/// The codes of scheduled events that take an instance away. Reboots are not included, since the instance comes back.
+pub(crate) const TERMINATING_EVENT_CODES: [&str; 2] = ["instance-retirement", "instance-stop"];
 
 impl Status {
+    /// The EC2 instance id and a notice for its first pending retirement or stop, if it has one.
     pub(crate) fn notice(self) -> Option<(String, EndNotice)> {
-        // Events that are over stay in the list for a week.
+        // Completed and cancelled events stay in the list for a week.
         let is_over = |event: &Event| {
-            ["[Completed]", "[Canceled]"].iter().any(|word| event.description.starts_with(word))
+            ["[Completed]", "[Canceled]"].iter().any(|prefix| event.description.starts_with(prefix))
         };
-        let ends = |event: &&Event| ENDS.contains(&event.code.as_str()) && !is_over(event);
-        let event = self.events_set.item.iter().find(ends)?;
-        let at = event.not_before.as_deref().and_then(time);
+        let is_pending_termination =
+            |event: &&Event| TERMINATING_EVENT_CODES.contains(&event.code.as_str()) && !is_over(event);
+        let event = self.events_set.item.iter().find(is_pending_termination)?;
+        let at = event.not_before.as_deref().and_then(parse_time);
         Some((self.instance_id, EndNotice { at, reason: event.code.replace('-', " "), is_request: false }))
     }
 }
 
-pub(crate) fn time(text: &str) -> Option<Timestamp> {
+/// Parses a timestamp in RFC 3339 format.
+pub(crate) fn parse_time(text: &str) -> Option<Timestamp> {
     let time: jiff::Timestamp = text.parse().ok()?;
     u64::try_from(time.as_millisecond()).ok().map(Timestamp)
 }
@@ -335,15 +358,15 @@ mod tests {
     ];
 
     #[test]
-    fn instances_become_machines() {
+    fn instances_are_converted_to_machines() {
         let page = [
             instance("i-1", "running", &TAGS),
             instance("i-2", "terminated", &TAGS),
             instance("i-3", "pending", &TAGS),
             instance("i-4", "running", &TAGS[..3]),
             instance("i-5", "running", &[("Name", "")]),
-            instance("i-6", "running", &[(GROUP, "workers")]),
-            instance("i-7", "running", &[(GROUP, "of others")]),
+            instance("i-6", "running", &[(GROUP_TAG, "workers")]),
+            instance("i-7", "running", &[(GROUP_TAG, "of others")]),
         ];
         let page = format!(
             "<DescribeInstancesResponse><requestId>x</requestId><reservationSet>{}</reservationSet><nextToken/>\
@@ -352,16 +375,17 @@ mod tests {
         );
         let page: Page<Reservation> = from_str(&page).expect("it is valid");
         assert_eq!(page.next_token.unwrap_or_default(), "");
-        let instances: Vec<_> = page.items.item.into_iter().flat_map(|all| all.instances.item).collect();
+        let instances: Vec<_> =
+            page.items.item.into_iter().flat_map(|reservation| reservation.instances.item).collect();
         let notice = EndNotice { at: None, reason: "spot interruption".into(), is_request: false };
         let groups = BTreeMap::from([("workers".to_owned(), ("w".into(), "grouped".into()))]);
-        let ours = Ours {
+        let context = OwnershipContext {
             site: "here",
             groups: &groups,
             adopted: &BTreeSet::new(),
-            now: Timestamp(1_797_501_600_000 + EXPECTED.0),
+            now: Timestamp(1_797_501_600_000 + CLAIM_WINDOW.0),
         };
-        let listing = listing(&ours, &instances, &BTreeMap::from([("i-1".to_owned(), notice)]));
+        let listing = listing(&context, &instances, &BTreeMap::from([("i-1".to_owned(), notice)]));
         expect![[r#"
             Listing {
                 instances: [

@@ -1,7 +1,7 @@
-//! What a region sells, where, and its spot prices.
+//! Queries EC2 for the instance types that each zone of a region offers, and for their spot prices.
 
 use crate::api::{Api, EC2, Location};
-use crate::login::Sources;
+use crate::credentials::Sources;
 use ostler_catalogue::{Capacity, Prices};
 use ostler_config::AwsConfig;
 use ostler_model::Access;
@@ -9,6 +9,7 @@ use ostler_provider::ProviderError;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 
+/// An item of `DescribeSpotPriceHistory`.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct SpotPrice {
@@ -19,6 +20,7 @@ struct SpotPrice {
     timestamp: String,
 }
 
+/// An item of `DescribeInstanceTypeOfferings`: an instance type that the zone `location` offers.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct TypeOffering {
@@ -26,6 +28,7 @@ struct TypeOffering {
     location: String,
 }
 
+/// An item of `DescribeSubnets`.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Subnet {
@@ -33,27 +36,32 @@ struct Subnet {
     availability_zone: String,
 }
 
-/// Asks EC2 about all types of the region. `subnets` are those whose zones are wanted.
+/// Fetches the availability and spot prices of all instance types in the region, and the zone of each of `subnets`.
 ///
 /// # Errors
-/// EC2 does not answer, or refuses one of the calls.
+/// One of the calls to EC2 fails.
 pub async fn prices(config: &AwsConfig, subnets: &BTreeSet<String>) -> Result<Prices, ProviderError> {
-    let ec2 =
-        Api::new(EC2, Location::of(config), &Sources::new(config.profile.as_deref()), Access::ReadOnly)?;
+    let ec2 = Api::new(
+        EC2,
+        Location::from_config(config),
+        &Sources::new(config.profile.as_deref()),
+        Access::ReadOnly,
+    )?;
     let by_zone = [("LocationType".to_owned(), "availability-zone".to_owned())].into();
     let ids: Vec<&str> = subnets.iter().map(String::as_str).collect();
     let subnets = async {
         if ids.is_empty() {
             Ok(Vec::new())
         } else {
-            ec2.all::<Subnet>("DescribeSubnets", &[("subnet-id", &ids)]).await
+            ec2.describe::<Subnet>("DescribeSubnets", &[("subnet-id", &ids)]).await
         }
     };
     let (offerings, mut prices, subnets) = tokio::try_join!(
         ec2.pages::<TypeOffering>("DescribeInstanceTypeOfferings", by_zone),
-        spot(&ec2, &[]),
+        spot_prices(&ec2, &[]),
         subnets
     )?;
+
     for TypeOffering { instance_type, location } in &offerings {
         prices.sell(instance_type, Capacity::OnDemand, location, None);
     }
@@ -62,18 +70,20 @@ pub async fn prices(config: &AwsConfig, subnets: &BTreeSet<String>) -> Result<Pr
     Ok(prices)
 }
 
-/// The present spot prices of these types, or of all.
-pub(crate) async fn spot(ec2: &Api, types: &[&str]) -> Result<Prices, ProviderError> {
+/// The current spot prices of `types`, or of all instance types if `types` is empty.
+pub(crate) async fn spot_prices(ec2: &Api, types: &[&str]) -> Result<Prices, ProviderError> {
     let now = jiff::Timestamp::now().to_string();
     let fixed = [("ProductDescription.1", "Linux/UNIX"), ("StartTime", now.as_str())];
     let types = (1..).zip(types).map(|(n, name)| (format!("InstanceType.{n}"), (*name).to_owned()));
     let parameters = fixed.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).chain(types);
     let mut history: Vec<SpotPrice> = ec2.pages("DescribeSpotPriceHistory", parameters.collect()).await?;
+
+    // Apply the records from oldest to newest, so that the latest price wins.
     history.sort_by(|a, b| a.timestamp.cmp(&b.timestamp));
     let mut prices = Prices::default();
-    for one in &history {
-        let amount = one.spot_price.parse().ok().filter(|amount: &f64| *amount > 0.0);
-        prices.sell(&one.instance_type, Capacity::Spot, &one.availability_zone, amount);
+    for record in &history {
+        let amount = record.spot_price.parse().ok().filter(|amount: &f64| *amount > 0.0);
+        prices.sell(&record.instance_type, Capacity::Spot, &record.availability_zone, amount);
     }
     Ok(prices)
 }
