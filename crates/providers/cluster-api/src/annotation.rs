@@ -1,4 +1,5 @@
-//! The ledger of a MachineDeployment or MachineSet, in an annotation that changes together with its replicas. Pure.
+//! Stores the launch ledger of a MachineDeployment or MachineSet in an annotation on that object, so that one patch
+//! changes both the ledger and the replica count.
 
 use kube::ResourceExt;
 use kube::api::DynamicObject;
@@ -9,31 +10,33 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) const ANNOTATION: &str = "ostler.dev/launches";
+/// The current version of the annotation's JSON format. Format 1 has no `format` field.
 const FORMAT: u64 = 2;
 
-/// `id_of` gives the present id of a machine by its name.
+/// Parses the ledger of `group`, which is empty if the annotation is missing. `id_of` maps a Machine's name to its
+/// current id; it and `now` are only needed to migrate format 1.
 pub(crate) fn read(
     group: &DynamicObject,
     id_of: impl Fn(&str) -> CloudId,
     now: Timestamp,
 ) -> Result<Ledger, String> {
     let Some(text) = group.annotations().get(ANNOTATION) else { return Ok(Ledger::default()) };
-    let damaged = |why: &dyn std::fmt::Display| {
-        format!("annotation {ANNOTATION} of {} cannot be read ({why}); remove it", group.name_any())
+    let corrupt = |reason: &dyn std::fmt::Display| {
+        format!("annotation {ANNOTATION} of {} cannot be read ({reason}); remove it", group.name_any())
     };
-    let value: Value = serde_json::from_str(text).map_err(|why| damaged(&why))?;
+    let value: Value = serde_json::from_str(text).map_err(|reason| corrupt(&reason))?;
     match value["format"].as_u64() {
         None => Format1::deserialize(&value).map(|old| old.migrate(id_of, now)),
         Some(FORMAT) => Ledger::deserialize(&value["ledger"]),
         Some(format) => {
-            return Err(damaged(&format!("its format is {format}, and this Ostler knows {FORMAT}")));
+            return Err(corrupt(&format!("its format is {format}, and this Ostler knows {FORMAT}")));
         }
     }
-    .map_err(|why| damaged(&why))
+    .map_err(|reason| corrupt(&reason))
 }
 
-/// What is worth storing. Machines carry their launch in annotations of their own, and the others have to be told apart from new ones
-/// only while the count is changing.
+/// The part of the ledger that cannot be rebuilt from the Machines. A launched Machine has its token in its own
+/// annotations. Adopted Machines only need to be told apart from new ones while the replica count is changing.
 pub(crate) fn stored_part(ledger: &Ledger) -> Ledger {
     let mut part = ledger.clone();
     part.machines.retain(|_, launch| launch.is_none() && !ledger.is_settled());
@@ -41,16 +44,20 @@ pub(crate) fn stored_part(ledger: &Ledger) -> Ledger {
     part
 }
 
-pub(crate) fn text(ledger: &Ledger) -> String {
+/// The annotation's value for `ledger`, in the current format.
+pub(crate) fn serialize(ledger: &Ledger) -> String {
     json!({"format": FORMAT, "ledger": ledger}).to_string()
 }
 
+/// The annotation as earlier releases wrote it.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Format1 {
+    /// The launches that wait for a Machine, each with its start time.
     asked: BTreeMap<LaunchToken, Timestamp>,
-    /// The names of the machines for which the count was lowered.
+    /// The names of the Machines for which the replica count was lowered.
     ending: BTreeSet<String>,
+    /// The launches whose Machines were terminated, each with the Machine and the time.
     ended: BTreeMap<LaunchToken, (CloudId, Timestamp)>,
 }
 
@@ -59,6 +66,7 @@ impl Format1 {
         let mut waiting: Vec<_> =
             self.asked.into_iter().map(|(launch, since)| Waiting { launch, since }).collect();
         waiting.sort_by_key(|waiting| waiting.since);
+
         let mut ending: BTreeSet<CloudId> = self.ending.iter().map(|name| id_of(name)).collect();
         let mut ended = Vec::new();
         for (launch, (id, at)) in self.ended {
@@ -91,6 +99,6 @@ mod tests {
         );
         assert_eq!(ledger.terminating().map(CloudId::as_str).collect::<Vec<_>>(), ["lab:///m1", "lab:///m2"]);
         assert_eq!(ledger.machine_of(&"z.1".into()), Some(&"lab:///m0".into()));
-        assert_eq!(read(&group(&text(&ledger)), id_of, Timestamp(40)), Ok(ledger));
+        assert_eq!(read(&group(&serialize(&ledger)), id_of, Timestamp(40)), Ok(ledger));
     }
 }

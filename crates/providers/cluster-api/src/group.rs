@@ -1,7 +1,7 @@
-//! A MachineDeployment or MachineSet with its machines.
+//! A snapshot of one MachineDeployment or MachineSet with its Machines, and the patches that scale it.
 
 use crate::annotation::{self, ANNOTATION};
-use crate::place::{OPENSHIFT, Place, failed};
+use crate::place::{OPENSHIFT, Place, request_error};
 use kube::ResourceExt;
 use kube::api::{Api, DynamicObject, Patch, PatchParams};
 use ostler_kube_client::status;
@@ -11,19 +11,21 @@ use ostler_replicas::Ledger;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// The value of `delete-machine`, which tells Ostler's marks from those that people set.
-const OUR_MARK: &str = "ostler";
+/// The value that Ostler gives the `delete-machine` annotation, to distinguish its marks from those that users set.
+const DELETE_MARK: &str = "ostler";
 /// The field manager of the controller that applies a ClusterClass.
-const TOPOLOGY: &str = "capi-topology";
+const TOPOLOGY_MANAGER: &str = "capi-topology";
 
-/// The group of a pool, as it is now.
+/// A pool's MachineDeployment or MachineSet, as it was just read from the API server.
 pub(crate) struct Group {
+    /// The MachineDeployment or MachineSet.
     pub(crate) object: DynamicObject,
-    /// The oldest first.
+    /// The group's Machines, oldest first.
     pub(crate) machines: Vec<DynamicObject>,
-    pub(crate) place: Place,
-    pub(crate) groups: Api<DynamicObject>,
-    pub(crate) all_machines: Api<DynamicObject>,
+    pub(crate) management: Place,
+    /// The API for objects of the same kind as `object`.
+    pub(crate) group_api: Api<DynamicObject>,
+    pub(crate) machine_api: Api<DynamicObject>,
 }
 
 impl Group {
@@ -31,35 +33,35 @@ impl Group {
         self.object.data["spec"]["replicas"].as_i64().unwrap_or(0)
     }
 
-    /// `min` or `max`, as Cluster Autoscaler's users set it.
+    /// The group's size limit from Cluster Autoscaler's annotations. `which` is `min` or `max`.
     pub(crate) fn bound(&self, which: &str) -> Result<Option<i64>, ProviderError> {
-        Ok(self.place.bound(&self.object, which)?.map(|bound| i64::try_from(bound).unwrap_or(i64::MAX)))
+        Ok(self.management.bound(&self.object, which)?.map(|bound| i64::try_from(bound).unwrap_or(i64::MAX)))
     }
 
-    /// A machine by its name or its id.
-    pub(crate) fn find(&self, wanted: &str) -> Option<&DynamicObject> {
-        let is_it = |machine: &&DynamicObject| {
-            machine.metadata.name.as_deref() == Some(wanted) || provider_id(machine) == Some(wanted)
+    /// Finds a Machine by its name or its provider ID.
+    pub(crate) fn find(&self, name_or_id: &str) -> Option<&DynamicObject> {
+        let matches = |machine: &&DynamicObject| {
+            machine.metadata.name.as_deref() == Some(name_or_id) || provider_id(machine) == Some(name_or_id)
         };
-        self.machines.iter().find(is_it)
+        self.machines.iter().find(matches)
     }
 
-    /// Machines that are not being deleted.
-    pub(crate) fn living(&self) -> impl Iterator<Item = &DynamicObject> {
+    /// The Machines that are not being deleted.
+    pub(crate) fn active_machines(&self) -> impl Iterator<Item = &DynamicObject> {
         self.machines.iter().filter(|machine| !is_deleted(machine))
     }
 
-    /// Machines that are being deleted and still fill a replica. OpenShift replaces such a machine at once, and during a rollout
-    /// another MachineSet does.
-    pub(crate) fn lingering(&self) -> Vec<String> {
-        if self.place.api_group == OPENSHIFT || self.is_rolling_out() {
+    /// The names of the Machines that are being deleted but still occupy a replica. There are none on OpenShift, which
+    /// replaces a deleted Machine at once, or during a rollout, when another MachineSet does so.
+    pub(crate) fn lingering_machines(&self) -> Vec<String> {
+        if self.management.api_group == OPENSHIFT || self.is_rolling_out() {
             return Vec::new();
         }
         self.machines.iter().filter(|machine| is_deleted(machine)).map(ResourceExt::name_any).collect()
     }
 
-    /// Why a lower number of replicas would not remove the marked machines.
-    pub(crate) fn blocker(&self) -> Option<String> {
+    /// Why lowering the replica count would not remove the marked Machines now, or `None` if it would.
+    pub(crate) fn removal_blocker(&self) -> Option<String> {
         let name = self.object.name_any();
         if self.is_rolling_out() {
             return Some(format!("{name} is being rolled out"));
@@ -67,68 +69,73 @@ impl Group {
         self.is_paused().then(|| format!("{name} or its Cluster is paused"))
     }
 
-    /// Only the condition shows that the Cluster is paused. `spec.paused` stops rollouts, but not scaling.
+    /// Whether the group or its Cluster is paused. A paused Cluster only shows in the `Paused` condition.
+    /// `spec.paused` is ignored, because it stops rollouts but not scaling.
     fn is_paused(&self) -> bool {
         let status = &self.object.data["status"];
         let conditions = [&status["conditions"], &status["v1beta2"]["conditions"]];
         let mut conditions = conditions.into_iter().filter_map(Value::as_array).flatten();
-        self.object.annotations().contains_key(&format!("{}/paused", self.place.api_group))
+        self.object.annotations().contains_key(&format!("{}/paused", self.management.api_group))
             || conditions.any(|condition| condition["type"] == "Paused" && condition["status"] == "True")
     }
 
-    /// Whether a rollout lasts until somebody deletes the old machines. The field has moved in v1beta2.
+    /// Whether the rollout strategy is `OnDelete`, which waits for a user to delete the old Machines. The field has a
+    /// different path in v1beta2.
     pub(crate) fn rolls_out_on_delete(&self) -> bool {
         let spec = &self.object.data["spec"];
         spec["rollout"]["strategy"]["type"] == "OnDelete" || spec["strategy"]["type"] == "OnDelete"
     }
 
-    /// A mark counts only within one MachineSet, and with several of them Cluster API chooses which one shrinks.
+    /// Whether the Machines belong to several MachineSets. Cluster API then chooses which set shrinks, and a
+    /// `delete-machine` mark only has effect within its set.
     pub(crate) fn is_rolling_out(&self) -> bool {
         let owners = self.machines.iter().flat_map(ResourceExt::owner_references);
-        owners
-            .filter(|owner| owner.kind == "MachineSet")
-            .map(|owner| &owner.name)
-            .collect::<BTreeSet<_>>()
-            .len()
-            > 1
+        let machine_sets: BTreeSet<_> =
+            owners.filter(|owner| owner.kind == "MachineSet").map(|owner| &owner.name).collect();
+        machine_sets.len() > 1
     }
 
     /// Whether a ClusterClass topology sets the replicas. Its controller would undo every change.
     pub(crate) fn is_scaled_by_topology(&self) -> bool {
         self.object.managed_fields().iter().any(|entry| {
-            entry.manager.as_deref() == Some(TOPOLOGY)
+            entry.manager.as_deref() == Some(TOPOLOGY_MANAGER)
                 && entry.fields_v1.as_ref().is_some_and(|fields| fields.0["f:spec"]["f:replicas"].is_object())
         })
     }
 
-    /// Changes the replicas and the ledger in one step. `false`: somebody else has changed the group since it was read.
+    /// Sets the replica count and the ledger in one patch. Returns `false` if the group was changed or deleted since it
+    /// was read.
     pub(crate) async fn scale(&self, replicas: i64, ledger: &Ledger) -> Result<bool, ProviderError> {
-        let annotations = json!({(ANNOTATION): annotation::text(ledger)});
-        let change = json!({
+        let annotations = json!({(ANNOTATION): annotation::serialize(ledger)});
+        let patch = json!({
             "metadata": {"resourceVersion": self.object.resource_version(), "annotations": annotations},
             "spec": {"replicas": replicas},
         });
-        changed(&self.groups, &self.object, &change).await
+        try_patch(&self.group_api, &self.object, &patch).await
     }
 
-    /// Annotates a machine. `false`: it is gone.
+    /// Adds annotations to a Machine. Returns `false` if the Machine no longer exists.
     pub(crate) async fn annotate(
         &self,
         machine: &DynamicObject,
         annotations: Value,
     ) -> Result<bool, ProviderError> {
-        changed(&self.all_machines, machine, &json!({"metadata": {"annotations": annotations}})).await
+        try_patch(&self.machine_api, machine, &json!({"metadata": {"annotations": annotations}})).await
     }
 
-    /// Has Cluster API delete these machines when the replicas fall. Marks that a crash has left on others are removed.
-    pub(crate) async fn mark(&self, chosen: &[CloudId]) -> Result<bool, ProviderError> {
-        let key = format!("{}/delete-machine", self.place.api_group);
-        for machine in self.living() {
-            let is_marked = machine.annotations().get(&key).is_some_and(|mark| mark == OUR_MARK);
-            let goes = chosen.contains(&id(machine));
-            if is_marked != goes
-                && !self.annotate(machine, json!({ (&key): goes.then_some(OUR_MARK) })).await?
-            {
+    /// Marks the `chosen` Machines, so that Cluster API deletes them first when the replica count falls. Removes marks
+    /// that a crash has left on other Machines. Returns `false` if a Machine no longer exists.
+    pub(crate) async fn mark_for_deletion(&self, chosen: &[CloudId]) -> Result<bool, ProviderError> {
+        let key = format!("{}/delete-machine", self.management.api_group);
+        for machine in self.active_machines() {
+            let is_marked = machine.annotations().get(&key).is_some_and(|mark| mark == DELETE_MARK);
+            let is_chosen = chosen.contains(&machine_id(machine));
+            if is_marked == is_chosen {
+                continue;
+            }
+            // In a merge patch, `null` removes the annotation.
+            let value = if is_chosen { Some(DELETE_MARK) } else { None };
+            if !self.annotate(machine, json!({ (&key): value })).await? {
                 return Ok(false);
             }
         }
@@ -140,8 +147,8 @@ pub(crate) fn is_deleted(machine: &DynamicObject) -> bool {
     machine.metadata.deletion_timestamp.is_some()
 }
 
-/// What its node calls the machine once the cloud has created it, and until then its name.
-pub(crate) fn id(machine: &DynamicObject) -> CloudId {
+/// The id of a Machine: its provider ID once the cloud has created it, and its name until then.
+pub(crate) fn machine_id(machine: &DynamicObject) -> CloudId {
     provider_id(machine).map_or_else(|| CloudId::new(machine.name_any()), CloudId::from)
 }
 
@@ -149,14 +156,15 @@ fn provider_id(machine: &DynamicObject) -> Option<&str> {
     machine.data["spec"]["providerID"].as_str().filter(|id| !id.is_empty())
 }
 
-async fn changed(
+/// Applies a merge patch. Returns `false` if the object no longer exists or the patch conflicts.
+async fn try_patch(
     objects: &Api<DynamicObject>,
     object: &DynamicObject,
-    change: &Value,
+    patch: &Value,
 ) -> Result<bool, ProviderError> {
     let name = object.name_any();
-    match objects.patch(&name, &PatchParams::default(), &Patch::Merge(change)).await {
+    match objects.patch(&name, &PatchParams::default(), &Patch::Merge(patch)).await {
         Err(error) if matches!(status(&error), Some(404 | 409)) => Ok(false),
-        done => done.map(|_| true).map_err(|error| failed(&format!("change {name}"), &error)),
+        result => result.map(|_| true).map_err(|error| request_error(&format!("change {name}"), &error)),
     }
 }

@@ -1,13 +1,15 @@
-//! Which machines belong to a group. A selector cannot say that: it may also match the control plane and other groups. Pure.
+//! Decides which Machines and MachineSets belong to a group, by their owner references.
+//!
+//! The group's selector is not enough, because it may also match the control plane and other groups.
 
 use kube::ResourceExt;
 use kube::api::DynamicObject;
 
-/// Whether a MachineDeployment has this MachineSet, or a MachineSet this Machine.
+/// Whether `owner` controls `object`: a MachineDeployment its MachineSet, or a MachineSet its Machine.
 pub(crate) fn owns(owner: &DynamicObject, object: &DynamicObject) -> bool {
     let references = object.owner_references();
     if references.is_empty() {
-        // A restored backup has no owners until the controller has adopted its objects again.
+        // Objects that were restored from a backup have no owners until the controller adopts them again.
         return selects(owner, object);
     }
     references.iter().any(|reference| {
@@ -21,11 +23,13 @@ pub(crate) fn required_labels(group: &DynamicObject) -> impl Iterator<Item = (&S
     labels.filter_map(|(key, value)| Some((key, value.as_str()?)))
 }
 
-/// A selector with expressions is left to the controller.
+/// Whether the selector of `owner` matches `object`. A selector with `matchExpressions` is not evaluated, and never
+/// matches here.
 fn selects(owner: &DynamicObject, object: &DynamicObject) -> bool {
     let expressions = owner.data["spec"]["selector"]["matchExpressions"].as_array();
     expressions.is_none_or(Vec::is_empty)
-        && required_labels(owner).all(|(key, value)| object.labels().get(key).is_some_and(|own| own == value))
+        && required_labels(owner)
+            .all(|(key, value)| object.labels().get(key).is_some_and(|actual| actual == value))
 }
 
 #[cfg(test)]

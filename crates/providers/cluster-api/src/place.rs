@@ -1,4 +1,6 @@
-//! Where MachineDeployments and MachineSets are found.
+//! A client for the Cluster API management cluster, which finds and reads MachineDeployments, MachineSets and Machines.
+//!
+//! A *group* is a MachineDeployment, or a MachineSet that no MachineDeployment owns.
 
 use crate::group::Group;
 use crate::owners::{owns, required_labels};
@@ -15,43 +17,48 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A pool has no MachineDeployment, and so no machines.
-pub(crate) const MISSING: &str = "OSTLER-P641";
+/// The error code for a pool whose group does not exist.
+pub(crate) const MISSING_GROUP: &str = "OSTLER-P641";
 
 pub const MACHINE_DEPLOYMENT: &str = "MachineDeployment";
 pub const MACHINE_SET: &str = "MachineSet";
 
-/// The API group of OpenShift, whose clusters always manage themselves.
+/// The API group of OpenShift's Machine API. An OpenShift cluster is always its own management cluster.
 pub const OPENSHIFT: &str = "machine.openshift.io";
 
-/// The API group, or a kind of it, is not there.
-const NO_KIND: &str = "OSTLER-P643";
+/// The error code for an API group or a kind that the cluster does not serve.
+const UNKNOWN_KIND: &str = "OSTLER-P643";
 
-/// How long the version of an API is remembered. Upgrades of Cluster API change it.
-const KIND_KEPT: Duration = Duration::from_secs(600);
+/// How long a discovered API version is cached. An upgrade of Cluster API can change the version.
+const DISCOVERY_TTL: Duration = Duration::from_secs(600);
 
-/// Where the groups are.
+/// A connection to one namespace of the management cluster.
 #[derive(Clone)]
 #[expect(missing_debug_implementations, reason = "a client has none")]
 pub struct Place {
-    /// Launches look often, and asking for the version of an API takes several requests.
+    /// The discovered resource of each kind, and when it was discovered. Discovery takes several requests, and launches
+    /// poll often.
     pub(crate) kinds: Arc<Mutex<BTreeMap<String, (Instant, ApiResource)>>>,
     pub client: Client,
     pub(crate) api_group: String,
     pub namespace: String,
+    /// If set, groups of other workload clusters in the namespace are ignored.
     pub(crate) cluster: Option<String>,
 }
 
-pub(crate) fn failed(what: &str, error: &kube::Error) -> ProviderError {
+/// The error for a failed request. `what` describes the request, as in "list the Machines".
+pub(crate) fn request_error(what: &str, error: &kube::Error) -> ProviderError {
     let error = KubeError::new(what, error, "the permissions in docs/providers/cluster-api.md");
     ProviderError::new(error.cause.class(), "OSTLER-P642", error.message)
 }
 
-pub(crate) fn invalid(pool: &OfferingId, why: &str) -> ProviderError {
-    ProviderError::new(FailureClass::Permanent, "OSTLER-P640", format!("pool {pool}: {why}"))
+/// The permanent error for a misconfigured pool.
+pub(crate) fn invalid_pool(offering: &OfferingId, reason: &str) -> ProviderError {
+    ProviderError::new(FailureClass::Permanent, "OSTLER-P640", format!("pool {offering}: {reason}"))
 }
 
 impl Place {
+    /// Creates the client without making any request.
     pub fn open(config: &ClusterApiConfig, access: Access) -> Result<Self, ProviderError> {
         let connection = Connection::new(&config.connection, access);
         let found = connection.config().and_then(|found| Ok((found, connection.client()?)));
@@ -66,14 +73,14 @@ impl Place {
         })
     }
 
+    /// The API resource for the kind `name`, from the cache or by discovery.
     async fn kind(&self, name: &str) -> Result<ApiResource, ProviderError> {
-        let kinds = || self.kinds.lock();
-        let known = kinds().get(name).filter(|(at, _)| at.elapsed() < KIND_KEPT).cloned();
-        if let Some((_, kind)) = known {
+        let cached = self.kinds.lock().get(name).filter(|(at, _)| at.elapsed() < DISCOVERY_TTL).cloned();
+        if let Some((_, kind)) = cached {
             return Ok(kind);
         }
         let kind = self.discover(name).await?;
-        kinds().insert(name.to_owned(), (Instant::now(), kind.clone()));
+        self.kinds.lock().insert(name.to_owned(), (Instant::now(), kind.clone()));
         Ok(kind)
     }
 
@@ -81,7 +88,9 @@ impl Place {
         let found = match discovery::group(&self.client, &self.api_group).await {
             Ok(group) => group.recommended_kind(kind),
             Err(kube::Error::Discovery(_)) => None,
-            Err(error) => return Err(failed(&format!("find the version of {}", self.api_group), &error)),
+            Err(error) => {
+                return Err(request_error(&format!("find the version of {}", self.api_group), &error));
+            }
         };
         found.map(|(kind, _)| kind).ok_or_else(|| {
             let message = format!(
@@ -89,7 +98,7 @@ impl Place {
                  cluster?",
                 self.api_group
             );
-            ProviderError::new(FailureClass::Permanent, NO_KIND, message)
+            ProviderError::new(FailureClass::Permanent, UNKNOWN_KIND, message)
         })
     }
 
@@ -97,31 +106,42 @@ impl Place {
         Api::namespaced_with(self.client.clone(), &self.namespace, kind)
     }
 
-    /// Reads the group of a pool.
-    pub(crate) async fn group(&self, pool: &OfferingId, template: &Value) -> Result<Group, ProviderError> {
+    /// Reads a pool's group and its Machines. The template names the group or has a selector for it. By default, the
+    /// group is the MachineDeployment with the pool's name.
+    pub(crate) async fn group(
+        &self,
+        offering: &OfferingId,
+        template: &Value,
+    ) -> Result<Group, ProviderError> {
         let template = Option::<ClusterApiTemplate>::deserialize(template);
-        let template =
-            template.map_err(|error| invalid(pool, &format!("template: {error}")))?.unwrap_or_default();
+        let template = template
+            .map_err(|error| invalid_pool(offering, &format!("template: {error}")))?
+            .unwrap_or_default();
         let kind = if template.machine_set.is_some() { MACHINE_SET } else { MACHINE_DEPLOYMENT };
         let (kind, object) = match (&template.selector, template.machine_set.or(template.machine_deployment))
         {
-            (Some(selector), None) => self.select(pool, selector).await?,
+            (Some(selector), None) => self.select(offering, selector).await?,
             (None, name) => {
-                let name = name.unwrap_or_else(|| pool.to_string());
+                let name = name.unwrap_or_else(|| offering.to_string());
                 let found = self.api(&self.kind(kind).await?).get_opt(&name).await;
-                let found = found.map_err(|error| failed(&format!("read {kind} {name}"), &error))?;
-                let found = found.filter(|object| self.is_of_cluster(object));
-                (kind, found.ok_or_else(|| self.missing(pool, &format!("{kind} {name}")))?)
+                let found = found.map_err(|error| request_error(&format!("read {kind} {name}"), &error))?;
+                let found = found.filter(|object| self.belongs_to_cluster(object));
+                (kind, found.ok_or_else(|| self.missing_group_error(offering, &format!("{kind} {name}")))?)
             }
-            _ => return Err(invalid(pool, "template: `selector` and a name cannot both be set")),
+            _ => return Err(invalid_pool(offering, "template: `selector` and a name cannot both be set")),
         };
-        let groups = self.api(&self.kind(kind).await?);
-        let all_machines = self.api(&self.kind("Machine").await?);
+        let group_api = self.api(&self.kind(kind).await?);
+        let machine_api = self.api(&self.kind("Machine").await?);
+
         let labels: Vec<_> = required_labels(&object).map(|(key, value)| format!("{key}={value}")).collect();
         if labels.is_empty() {
-            return Err(invalid(pool, &format!("{} has no `selector.matchLabels`", object.name_any())));
+            return Err(invalid_pool(
+                offering,
+                &format!("{} has no `selector.matchLabels`", object.name_any()),
+            ));
         }
-        // The machines are read first, so that the MachineSet of each of them is found.
+
+        // List the Machines before the MachineSets, so that the set of every listed Machine is found.
         let selector = labels.join(",");
         let mut machines = self.list("Machine", &selector).await?;
         if kind == MACHINE_SET {
@@ -132,71 +152,76 @@ impl Place {
             machines.retain(|machine| sets.iter().any(|set| owns(set, machine)));
         }
         machines.sort_by_key(|machine| machine.creation_timestamp());
-        Ok(Group { object, machines, place: self.clone(), groups, all_machines })
+        Ok(Group { object, machines, management: self.clone(), group_api, machine_api })
     }
 
-    /// Reading the group has shown the permissions to read. This asks for those to write.
+    /// Checks the permissions to patch the group and its Machines. Reading the group has already tested the rest.
     pub(crate) async fn check_permissions(&self, group: &Group) -> Result<(), ProviderError> {
-        let plural = group.groups.resource_url().rsplit('/').next().unwrap_or_default();
-        let wanted = [plural, "machines"]
+        let plural = group.group_api.resource_url().rsplit('/').next().unwrap_or_default();
+        let required = [plural, "machines"]
             .map(|kind| Permission::new("patch", &self.api_group, kind, Some(&self.namespace)));
-        let allowed = require(&self.client, wanted.into(), "docs/providers/cluster-api.md").await;
+        let allowed = require(&self.client, required.into(), "docs/providers/cluster-api.md").await;
         allowed.map_err(|error| ProviderError::new(error.cause.class(), "OSTLER-P642", error.message))
     }
 
+    /// Finds the one group that matches `selector`, and returns it with its kind.
     async fn select(
         &self,
-        pool: &OfferingId,
+        offering: &OfferingId,
         selector: &str,
     ) -> Result<(&'static str, DynamicObject), ProviderError> {
         let mut found = self.groups(selector).await?.into_iter();
         match (found.next(), found.next()) {
             (Some(group), None) => Ok(group),
-            (None, _) => {
-                Err(self.missing(pool, &format!("MachineDeployment or MachineSet with `{selector}`")))
-            }
-            (Some((_, one)), Some((_, other))) => {
-                let (one, other) = (one.name_any(), other.name_any());
-                Err(invalid(
-                    pool,
-                    &format!("{one} and {other} both have `{selector}`; use one pool for each"),
+            (None, _) => Err(self.missing_group_error(
+                offering,
+                &format!("MachineDeployment or MachineSet with `{selector}`"),
+            )),
+            (Some((_, first)), Some((_, second))) => {
+                let first = first.name_any();
+                let second = second.name_any();
+                Err(invalid_pool(
+                    offering,
+                    &format!("{first} and {second} both have `{selector}`; use one pool for each"),
                 ))
             }
         }
     }
 
-    /// All MachineDeployments, and all MachineSets that belong to none, with their kind.
+    /// The configured cluster's groups that match the label `selector`, each with its kind.
     pub async fn groups(&self, selector: &str) -> Result<Vec<(&'static str, DynamicObject)>, ProviderError> {
         let mut found = Vec::new();
         for name in [MACHINE_DEPLOYMENT, MACHINE_SET] {
             let listed = match self.list(name, selector).await {
                 // OpenShift has no MachineDeployments.
-                Err(error) if error.code == NO_KIND && name == MACHINE_DEPLOYMENT => continue,
+                Err(error) if error.code == UNKNOWN_KIND && name == MACHINE_DEPLOYMENT => continue,
                 listed => listed?,
             };
-            let own = listed.into_iter().filter(|object| {
+            let standalone = listed.into_iter().filter(|object| {
                 object.owner_references().iter().all(|owner| owner.kind != MACHINE_DEPLOYMENT)
-                    && self.is_of_cluster(object)
+                    && self.belongs_to_cluster(object)
             });
-            found.extend(own.map(|object| (name, object)));
+            found.extend(standalone.map(|object| (name, object)));
         }
         Ok(found)
     }
 
+    /// The objects of `kind` in the namespace that match the label `selector`.
     pub async fn list(&self, kind: &str, selector: &str) -> Result<Vec<DynamicObject>, ProviderError> {
         let listed = self.api(&self.kind(kind).await?).list(&ListParams::default().labels(selector)).await;
-        Ok(listed.map_err(|error| failed(&format!("list the {kind}s"), &error))?.items)
+        Ok(listed.map_err(|error| request_error(&format!("list the {kind}s"), &error))?.items)
     }
 
-    /// OpenShift has the cluster in a label.
-    fn is_of_cluster(&self, object: &DynamicObject) -> bool {
+    /// Whether `object` belongs to the configured cluster, or none is configured. OpenShift names the cluster in a
+    /// label instead of `spec.clusterName`.
+    fn belongs_to_cluster(&self, object: &DynamicObject) -> bool {
         let in_label = |name: &str| object.labels().get(&format!("{}/{name}", self.api_group));
         let labels = || in_label("cluster-name").or_else(|| in_label("cluster-api-cluster"));
         let cluster = object.data["spec"]["clusterName"].as_str().or_else(|| labels().map(String::as_str));
         self.cluster.is_none() || cluster == self.cluster.as_deref()
     }
 
-    /// `min` or `max` of a group.
+    /// A group's size limit from Cluster Autoscaler's annotations, if it is set. `which` is `min` or `max`.
     pub fn bound(&self, group: &DynamicObject, which: &str) -> Result<Option<u64>, ProviderError> {
         let key = format!("{}/cluster-api-autoscaler-node-group-{which}-size", self.api_group);
         let Some(text) = group.annotations().get(&key) else { return Ok(None) };
@@ -206,13 +231,13 @@ impl Place {
         })
     }
 
-    fn missing(&self, pool: &OfferingId, what: &str) -> ProviderError {
+    fn missing_group_error(&self, offering: &OfferingId, what: &str) -> ProviderError {
         let cluster =
             self.cluster.as_ref().map(|cluster| format!(" for cluster {cluster}")).unwrap_or_default();
         let message = format!(
-            "pool {pool}: there is no {what} in namespace {}{cluster}; correct `template`",
+            "pool {offering}: there is no {what} in namespace {}{cluster}; correct `template`",
             self.namespace
         );
-        ProviderError::new(FailureClass::Permanent, MISSING, message)
+        ProviderError::new(FailureClass::Permanent, MISSING_GROUP, message)
     }
 }

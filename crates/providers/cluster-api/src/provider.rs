@@ -1,8 +1,9 @@
-//! The provider contract on top of the number of replicas.
+//! Implements the [`Provider`] trait for Cluster API. Launches and terminations are queued for each pool, and carried
+//! out by changing the replica count of its MachineDeployment or MachineSet.
 
-use crate::group::{id, is_deleted};
-use crate::place::{MISSING, Place};
-use crate::scale::{Pool, State, not_yet};
+use crate::group::{is_deleted, machine_id};
+use crate::place::{MISSING_GROUP, Place};
+use crate::scale::{PoolReconciler, PoolState, transient_error};
 use async_trait::async_trait;
 use kube::ResourceExt;
 use ostler_config::ClusterApiConfig;
@@ -17,24 +18,27 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How long a call waits for Cluster API. It is repeated.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// A Machine object normally appears within seconds. This is shorter than the time for which a launch is repeated.
+/// How long a call waits for Cluster API before it fails with a transient error. The caller then retries.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a launch waits for its Machine object, which normally appears within seconds. The limit is shorter than
+/// the period in which a launch is retried.
 const GIVE_UP_AFTER: Millis = Millis::secs(90);
 
-/// Machines of Cluster API.
+/// The provider whose machines are Cluster API Machines.
 pub struct ClusterApiProvider {
     site: String,
-    place: Place,
+    management: Place,
     pools: RwLock<Vec<ServedPool>>,
+    /// See [`GIVE_UP_AFTER`].
     give_up_after: Millis,
-    scaled: Mutex<Vec<Arc<Scaled>>>,
+    /// One entry for each pool that has been used, created on demand.
+    scaled: Mutex<Vec<Arc<ScaledPool>>>,
 }
 
-/// A pool and its callers.
-struct Scaled {
-    pool: Pool,
-    scaler: Scaler<State>,
+/// The reconciler of one pool, with the queue of calls that wait for it.
+struct ScaledPool {
+    pool: PoolReconciler,
+    scaler: Scaler<PoolState>,
 }
 
 impl fmt::Debug for ClusterApiProvider {
@@ -44,14 +48,19 @@ impl fmt::Debug for ClusterApiProvider {
 }
 
 impl ClusterApiProvider {
-    /// Prepares the connection. Needs a Tokio runtime. Nothing is requested yet.
+    /// Creates the provider without making any request. Needs a Tokio runtime.
     ///
     /// # Errors
-    /// `OSTLER-P645` if there is no way to connect.
+    /// `OSTLER-P645` if the client for the management cluster cannot be configured.
     pub fn open(config: ClusterApiConfig, access: Access) -> Result<Self, ProviderError> {
-        let place = Place::open(&config, access)?;
-        let (pools, scaled) = Default::default();
-        Ok(Self { site: config.site, place, give_up_after: GIVE_UP_AFTER, pools, scaled })
+        let management = Place::open(&config, access)?;
+        Ok(Self {
+            site: config.site,
+            management,
+            give_up_after: GIVE_UP_AFTER,
+            pools: RwLock::default(),
+            scaled: Mutex::default(),
+        })
     }
 
     fn pools(&self) -> Vec<ServedPool> {
@@ -64,32 +73,43 @@ impl ClusterApiProvider {
         Self { give_up_after, ..self }
     }
 
-    fn scaled(&self, served: ServedPool) -> Arc<Scaled> {
-        let mut all = self.scaled.lock();
-        if let Some(known) = all.iter().find(|known| known.pool.served == served) {
-            return known.clone();
+    /// The entry for `served`, which is created on first use.
+    fn scaled_pool(&self, served: ServedPool) -> Arc<ScaledPool> {
+        let mut entries = self.scaled.lock();
+        if let Some(entry) = entries.iter().find(|entry| entry.pool.served == served) {
+            return entry.clone();
         }
-        let (place, site, give_up_after) = (self.place.clone(), self.site.clone(), self.give_up_after);
-        let pool = Pool { place, site, served, give_up_after, is_in_use: false.into() };
-        let new = Arc::new(Scaled { pool, scaler: Scaler::default() });
-        all.push(new.clone());
-        new
+
+        let pool = PoolReconciler {
+            management: self.management.clone(),
+            site: self.site.clone(),
+            served,
+            give_up_after: self.give_up_after,
+            is_in_use: false.into(),
+        };
+        let entry = Arc::new(ScaledPool { pool, scaler: Scaler::default() });
+        entries.push(entry.clone());
+        entry
     }
 
-    fn add_machines(&self, pool: &ServedPool, state: &State, listing: &mut Listing) {
-        let State { group, ledger, cannot_shrink } = state;
+    /// Adds the Machines of a pool to `listing`.
+    fn add_machines(&self, pool: &ServedPool, state: &PoolState, listing: &mut Listing) {
+        let PoolState { group, ledger, scale_down_blocker } = state;
         for machine in &group.machines {
-            let id = id(machine);
+            let id = machine_id(machine);
             let launched_for = match tags::read(&self.site, machine.annotations()) {
                 Some(Ok(tagged)) => Some(tagged.launched_for),
                 Some(Err(reason)) => {
                     listing.skipped.push(format!("machine {}: {reason}", machine.name_any()));
                     continue;
                 }
+                // Another installation of Ostler launched the Machine.
                 None if machine.annotations().contains_key(tags::SITE) => None,
+                // The Machine may have been assigned to a launch after it was read.
                 None => ledger.launch_of(&id).and_then(launched_for),
             };
-            let is_ending = is_deleted(machine) || ledger.ending(&id).is_some();
+
+            let is_terminating = is_deleted(machine) || ledger.ending(&id).is_some();
             let node = machine.data["status"]["nodeRef"]["name"].as_str().filter(|name| !name.is_empty());
             listing.instances.push(CloudInstance {
                 workload: pool.workload.clone(),
@@ -97,7 +117,7 @@ impl ClusterApiProvider {
                 launched_for,
                 kind: NodeKind::Worker,
                 phase: match machine.data["status"]["phase"].as_str() {
-                    _ if is_ending => CloudPhase::Stopping,
+                    _ if is_terminating => CloudPhase::Stopping,
                     Some("Running") => CloudPhase::Running,
                     _ => CloudPhase::Pending,
                 },
@@ -107,22 +127,26 @@ impl ClusterApiProvider {
                 in_named_group: true,
                 joined_as: node.map(str::to_owned),
                 outdated: None,
-                cannot_end: cannot_shrink.clone().filter(|_| !is_ending),
+                cannot_end: if is_terminating { None } else { scale_down_blocker.clone() },
                 created_at: created_at(machine),
                 address: node.unwrap_or_default().to_owned(),
             });
         }
     }
 
-    async fn try_out(&self, pool: &ServedPool) -> Result<(), ProviderError> {
-        let group = self.place.group(&pool.pool, &pool.template).await?;
-        self.scaled(pool.clone()).pool.unusable(&group).map_or(Ok(()), Err)?;
-        self.place.check_permissions(&group).await
+    /// Checks that a pool's group exists and can be scaled, and that Ostler may patch it.
+    async fn check_pool(&self, pool: &ServedPool) -> Result<(), ProviderError> {
+        let group = self.management.group(&pool.pool, &pool.template).await?;
+        if let Some(error) = self.scaled_pool(pool.clone()).pool.configuration_error(&group) {
+            return Err(error);
+        }
+        self.management.check_permissions(&group).await
     }
 }
 
-fn late(what: &str) -> ProviderError {
-    not_yet(format!(
+/// The transient error for an operation that Cluster API has not finished within [`WAIT_TIMEOUT`].
+fn timeout_error(what: &str) -> ProviderError {
+    transient_error(format!(
         "{what}: Cluster API has not finished yet. If this persists, see the log of its controllers"
     ))
 }
@@ -132,8 +156,8 @@ impl Provider for ClusterApiProvider {
     fn capabilities(&self) -> Capabilities {
         Capabilities {
             joins_by_itself: true,
-            answers_within: Millis(PATIENCE.as_millis() as u64 + 10_000),
-            // Cluster API drains the node before it ends the machine.
+            answers_within: Millis(WAIT_TIMEOUT.as_millis() as u64 + 10_000),
+            // Cluster API drains the node before it deletes the Machine.
             gone_within: Millis::secs(600),
             ..Capabilities::default()
         }
@@ -142,69 +166,79 @@ impl Provider for ClusterApiProvider {
     fn configure(&self, pools: &[ServedPool]) -> Result<(), ProviderError> {
         *self.pools.write() = pools.to_vec();
         let mut scaled = self.scaled.lock();
-        scaled.retain(|known| pools.contains(&known.pool.served));
+        scaled.retain(|entry| pools.contains(&entry.pool.served));
         Ok(())
     }
 
     async fn list(&self) -> Result<Listing, ProviderError> {
-        let (mut listing, since) = (Listing::default(), Instant::now());
+        let mut listing = Listing::default();
+        let since = Instant::now();
         for pool in self.pools() {
-            let scaled = self.scaled(pool.clone());
+            let scaled = self.scaled_pool(pool.clone());
             let state = match scaled.scaler.observe(&scaled.pool, since).await {
-                Err(error) if error.code == MISSING => {
+                Err(error) if error.code == MISSING_GROUP => {
                     listing.warnings.push(error.to_string());
                     continue;
                 }
                 state => state?,
             };
+
             self.add_machines(&pool, &state, &mut listing);
             listing.open_launches.extend(state.ledger.open_launches(&pool.workload, &pool.pool));
-            if let Some(error) = scaled.pool.unusable(&state.group) {
+            if let Some(error) = scaled.pool.configuration_error(&state.group) {
                 listing.warnings.push(error.to_string());
-            } else if let Some(why) = &state.cannot_shrink {
-                listing.warnings.push(format!("pool {}: no machine is removed while {why}", pool.pool));
+            } else if let Some(reason) = &state.scale_down_blocker {
+                listing.warnings.push(format!("pool {}: no machine is removed while {reason}", pool.pool));
             }
+
             let min = state.group.bound("min").ok().flatten().and_then(|min| u32::try_from(min).ok());
-            listing.minimums.extend(min.filter(|min| *min > 0).map(|min| ((pool.workload, pool.pool), min)));
+            if let Some(min @ 1..) = min {
+                listing.minimums.insert((pool.workload, pool.pool), min);
+            }
         }
         listing.instances.sort_by(|a, b| a.id.cmp(&b.id));
         Ok(listing)
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
+        // Reject reserved tags before the group is scaled.
         tags::write(&self.site, spec, token)?;
-        let (workload, pool, template) = (spec.workload.clone(), spec.pool.clone(), spec.template.clone());
-        let scaled = self.scaled(ServedPool { workload, pool, template });
-        let launched = scaled.scaler.launch(&scaled.pool, spec, token, PATIENCE).await?;
-        launched.ok_or_else(|| late(&format!("pool {}: create a machine", spec.pool)))
+
+        let scaled = self.scaled_pool(ServedPool {
+            workload: spec.workload.clone(),
+            pool: spec.pool.clone(),
+            template: spec.template.clone(),
+        });
+        let launched = scaled.scaler.launch(&scaled.pool, spec, token, WAIT_TIMEOUT).await?;
+        launched.ok_or_else(|| timeout_error(&format!("pool {}: create a machine", spec.pool)))
     }
 
     async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
-        let is_its_pool = |pool: &ServedPool| pool.workload == launch.workload && pool.pool == launch.pool;
-        let Some(pool) = self.pools().into_iter().find(is_its_pool) else { return Ok(()) };
+        let is_launch_pool = |pool: &ServedPool| pool.workload == launch.workload && pool.pool == launch.pool;
+        let Some(pool) = self.pools().into_iter().find(is_launch_pool) else { return Ok(()) };
 
-        let scaled = self.scaled(pool);
-        let is_withdrawn = |state: &State| state.ledger.has_withdrawn(&launch.token);
-        if scaled.scaler.cancel(&scaled.pool, &launch.token, PATIENCE, is_withdrawn).await? {
+        let scaled = self.scaled_pool(pool);
+        let is_withdrawn = |state: &PoolState| state.ledger.has_withdrawn(&launch.token);
+        if scaled.scaler.cancel(&scaled.pool, &launch.token, WAIT_TIMEOUT, is_withdrawn).await? {
             return Ok(());
         }
-        Err(late(&format!("pool {}: cancel launch {}", launch.pool, launch.token)))
+        Err(timeout_error(&format!("pool {}: cancel launch {}", launch.pool, launch.token)))
     }
 
     async fn terminate(&self, machine: &CloudId) -> Result<(), ProviderError> {
         let since = Instant::now();
         for pool in self.pools() {
-            let scaled = self.scaled(pool);
+            let scaled = self.scaled_pool(pool);
             let state = match scaled.scaler.observe(&scaled.pool, since).await {
-                Err(error) if error.code == MISSING => continue,
+                Err(error) if error.code == MISSING_GROUP => continue,
                 state => state?,
             };
             if let Some(found) = state.group.find(machine.as_str()) {
-                let accepted = scaled.scaler.terminate(&scaled.pool, machine, PATIENCE).await?;
+                let accepted = scaled.scaler.terminate(&scaled.pool, machine, WAIT_TIMEOUT).await?;
                 return if accepted {
                     Ok(())
                 } else {
-                    Err(late(&format!("delete machine {}", found.name_any())))
+                    Err(timeout_error(&format!("delete machine {}", found.name_any())))
                 };
             }
         }
@@ -212,29 +246,32 @@ impl Provider for ClusterApiProvider {
     }
 
     async fn check(&self, pools: &[ServedPool]) -> Vec<Problem> {
-        Problem::of_pools(pools.iter().map(|pool| (pool, self.try_out(pool)))).await
+        Problem::of_pools(pools.iter().map(|pool| (pool, self.check_pool(pool)))).await
     }
 
     async fn check_warnings(&self, pool: &ServedPool) -> Vec<String> {
-        let Ok(group) = self.place.group(&pool.pool, &pool.template).await else { return Vec::new() };
-        let on_delete = group.rolls_out_on_delete().then(|| {
-            format!(
+        let Ok(group) = self.management.group(&pool.pool, &pool.template).await else { return Vec::new() };
+        let mut warnings = Vec::new();
+        if group.rolls_out_on_delete() {
+            warnings.push(format!(
                 "{} has the rollout strategy OnDelete. Once it has machines of two templates, Ostler removes none until you have \
                  deleted all the old ones. Use RollingUpdate to avoid that",
                 group.object.name_any()
-            )
-        });
-        let blocker = group.blocker().map(|why| format!("no machine is removed while {why}"));
-        on_delete.into_iter().chain(blocker).collect()
+            ));
+        }
+        if let Some(reason) = group.removal_blocker() {
+            warnings.push(format!("no machine is removed while {reason}"));
+        }
+        warnings
     }
 
     async fn peek(&self, pools: &[ServedPool]) -> Option<Vec<CloudInstance>> {
         let mut listing = Listing::default();
         for pool in pools {
-            let group = self.place.group(&pool.pool, &pool.template).await.ok()?;
+            let group = self.management.group(&pool.pool, &pool.template).await.ok()?;
             self.add_machines(
                 pool,
-                &State { group, ledger: Ledger::default(), cannot_shrink: None },
+                &PoolState { group, ledger: Ledger::default(), scale_down_blocker: None },
                 &mut listing,
             );
         }
@@ -242,7 +279,7 @@ impl Provider for ClusterApiProvider {
     }
 
     fn details(&self, _: &CloudId) -> Option<String> {
-        let Place { namespace, api_group, .. } = &self.place;
+        let Place { namespace, api_group, .. } = &self.management;
         Some(format!("kubectl --namespace {namespace} get machines.{api_group} --output wide"))
     }
 }

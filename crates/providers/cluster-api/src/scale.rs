@@ -1,8 +1,12 @@
-//! One pool as a group of replicas.
+//! Reconciles one MachineDeployment or MachineSet with the pending launches and terminations, as an `ostler_replicas`
+//! service.
+//!
+//! Each reconciliation reads the group and its ledger, selects the requests that are safe now, lets the ledger decide
+//! on a replica count, and writes the result. If the group has changed meanwhile, it starts again.
 
 use crate::annotation;
-use crate::group::{Group, id, is_deleted};
-use crate::place::{Place, invalid};
+use crate::group::{Group, is_deleted, machine_id};
+use crate::place::{Place, invalid_pool};
 use async_trait::async_trait;
 use kube::ResourceExt;
 use kube::api::DynamicObject;
@@ -18,70 +22,86 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// Earlier releases put this annotation on machines that were there before a launch.
+/// Earlier releases put this annotation on Machines that already existed before a launch.
 const ADOPTED: &str = "ostler.dev/adopted";
-/// Cluster API's controllers write to the group as well.
-const TRIES: usize = 10;
+/// How often a reconciliation is tried. Conflicts are normal, because Cluster API's controllers update the group too.
+const ATTEMPTS_MAX: usize = 10;
+/// How the service behaves and how long to wait for it, for the ledger in `ostler_replicas`.
 const RULES: Rules = Rules {
     replacements: Replacements::Adopted,
     picks_victims: true,
     grace: Millis(0),
     patience: None,
     abandon_after: Some(Millis::secs(60)),
-    // An object has room for 256 KiB of annotations.
+    // Kubernetes limits the annotations of an object to 256 KiB.
     remembered: 500,
 };
 
-pub(crate) struct Pool {
-    pub(crate) place: Place,
+/// Reconciles the group of one pool.
+pub(crate) struct PoolReconciler {
+    pub(crate) management: Place,
     pub(crate) site: String,
     pub(crate) served: ServedPool,
+    /// How long a launch waits for its Machine object before it is withdrawn.
     pub(crate) give_up_after: Millis,
-    /// Until the first launch or termination a listing writes nothing, so it works with a read-only connection.
+    /// Whether a launch, termination or cancellation was ever requested. Until then, a reconciliation writes nothing,
+    /// so listings work with a read-only connection.
     pub(crate) is_in_use: AtomicBool,
 }
 
-/// A pool after a pass.
-pub(crate) struct State {
+/// The outcome of a reconciliation: the group as it was read, and the updated ledger.
+pub(crate) struct PoolState {
     pub(crate) group: Group,
     pub(crate) ledger: Ledger,
-    /// Why no machine can be removed for the time being.
-    pub(crate) cannot_shrink: Option<String>,
+    /// Why no Machine can be removed at present, or `None` if removals are possible.
+    pub(crate) scale_down_blocker: Option<String>,
 }
 
 #[async_trait]
-impl Service for Pool {
-    type State = State;
+impl Service for PoolReconciler {
+    type State = PoolState;
 
-    async fn reconcile(&self, requests: &Requests) -> Result<(State, Answers), ProviderError> {
-        let is_asked = !(requests.launches.is_empty()
+    async fn reconcile(&self, requests: &Requests) -> Result<(PoolState, Answers), ProviderError> {
+        let has_requests = !(requests.launches.is_empty()
             && requests.terminations.is_empty()
             && requests.cancellations.is_empty());
-        let may_write = self.is_in_use.fetch_or(is_asked, Ordering::Relaxed) || is_asked;
-        for _ in 0..TRIES {
-            let (group, now) = (self.place.group(&self.served.pool, &self.served.template).await?, now());
-            let id_of = |name: &str| group.find(name).map_or_else(|| name.into(), id);
+        let may_write = self.is_in_use.fetch_or(has_requests, Ordering::Relaxed) || has_requests;
+
+        for _ in 0..ATTEMPTS_MAX {
+            let group = self.management.group(&self.served.pool, &self.served.template).await?;
+            let now = now();
+            let id_of = |name: &str| group.find(name).map_or_else(|| name.into(), machine_id);
             let stored = annotation::read(&group.object, id_of, now)
-                .map_err(|why| invalid(&self.served.pool, &why))?;
+                .map_err(|reason| invalid_pool(&self.served.pool, &reason))?;
             let mut ledger = with_machines(stored.clone(), &group);
-            let observed = self.observed(&group, &ledger);
-            let (possible, held) = self.possible(&group, &observed, &ledger, requests);
+
+            let observed = self.replica_group(&group, &ledger);
+            let ScreenedRequests { allowed, rejected_terminations } =
+                self.screen_requests(&group, &observed, &ledger, requests);
             let rules = Rules { patience: Some(self.give_up_after), ..RULES };
-            let decision = ledger.reconcile(&observed, &rules, &possible, now);
-            if may_write && !self.carry_out(&group, &decision, &stored, &ledger, requests).await? {
+            let decision = ledger.reconcile(&observed, &rules, &allowed, now);
+            if may_write && !self.apply_decision(&group, &decision, &stored, &ledger, requests).await? {
                 continue;
             }
+
             let explain =
                 |launch: &LaunchToken, refusal: &Refusal| self.explain(&group, observed.max, launch, refusal);
-            let mut answers = Answers::new(&ledger, &possible, &decision.refused, explain);
-            // Callers may know a machine by its name.
-            let accepted = |asked: &&CloudId| answers.terminations.contains_key(&id_of(asked.as_str()));
-            let accepted = requests.terminations.iter().filter(accepted).map(|asked| (asked.clone(), Ok(())));
-            answers.terminations = accepted.chain(held).collect();
-            let cannot_shrink = cannot_shrink(&group, &observed, &ledger, decision.replicas);
-            return Ok((State { group, ledger, cannot_shrink }, answers));
+            let mut results = Answers::new(&ledger, &allowed, &decision.refused, explain);
+            // A caller may have passed a Machine's name instead of its provider ID, so key each result as it was
+            // requested.
+            let mut terminations = BTreeMap::new();
+            for requested in &requests.terminations {
+                if results.terminations.contains_key(&id_of(requested.as_str())) {
+                    terminations.insert(requested.clone(), Ok(()));
+                }
+            }
+            terminations.extend(rejected_terminations);
+            results.terminations = terminations;
+
+            let scale_down_blocker = scale_down_blocker(&group, &observed, &ledger, decision.replicas);
+            return Ok((PoolState { group, ledger, scale_down_blocker }, results));
         }
-        Err(not_yet(format!(
+        Err(transient_error(format!(
             "pool {}: its MachineDeployment keeps changing while Ostler writes to it",
             self.served.pool
         )))
@@ -92,10 +112,17 @@ impl Service for Pool {
     }
 }
 
-/// Adds what the machines say about themselves.
+/// The result of [`PoolReconciler::screen_requests`]. A request that is in neither field keeps waiting.
+struct ScreenedRequests {
+    /// The requests that Cluster API can carry out now.
+    allowed: Requests,
+    rejected_terminations: BTreeMap<CloudId, Result<(), ProviderError>>,
+}
+
+/// Completes a stored ledger with the current ids of the Machines, and with the launch tokens in their annotations.
 fn with_machines(mut ledger: Ledger, group: &Group) -> Ledger {
     for machine in &group.machines {
-        let id = id(machine);
+        let id = machine_id(machine);
         if id.as_str() != machine.name_any() {
             ledger.rename(&CloudId::new(machine.name_any()), &id);
         }
@@ -105,15 +132,20 @@ fn with_machines(mut ledger: Ledger, group: &Group) -> Ledger {
             ledger.machines.insert(id, None);
         }
     }
-    // If Cluster API has deleted another machine in place of a marked one, that one stays and has to be terminated again.
-    if group.is_rolling_out() || group.living().count() as i64 <= group.replicas() {
-        group.living().for_each(|machine| ledger.restore(&id(machine)));
+
+    // Cluster API may have deleted another Machine instead of a marked one. The marked one then counts again, and has
+    // to be terminated once more.
+    if group.is_rolling_out() || group.active_machines().count() as i64 <= group.replicas() {
+        for machine in group.active_machines() {
+            ledger.restore(&machine_id(machine));
+        }
     }
     ledger
 }
 
-/// The lasting reasons. The minimum is not among them, because a replacement lifts the group above it.
-fn cannot_shrink(
+/// Why no Machine of the group can be removed for a while. The minimum size is not a reason, because launching a
+/// replacement lifts the group above it.
+fn scale_down_blocker(
     group: &Group,
     observed: &replicas::Group,
     ledger: &Ledger,
@@ -122,85 +154,103 @@ fn cannot_shrink(
     if observed.closed.is_some() {
         return Some(format!("{} cannot be scaled", group.object.name_any()));
     }
-    group.blocker().or_else(|| {
-        // A lower count would only take the replica of the machine that somebody else has deleted.
-        let awaits_replacement = ledger.waiting.is_empty() && (group.living().count() as i64) < replicas;
-        deletion(group).filter(|_| awaits_replacement)
-    })
+    if let Some(blocker) = group.removal_blocker() {
+        return Some(blocker);
+    }
+
+    // If somebody else has deleted a Machine, a lower count would only give up that Machine's replica.
+    let awaits_replacement = ledger.waiting.is_empty() && (group.active_machines().count() as i64) < replicas;
+    if awaits_replacement { pending_deletion(group) } else { None }
 }
 
-fn deletion(group: &Group) -> Option<String> {
-    group.lingering().first().map(|machine| format!("machine {machine} is still being deleted"))
+/// A message that names a Machine which is being deleted but still occupies a replica, if there is one.
+fn pending_deletion(group: &Group) -> Option<String> {
+    group.lingering_machines().first().map(|machine| format!("machine {machine} is still being deleted"))
 }
 
-impl Pool {
-    fn observed(&self, group: &Group, ledger: &Ledger) -> replicas::Group {
+impl PoolReconciler {
+    /// Converts the group to the form that the ledger reconciles against.
+    fn replica_group(&self, group: &Group, ledger: &Ledger) -> replicas::Group {
         let member = |machine: &DynamicObject| {
             Member::new(
-                id(machine),
+                machine_id(machine),
                 Timestamp(0),
                 if is_deleted(machine) { Stage::Ending } else { Stage::Up },
             )
         };
-        let is_removing =
-            ledger.terminating().any(|id| group.find(id.as_str()).is_some_and(|it| !is_deleted(it)));
-        let open = replicas::Group::new(group.replicas(), group.machines.iter().map(member).collect());
+
+        // The count must not change until Cluster API has begun to delete the Machines that it was lowered for.
+        let is_removing = ledger
+            .terminating()
+            .any(|id| group.find(id.as_str()).is_some_and(|machine| !is_deleted(machine)));
+        let pace = if group.is_rolling_out() {
+            Pace::Rollout
+        } else if is_removing {
+            Pace::Frozen
+        } else {
+            Pace::Free
+        };
+
+        let unbounded = replicas::Group::new(group.replicas(), group.machines.iter().map(member).collect());
         replicas::Group {
-            min: group.bound("min").ok().flatten().unwrap_or(open.min),
-            max: group.bound("max").ok().flatten().unwrap_or(open.max),
-            lingering: group.lingering().len() as i64,
-            pace: match () {
-                () if group.is_rolling_out() => Pace::Rollout,
-                () if is_removing => Pace::Frozen,
-                () => Pace::Free,
-            },
-            closed: self.unusable(group),
-            ..open
+            min: group.bound("min").ok().flatten().unwrap_or(unbounded.min),
+            max: group.bound("max").ok().flatten().unwrap_or(unbounded.max),
+            lingering: group.lingering_machines().len() as i64,
+            pace,
+            closed: self.configuration_error(group),
+            ..unbounded
         }
     }
 
-    /// Why Ostler cannot scale the group at all.
-    pub(crate) fn unusable(&self, group: &Group) -> Option<ProviderError> {
-        let by_topology = || {
-            let why = format!(
+    /// An error if Ostler cannot scale the group at all: a size annotation is invalid, or a ClusterClass owns the
+    /// count.
+    pub(crate) fn configuration_error(&self, group: &Group) -> Option<ProviderError> {
+        if let Err(error) = group.bound("min").and(group.bound("max")) {
+            return Some(error);
+        }
+        if group.is_scaled_by_topology() {
+            let reason = format!(
                 "the topology of its Cluster sets the replicas of {}, and would undo every change. Remove `replicas` from its entry \
                  in `spec.topology.workers.machineDeployments`",
                 group.object.name_any()
             );
-            invalid(&self.served.pool, &why)
-        };
-        group
-            .bound("min")
-            .and(group.bound("max"))
-            .err()
-            .or_else(|| group.is_scaled_by_topology().then(by_topology))
+            return Some(invalid_pool(&self.served.pool, &reason));
+        }
+        None
     }
 
-    /// The requests that Cluster API can carry out now, and the refusals of terminations. All others wait.
-    fn possible(
+    /// Selects the requests that Cluster API can carry out now, and rejects the terminations that are blocked.
+    fn screen_requests(
         &self,
         group: &Group,
         observed: &replicas::Group,
         ledger: &Ledger,
         requests: &Requests,
-    ) -> (Requests, BTreeMap<CloudId, Result<(), ProviderError>>) {
+    ) -> ScreenedRequests {
         let name = group.object.name_any();
-        let (mut possible, mut refused) = (requests.clone(), BTreeMap::new());
-        possible.terminations.clear();
-        // With fewer machines than replicas a lower count removes none, and with more it may remove other ones.
-        let is_steady = observed.pace == Pace::Free && group.living().count() as i64 == observed.replicas;
+        let mut allowed = requests.clone();
+        allowed.terminations.clear();
+        let mut rejected_terminations = BTreeMap::new();
+
+        // With fewer Machines than replicas, a lower count removes none. With more, it may remove the wrong ones.
+        let is_steady =
+            observed.pace == Pace::Free && group.active_machines().count() as i64 == observed.replicas;
         let mut replicas = observed.replicas;
-        for asked in &requests.terminations {
-            let machine = group.find(asked.as_str());
-            let Some(machine) = machine.filter(|it| !is_deleted(it) && ledger.ending(&id(it)).is_none())
-            else {
-                possible.terminations.insert(machine.map_or_else(|| asked.clone(), id));
+        for requested in &requests.terminations {
+            // Terminating a Machine that is unknown or already on its way out does not change the count.
+            let Some(machine) = group.find(requested.as_str()) else {
+                allowed.terminations.insert(requested.clone());
                 continue;
             };
-            let refusal = if let Some(error) = &observed.closed {
+            if is_deleted(machine) || ledger.ending(&machine_id(machine)).is_some() {
+                allowed.terminations.insert(machine_id(machine));
+                continue;
+            }
+
+            let error = if let Some(error) = &observed.closed {
                 error.clone()
-            } else if let Some(blocker) = group.blocker() {
-                not_yet(format!("machine {} stays while {blocker}", machine.name_any()))
+            } else if let Some(blocker) = group.removal_blocker() {
+                transient_error(format!("machine {} stays while {blocker}", machine.name_any()))
             } else if replicas <= observed.min {
                 let message = format!(
                     "{name} is at its minimum of {}; lower its annotation to remove more",
@@ -208,22 +258,27 @@ impl Pool {
                 );
                 ProviderError::new(FailureClass::Permanent, "OSTLER-P647", message)
             } else {
-                replicas -= i64::from(is_steady && possible.terminations.insert(id(machine)));
+                // A Machine that was requested by both its name and its provider ID is counted once.
+                if is_steady && allowed.terminations.insert(machine_id(machine)) {
+                    replicas -= 1;
+                }
                 continue;
             };
-            refused.insert(asked.clone(), Err(refusal));
+            rejected_terminations.insert(requested.clone(), Err(error));
         }
+
+        // New launches wait, because they would raise the count again and the marked Machines would stay.
         if replicas < observed.replicas {
-            // A new launch would raise the count again, and the marked machines would stay.
-            possible
+            allowed
                 .launches
                 .retain(|launch| ledger.is_waiting(launch) || ledger.machine_of(launch).is_some());
         }
-        (possible, refused)
+        ScreenedRequests { allowed, rejected_terminations }
     }
 
-    /// `false`: something has changed since it was read.
-    async fn carry_out(
+    /// Writes a decision: annotates newly assigned Machines, marks those to remove, and patches the count and the
+    /// ledger. Returns `false` if an object has changed since it was read.
+    async fn apply_decision(
         &self,
         group: &Group,
         decision: &Decision,
@@ -233,36 +288,45 @@ impl Pool {
     ) -> Result<bool, ProviderError> {
         for (machine, launch) in &decision.assigned {
             let Some(machine) = group.find(machine.as_str()) else { continue };
-            let spec =
-                requests.specs.get(launch).map_or_else(|| self.spec_of(launch), |spec| (**spec).clone());
+            let spec = requests
+                .specs
+                .get(launch)
+                .map_or_else(|| self.spec_from_token(launch), |spec| (**spec).clone());
             if !group.annotate(machine, json!(annotations(tags::write(&self.site, &spec, launch)?))).await? {
                 return Ok(false);
             }
         }
-        if decision.replicas < group.replicas() && !group.mark(&decision.remove).await? {
+
+        if decision.replicas < group.replicas() && !group.mark_for_deletion(&decision.remove).await? {
             return Ok(false);
         }
+
         let ledger = annotation::stored_part(ledger);
-        Ok(decision.replicas == group.replicas() && ledger == *stored
-            || group.scale(decision.replicas, &ledger).await?)
+        if decision.replicas == group.replicas() && ledger == *stored {
+            return Ok(true);
+        }
+        group.scale(decision.replicas, &ledger).await
     }
 
-    /// What is known of a launch that nobody has repeated since Ostler started.
-    fn spec_of(&self, launch: &LaunchToken) -> LaunchSpec {
+    /// Reconstructs the specification of a launch from its token, if the launch has not been retried since a restart.
+    fn spec_from_token(&self, launch: &LaunchToken) -> LaunchSpec {
         let (instance, attempt) = launched_for(launch).unwrap_or_else(|| (launch.as_str().into(), 1));
         LaunchSpec { instance, attempt, ..self.served.trial() }
     }
 
+    /// Converts the ledger's reason for refusing a launch to an error. `max` is the group's maximum size.
     fn explain(&self, group: &Group, max: i64, launch: &LaunchToken, refusal: &Refusal) -> ProviderError {
-        let (pool, name) = (&self.served.pool, group.object.name_any());
+        let pool = &self.served.pool;
+        let name = group.object.name_any();
         match refusal {
             Refusal::Full => {
-                let cause = deletion(group).map(|deletion| format!(", since {deletion}")).unwrap_or_default();
+                let cause =
+                    pending_deletion(group).map(|deletion| format!(", since {deletion}")).unwrap_or_default();
                 let max = counted(max, "machine");
                 let message = format!("pool {pool}: {name} is at its maximum of {max}{cause}");
                 ProviderError::new(FailureClass::Quota, "OSTLER-P646", message)
             }
-            Refusal::Replaced => not_yet(format!("launch {launch} was replaced by a later attempt")),
+            Refusal::Replaced => transient_error(format!("launch {launch} was replaced by a later attempt")),
             Refusal::TimedOut(waited) => {
                 let message = format!(
                     "pool {pool}: Cluster API created no machine within {waited}, so Ostler withdrew the request. It creates none while \
@@ -275,6 +339,6 @@ impl Pool {
     }
 }
 
-pub(crate) fn not_yet(message: String) -> ProviderError {
+pub(crate) fn transient_error(message: String) -> ProviderError {
     ProviderError::new(FailureClass::Transient, "OSTLER-P648", message)
 }
