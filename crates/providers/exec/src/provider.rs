@@ -1,8 +1,11 @@
-//! The provider contract on top of a command or webhook.
+//! Implements the [`Provider`] trait on top of a user's command or webhook.
+//!
+//! The user's program does not have to be idempotent. An on-disk journal keeps a retried launch from creating a second
+//! machine, and each call runs in its own task, so that it finishes even if its caller stops waiting.
 
 use crate::command::Command;
-use crate::map;
-use crate::recent::Recent;
+use crate::listing_cache::ListingCache;
+use crate::protocol;
 use crate::webhook::Webhook;
 use async_trait::async_trait;
 use ostler_config::{CallsConfig, ExecConfig, WebhookConfig};
@@ -14,56 +17,59 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 
-/// Calls that run at the same time.
+/// The most calls that run concurrently.
 const CALLS_MAX: usize = 16;
-/// A termination trusts a listing of this age. Ostler lists more often than this anyway.
-const RECENT: Duration = Duration::from_secs(30);
+/// The oldest listing that a termination relies on. Ostler normally lists more often than this.
+const LISTING_MAX_AGE: Duration = Duration::from_secs(30);
 
-/// Machines from your own command or webhook.
+/// The provider whose machines come from a user's command or webhook.
 #[derive(Debug, Clone)]
 pub struct ExecProvider(Arc<Inner>);
 
+/// The provider's state, shared with the tasks that make its calls.
 #[derive(Debug)]
 struct Inner {
     config: CallsConfig,
-    calls: Calls,
-    running: Semaphore,
+    transport: Transport,
+    /// Limits concurrent calls to [`CALLS_MAX`].
+    call_slots: Semaphore,
     launches: Launches,
-    recent: Recent,
+    listing_cache: ListingCache,
 }
 
+/// How the user's program is called.
 #[derive(Debug)]
-enum Calls {
+enum Transport {
     Command(Command),
     Webhook(Webhook),
 }
 
 impl ExecProvider {
-    /// Prepares the state directory of a command. Makes no call yet.
+    /// Creates an `exec` provider and its state directory, without running the command.
     ///
     /// # Errors
     /// `OSTLER-P401` if the state directory cannot be used.
     pub fn command(config: &ExecConfig, access: Access) -> Result<Self, ProviderError> {
-        Self::open(&config.calls, Calls::Command(Command::new(config.clone())), access)
+        Self::open(&config.calls, Transport::Command(Command::new(config.clone())), access)
     }
 
-    /// Prepares the state directory of a webhook. Makes no call yet.
+    /// Creates a `webhook` provider and its state directory, without calling the webhook.
     ///
     /// # Errors
     /// `OSTLER-P401` if the state directory or `ca_file` cannot be used.
     pub fn webhook(config: &WebhookConfig, access: Access) -> Result<Self, ProviderError> {
-        Self::open(&config.calls, Calls::Webhook(Webhook::new(config.clone())?), access)
+        Self::open(&config.calls, Transport::Webhook(Webhook::new(config.clone())?), access)
     }
 
-    fn open(config: &CallsConfig, calls: Calls, access: Access) -> Result<Self, ProviderError> {
+    fn open(config: &CallsConfig, transport: Transport, access: Access) -> Result<Self, ProviderError> {
         let config = CallsConfig { state_dir: own_dir(&config.state_dir, access), ..config.clone() };
         let launches = Launches::open(&config.state_dir)?;
         Ok(Self(Arc::new(Inner {
             config,
-            calls,
-            running: Semaphore::new(CALLS_MAX),
+            transport,
+            call_slots: Semaphore::new(CALLS_MAX),
             launches,
-            recent: Recent::default(),
+            listing_cache: ListingCache::default(),
         })))
     }
 }
@@ -75,7 +81,7 @@ impl Provider for ExecProvider {
         Capabilities {
             joins_by_itself: true,
             chooses_victims: false,
-            // A repeated launch looks for its machine first, and may have to wait for the call before it.
+            // A retried launch can take three timeouts: to wait for the previous call, to list, and to launch.
             answers_within: Millis(3 * config.timeout.0),
             appears_within: config.appears_within,
             gone_within: config.gone_within,
@@ -93,13 +99,15 @@ impl Provider for ExecProvider {
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
         let tags = tags::write(&self.0.config.site, spec, token)?;
-        let request = map::launch_request(spec, token, &tags);
-        let (inner, token) = (self.0.clone(), token.clone());
+        let request = protocol::launch_request(spec, token, &tags);
+        let inner = self.0.clone();
+        let token = token.clone();
         complete(async move { inner.launch(&token, &request).await }).await
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
-        let (inner, id) = (self.0.clone(), id.clone());
+        let inner = self.0.clone();
+        let id = id.clone();
         complete(async move { inner.terminate(&id).await }).await
     }
 
@@ -109,49 +117,60 @@ impl Provider for ExecProvider {
 
     fn details(&self, _: &CloudId) -> Option<String> {
         let dir = self.0.config.state_dir.display();
-        matches!(self.0.calls, Calls::Command(_)).then(|| format!("logs of the command: {dir}"))
+        matches!(self.0.transport, Transport::Command(_)).then(|| format!("logs of the command: {dir}"))
     }
 }
 
 impl Inner {
-    /// Makes one call. `log` is a command's standard error; as long as it is open, a launch is locked.
+    /// Makes one call. `log` becomes the command's standard error. For a launch, the open file also holds the token's
+    /// lock.
     async fn call(&self, operation: &str, request: &str, log: File) -> Result<String, ProviderError> {
-        let slot = self.running.acquire().await;
-        let _slot = slot.map_err(|error| map::failed(operation, &error.to_string()))?;
-        match &self.calls {
-            Calls::Command(command) => command.run(operation, request, log).await,
-            Calls::Webhook(webhook) => webhook.run(operation, request).await,
+        let slot = self.call_slots.acquire().await;
+        let _slot = slot.map_err(|error| protocol::unknown_outcome(operation, &error.to_string()))?;
+        match &self.transport {
+            Transport::Command(command) => command.run(operation, request, log).await,
+            Transport::Webhook(webhook) => webhook.run(operation, request).await,
         }
     }
 
-    async fn machines(&self) -> Result<Vec<map::Machine>, ProviderError> {
-        map::machines(&self.call("list", "", self.launches.log("list")?).await?)
+    /// Calls `list`, and returns all machines in the response, including those of other sites.
+    async fn fetch_machines(&self) -> Result<Vec<protocol::Machine>, ProviderError> {
+        protocol::parse_machines(&self.call("list", "", self.launches.log("list")?).await?)
     }
 
-    /// Launches a machine for this token, unless that has been done before.
+    /// Launches a machine for `token`, unless an earlier call already has.
     async fn launch(&self, token: &LaunchToken, request: &str) -> Result<CloudId, ProviderError> {
         if let Some(id) = self.launches.made(token)? {
             return Ok(id);
         }
+
+        // Check again once the lock is held, because a concurrent call may have finished meanwhile.
         let attempt = self.launches.begin(token, self.config.timeout).await?;
         if let Some(id) = self.launches.made(token)? {
             return Ok(id);
         }
+
+        // An earlier call may have created the machine without its response getting through.
         if attempt.is_repeated
-            && let Some(id) = self.find(token).await?
+            && let Some(id) = self.find_by_token(token).await?
         {
             self.launches.remember(token, &id)?;
             return Ok(id);
         }
-        // The attempt keeps the lock until the outcome is stored. A repetition that got it earlier would not find the id.
-        let log = attempt.log.try_clone().map_err(|error| map::failed("launch", &error.to_string()))?;
-        let answer = self.call("launch", request, log).await;
-        match answer.and_then(|output| map::launched(&output)) {
+
+        // Pass a clone, so that `attempt` holds the lock until the id is stored. Otherwise a retry could miss the id.
+        let log = attempt
+            .log
+            .try_clone()
+            .map_err(|error| protocol::unknown_outcome("launch", &error.to_string()))?;
+        let response = self.call("launch", request, log).await;
+        match response.and_then(|output| protocol::parse_launch_response(&output)) {
             Ok(id) => {
                 self.launches.remember(token, &id)?;
                 Ok(id)
             }
             Err(error) => {
+                // After a transient error the machine may exist, so the journal must still show the attempt.
                 if error.class != FailureClass::Transient {
                     self.launches.forget(token);
                 }
@@ -161,47 +180,63 @@ impl Inner {
     }
 
     async fn list(&self) -> Result<Listing, ProviderError> {
-        let (began, mut listing) = (Instant::now(), Listing::default());
-        for machine in self.machines().await? {
-            match machine.read(&self.config.site) {
+        let began = Instant::now();
+        let mut listing = Listing::default();
+        for machine in self.fetch_machines().await? {
+            match machine.into_instance(&self.config.site) {
                 Some(Ok((instance, _))) => listing.instances.push(instance),
                 Some(Err(reason)) => listing.skipped.push(reason),
                 None => {}
             }
         }
         listing.instances.sort_by(|a, b| a.id.cmp(&b.id));
-        self.recent.remember(began, &listing);
+        self.listing_cache.store(began, &listing);
         Ok(listing)
     }
 
-    /// Only machines of this site may be terminated, whatever the id says.
+    /// Terminates a machine only if a listing shows that it belongs to this site.
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
         let now = Instant::now();
-        let running = async |since| {
-            let machine = self.recent.find(id, since, self.list()).await?;
-            Ok::<_, ProviderError>(machine.filter(|machine| machine.phase != CloudPhase::Stopping))
-        };
-        let machine = match running(now.checked_sub(RECENT).unwrap_or(now)).await? {
+        let machine = match self.find_active(id, now.checked_sub(LISTING_MAX_AGE).unwrap_or(now)).await? {
             Some(machine) => Some(machine),
-            // It may be newer than that listing.
-            None => running(now).await?,
+            // The machine may be newer than the cached listing.
+            None => self.find_active(id, now).await?,
         };
         let Some(machine) = machine else { return Ok(()) };
-        let request = map::terminate_request(&machine);
-        let answer = self.call("terminate", &request, self.launches.log("terminate")?).await;
-        match answer {
-            // A command may fail because the machine has ended since it was listed.
-            Err(error) if running(Instant::now()).await != Ok(None) => Err(error),
+
+        let request = protocol::terminate_request(&machine);
+        let response = self.call("terminate", &request, self.launches.log("terminate")?).await;
+        match response {
+            // The call may have failed because the machine is already gone. Report the error unless a new listing shows
+            // that.
+            Err(error) if self.find_active(id, Instant::now()).await != Ok(None) => Err(error),
             _ => {
-                self.recent.forget(id);
+                self.listing_cache.remove(id);
                 Ok(())
             }
         }
     }
 
-    async fn find(&self, token: &LaunchToken) -> Result<Option<CloudId>, ProviderError> {
-        let ours = self.machines().await?.into_iter().filter_map(|m| m.read(&self.config.site)?.ok());
-        let mut ours = ours.into_iter();
-        Ok(ours.find(|(_, launched_by)| launched_by == token).map(|(machine, _)| machine.id))
+    /// Looks up a machine in a listing that was started at `since` or later. `None` if it is absent or already
+    /// stopping.
+    async fn find_active(
+        &self,
+        id: &CloudId,
+        since: Instant,
+    ) -> Result<Option<CloudInstance>, ProviderError> {
+        let machine = self.listing_cache.find(id, since, self.list()).await?;
+        Ok(machine.filter(|machine| machine.phase != CloudPhase::Stopping))
+    }
+
+    /// Lists the machines, and returns the id of the one that was launched with `token`.
+    async fn find_by_token(&self, token: &LaunchToken) -> Result<Option<CloudId>, ProviderError> {
+        for machine in self.fetch_machines().await? {
+            if let Some(Ok((instance, launch_token))) = machine.into_instance(&self.config.site)
+                && launch_token == *token
+            {
+                return Ok(Some(instance.id));
+            }
+        }
+        Ok(None)
     }
 }

@@ -1,11 +1,13 @@
-use crate::place::{Place, launch, template};
+//! Tests of the `exec` provider: conformance, lost responses, timeouts and invalid output.
+
+use crate::fixture::{Fixture, launch, template};
 use ostler_model::{FailureClass, Millis};
 use ostler_provider::{Capabilities, Provider, conformance};
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_shell_template_keeps_the_contract() {
-    conformance::suite(&Place::disturbable(&template("machines.sh"))).await;
+    conformance::suite(&Fixture::disturbable(&template("machines.sh"))).await;
 }
 
 #[test]
@@ -13,19 +15,19 @@ fn the_page_of_providers_is_up_to_date() {
     // The defaults of the configuration, for commands and webhooks alike.
     let (appears_within, gone_within) = (Millis::secs(10), Millis::secs(300));
     let can =
-        Capabilities { appears_within, gone_within, ..Place::command("true").open("ours").capabilities() };
+        Capabilities { appears_within, gone_within, ..Fixture::command("true").open("ours").capabilities() };
     ["exec", "webhook"].into_iter().for_each(|provider_type| conformance::documented(provider_type, &can));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_python_template_keeps_the_contract() {
-    conformance::suite(&Place::command(template("machines.py"))).await;
+    conformance::suite(&Fixture::command(template("machines.py"))).await;
 }
 
 /// The machine exists, but the answer was lost: the next call finds it instead of creating another.
 #[tokio::test]
 async fn a_lost_answer_creates_no_second_machine() {
-    let place = Place::script(
+    let fixture = Fixture::script(
         r#"
         echo "$1" >>"$MACHINES/calls"
         case $1 in
@@ -33,19 +35,19 @@ async fn a_lost_answer_creates_no_second_machine() {
         launch) printf '{"id": "m", "tags": %s}' "$OSTLER_TAGS" >"$MACHINES/list"; echo 'network is down' >&2; exit 1 ;;
         esac"#,
     );
-    let provider = place.open("ours");
+    let provider = fixture.open("ours");
     let error = launch(&provider, "i").await.expect_err("it fails");
     assert_eq!((error.class, error.code), (FailureClass::Transient, "OSTLER-P402"));
     assert!(error.message.contains("launch: network is down"), "{error}");
-    assert_eq!(launch(&place.open("ours"), "i").await, Ok("m".into()));
-    assert_eq!(place.calls(), "launch\nlist\n");
+    assert_eq!(launch(&fixture.open("ours"), "i").await, Ok("m".into()));
+    assert_eq!(fixture.calls(), "launch\nlist\n");
 }
 
 /// A repetition waits for the lock, and must find the id as soon as it has that.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_launch_is_locked_until_its_id_is_stored() {
-    let place = Place::script(r#"until [ -e "$MACHINES/go" ]; do sleep 0.05; done; echo '{"id": "m"}'"#);
-    let (provider, dir) = (place.open("ours"), place.dir.path().to_owned());
+    let fixture = Fixture::script(r#"until [ -e "$MACHINES/go" ]; do sleep 0.05; done; echo '{"id": "m"}'"#);
+    let (provider, dir) = (fixture.open("ours"), fixture.dir.path().to_owned());
     let repetition = tokio::task::spawn_blocking(move || {
         let log = (0..3000).find_map(|_| {
             std::thread::sleep(Duration::from_millis(10));
@@ -62,8 +64,9 @@ async fn a_launch_is_locked_until_its_id_is_stored() {
 
 #[tokio::test]
 async fn a_refusal_reaches_the_planner_with_its_class() {
-    let place = Place::script(r#"echo '{"error": "no GPUs in zone a", "class": "out_of_capacity"}'; exit 1"#);
-    let error = launch(&place.open("ours"), "i").await.expect_err("it refuses");
+    let fixture =
+        Fixture::script(r#"echo '{"error": "no GPUs in zone a", "class": "out_of_capacity"}'; exit 1"#);
+    let error = launch(&fixture.open("ours"), "i").await.expect_err("it refuses");
     assert_eq!(
         (error.class, error.message.as_str()),
         (FailureClass::OutOfCapacity, "launch: no GPUs in zone a")
@@ -72,18 +75,18 @@ async fn a_refusal_reaches_the_planner_with_its_class() {
 
 #[tokio::test]
 async fn a_command_that_hangs_is_killed() {
-    let place = Place::script("echo $$ >\"$MACHINES/pid\"; sleep 600");
-    let error = place.open_with("ours", Millis(2_500)).list().await.expect_err("no answer");
+    let fixture = Fixture::script("echo $$ >\"$MACHINES/pid\"; sleep 600");
+    let error = fixture.open_with("ours", Millis(2_500)).list().await.expect_err("no answer");
     assert!(error.message.contains("no answer within 2.5 s"), "{error}");
-    until_gone(&place).await;
+    until_gone(&fixture).await;
 }
 
 #[tokio::test]
 async fn a_command_that_nobody_waits_for_is_killed_as_well() {
-    let place = Place::script("echo $$ >\"$MACHINES/pid\"; sleep 600");
-    let provider = place.open_with("ours", Millis(2_500));
+    let fixture = Fixture::script("echo $$ >\"$MACHINES/pid\"; sleep 600");
+    let provider = fixture.open_with("ours", Millis(2_500));
     // The shell creates the file before it writes to it.
-    let file = place.dir.path().join("machines/pid");
+    let file = fixture.dir.path().join("machines/pid");
     let has_started = async {
         while !std::fs::read_to_string(&file).is_ok_and(|pid| pid.ends_with('\n')) {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -93,11 +96,11 @@ async fn a_command_that_nobody_waits_for_is_killed_as_well() {
         answer = provider.list() => panic!("it should hang, but answered {answer:?}"),
         () = has_started => {}
     }
-    until_gone(&place).await;
+    until_gone(&fixture).await;
 }
 
-async fn until_gone(place: &Place) {
-    let pid = std::fs::read_to_string(place.dir.path().join("machines/pid")).expect("it has started");
+async fn until_gone(fixture: &Fixture) {
+    let pid = std::fs::read_to_string(fixture.dir.path().join("machines/pid")).expect("it has started");
     let is_gone = || {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", pid.trim())).unwrap_or_default();
         stat.is_empty() || stat.contains(") Z ")
@@ -112,7 +115,7 @@ async fn until_gone(place: &Place) {
 async fn garbage_is_an_error_and_no_listing() {
     let garbage = ["echo Welcome to the cloud", "echo '{\"id\": 7}'", "exit 3", "/no/such/program"];
     for text in garbage {
-        let error = Place::script(text).open("ours").list().await.expect_err(text);
+        let error = Fixture::script(text).open("ours").list().await.expect_err(text);
         assert_eq!(error.class, FailureClass::Transient, "{error}");
     }
 }
@@ -120,7 +123,7 @@ async fn garbage_is_an_error_and_no_listing() {
 /// The planner learns that a provider has announced the end of a machine.
 #[tokio::test]
 async fn an_announced_end_is_a_notice() {
-    let place = Place::script(
+    let fixture = Fixture::script(
         r#"
         case $1 in
         list) cat "$MACHINES/list" 2>/dev/null || true ;;
@@ -130,7 +133,7 @@ async fn an_announced_end_is_a_notice() {
             echo '{"id": "a"}' ;;
         esac"#,
     );
-    let provider = place.open("ours");
+    let provider = fixture.open("ours");
     launch(&provider, "i").await.expect("it is launched");
     let listed = provider.list().await.expect("a listing").instances;
     let notices = listed.into_iter().map(|machine| machine.notice.expect("it ends"));

@@ -1,6 +1,7 @@
-//! The templates keep the provider contract, and a command or webhook that misbehaves does no harm.
+//! Tests that the example providers in `examples/custom-provider` keep the provider contract, and that a misbehaving
+//! command or webhook does no harm.
 
 mod command;
-mod launches;
-mod place;
+mod fixture;
+mod launch_journal;
 mod webhook;

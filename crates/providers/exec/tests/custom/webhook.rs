@@ -1,4 +1,6 @@
-use crate::place::{Place, launch, template};
+//! Tests of the `webhook` provider: conformance, authentication, lost responses and HTTP errors.
+
+use crate::fixture::{Fixture, launch, template};
 use ostler_model::{FailureClass, Millis};
 use ostler_provider::{Provider, conformance};
 use serde_json::{Value, json};
@@ -8,16 +10,16 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 
-/// A template that serves, ended with this object.
+/// A running example webhook. Dropping the value stops its process.
 struct Server(Child, String);
 
 impl Server {
-    fn start(program: &str, place: &Place) -> Self {
+    fn start(program: &str, fixture: &Fixture) -> Self {
         let mut command = Command::new(program);
         command
             .args(["serve", "0"])
             .env("TOKEN", "a-secret")
-            .env("MACHINES", place.dir.path().join("machines"));
+            .env("MACHINES", fixture.dir.path().join("machines"));
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it starts");
         let mut line = String::new();
         BufReader::new(child.stdout.take().expect("a pipe")).read_line(&mut line).expect("a line");
@@ -34,15 +36,15 @@ impl Drop for Server {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_python_template_keeps_the_contract() {
-    let machines = Place::command("");
+    let machines = Fixture::command("");
     let server = Server::start(&template("machines.py"), &machines);
     let disturbance = machines.dir.path().join("disturbance");
-    let mut place = Place::webhook(gateway(server.1.clone(), disturbance.clone()));
-    place.disturbance = Some(disturbance);
-    conformance::suite(&place).await;
+    let mut fixture = Fixture::webhook(gateway(server.1.clone(), disturbance.clone()));
+    fixture.disturbance = Some(disturbance);
+    conformance::suite(&fixture).await;
 }
 
-/// Passes calls on to a webhook, and misbehaves as the file says.
+/// Proxies calls to a webhook, and injects the fault that a control file names.
 fn gateway(webhook: String, disturbance: PathBuf) -> String {
     let answer = move |path: &str, body: &Value| {
         let disturbance = std::fs::read_to_string(&disturbance).unwrap_or_default();
@@ -74,17 +76,17 @@ fn post(url: &str, path: &str, body: &Value) -> (String, String) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Go: make test-providers"]
 async fn the_go_template_keeps_the_contract() {
-    let machines = Place::command("");
+    let machines = Fixture::command("");
     let program = machines.dir.path().join("machines-go").display().to_string();
     let mut build = Command::new("go");
     build.args(["build", "-trimpath", "-o", &program, &template("machines.go")]);
     assert!(build.status().expect("Go is installed").success(), "the template compiles");
-    conformance::suite(&Place::command(program.clone())).await;
+    conformance::suite(&Fixture::command(program.clone())).await;
     let server = Server::start(&program, &machines);
-    conformance::suite(&Place::webhook(server.1.clone())).await;
+    conformance::suite(&Fixture::webhook(server.1.clone())).await;
 }
 
-/// What a scripted webhook was asked: path, token, body.
+/// The requests that a scripted webhook has received: path, token and body.
 type Asked = Arc<Mutex<Vec<(String, String, Value)>>>;
 
 /// A webhook whose answers (status line with header fields, and body) the test makes up. `None` loses the answer.
@@ -146,10 +148,10 @@ async fn a_lost_answer_creates_no_second_machine() {
         }
         _ => ok(&machine.lock().expect("a lock")),
     });
-    let place = Place::webhook(url);
-    let error = launch(&place.open("ours"), "i").await.expect_err("the answer is lost");
+    let fixture = Fixture::webhook(url);
+    let error = launch(&fixture.open("ours"), "i").await.expect_err("the answer is lost");
     assert_eq!((error.class, error.code), (FailureClass::Transient, "OSTLER-P402"), "{error}");
-    assert_eq!(launch(&place.open("ours"), "i").await, Ok("m".into()));
+    assert_eq!(launch(&fixture.open("ours"), "i").await, Ok("m".into()));
     let paths: Vec<_> = asked.lock().expect("a lock").iter().map(|(path, ..)| path.clone()).collect();
     assert_eq!(paths, ["/launch", "/list"]);
 }
@@ -160,7 +162,7 @@ async fn a_redirect_takes_the_token_nowhere() {
     let target = other.clone();
     let (url, _) =
         scripted(move |_, _| Some((format!("307 Moved\r\nlocation: {target}/list"), String::new())));
-    let error = Place::webhook(url.clone()).open("ours").list().await.expect_err("it is not followed");
+    let error = Fixture::webhook(url.clone()).open("ours").list().await.expect_err("it is not followed");
     let text = format!(
         "{url}/list redirects to {other}/list, which Ostler does not follow: correct `url` [OSTLER-P406]"
     );
@@ -171,10 +173,10 @@ async fn a_redirect_takes_the_token_nowhere() {
 #[tokio::test]
 async fn a_renewed_token_is_sent_at_once_and_never_shown() {
     let (url, asked) = scripted(|_, _| Some(("401 Unauthorized".into(), String::new())));
-    let place = Place::webhook(url.clone());
-    let provider = place.open("ours");
+    let fixture = Fixture::webhook(url.clone());
+    let provider = fixture.open("ours");
     let first = provider.list().await.expect_err("the token is wrong");
-    std::fs::write(place.token_file(), "renewed").expect("it is written");
+    std::fs::write(fixture.token_file(), "renewed").expect("it is written");
     provider.list().await.expect_err("the token is wrong");
     let text =
         format!("{url}/list does not accept the token: check `token_file` or `token_variable` [OSTLER-P406]");
@@ -183,7 +185,7 @@ async fn a_renewed_token_is_sent_at_once_and_never_shown() {
     assert_eq!(sent, ["Bearer a-secret", "Bearer renewed"]);
     assert!(!format!("{provider:?}").contains("secret"), "{provider:?}");
 
-    std::fs::remove_file(place.token_file()).expect("it is there");
+    std::fs::remove_file(fixture.token_file()).expect("it is there");
     let missing = provider.list().await.expect_err("there is no token").to_string();
     assert!(
         missing.starts_with("cannot read the token from /") && missing.ends_with("[OSTLER-P406]"),
@@ -202,7 +204,7 @@ async fn statuses_and_answers_decide_what_happens_next() {
     ];
     for (status, body, class) in answers {
         let (url, _) = scripted(move |_, _| Some((status.into(), body.into())));
-        let error = launch(&Place::webhook(url).open("ours"), "i").await.expect_err(status);
+        let error = launch(&Fixture::webhook(url).open("ours"), "i").await.expect_err(status);
         assert_eq!(error.class, class, "{error}");
     }
 }
@@ -213,6 +215,6 @@ async fn a_webhook_that_hangs_is_given_up() {
         std::thread::sleep(std::time::Duration::from_millis(600));
         ok(&json!([]))
     });
-    let error = Place::webhook(url).open_with("ours", Millis(200)).list().await.expect_err("no answer");
+    let error = Fixture::webhook(url).open_with("ours", Millis(200)).list().await.expect_err("no answer");
     assert_eq!((error.class, error.code), (FailureClass::Transient, "OSTLER-P402"), "{error}");
 }

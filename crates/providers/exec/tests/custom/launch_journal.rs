@@ -1,3 +1,5 @@
+//! Tests the on-disk journal of launches under concurrent writes.
+
 use ostler_model::{CloudId, LaunchToken};
 use ostler_provider::launches::Launches;
 

@@ -1,4 +1,4 @@
-//! The JSON of a command or webhook: what it is sent, and what it answers. Pure.
+//! The JSON protocol between Ostler and a user's command or webhook: builds requests, and parses responses.
 
 use ostler_model::{
     CloudId, CloudInstance, CloudPhase, EndNotice, FailureClass, LaunchToken, NodeKind, Timestamp,
@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// Machines in one listing.
+/// A listing with more machines than this is rejected.
 const MACHINES_MAX: usize = 50_000;
 
 /// The request of `launch`.
@@ -30,7 +30,7 @@ pub(crate) fn launch_request(
         "tags": tags,
     });
 
-    // A provider may refuse fields that it does not know, so pools without taints send none.
+    // The user's program may reject unknown fields, so omit empty lists of taints.
     for (key, taints) in [("taints", &spec.taints.permanent), ("startup_taints", &spec.taints.startup)] {
         if !taints.is_empty() {
             request[key] = taints.iter().map(ToString::to_string).collect();
@@ -44,8 +44,8 @@ pub(crate) fn terminate_request(machine: &CloudInstance) -> String {
     json!({"id": machine.id, "workload": machine.workload, "pool": machine.pool}).to_string()
 }
 
-/// The id of the machine that `launch` has created.
-pub(crate) fn launched(output: &str) -> Result<CloudId, ProviderError> {
+/// Parses the response of `launch`, which holds the id of the new machine.
+pub(crate) fn parse_launch_response(output: &str) -> Result<CloudId, ProviderError> {
     #[derive(Deserialize)]
     struct Launched {
         id: String,
@@ -67,12 +67,14 @@ pub(crate) struct Machine {
     state: State,
     #[serde(default)]
     address: String,
+    /// When the provider will reclaim the machine, if it has announced that.
     ends_at: Option<Time>,
+    /// The reason for `ends_at`.
     #[serde(default)]
     reason: String,
 }
 
-/// A point in time: in seconds since 1970, or as in `2026-12-31T23:59:00Z`.
+/// A point in time, either as Unix seconds or as text such as `2026-12-31T23:59:00Z`.
 #[derive(Debug, Deserialize)]
 #[serde(
     untagged,
@@ -92,7 +94,8 @@ impl From<Time> for Timestamp {
     }
 }
 
-/// The tags that `launch` was given: as an object, or as the text that `$OSTLER_TAGS` held.
+/// The tags that were passed to `launch`: a JSON object, or the string that `$OSTLER_TAGS` held. Any other value means
+/// that Ostler did not launch the machine.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
 enum Tags {
@@ -114,27 +117,31 @@ enum State {
     #[default]
     Running,
     Stopping,
-    /// A state that we do not know is no reason to give up a machine.
+    /// Any other state. The machine counts as running, so that an unfamiliar state does not get it replaced.
     #[serde(other)]
     Unknown,
 }
 
 impl Machine {
-    /// The machine and the token it was launched with. `None` if it does not belong to this site; `Some(Err)` if it does, but
-    /// its tags are damaged.
-    pub(crate) fn read(self, site: &str) -> Option<Result<(CloudInstance, LaunchToken), String>> {
+    /// Converts the description to a machine and its launch token. Returns `None` if the machine does not belong to
+    /// `site`, and `Some(Err)` if it does but a tag is missing or invalid.
+    pub(crate) fn into_instance(self, site: &str) -> Option<Result<(CloudInstance, LaunchToken), String>> {
         let tags = match self.tags {
             Tags::Object(tags) => tags,
             Tags::Text(text) => serde_json::from_str(&text).ok()?,
             Tags::Other(_) => return None,
         };
-        let text =
-            |(key, value)| Some((key, if let Value::String(text) = value { text } else { return None }));
-        let tags: BTreeMap<String, String> = tags.into_iter().filter_map(text).collect();
-        let tagged = match tags::read(site, &tags)? {
+        let mut string_tags = BTreeMap::new();
+        for (key, value) in tags {
+            if let Value::String(text) = value {
+                string_tags.insert(key, text);
+            }
+        }
+        let tagged = match tags::read(site, &string_tags)? {
             Ok(tagged) => tagged,
             Err(reason) => return Some(Err(format!("machine {}: {reason}", self.id))),
         };
+
         let machine = CloudInstance {
             id: CloudId::new(self.id),
             workload: tagged.workload,
@@ -163,10 +170,10 @@ impl Machine {
     }
 }
 
-/// Reads the output of `list`: JSON objects, one after the other or in an array.
+/// Parses the response of `list`: a sequence of JSON objects, or an array of them.
 ///
-/// A machine that is missing from a listing counts as gone, so anything that is not a machine fails the whole call.
-pub(crate) fn machines(output: &str) -> Result<Vec<Machine>, ProviderError> {
+/// Anything that is not a machine fails the whole call, because a machine missing from a listing counts as terminated.
+pub(crate) fn parse_machines(output: &str) -> Result<Vec<Machine>, ProviderError> {
     let mut machines = Vec::new();
     for value in serde_json::Deserializer::from_str(output).into_iter::<Value>() {
         let value = value.map_err(|_| bad_output("list", &not_json(output)))?;
@@ -183,32 +190,33 @@ pub(crate) fn machines(output: &str) -> Result<Vec<Machine>, ProviderError> {
     Ok(machines)
 }
 
-/// People see at once where such a text comes from.
+/// The message for output that is not JSON. It quotes the beginning, from which users usually recognise the source.
 fn not_json(output: &str) -> String {
-    let begin: String = output.trim_start().lines().next().unwrap_or_default().chars().take(40).collect();
-    format!("{begin:?} is not JSON. Answer only with JSON; a command writes messages to standard error")
+    let beginning: String = output.trim_start().lines().next().unwrap_or_default().chars().take(40).collect();
+    format!("{beginning:?} is not JSON. Answer only with JSON; a command writes messages to standard error")
 }
 
-/// The answer of one that refuses: `{"error": "…", "class": "out_of_capacity"}`.
-pub(crate) fn refusal(operation: &str, output: &str, default: FailureClass) -> Option<ProviderError> {
+/// Parses an error response such as `{"error": "…", "class": "out_of_capacity"}`, or returns `None` if `output` is not
+/// one. `default` is the class for a response that names none.
+pub(crate) fn parse_error(operation: &str, output: &str, default: FailureClass) -> Option<ProviderError> {
     #[derive(Deserialize)]
-    struct Refusal {
+    struct ErrorResponse {
         error: String,
         #[serde(default)]
         class: Option<FailureClass>,
     }
-    let refusal: Refusal = serde_json::from_str(output).ok()?;
-    let class = refusal.class.unwrap_or(default);
-    Some(ProviderError::new(class, "OSTLER-P404", format!("{operation}: {}", one_line(&refusal.error))))
+    let response: ErrorResponse = serde_json::from_str(output).ok()?;
+    let class = response.class.unwrap_or(default);
+    Some(ProviderError::new(class, "OSTLER-P404", format!("{operation}: {}", one_line(&response.error))))
 }
 
-/// A call that may or may not have done its work.
-pub(crate) fn failed(operation: &str, why: &str) -> ProviderError {
-    ProviderError::new(FailureClass::Transient, "OSTLER-P402", format!("{operation}: {why}"))
+/// The error for a call that may or may not have taken effect.
+pub(crate) fn unknown_outcome(operation: &str, reason: &str) -> ProviderError {
+    ProviderError::new(FailureClass::Transient, "OSTLER-P402", format!("{operation}: {reason}"))
 }
 
-fn bad_output(operation: &str, why: &str) -> ProviderError {
-    let message = format!("{operation}: the answer is not what Ostler expects: {}", one_line(why));
+fn bad_output(operation: &str, reason: &str) -> ProviderError {
+    let message = format!("{operation}: the answer is not what Ostler expects: {}", one_line(reason));
     ProviderError::new(FailureClass::Transient, "OSTLER-P405", message)
 }
 
@@ -225,26 +233,29 @@ mod tests {
         let quoted = format!(r#"{{"id": "b", "tags": {}}}"#, serde_json::to_string(TAGS).expect("text"));
         let foreign = r#"{"id": "c", "state": "RUNNING"} {"id": "d", "tags": "none"}"#;
         for output in [format!("{machine}\n{quoted}\n{foreign}"), format!("[{machine}, {quoted}]")] {
-            let machines = machines(&output).expect("it is good");
-            let ours: Vec<_> = machines.into_iter().filter_map(|machine| machine.read("here")).collect();
-            let ours: Vec<_> = ours.into_iter().map(|machine| machine.expect("whole").0).collect();
-            let seen: Vec<_> = ours.iter().map(|machine| (machine.id.as_str(), machine.phase)).collect();
+            let machines = parse_machines(&output).expect("it is good");
+            let own_machines: Vec<_> =
+                machines.into_iter().filter_map(|machine| machine.into_instance("here")).collect();
+            let own_machines: Vec<_> =
+                own_machines.into_iter().map(|machine| machine.expect("whole").0).collect();
+            let seen: Vec<_> =
+                own_machines.iter().map(|machine| (machine.id.as_str(), machine.phase)).collect();
             assert_eq!(seen, [("a", CloudPhase::Pending), ("b", CloudPhase::Running)]);
         }
-        assert!(machines("").expect("no machines").is_empty());
+        assert!(parse_machines("").expect("no machines").is_empty());
     }
 
     #[test]
     fn output_that_hides_machines_fails_the_listing() {
         for output in ["oops", r#"{"id": "a"} Warning: token expires"#, r#"{"tags": {}}"#, "[1]"] {
-            assert_eq!(machines(output).expect_err(output).code, "OSTLER-P405");
+            assert_eq!(parse_machines(output).expect_err(output).code, "OSTLER-P405");
         }
     }
 
     #[test]
     fn a_refusal_says_what_kind_it_is() {
         let refusal = |output| {
-            refusal("launch", output, FailureClass::Transient).map(|error| (error.class, error.message))
+            parse_error("launch", output, FailureClass::Transient).map(|error| (error.class, error.message))
         };
         let full = r#"{"error": "zone a is\nfull", "class": "out_of_capacity"}"#;
         assert_eq!(refusal(full), Some((FailureClass::OutOfCapacity, "launch: zone a is full".into())));

@@ -1,4 +1,4 @@
-//! A provider with a directory for its machines.
+//! The test fixture: an `exec` or `webhook` provider whose fake machines are kept in a temporary directory.
 
 use async_trait::async_trait;
 use ostler_config::provider_for_test;
@@ -11,15 +11,15 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-pub(crate) struct Place {
+pub(crate) struct Fixture {
     pub(crate) dir: tempfile::TempDir,
-    /// The provider's section, without the settings that [`Self::open_with`] adds.
+    /// The provider's configuration, without the settings that [`Self::open_with`] adds.
     settings: Value,
     /// The file that tells the script of [`Self::disturbable`] how to misbehave.
     pub(crate) disturbance: Option<PathBuf>,
 }
 
-impl Place {
+impl Fixture {
     /// A program that keeps its machines in the directory `$MACHINES`.
     pub(crate) fn command(program: impl Into<String>) -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
@@ -31,19 +31,19 @@ impl Place {
         Self { dir, settings, disturbance: None }
     }
 
-    /// A script of our own.
+    /// A provider that runs the shell script `text`.
     pub(crate) fn script(text: &str) -> Self {
-        let mut place = Self::command("");
-        let script = place.dir.path().join("script.sh");
+        let mut fixture = Self::command("");
+        let script = fixture.dir.path().join("script.sh");
         std::fs::write(&script, format!("#!/bin/sh\n{text}\n")).expect("it is written");
         std::fs::set_permissions(&script, PermissionsExt::from_mode(0o755)).expect("it is executable");
-        place.settings["command"] = json!([script]);
-        place
+        fixture.settings["command"] = json!([script]);
+        fixture
     }
 
-    /// A program behind a script that misbehaves on request.
+    /// A provider that runs `program` through a wrapper script, which injects faults on request.
     pub(crate) fn disturbable(program: &str) -> Self {
-        let mut place = Self::script(&format!(
+        let mut fixture = Self::script(&format!(
             r#"case "$1 $(cat "$MACHINES/../disturbance" 2>/dev/null)" in
             "list EmptyListing") exit 0 ;;
             "terminate DeniedTermination") echo '{{"error": "no permission", "class": "denied"}}'; exit 1 ;;
@@ -51,16 +51,16 @@ impl Place {
             esac
             exec '{program}' "$@""#
         ));
-        place.disturbance = Some(place.dir.path().join("disturbance"));
-        place
+        fixture.disturbance = Some(fixture.dir.path().join("disturbance"));
+        fixture
     }
 
     /// A webhook that expects the token `a-secret`.
     pub(crate) fn webhook(url: String) -> Self {
-        let mut place = Self::command("");
-        std::fs::write(place.token_file(), "a-secret\n").expect("it is written");
-        place.settings = json!({"type": "webhook", "url": url, "token_file": place.token_file()});
-        place
+        let mut fixture = Self::command("");
+        std::fs::write(fixture.token_file(), "a-secret\n").expect("it is written");
+        fixture.settings = json!({"type": "webhook", "url": url, "token_file": fixture.token_file()});
+        fixture
     }
 
     pub(crate) fn token_file(&self) -> PathBuf {
@@ -92,7 +92,7 @@ impl Place {
     }
 }
 
-/// A template in `examples/custom-provider`.
+/// The path of an example provider in `examples/custom-provider`.
 pub(crate) fn template(name: &str) -> String {
     format!("{}/../../../examples/custom-provider/{name}", env!("CARGO_MANIFEST_DIR"))
 }
@@ -120,7 +120,7 @@ pub(crate) async fn launch(provider: &ExecProvider, instance: &str) -> Result<Cl
 }
 
 #[async_trait]
-impl conformance::Subject for Place {
+impl conformance::Subject for Fixture {
     async fn connect(&self) -> std::sync::Arc<dyn Provider> {
         std::sync::Arc::new(self.open("ours"))
     }
