@@ -1,8 +1,9 @@
-//! The calls of the protocol, each with a deadline and a class for what goes wrong.
+//! The gRPC client for Cluster Autoscaler's external provider protocol. Each call has a timeout, and its errors are
+//! converted to [`ProviderError`]s.
 
-use crate::config::{Config, Tls, wrong};
-use crate::error::{NO_ANSWER, TOO_MUCH, of_status, refuse};
-use crate::look::{Look, look};
+use crate::config::{Config, Tls, config_error};
+use crate::error::{NO_RESPONSE, RESPONSE_TOO_LARGE, status_error};
+use crate::listing::{GroupListing, parse_listing};
 use crate::proto::cloud_provider_client::CloudProviderClient;
 use crate::proto::{self, ExternalGrpcNode};
 use ostler_model::{Access, CloudId, FailureClass, Node};
@@ -12,14 +13,14 @@ use std::time::Duration;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 use tonic::{Code, Response, Status};
 
-/// Bytes of an answer at most: the machines that we take of a group, with room for their errors.
-const ANSWER_MAX: usize = 32 << 20;
-/// A connection that swallows everything is noticed, and made anew.
+/// The largest accepted response in bytes: enough for the largest supported group, with an error for each machine.
+const RESPONSE_BYTES_MAX: usize = 32 << 20;
+/// The interval of HTTP/2 pings, which detect a dead connection so that it is re-established.
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
-/// The calls that change no group. `Refresh` only has the server renew its own cache.
-const READS: [&str; 4] = ["NodeGroupNodes", "NodeGroupTargetSize", "NodeGroups", "Refresh"];
+/// The calls that a read-only client may make. `Refresh` only renews the server's own cache.
+const READ_ONLY_CALLS: [&str; 4] = ["NodeGroupNodes", "NodeGroupTargetSize", "NodeGroups", "Refresh"];
 
-/// A connection that is made with its first call, and again when it breaks.
+/// A client that connects on its first call, and reconnects after a failure. Clones share the connection.
 #[derive(Debug, Clone)]
 pub(crate) struct Client {
     address: String,
@@ -28,7 +29,7 @@ pub(crate) struct Client {
     inner: CloudProviderClient<Channel>,
 }
 
-/// How large a group may be.
+/// The minimum and maximum size of a node group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Bounds {
     pub(crate) min: i64,
@@ -38,21 +39,26 @@ pub(crate) struct Bounds {
 impl Client {
     pub(crate) fn new(config: &Config) -> Result<Self, ProviderError> {
         let scheme = if config.tls.is_some() { "https" } else { "http" };
-        let bad = |why: &dyn std::fmt::Display| wrong(format!("address {:?}: {why}", config.address()));
+        let invalid_address =
+            |error: &dyn std::fmt::Display| config_error(format!("address {:?}: {error}", config.address()));
         let mut endpoint = Endpoint::from_shared(format!("{scheme}://{}", config.address()))
-            .map_err(|why| bad(&why))?
+            .map_err(|error| invalid_address(&error))?
             .connect_timeout(config.timeout())
             .tcp_nodelay(true)
             .http2_keep_alive_interval(KEEP_ALIVE)
             .keep_alive_timeout(config.timeout())
             .keep_alive_while_idle(false);
         if let Some(tls) = &config.tls {
-            // What it says of a wrong certificate holds nothing of the key.
-            endpoint = endpoint.tls_config(tls_config(tls)?).map_err(|why| {
-                wrong(format!("ca_file, cert_file or key_file cannot be used: {}", source(&why)))
+            // The error can be shown, because it does not contain the private key.
+            endpoint = endpoint.tls_config(tls_config(tls)?).map_err(|error| {
+                config_error(format!(
+                    "ca_file, cert_file or key_file cannot be used: {}",
+                    source_message(&error)
+                ))
             })?;
         }
-        let inner = CloudProviderClient::new(endpoint.connect_lazy()).max_decoding_message_size(ANSWER_MAX);
+        let inner =
+            CloudProviderClient::new(endpoint.connect_lazy()).max_decoding_message_size(RESPONSE_BYTES_MAX);
         Ok(Self {
             address: config.address().to_owned(),
             timeout: config.timeout(),
@@ -65,8 +71,8 @@ impl Client {
         self.timeout
     }
 
-    /// The same connection, for a call that may take longer.
-    pub(crate) fn waiting_at_least(&self, timeout: Duration) -> Self {
+    /// A client on the same connection whose timeout is at least `timeout`.
+    pub(crate) fn with_min_timeout(&self, timeout: Duration) -> Self {
         Self { timeout: timeout.max(self.timeout), ..self.clone() }
     }
 
@@ -75,23 +81,25 @@ impl Client {
         self.call("Refresh", inner.refresh(proto::RefreshRequest {})).await.map(|_| ())
     }
 
-    /// The bounds of all groups that the server has.
+    /// The size limits of all node groups of the server, by group id.
     pub(crate) async fn bounds(&self) -> Result<BTreeMap<String, Bounds>, ProviderError> {
         let mut inner = self.inner.clone();
         let reply = self.call("NodeGroups", inner.node_groups(proto::NodeGroupsRequest {})).await?;
-        let bounds =
-            |one: proto::NodeGroup| (one.id, Bounds { min: one.min_size.into(), max: one.max_size.into() });
+        let bounds = |group: proto::NodeGroup| {
+            (group.id, Bounds { min: group.min_size.into(), max: group.max_size.into() })
+        };
         Ok(reply.node_groups.into_iter().map(bounds).collect())
     }
 
-    pub(crate) async fn look(&self, group: &str) -> Result<Look, ProviderError> {
+    /// Lists the machines of `group`.
+    pub(crate) async fn list_machines(&self, group: &str) -> Result<GroupListing, ProviderError> {
         let mut inner = self.inner.clone();
         let request = proto::NodeGroupNodesRequest { id: group.to_owned() };
         let reply = self.call("NodeGroupNodes", inner.node_group_nodes(request)).await?;
-        look(group, reply.instances)
+        parse_listing(group, reply.instances)
     }
 
-    pub(crate) async fn target(&self, group: &str) -> Result<i64, ProviderError> {
+    pub(crate) async fn target_size(&self, group: &str) -> Result<i64, ProviderError> {
         let mut inner = self.inner.clone();
         let request = proto::NodeGroupTargetSizeRequest { id: group.to_owned() };
         let reply = self.call("NodeGroupTargetSize", inner.node_group_target_size(request)).await?;
@@ -100,20 +108,21 @@ impl Client {
 
     pub(crate) async fn increase(&self, group: &str, by: i64) -> Result<(), ProviderError> {
         let mut inner = self.inner.clone();
-        let request = proto::NodeGroupIncreaseSizeRequest { delta: narrow(by), id: group.to_owned() };
+        let request = proto::NodeGroupIncreaseSizeRequest { delta: to_i32(by), id: group.to_owned() };
         self.call("NodeGroupIncreaseSize", inner.node_group_increase_size(request)).await.map(|_| ())
     }
 
-    /// `by` is above zero, and is taken off.
+    /// Lowers the target size of `group`. `by` must be positive.
     pub(crate) async fn decrease(&self, group: &str, by: i64) -> Result<(), ProviderError> {
         let mut inner = self.inner.clone();
-        let request = proto::NodeGroupDecreaseTargetSizeRequest { delta: narrow(-by), id: group.to_owned() };
+        let request = proto::NodeGroupDecreaseTargetSizeRequest { delta: to_i32(-by), id: group.to_owned() };
         self.call("NodeGroupDecreaseTargetSize", inner.node_group_decrease_target_size(request))
             .await
             .map(|_| ())
     }
 
-    /// Some servers find the machine by the name or a label of the node that has `joined`.
+    /// Deletes a machine. `joined` is its node, if it has one: some servers find the machine by the node's name or
+    /// labels.
     pub(crate) async fn delete(
         &self,
         group: &str,
@@ -133,60 +142,61 @@ impl Client {
         self.call("NodeGroupDeleteNodes", inner.node_group_delete_nodes(request)).await.map(|_| ())
     }
 
+    /// Awaits the RPC `name` with a timeout. A read-only client rejects a mutating call without sending it.
     async fn call<T>(
         &self,
         name: &str,
         call: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<T, ProviderError> {
-        if !self.access.may_write() && !READS.contains(&name) {
+        if !self.access.may_write() && !READ_ONLY_CALLS.contains(&name) {
             return Err(ProviderError::read_only(name));
         }
 
         match tokio::time::timeout(self.timeout, call).await {
             Ok(Ok(reply)) => Ok(reply.into_inner()),
-            // So the library says that an answer is larger than we take; a server says it of a size.
+            // tonic reports an oversized response as `OutOfRange`, which servers also use for an excessive group size.
             Ok(Err(status))
                 if status.code() == Code::OutOfRange && status.message().contains("message length") =>
             {
-                let text = format!(
+                let message = format!(
                     "{}: {name}: the answer is larger than {} MiB; split the group",
                     self.address,
-                    ANSWER_MAX >> 20
+                    RESPONSE_BYTES_MAX >> 20
                 );
-                Err(refuse(FailureClass::Permanent, TOO_MUCH, text))
+                Err(ProviderError::new(FailureClass::Permanent, RESPONSE_TOO_LARGE, message))
             }
-            Ok(Err(status)) => Err(of_status(&self.address, name, &status)),
+            Ok(Err(status)) => Err(status_error(&self.address, name, &status)),
             Err(_) => {
-                let text = format!(
+                let message = format!(
                     "{}: {name}: no answer within {:?}. Check the server, or raise `timeout`",
                     self.address, self.timeout
                 );
-                Err(refuse(FailureClass::Transient, NO_ANSWER, text))
+                Err(ProviderError::new(FailureClass::Transient, NO_RESPONSE, message))
             }
         }
     }
 }
 
 fn tls_config(tls: &Tls) -> Result<ClientTlsConfig, ProviderError> {
-    let has = |pem: &[u8], what: &str| String::from_utf8_lossy(pem).contains(what);
-    if !has(&tls.ca, "BEGIN CERTIFICATE") {
-        return Err(wrong("ca_file contains no PEM certificate. Use the certificate of the authority that signed the server's".into()));
+    let contains = |pem: &[u8], what: &str| String::from_utf8_lossy(pem).contains(what);
+    if !contains(&tls.ca, "BEGIN CERTIFICATE") {
+        return Err(config_error("ca_file contains no PEM certificate. Use the certificate of the authority that signed the server's".into()));
     }
     let mut config = ClientTlsConfig::new().ca_certificate(Certificate::from_pem(&tls.ca));
     if let Some((cert, key)) = &tls.identity {
-        if !has(cert, "BEGIN CERTIFICATE") || !has(key, "PRIVATE KEY") {
-            return Err(wrong("cert_file or key_file contains no PEM certificate or key".into()));
+        if !contains(cert, "BEGIN CERTIFICATE") || !contains(key, "PRIVATE KEY") {
+            return Err(config_error("cert_file or key_file contains no PEM certificate or key".into()));
         }
         config = config.identity(Identity::from_pem(cert, key));
     }
     Ok(config)
 }
 
-fn source(error: &dyn std::error::Error) -> String {
+fn source_message(error: &dyn std::error::Error) -> String {
     error.source().map_or_else(|| error.to_string(), ToString::to_string)
 }
 
-/// A size is an `int32` on the wire; ours come from sizes and counts that fit.
-fn narrow(by: i64) -> i32 {
+/// Converts a size change to the protocol's `int32`. Real values always fit.
+fn to_i32(by: i64) -> i32 {
     by.clamp(i32::MIN.into(), i32::MAX.into()) as i32
 }

@@ -1,6 +1,6 @@
-//! Settings of the provider and of its pools.
+//! The settings of the `externalgrpc` provider, and the mapping from pools to the server's node groups.
 
-use crate::error::{CONFIG, refuse};
+use crate::error::INVALID_CONFIG;
 use ostler_config::ExternalGrpcConfig;
 use ostler_model::{Access, FailureClass, OfferingId, WorkloadId};
 use ostler_provider::{ProviderError, ServedPool};
@@ -10,65 +10,62 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// All that the provider is opened with.
+/// The inputs of [`ExternalGrpcProvider::open`](crate::ExternalGrpcProvider::open).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Config {
-    /// What the user has configured.
+    /// The provider's section of the configuration file.
     pub settings: ExternalGrpcConfig,
-    /// The contents of the certificate files that the settings name. Without them, the connection is not encrypted.
+    /// The contents of the certificate files that the settings name. With `None`, the connection is not encrypted.
     pub tls: Option<Tls>,
-    /// The ledger; `NAME.lock` and `NAME.new` are beside it. One running Ostler for each.
+    /// The path of the state file, which only one running Ostler may write. The files `NAME.lock` and `NAME.new` are
+    /// created next to it.
     pub state_file: PathBuf,
-    /// How long things may take.
     pub timing: Timing,
-    /// A read-only provider changes neither the groups nor the ledger, and works beside the Ostler that has the ledger.
+    /// A read-only provider changes neither the groups nor the state file, so it can run next to the Ostler that does.
     pub access: Access,
 }
 
-/// A node group, and the pool that its machines count for.
+/// The assignment of a node group to a pool.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Group {
-    /// The server's id of it.
-    pub(crate) group: String,
-    /// Whose machines they are.
+pub(crate) struct GroupBinding {
+    /// The server's id of the node group.
+    pub(crate) id: String,
     pub(crate) workload: WorkloadId,
-    /// Of which pool.
-    pub(crate) pool: OfferingId,
+    pub(crate) offering: OfferingId,
 }
 
-/// What TLS needs, each in PEM.
+/// The certificates and the key for TLS, all in PEM format.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Tls {
-    /// Certificates that the server's must be signed by.
+    /// The certificates of the authorities that may have signed the server's certificate.
     pub ca: Vec<u8>,
-    /// Our own certificate and its key, for servers that ask who we are.
+    /// The client certificate and its private key, for mutual TLS.
     pub identity: Option<(Vec<u8>, Vec<u8>)>,
 }
 
 impl fmt::Debug for Tls {
-    /// Nothing of the key.
+    /// Omits the private key.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Tls").field("has_identity", &self.identity.is_some()).finish_non_exhaustive()
     }
 }
 
-/// How long things may take; the defaults suit clouds.
+/// The provider's intervals and time limits. The defaults suit real clouds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timing {
-    /// Between two looks at a group while a launch waits for its machine.
+    /// The time between two polls of a group while a launch waits for its machine.
     pub poll: Duration,
-    /// A launch that has no machine by then says so, and is to be repeated. At least four times the timeout
-    /// of a call is taken.
+    /// How long a provider call may take before it fails with a transient error. The effective value is at least four
+    /// times the timeout of a gRPC call.
     pub patience: Duration,
-    /// So long a server may take to show the size that was asked for, even if the answer was lost; a size is
-    /// not asked for again before.
+    /// How long the server may take to report a size change. A change whose response was lost is not repeated sooner.
     pub settle: Duration,
-    /// How long an increase may go unanswered before it counts as lost. Some servers create the machines
-    /// within the call, and go on even if the caller hangs up.
+    /// How long an increase may go without a response before it counts as lost. Some servers create the machines within
+    /// the call, and continue even if the client disconnects.
     pub increase_within: Duration,
-    /// What was asked for and has not come by then is taken back.
+    /// How long a launch waits for its machine before it is withdrawn.
     pub give_up_after: Duration,
-    /// An accepted end of a machine that is still listed is not asked for again before.
+    /// How long to wait before repeating an accepted deletion of a machine that is still listed.
     pub ask_again_after: Duration,
 }
 
@@ -85,7 +82,7 @@ impl Default for Timing {
     }
 }
 
-/// How a pool says which group it is.
+/// The `template` of a pool that uses this provider.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Template {
@@ -93,40 +90,41 @@ struct Template {
     group: Option<String>,
 }
 
-/// The group of a pool: `template.group`, or else the pool's name.
+/// The id of a pool's node group: `template.group`, or else the pool's name.
 ///
 /// # Errors
-/// `OSTLER-P301`: the template has something else in it.
-pub(crate) fn group_of(pool: &OfferingId, template: &serde_json::Value) -> Result<String, ProviderError> {
+/// `OSTLER-P301` if the template is invalid.
+pub(crate) fn group_id(pool: &OfferingId, template: &serde_json::Value) -> Result<String, ProviderError> {
     if template.is_null() {
         return Ok(pool.to_string());
     }
-    let template: Template =
-        serde_json::from_value(template.clone()).map_err(|why| wrong(format!("pool {pool}: {why}")))?;
+    let template: Template = serde_json::from_value(template.clone())
+        .map_err(|error| config_error(format!("pool {pool}: {error}")))?;
     Ok(template.group.unwrap_or_else(|| pool.to_string()))
 }
 
-/// The groups of these pools.
+/// Assigns a node group to each of `pools`.
 ///
 /// # Errors
-/// `OSTLER-P301`: a template has something else in it, or two pools have one group.
-pub(crate) fn groups_of(pools: &[ServedPool]) -> Result<Vec<Group>, ProviderError> {
-    let mut seen = BTreeSet::new();
-    let group = |served: &ServedPool| {
-        let group = group_of(&served.pool, &served.template)?;
-        if group.is_empty() || !seen.insert(group.clone()) {
-            return Err(wrong(format!(
-                "pool {}: group {group:?} is empty, or another pool uses it too. Each pool needs its own group",
+/// `OSTLER-P301` if a template is invalid, or two pools name the same group.
+pub(crate) fn bind_groups(pools: &[ServedPool]) -> Result<Vec<GroupBinding>, ProviderError> {
+    let mut used_ids = BTreeSet::new();
+    let mut groups = Vec::new();
+    for served in pools {
+        let id = group_id(&served.pool, &served.template)?;
+        if id.is_empty() || !used_ids.insert(id.clone()) {
+            return Err(config_error(format!(
+                "pool {}: group {id:?} is empty, or another pool uses it too. Each pool needs its own group",
                 served.pool
             )));
         }
-        Ok(Group { group, workload: served.workload.clone(), pool: served.pool.clone() })
-    };
-    pools.iter().map(group).collect()
+        groups.push(GroupBinding { id, workload: served.workload.clone(), offering: served.pool.clone() });
+    }
+    Ok(groups)
 }
 
 impl Config {
-    /// Reads the certificate files. The timing is the default one.
+    /// Reads the certificate files that `settings` name, and uses the default timing.
     ///
     /// # Errors
     /// A file cannot be read.
@@ -147,17 +145,17 @@ impl Config {
         &self.settings.address.0
     }
 
-    /// How long one call to the server may take.
+    /// The timeout of one gRPC call.
     pub(crate) fn timeout(&self) -> Duration {
         Duration::from_millis(self.settings.timeout.0)
     }
 
-    /// A launch, or another call whose server is slow, has ended by then.
-    pub(crate) fn patience(&self) -> Duration {
+    /// The time limit of one provider call, which can consist of several gRPC calls.
+    pub(crate) fn operation_timeout(&self) -> Duration {
         self.timing.patience.max(self.timeout().saturating_mul(4))
     }
 }
 
-pub(crate) fn wrong(message: String) -> ProviderError {
-    refuse(FailureClass::Permanent, CONFIG, format!("externalgrpc provider: {message}"))
+pub(crate) fn config_error(message: String) -> ProviderError {
+    ProviderError::new(FailureClass::Permanent, INVALID_CONFIG, format!("externalgrpc provider: {message}"))
 }

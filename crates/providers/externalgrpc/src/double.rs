@@ -1,6 +1,7 @@
-//! A cloud behind the protocol, in memory, for tests: groups that want machines, machines that take their
-//! time, creations that fail, faults on order, and a count of all calls. It is as careless as real servers
-//! are: a repeated end lowers a group's size again.
+//! An in-memory mock server for Cluster Autoscaler's external gRPC protocol, for tests.
+//!
+//! The mock simulates slow and failing machines, injects faults into calls, and counts calls. Like real servers, it is
+//! not idempotent: deleting a machine twice lowers the group's size twice.
 
 use crate::proto as p;
 use crate::proto::cloud_provider_server::{CloudProvider, CloudProviderServer};
@@ -15,107 +16,109 @@ use tonic::transport::server::TcpIncoming;
 use tonic::transport::{Server, ServerTlsConfig};
 use tonic::{Code, Request, Response, Status};
 
-/// A running server on a free port of the loopback device. It ends when it is dropped.
+/// A running mock server on a free loopback port. Dropping it stops the server.
 #[derive(Debug)]
 pub struct Cloud {
     address: SocketAddr,
-    world: Shared,
+    mock_state: MockService,
     serving: JoinHandle<()>,
 }
 
-/// All there is.
+/// The state of the mock server, which tests can inspect and change.
 #[derive(Debug, Default)]
 pub struct World {
-    /// By id.
+    /// The node groups, by id.
     pub fleets: BTreeMap<String, Fleet>,
-    /// What changed something, one line for each call: `increase g +1`, `delete g id`, `decrease g -1`.
+    /// A log of the successful mutating calls, such as `increase g +1`, `delete g id` or `decrease g -1`.
     pub changes: Vec<String>,
-    /// The nodes of all deletions, as they were sent.
+    /// The nodes of all successful deletions, as the client sent them.
     pub deleted: Vec<p::ExternalGrpcNode>,
-    /// How often each call was made, by its name in the protocol.
+    /// The number of calls, by RPC name.
     pub calls: BTreeMap<&'static str, u32>,
-    /// What the next calls of a name do instead.
+    /// The faults for the next calls, by RPC name. Each call uses one.
     pub faults: BTreeMap<&'static str, VecDeque<Fault>>,
 }
 
-/// What a call does instead.
+/// How one call of the mock server misbehaves.
 #[derive(Debug, Clone, Copy)]
 pub enum Fault {
-    /// What it should.
+    /// The call works normally.
     Nothing,
-    /// Nothing, and says so.
+    /// The call has no effect, and fails with this status.
     Status(Code),
-    /// Nothing, and never answers.
+    /// The call has no effect, and never responds.
     Hang,
-    /// What it should, and never answers.
+    /// The call takes effect, but never responds.
     LostAnswer,
-    /// What it should, so much later, and never answers.
+    /// The call takes effect after this delay, and never responds.
     Late(Duration),
 }
 
-/// A node group.
+/// A simulated node group.
 #[derive(Debug, Clone)]
 pub struct Fleet {
-    /// Machines at least.
+    /// The minimum size.
     pub min: i32,
-    /// Machines at most.
+    /// The maximum size.
     pub max: i32,
-    /// Machines that it wants.
+    /// The target size.
     pub target: i32,
-    /// Machines that it has.
     pub machines: Vec<Machine>,
-    /// From wanted to listed.
+    /// The time from a size increase until the new machine is listed.
     pub appears: Duration,
-    /// From listed to running.
+    /// The time from when a machine is first listed until it is running.
     pub boots: Duration,
-    /// From an accepted end to where the listing shows it.
+    /// The time from an accepted deletion until the machine is listed as being deleted.
     pub notices: Duration,
-    /// From there to gone.
+    /// How long a machine is listed as being deleted before it is gone.
     pub ends: Duration,
-    /// A change of the size is shown so much later.
+    /// The delay until `NodeGroupTargetSize` reports a size change.
     pub lag: Duration,
-    /// Nothing comes.
+    /// If set, the group creates no machines.
     pub dry: bool,
-    /// What comes cannot be made: code, message, class.
+    /// If set, new machines fail with this error code, message and error class.
     pub failing: Option<(&'static str, &'static str, i32)>,
-    /// Its machines are missing from listings, as from a cache that is not filled yet.
+    /// If set, listings omit the group's machines, as if the server's cache were still empty.
     pub hidden: bool,
-    /// What is under way.
+    /// The simulation's internal state. It is public only so that tests can use struct update syntax.
     pub course: Course,
 }
 
-/// What is under way in a group.
+/// The changes that are in progress in a simulated node group.
 #[derive(Debug, Clone, Default)]
 pub struct Course {
-    coming: Vec<Instant>,
+    /// When each requested machine will be listed.
+    appear_times: Vec<Instant>,
+    /// The target sizes so far, each with the time when it was set.
     sizes: Vec<(Instant, i32)>,
-    made: u32,
+    /// The number of machines created so far, which numbers their ids.
+    created_count: u32,
 }
 
-/// A machine.
+/// A simulated machine.
 #[derive(Debug, Clone)]
 pub struct Machine {
     pub id: String,
-    /// From when on it runs.
+    /// When the machine starts to run.
     pub ready: Instant,
-    /// When its end was accepted.
+    /// When the machine's deletion began, if it has.
     pub ended: Option<Instant>,
-    /// It could not be made.
+    /// The error code, message and error class, if the machine could not be created.
     pub failed: Option<(&'static str, &'static str, i32)>,
 }
 
 impl Default for Fleet {
     fn default() -> Self {
-        let quick = Duration::from_millis(20);
+        let short_delay = Duration::from_millis(20);
         Self {
             min: 0,
             max: 100,
             target: 0,
             machines: Vec::new(),
-            appears: quick,
-            boots: quick,
+            appears: short_delay,
+            boots: short_delay,
             notices: Duration::ZERO,
-            ends: quick,
+            ends: short_delay,
             lag: Duration::ZERO,
             dry: false,
             hidden: false,
@@ -126,7 +129,7 @@ impl Default for Fleet {
 }
 
 impl Fleet {
-    /// Machines that were there before anybody looked.
+    /// Adds running machines with these ids, and raises the target size to match.
     pub fn with(mut self, ids: &[&str]) -> Self {
         let machine =
             |id: &&str| Machine { id: (*id).to_owned(), ready: Instant::now(), ended: None, failed: None };
@@ -135,7 +138,7 @@ impl Fleet {
         self
     }
 
-    /// Machines whose end nobody asked for.
+    /// The machines that are not being deleted.
     pub fn alive(&self) -> impl Iterator<Item = &Machine> {
         self.machines.iter().filter(|machine| machine.ended.is_none())
     }
@@ -148,36 +151,44 @@ impl Fleet {
         self.course.sizes.push((now, self.target));
     }
 
+    /// The target size that the server reports, which lags behind the real one by `lag`.
     fn shown_target(&self, now: Instant) -> i32 {
         let old = self.course.sizes.iter().rev().find(|(at, _)| *at + self.lag <= now);
         if self.lag.is_zero() { self.target } else { old.map_or(self.target, |(_, size)| *size) }
     }
 
-    /// Lets time pass: what should be there comes, what should not goes.
+    /// Advances the simulation to `now`: creates and deletes machines to approach the target size.
     fn tick(&mut self, group: &str, now: Instant) {
-        let over = self.notices + self.ends;
-        self.machines.retain(|machine| machine.ended.is_none_or(|at| at + over > now));
+        let deletion_time = self.notices + self.ends;
+        self.machines.retain(|machine| machine.ended.is_none_or(|at| at + deletion_time > now));
+
         let alive = self.alive().count();
-        let wanted = self.target.max(0) as usize;
-        let coming = wanted.saturating_sub(alive);
-        self.course.coming.truncate(coming);
-        self.course.coming.resize(coming, now + self.appears);
-        if alive > wanted {
-            // The group ends machines of its own choice, as groups do.
+        let target = self.target.max(0) as usize;
+        let missing = target.saturating_sub(alive);
+        self.course.appear_times.truncate(missing);
+        self.course.appear_times.resize(missing, now + self.appears);
+        if alive > target {
+            // Like a real group, choose the machines to delete when the target size is too low.
             let victims = self.machines.iter_mut().filter(|machine| machine.ended.is_none());
-            victims.take(alive - wanted).for_each(|machine| machine.ended = Some(now));
+            for machine in victims.take(alive - target) {
+                machine.ended = Some(now);
+            }
         }
-        while !self.dry && self.course.coming.first().is_some_and(|at| *at <= now) {
-            self.course.coming.remove(0);
-            self.course.made += 1;
-            let id = format!("cloud:///{group}/m-{}", self.course.made);
+
+        while !self.dry && self.course.appear_times.first().is_some_and(|at| *at <= now) {
+            self.course.appear_times.remove(0);
+            self.course.created_count += 1;
+            let id = format!("cloud:///{group}/m-{}", self.course.created_count);
             let machine = Machine { id, ready: now + self.boots, ended: None, failed: self.failing };
             self.machines.push(machine);
         }
     }
 
     fn list(&self, now: Instant) -> Vec<p::Instance> {
-        let one = |machine: &Machine| {
+        if self.hidden {
+            return Vec::new();
+        }
+        let to_instance = |machine: &Machine| {
             let deleting = machine.ended.is_some_and(|at| at + self.notices <= now);
             let state = if deleting {
                 InstanceState::InstanceDeleting
@@ -194,17 +205,17 @@ impl Fleet {
             let status = p::InstanceStatus { instance_state: state.into(), error_info };
             p::Instance { id: machine.id.clone(), status: Some(status) }
         };
-        self.machines.iter().filter(|_| !self.hidden).map(one).collect()
+        self.machines.iter().map(to_instance).collect()
     }
 }
 
 impl World {
-    /// The next calls of this name do so.
+    /// Queues `faults` for the next calls of the RPC named `call`.
     pub fn fault(&mut self, call: &'static str, faults: &[Fault]) {
         self.faults.entry(call).or_default().extend(faults);
     }
 
-    /// How often this call was made.
+    /// How often the RPC named `call` was called.
     pub fn count(&self, call: &str) -> u32 {
         self.calls.get(call).copied().unwrap_or_default()
     }
@@ -220,7 +231,7 @@ impl Cloud {
         Self::serve(fleets, None).await
     }
 
-    /// The same, with TLS.
+    /// Starts a server with these groups that requires TLS.
     pub async fn start_tls(
         fleets: impl IntoIterator<Item = (&'static str, Fleet)>,
         tls: ServerTlsConfig,
@@ -233,29 +244,29 @@ impl Cloud {
         tls: Option<ServerTlsConfig>,
     ) -> Self {
         let fleets = fleets.into_iter().map(|(id, fleet)| (id.to_owned(), fleet)).collect();
-        let world = Shared(Arc::new(Mutex::new(World { fleets, ..World::default() })));
+        let mock_state = MockService(Arc::new(Mutex::new(World { fleets, ..World::default() })));
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("loopback has a free port");
         let address = listener.local_addr().expect("it is bound");
         let mut server = Server::builder();
         if let Some(tls) = tls {
             server = server.tls_config(tls).expect("certificates of the test are good");
         }
-        let router = server.add_service(CloudProviderServer::new(world.clone()));
+        let router = server.add_service(CloudProviderServer::new(mock_state.clone()));
         let serving = tokio::spawn(async move {
             let served = router.serve_with_incoming(TcpIncoming::from(listener)).await;
             served.expect("the server serves");
         });
-        Self { address, world, serving }
+        Self { address, mock_state, serving }
     }
 
-    /// `HOST:PORT`.
+    /// The server's address as `HOST:PORT`.
     pub fn address(&self) -> String {
         self.address.to_string()
     }
 
-    /// Looks at the world, and changes it.
-    pub fn world<T>(&self, act: impl FnOnce(&mut World) -> T) -> T {
-        act(&mut self.world.now())
+    /// Runs `action` on the server's current state.
+    pub fn world<T>(&self, action: impl FnOnce(&mut World) -> T) -> T {
+        action(&mut self.mock_state.lock_current())
     }
 }
 
@@ -265,68 +276,70 @@ impl Drop for Cloud {
     }
 }
 
-/// The world as the calls share it.
+/// The gRPC service, which shares the server's state with the test.
 #[derive(Debug, Clone)]
-struct Shared(Arc<Mutex<World>>);
+struct MockService(Arc<Mutex<World>>);
 
-impl Shared {
-    /// After time has passed.
-    fn now(&self) -> MutexGuard<'_, World> {
-        let mut world = self.0.lock();
+impl MockService {
+    /// Locks the state, and advances all groups to the current time.
+    fn lock_current(&self) -> MutexGuard<'_, World> {
+        let mut mock_state = self.0.lock();
         let now = Instant::now();
-        world.fleets.iter_mut().for_each(|(id, fleet)| fleet.tick(id, now));
-        world
+        for (id, fleet) in &mut mock_state.fleets {
+            fleet.tick(id, now);
+        }
+        mock_state
     }
 
-    /// A call: counted, with the fault that is due.
+    /// Counts a call of the RPC `name`, and runs `action` under the next queued fault, if any.
     async fn call<T>(
         &self,
         name: &'static str,
-        act: impl FnOnce(&mut World) -> Result<T, Status> + Send + 'static,
+        action: impl FnOnce(&mut World) -> Result<T, Status> + Send + 'static,
     ) -> Result<Response<T>, Status> {
         let fault = {
-            let mut world = self.now();
-            *world.calls.entry(name).or_default() += 1;
-            world.faults.get_mut(name).and_then(VecDeque::pop_front)
+            let mut mock_state = self.lock_current();
+            *mock_state.calls.entry(name).or_default() += 1;
+            mock_state.faults.get_mut(name).and_then(VecDeque::pop_front)
         };
         match fault {
             Some(Fault::Status(code)) => return Err(Status::new(code, "as it was told to")),
             Some(Fault::Hang) => std::future::pending().await,
             Some(Fault::Late(after)) => {
-                let world = self.clone();
-                // Goes on though the caller hangs up.
+                let service = self.clone();
+                // A separate task lets the call take effect even if the client disconnects.
                 drop(tokio::spawn(async move {
                     tokio::time::sleep(after).await;
-                    drop(act(&mut world.now()));
+                    drop(action(&mut service.lock_current()));
                 }));
                 return std::future::pending().await;
             }
             Some(Fault::LostAnswer | Fault::Nothing) | None => {}
         }
-        let done = act(&mut self.now());
-        // A change is at work at once.
-        drop(self.now());
+        let result = action(&mut self.lock_current());
+        // Let the groups react to the change at once.
+        drop(self.lock_current());
         if matches!(fault, Some(Fault::LostAnswer)) {
             std::future::pending::<()>().await;
         }
-        done.map(Response::new)
+        result.map(Response::new)
     }
 }
 
 #[tonic::async_trait]
-impl CloudProvider for Shared {
+impl CloudProvider for MockService {
     async fn node_groups(
         &self,
         _: Request<p::NodeGroupsRequest>,
     ) -> Result<Response<p::NodeGroupsResponse>, Status> {
-        let one = |(id, fleet): (&String, &Fleet)| p::NodeGroup {
+        let to_node_group = |(id, fleet): (&String, &Fleet)| p::NodeGroup {
             id: id.clone(),
             min_size: fleet.min,
             max_size: fleet.max,
             debug: String::new(),
         };
-        self.call("NodeGroups", move |world| {
-            Ok(p::NodeGroupsResponse { node_groups: world.fleets.iter().map(one).collect() })
+        self.call("NodeGroups", move |mock_state| {
+            Ok(p::NodeGroupsResponse { node_groups: mock_state.fleets.iter().map(to_node_group).collect() })
         })
         .await
     }
@@ -340,8 +353,8 @@ impl CloudProvider for Shared {
         request: Request<p::NodeGroupTargetSizeRequest>,
     ) -> Result<Response<p::NodeGroupTargetSizeResponse>, Status> {
         let id = request.into_inner().id;
-        self.call("NodeGroupTargetSize", move |world| {
-            let target_size = world.fleet(&id)?.shown_target(Instant::now());
+        self.call("NodeGroupTargetSize", move |mock_state| {
+            let target_size = mock_state.fleet(&id)?.shown_target(Instant::now());
             Ok(p::NodeGroupTargetSizeResponse { target_size })
         })
         .await
@@ -352,8 +365,8 @@ impl CloudProvider for Shared {
         request: Request<p::NodeGroupIncreaseSizeRequest>,
     ) -> Result<Response<p::NodeGroupIncreaseSizeResponse>, Status> {
         let p::NodeGroupIncreaseSizeRequest { id, delta } = request.into_inner();
-        self.call("NodeGroupIncreaseSize", move |world| {
-            let fleet = world.fleet(&id)?;
+        self.call("NodeGroupIncreaseSize", move |mock_state| {
+            let fleet = mock_state.fleet(&id)?;
             if delta <= 0 {
                 return Err(Status::invalid_argument("the size is to grow"));
             }
@@ -361,7 +374,7 @@ impl CloudProvider for Shared {
                 return Err(Status::out_of_range("beyond the group's maximum"));
             }
             fleet.resize(delta, Instant::now());
-            world.changes.push(format!("increase {id} +{delta}"));
+            mock_state.changes.push(format!("increase {id} +{delta}"));
             Ok(p::NodeGroupIncreaseSizeResponse {})
         })
         .await
@@ -372,8 +385,8 @@ impl CloudProvider for Shared {
         request: Request<p::NodeGroupDeleteNodesRequest>,
     ) -> Result<Response<p::NodeGroupDeleteNodesResponse>, Status> {
         let p::NodeGroupDeleteNodesRequest { id, nodes } = request.into_inner();
-        self.call("NodeGroupDeleteNodes", move |world| {
-            let fleet = world.fleet(&id)?;
+        self.call("NodeGroupDeleteNodes", move |mock_state| {
+            let fleet = mock_state.fleet(&id)?;
             let now = Instant::now();
             for node in &nodes {
                 let known = fleet.machines.iter_mut().find(|machine| machine.id == node.provider_id);
@@ -384,8 +397,8 @@ impl CloudProvider for Shared {
                 machine.ended.get_or_insert(now);
                 fleet.resize(-1, now);
             }
-            world.changes.extend(nodes.iter().map(|node| format!("delete {id} {}", node.name)));
-            world.deleted.extend(nodes);
+            mock_state.changes.extend(nodes.iter().map(|node| format!("delete {id} {}", node.name)));
+            mock_state.deleted.extend(nodes);
             Ok(p::NodeGroupDeleteNodesResponse {})
         })
         .await
@@ -396,8 +409,8 @@ impl CloudProvider for Shared {
         request: Request<p::NodeGroupDecreaseTargetSizeRequest>,
     ) -> Result<Response<p::NodeGroupDecreaseTargetSizeResponse>, Status> {
         let p::NodeGroupDecreaseTargetSizeRequest { id, delta } = request.into_inner();
-        self.call("NodeGroupDecreaseTargetSize", move |world| {
-            let fleet = world.fleet(&id)?;
+        self.call("NodeGroupDecreaseTargetSize", move |mock_state| {
+            let fleet = mock_state.fleet(&id)?;
             if delta >= 0 {
                 return Err(Status::invalid_argument("the size is to shrink"));
             }
@@ -405,7 +418,7 @@ impl CloudProvider for Shared {
                 return Err(Status::failed_precondition("that would end machines"));
             }
             fleet.resize(delta, Instant::now());
-            world.changes.push(format!("decrease {id} {delta}"));
+            mock_state.changes.push(format!("decrease {id} {delta}"));
             Ok(p::NodeGroupDecreaseTargetSizeResponse {})
         })
         .await
@@ -416,8 +429,8 @@ impl CloudProvider for Shared {
         request: Request<p::NodeGroupNodesRequest>,
     ) -> Result<Response<p::NodeGroupNodesResponse>, Status> {
         let id = request.into_inner().id;
-        self.call("NodeGroupNodes", move |world| {
-            let instances = world.fleet(&id)?.list(Instant::now());
+        self.call("NodeGroupNodes", move |mock_state| {
+            let instances = mock_state.fleet(&id)?.list(Instant::now());
             Ok(p::NodeGroupNodesResponse { instances })
         })
         .await

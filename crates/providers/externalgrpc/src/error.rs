@@ -1,41 +1,51 @@
-//! What can go wrong, and which class of trouble it is: pure, text in, class out.
+//! The provider's error codes, and the classification of the errors that the server reports.
 
 use crate::proto::InstanceErrorInfo;
 use ostler_model::FailureClass;
 use ostler_provider::ProviderError;
 use tonic::{Code, Status};
 
-pub(crate) const CONFIG: &str = "OSTLER-P301";
-pub(crate) const STATE: &str = "OSTLER-P302";
-pub(crate) const TAKEN: &str = "OSTLER-P303";
-pub(crate) const NOT_WRITTEN: &str = "OSTLER-P304";
-pub(crate) const NO_ANSWER: &str = "OSTLER-P305";
+/// A setting or a pool's template is invalid.
+pub(crate) const INVALID_CONFIG: &str = "OSTLER-P301";
+/// The state file cannot be opened or parsed.
+pub(crate) const STATE_UNUSABLE: &str = "OSTLER-P302";
+/// Another Ostler holds the lock of the state file.
+pub(crate) const STATE_LOCKED: &str = "OSTLER-P303";
+/// The state file cannot be written.
+pub(crate) const STATE_WRITE_FAILED: &str = "OSTLER-P304";
+/// The server did not respond in time, so the outcome of the call is unknown.
+pub(crate) const NO_RESPONSE: &str = "OSTLER-P305";
+/// The server rejected a call, or does not have the group.
 pub(crate) const REFUSED: &str = "OSTLER-P306";
-pub(crate) const NOT_SEEN: &str = "OSTLER-P307";
-pub(crate) const FAILED: &str = "OSTLER-P308";
-pub(crate) const FULL: &str = "OSTLER-P309";
-pub(crate) const GIVEN_UP: &str = "OSTLER-P310";
-pub(crate) const NOT_OURS: &str = "OSTLER-P311";
-pub(crate) const TOO_MUCH: &str = "OSTLER-P312";
-pub(crate) const STILL_THERE: &str = "OSTLER-P313";
-pub(crate) const OVERTAKEN: &str = "OSTLER-P314";
+/// The machine of a launch has not appeared yet.
+pub(crate) const LAUNCH_PENDING: &str = "OSTLER-P307";
+/// The cloud could not create a machine.
+pub(crate) const CREATION_FAILED: &str = "OSTLER-P308";
+/// The group is at its maximum size.
+pub(crate) const GROUP_FULL: &str = "OSTLER-P309";
+/// A launch was withdrawn because no machine appeared.
+pub(crate) const LAUNCH_TIMED_OUT: &str = "OSTLER-P310";
+/// A launch names a group that is not configured for its pool.
+pub(crate) const GROUP_NOT_CONFIGURED: &str = "OSTLER-P311";
+/// A response has too many bytes or machines.
+pub(crate) const RESPONSE_TOO_LARGE: &str = "OSTLER-P312";
+/// A machine is still listed long after the server accepted its deletion.
+pub(crate) const DELETION_STUCK: &str = "OSTLER-P313";
+/// A newer attempt has replaced a launch.
+pub(crate) const LAUNCH_REPLACED: &str = "OSTLER-P314";
 
-/// The server's words, at most so many characters of them.
+/// The most characters of a server's message that are quoted.
 const TEXT_MAX: usize = 500;
-/// In the core of Cluster Autoscaler: nothing to be had, or a quota.
+/// Cluster Autoscaler's `OutOfResourcesErrorClass`, which covers both a lack of capacity and an exceeded quota.
 const CLASS_OUT_OF_RESOURCES: i32 = 1;
 
-pub(crate) fn refuse(class: FailureClass, code: &'static str, message: impl Into<String>) -> ProviderError {
-    ProviderError::new(class, code, message)
-}
-
-/// The server did not do what it was asked, by its status.
-pub(crate) fn of_status(address: &str, call: &str, status: &Status) -> ProviderError {
-    let said = cut(status.message());
+/// Converts the gRPC status of a failed `call` to an error with advice for the user.
+pub(crate) fn status_error(address: &str, call: &str, status: &Status) -> ProviderError {
+    let message = sanitize(status.message());
     let (class, code, help) = match status.code() {
         Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled => (
             FailureClass::Transient,
-            NO_ANSWER,
+            NO_RESPONSE,
             "is it running, and is the address right? Ostler keeps trying",
         ),
         Code::ResourceExhausted => (FailureClass::OutOfCapacity, REFUSED, "no capacity in this group"),
@@ -48,26 +58,27 @@ pub(crate) fn of_status(address: &str, call: &str, status: &Status) -> ProviderE
         }
         _ => (FailureClass::Transient, REFUSED, "check the server's log; Ostler keeps trying"),
     };
-    refuse(class, code, format!("{address}: {call}: {:?}: {said}; {help}", status.code()))
+    ProviderError::new(class, code, format!("{address}: {call}: {:?}: {message}; {help}", status.code()))
 }
 
-/// What a machine that could not be made says of itself. Never transient: it was tried, and came to nothing.
-pub(crate) fn of_creation(info: &InstanceErrorInfo) -> FailureClass {
-    let says = |word: &str| info.error_code.to_ascii_lowercase().contains(word);
-    if says("quota") {
+/// Classifies the error of a machine that could not be created. The class is never transient, since the outcome is
+/// known.
+pub(crate) fn classify_creation_error(info: &InstanceErrorInfo) -> FailureClass {
+    let mentions = |word: &str| info.error_code.to_ascii_lowercase().contains(word);
+    if mentions("quota") {
         FailureClass::Quota
     } else if info.instance_error_class == CLASS_OUT_OF_RESOURCES {
         FailureClass::OutOfCapacity
-    } else if says("permission") || says("denied") || says("unauthorized") {
+    } else if mentions("permission") || mentions("denied") || mentions("unauthorized") {
         FailureClass::Denied
     } else {
         FailureClass::Permanent
     }
 }
 
-/// The words of somebody else, fit for a line: bounded, without control characters.
-pub(crate) fn cut(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(TEXT_MAX).collect()
+/// Truncates text from the server and replaces its control characters, so that it fits into a one-line message.
+pub(crate) fn sanitize(message: &str) -> String {
+    message.chars().map(|c| if c.is_control() { ' ' } else { c }).take(TEXT_MAX).collect()
 }
 
 #[cfg(test)]
@@ -90,11 +101,11 @@ mod tests {
             (Code::NotFound, Permanent),
             (Code::Unimplemented, Permanent),
         ] {
-            let error = of_status("cloud:1", "NodeGroups", &Status::new(code, "so it is\n"));
+            let error = status_error("cloud:1", "NodeGroups", &Status::new(code, "so it is\n"));
             assert_eq!(error.class, class, "{error}");
             assert!(error.message.starts_with("cloud:1: NodeGroups: ") && !error.message.contains('\n'));
         }
-        let long = of_status("cloud:1", "NodeGroups", &Status::internal("ä".repeat(100_000)));
+        let long = status_error("cloud:1", "NodeGroups", &Status::internal("ä".repeat(100_000)));
         assert!(long.message.chars().count() < 700, "bounded");
     }
 
@@ -112,7 +123,7 @@ mod tests {
                 error_message: String::new(),
                 instance_error_class: class,
             };
-            assert_eq!(of_creation(&info), expected, "{code}");
+            assert_eq!(classify_creation_error(&info), expected, "{code}");
         }
     }
 }

@@ -1,10 +1,13 @@
-//! The trait in front of the groups.
+//! Implements the [`Provider`] trait for the node groups of an external gRPC server.
+//!
+//! Calls are passed to the reconciler of the affected group. A background task also reconciles groups that have
+//! unfinished work.
 
-use crate::config::{Config, Group, group_of, groups_of};
-use crate::error::{NO_ANSWER, NOT_OURS, NOT_SEEN, refuse};
-use crate::group::{NodeGroup, Observed, Server, ago, millis};
-use crate::look::Seen;
-use crate::state::Record;
+use crate::config::{Config, GroupBinding, bind_groups, group_id};
+use crate::error::{GROUP_NOT_CONFIGURED, LAUNCH_PENDING, NO_RESPONSE};
+use crate::group::{NodeGroup, Observation, Server, instant_ago, millis};
+use crate::listing::MachineStatus;
+use crate::state::GroupRecord;
 use crate::store::{FileStorage, ReadOnlyFile, Storage, Store};
 use async_trait::async_trait;
 use ostler_model::{
@@ -21,50 +24,59 @@ use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 use tokio::task::{JoinHandle, JoinSet};
 
-/// Groups that are looked at at the same time: quick with many groups, and no storm for the server.
-const LOOKS_AT_ONCE: usize = 8;
-/// The rest of a call beyond its longest wait.
+/// The most groups that are polled concurrently. The limit protects the server from bursts.
+const CONCURRENT_POLLS_MAX: usize = 8;
+/// The margin that is added to the operation timeout in the provider's capabilities.
 const SLACK: Millis = Millis::secs(2);
-/// Without a launch that waits, the groups are seen to after so many polls.
-const POLLS_PER_ROUND: u32 = 5;
-/// From an accepted end to the end, at slow clouds.
+/// The interval of the background task, as a multiple of the poll interval.
+const BACKGROUND_INTERVAL_POLLS: u32 = 5;
+/// The time that a slow cloud takes from accepting a deletion until the machine is gone.
 const GONE_WITHIN: Millis = Millis::secs(15 * 60);
 
-/// Machines of a server's node groups, see the [crate]. A clone is the same provider. Needs a Tokio runtime.
+/// The provider whose machines belong to the node groups of an external gRPC server. Clones share their state. Needs a
+/// Tokio runtime.
 #[derive(Debug, Clone)]
 pub struct ExternalGrpcProvider {
     core: Arc<Core>,
-    _janitor: Arc<Janitor>,
+    _background_task: Arc<BackgroundTask>,
 }
 
+/// The state that the provider shares with its background task.
 #[derive(Debug)]
 struct Core {
     config: Config,
     server: Arc<Server>,
     store: Store,
-    /// The groups that Ostler works with, by the server's id. All others of the server are left alone.
+    /// The configured groups. The server's other groups are never touched.
     groups: RwLock<Arc<Groups>>,
 }
 
+/// Node groups by the server's group id.
 type Groups = BTreeMap<String, Arc<NodeGroup>>;
 
-/// Ends with the last provider.
-#[derive(Debug)]
-struct Janitor(JoinHandle<()>);
+/// A node group with the outcome of its latest reconciliation.
+struct ObservedGroup {
+    node_group: Arc<NodeGroup>,
+    observed: Arc<Observation>,
+}
 
-impl Drop for Janitor {
+/// Aborts the background task when the last clone of the provider is dropped.
+#[derive(Debug)]
+struct BackgroundTask(JoinHandle<()>);
+
+impl Drop for BackgroundTask {
     fn drop(&mut self) {
         self.0.abort();
     }
 }
 
 impl ExternalGrpcProvider {
-    /// Takes over the ledger. The server is not asked yet; it may be down. Waits up to 2 s for another Ostler
-    /// that is just leaving. Dropping it leaves all machines as they are.
+    /// Locks and reads the state file, waiting up to 2 s for another Ostler that is shutting down. Makes no call, so
+    /// the server may be down. Dropping the provider leaves all machines running.
     ///
     /// # Errors
-    /// `OSTLER-P301` a knob is wrong, `OSTLER-P302` the ledger cannot be used, `OSTLER-P303` another Ostler
-    /// has it.
+    /// `OSTLER-P301` if a setting is invalid, `OSTLER-P302` if the state file cannot be used, and `OSTLER-P303` if
+    /// another Ostler is using it.
     pub async fn open(config: Config) -> Result<Self, ProviderError> {
         let storage: Arc<dyn Storage> = if config.access.may_write() {
             Arc::new(FileStorage::open(&config.state_file).await?)
@@ -74,7 +86,7 @@ impl ExternalGrpcProvider {
         Self::open_with(config, storage)
     }
 
-    /// The same, with the ledger in another place than a file; `state_file` only names it in errors.
+    /// Like [`open`](Self::open), but keeps the state in `storage`. `config.state_file` is only used in error messages.
     ///
     /// # Errors
     /// As [`open`](Self::open).
@@ -84,219 +96,235 @@ impl ExternalGrpcProvider {
         Ok(Self::start(Core { config, server, store, groups: RwLock::default() }))
     }
 
-    /// The same groups and ledger under changed settings. `self` keeps its own, for calls that are under way.
-    /// `None`: the settings name another ledger, which has to be opened.
+    /// Creates a provider with new settings that shares this one's groups and state. `self` keeps its settings for
+    /// calls in progress. Returns `None` if the state file or the access mode differs, which requires
+    /// [`open`](Self::open).
     ///
     /// # Errors
-    /// `OSTLER-P301` a setting is wrong.
+    /// `OSTLER-P301` if a setting is invalid.
     pub fn reconfigured(&self, config: Config) -> Result<Option<Self>, ProviderError> {
         if config.state_file != self.core.config.state_file || config.access != self.core.config.access {
             return Ok(None);
         }
+
         let server = Arc::new(Server::new(&config)?);
-        let over = |(id, node_group): (&String, &Arc<NodeGroup>)| {
-            (
-                id.clone(),
-                Arc::new(NodeGroup {
-                    server: server.clone(),
-                    timing: config.timing,
-                    ..NodeGroup::clone(node_group)
-                }),
-            )
-        };
-        let groups = RwLock::new(Arc::new(self.core.groups().iter().map(over).collect()));
+        let mut groups = Groups::new();
+        for (id, previous) in self.core.groups().iter() {
+            let node_group =
+                NodeGroup { server: server.clone(), timing: config.timing, ..NodeGroup::clone(previous) };
+            groups.insert(id.clone(), Arc::new(node_group));
+        }
+        let groups = RwLock::new(Arc::new(groups));
         Ok(Some(Self::start(Core { config, server, store: self.core.store.clone(), groups })))
     }
 
     fn start(core: Core) -> Self {
         let core = Arc::new(core);
-        let janitor = tokio::spawn(see_to(Arc::downgrade(&core), core.config.timing.poll * POLLS_PER_ROUND));
-        Self { core, _janitor: Arc::new(Janitor(janitor)) }
+        let interval = core.config.timing.poll * BACKGROUND_INTERVAL_POLLS;
+        let task = tokio::spawn(reconcile_periodically(Arc::downgrade(&core), interval));
+        Self { core, _background_task: Arc::new(BackgroundTask(task)) }
     }
 }
 
-/// Sees to what waits and to what broke, whether or not anybody calls.
-async fn see_to(core: Weak<Core>, round: Duration) {
+/// Periodically reconciles the groups that have unfinished work, such as waiting launches or failed machines.
+async fn reconcile_periodically(core: Weak<Core>, interval: Duration) {
     loop {
-        tokio::time::sleep(round).await;
+        tokio::time::sleep(interval).await;
         let Some(core) = core.upgrade() else { return };
-        for node_group in core.groups().values().filter(|node_group| node_group.record().needs_care()) {
-            if let Err(error) = node_group.observe(ago(round)).await {
-                tracing::debug!(group = node_group.group.group, %error, "cannot see to a group");
+        for node_group in
+            core.groups().values().filter(|node_group| node_group.record().needs_reconciliation())
+        {
+            if let Err(error) = node_group.observe(instant_ago(interval)).await {
+                tracing::debug!(group = node_group.binding.id, %error, "cannot see to a group");
             }
         }
     }
 }
 
 impl Core {
-    /// Nobody waits longer than was said.
-    async fn bounded<T>(
+    /// Runs `call` with the operation timeout. `on_timeout` builds the error from that limit.
+    async fn with_timeout<T>(
         &self,
         call: impl Future<Output = Result<T, ProviderError>>,
-        late: impl FnOnce(Duration) -> ProviderError,
+        on_timeout: impl FnOnce(Duration) -> ProviderError,
     ) -> Result<T, ProviderError> {
-        let limit = self.config.patience();
-        tokio::time::timeout(limit, call).await.unwrap_or_else(|_| Err(late(limit)))
+        let limit = self.config.operation_timeout();
+        tokio::time::timeout(limit, call).await.unwrap_or_else(|_| Err(on_timeout(limit)))
     }
 
-    fn slow(&self, call: &str, limit: Duration) -> ProviderError {
-        let text =
+    fn timeout_error(&self, call: &str, limit: Duration) -> ProviderError {
+        let message =
             format!("{}: {call} did not finish within {limit:?}. Ostler tries again", self.config.address());
-        refuse(FailureClass::Transient, NO_ANSWER, text)
+        ProviderError::new(FailureClass::Transient, NO_RESPONSE, message)
     }
 
     fn groups(&self) -> Arc<Groups> {
         self.groups.read().clone()
     }
 
-    /// A group that stays keeps what it has under way.
-    fn serve(&self, served: Vec<Group>) {
-        let old = self.groups();
-        let node_group = |group: Group| {
-            let same = old.get(&group.group).filter(|node_group| node_group.group == group).cloned();
-            let new = || {
-                let (timing, server, store) = (self.config.timing, self.server.clone(), self.store.clone());
-                Arc::new(NodeGroup {
-                    group: group.clone(),
-                    timing,
-                    server,
-                    store,
+    /// Replaces the configured groups. A group whose assignment is unchanged keeps its reconciler and its pending
+    /// calls.
+    fn set_groups(&self, bindings: Vec<GroupBinding>) {
+        let previous = self.groups();
+        let mut groups = Groups::new();
+        for binding in bindings {
+            let node_group = match previous.get(&binding.id) {
+                Some(node_group) if node_group.binding == binding => node_group.clone(),
+                _ => Arc::new(NodeGroup {
+                    binding: binding.clone(),
+                    timing: self.config.timing,
+                    server: self.server.clone(),
+                    store: self.store.clone(),
                     scaler: Arc::default(),
                     increase: Arc::default(),
                     nodes: Arc::default(),
-                })
+                }),
             };
-            (group.group.clone(), same.unwrap_or_else(new))
-        };
-        let groups = Arc::new(served.into_iter().map(node_group).collect());
-        *self.groups.write() = groups;
+            groups.insert(binding.id, node_group);
+        }
+        *self.groups.write() = Arc::new(groups);
     }
 
-    fn node_group(&self, group: &str) -> Option<Arc<NodeGroup>> {
-        self.groups().get(group).cloned()
+    fn node_group(&self, id: &str) -> Option<Arc<NodeGroup>> {
+        self.groups().get(id).cloned()
     }
 
-    /// The group that a launch is for.
+    /// The group that `spec` names. Fails unless that group is configured for the same workload and offering.
     fn group_for(&self, spec: &LaunchSpec) -> Result<Arc<NodeGroup>, ProviderError> {
-        let id = group_of(&spec.pool, &spec.template)?;
-        let node_group =
-            self.node_group(&id).filter(|h| h.group.pool == spec.pool && h.group.workload == spec.workload);
-        node_group.ok_or_else(|| {
-            let text = format!(
-                "pool {} of {}: group {id:?} is not configured for this pool. Check template.group",
-                spec.pool, spec.workload
-            );
-            refuse(FailureClass::Permanent, NOT_OURS, text)
-        })
+        let id = group_id(&spec.pool, &spec.template)?;
+        if let Some(node_group) = self.node_group(&id)
+            && node_group.binding.offering == spec.pool
+            && node_group.binding.workload == spec.workload
+        {
+            return Ok(node_group);
+        }
+        let message = format!(
+            "pool {} of {}: group {id:?} is not configured for this pool. Check template.group",
+            spec.pool, spec.workload
+        );
+        Err(ProviderError::new(FailureClass::Permanent, GROUP_NOT_CONFIGURED, message))
     }
 
-    /// All groups, or none.
-    async fn look_at_all(&self) -> Result<Vec<(Arc<NodeGroup>, Arc<Observed>)>, ProviderError> {
-        let asked = Instant::now();
-        self.server.refresh(asked).await?;
-        let permits = Arc::new(Semaphore::new(LOOKS_AT_ONCE));
+    /// Reconciles all configured groups concurrently, and returns them in the order of their ids. Fails if any group
+    /// does.
+    async fn observe_all(&self) -> Result<Vec<ObservedGroup>, ProviderError> {
+        let started_at = Instant::now();
+        self.server.refresh(started_at).await?;
+
+        let permits = Arc::new(Semaphore::new(CONCURRENT_POLLS_MAX));
         let mut tasks = JoinSet::new();
-        for (n, node_group) in self.groups().values().cloned().enumerate() {
+        for (index, node_group) in self.groups().values().cloned().enumerate() {
             let permits = permits.clone();
             tasks.spawn(async move {
                 let _permit = permits.acquire().await;
-                let look = node_group.observe(asked).await?;
-                Ok::<_, ProviderError>((n, node_group, look))
+                let observed = node_group.observe(started_at).await?;
+                Ok::<_, ProviderError>((index, ObservedGroup { node_group, observed }))
             });
         }
-        let mut looks = BTreeMap::new();
-        while let Some(done) = tasks.join_next().await {
-            let (n, node_group, look) = done.map_err(|why| {
-                let text = format!("listing a group was interrupted: {why}. Ostler tries again");
-                refuse(FailureClass::Transient, NO_ANSWER, text)
+
+        let mut groups = BTreeMap::new();
+        while let Some(joined) = tasks.join_next().await {
+            let (index, group) = joined.map_err(|error| {
+                let message = format!("listing a group was interrupted: {error}. Ostler tries again");
+                ProviderError::new(FailureClass::Transient, NO_RESPONSE, message)
             })??;
-            looks.insert(n, (node_group, look));
+            groups.insert(index, group);
         }
-        Ok(looks.into_values().collect())
+        Ok(groups.into_values().collect())
     }
 
     async fn list(&self) -> Result<Listing, ProviderError> {
-        let looks = self.look_at_all().await?;
+        let groups = self.observe_all().await?;
         let bounds = self.server.client.bounds().await?;
-        let minimum = |(node_group, _): &(Arc<NodeGroup>, Arc<Observed>)| {
-            let group = &node_group.group;
-            let min = u32::try_from(bounds.get(&group.group)?.min).ok().filter(|min| *min > 0)?;
-            Some(((group.workload.clone(), group.pool.clone()), min))
-        };
-        let minimums = looks.iter().filter_map(minimum).collect();
-        let (mut listed, mut skipped) = (Vec::new(), Vec::new());
-        let mut open_launches = Vec::new();
-        for (node_group, observed) in &looks {
-            let (group, machines) = (&node_group.group, observed.look.machines.iter());
-            open_launches.extend(observed.record.ledger.open_launches(&group.workload, &group.pool));
-            skipped.extend(observed.look.odd.iter().cloned());
-            listed.extend(
-                machines.map(|(id, seen)| (describe(group, id, seen, &observed.record), &group.group)),
-            );
-        }
-        listed.sort_by(|(a, _), (b, _)| a.id.cmp(&b.id));
-        listed.dedup_by(|(machine, group), (first, _)| {
-            let is_double = machine.id == first.id;
-            if is_double {
-                skipped.push(format!("{} is listed in two groups, {group} among them", machine.id));
+
+        let mut listing = Listing::default();
+        let mut machines = Vec::new();
+        for ObservedGroup { node_group, observed } in &groups {
+            let binding = &node_group.binding;
+            if let Some(bounds) = bounds.get(&binding.id)
+                && let Ok(min @ 1..) = u32::try_from(bounds.min)
+            {
+                listing.minimums.insert((binding.workload.clone(), binding.offering.clone()), min);
             }
-            is_double
-        });
-        let instances = listed.into_iter().map(|(machine, _)| machine).collect();
-        Ok(Listing { instances, open_launches, skipped, minimums, ..Listing::default() })
+            listing
+                .open_launches
+                .extend(observed.record.ledger.open_launches(&binding.workload, &binding.offering));
+            listing.skipped.extend(observed.listing.skipped.iter().cloned());
+            for (id, status) in &observed.listing.machines {
+                machines.push((to_instance(binding, id, status, &observed.record), &binding.id));
+            }
+        }
+
+        // A machine that the server lists in several groups counts for the first of them.
+        machines.sort_by(|(a, _), (b, _)| a.id.cmp(&b.id));
+        for (machine, group) in machines {
+            if listing.instances.last().is_some_and(|previous| previous.id == machine.id) {
+                listing.skipped.push(format!("{} is listed in two groups, {group} among them", machine.id));
+            } else {
+                listing.instances.push(machine);
+            }
+        }
+        Ok(listing)
     }
 
-    /// The group of a machine, by the server's id.
-    fn recorded(&self, id: &CloudId) -> Option<(String, Arc<Record>)> {
+    /// The id and the record of the group whose ledger has the machine, as an active or a terminating one.
+    fn find_record(&self, id: &CloudId) -> Option<(String, Arc<GroupRecord>)> {
         let state = self.store.state();
-        let has = |record: &Record| {
-            record.ledger.machines.contains_key(id) || record.ledger.terminating().any(|it| it == id)
+        let has_machine = |record: &GroupRecord| {
+            record.ledger.machines.contains_key(id) || record.ledger.terminating().any(|other| other == id)
         };
-        state
-            .groups
-            .iter()
-            .find(|(_, record)| has(record))
-            .map(|(group, record)| (group.clone(), record.clone()))
+        let (group, record) = state.groups.iter().find(|(_, record)| has_machine(record))?;
+        Some((group.clone(), record.clone()))
     }
 
     async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
         let groups = self.groups();
-        let is_its_group =
-            |one: &&Arc<NodeGroup>| one.group.workload == launch.workload && one.group.pool == launch.pool;
-        let Some(node_group) = groups.values().find(is_its_group) else { return Ok(()) };
+        let is_launch_group = |node_group: &&Arc<NodeGroup>| {
+            node_group.binding.workload == launch.workload && node_group.binding.offering == launch.pool
+        };
+        let Some(node_group) = groups.values().find(is_launch_group) else { return Ok(()) };
 
-        let limit = self.config.patience().saturating_sub(self.config.timeout());
-        let is_withdrawn = |observed: &Observed| observed.has_withdrawn(&launch.token);
+        let limit = self.config.operation_timeout().saturating_sub(self.config.timeout());
+        let is_withdrawn = |observed: &Observation| observed.has_withdrawn(&launch.token);
         if node_group.scaler.cancel(&**node_group, &launch.token, limit, is_withdrawn).await? {
             return Ok(());
         }
-        Err(self.slow(&format!("lowering the size of group {}", node_group.group.group), limit))
+        Err(self.timeout_error(&format!("lowering the size of group {}", node_group.binding.id), limit))
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
-        if self.recorded(id).is_none() && !id.as_str().is_empty() {
-            self.look_at_all().await?;
+        // The machine may be too new to be in a ledger.
+        if self.find_record(id).is_none() && !id.as_str().is_empty() {
+            self.observe_all().await?;
         }
-        // The machine is gone, or no pool has its group any more.
-        let Some(node_group) = self.recorded(id).and_then(|(group, _)| self.node_group(&group)) else {
+
+        // Nothing is to be done if the machine is gone, or if its group is no longer configured.
+        let Some(node_group) = self.find_record(id).and_then(|(group, _)| self.node_group(&group)) else {
             return Ok(());
         };
-        let accepted = node_group.scaler.terminate(&*node_group, id, self.config.patience()).await?;
-        if accepted { Ok(()) } else { Err(self.slow("terminate", self.config.patience())) }
+        let accepted = node_group.scaler.terminate(&*node_group, id, self.config.operation_timeout()).await?;
+        if accepted { Ok(()) } else { Err(self.timeout_error("terminate", self.config.operation_timeout())) }
     }
 }
 
-fn describe(group: &Group, id: &CloudId, seen: &Seen, record: &Record) -> CloudInstance {
+/// Converts a listed machine for a [`Listing`]. A machine that the ledger does not count as active is reported as
+/// stopping.
+fn to_instance(
+    binding: &GroupBinding,
+    id: &CloudId,
+    status: &MachineStatus,
+    record: &GroupRecord,
+) -> CloudInstance {
     let counted = record.ledger.machines.get(id);
     let launch = counted.map_or_else(|| record.ledger.launch_of(id), Option::as_ref);
     let is_head = launch.is_some_and(|launch| record.heads.contains(launch));
     CloudInstance {
         id: id.clone(),
-        workload: group.workload.clone(),
-        pool: group.pool.clone(),
+        workload: binding.workload.clone(),
+        pool: binding.offering.clone(),
         launched_for: launch.and_then(launched_for),
         kind: if is_head { NodeKind::Head } else { NodeKind::Worker },
-        phase: if counted.is_some() { seen.phase } else { CloudPhase::Stopping },
+        phase: if counted.is_some() { status.phase } else { CloudPhase::Stopping },
         notice: None,
         slice: None,
         in_named_group: true,
@@ -314,8 +342,8 @@ impl Provider for ExternalGrpcProvider {
         Capabilities {
             joins_by_itself: true,
             chooses_victims: false,
-            answers_within: Millis(millis(self.core.config.patience()).0.saturating_add(SLACK.0)),
-            // A launch is answered by what was listed; a look that began before may end after it.
+            answers_within: Millis(millis(self.core.config.operation_timeout()).0.saturating_add(SLACK.0)),
+            // A launch only returns a machine that the server has listed, but an older listing may still be in flight.
             appears_within: millis(self.core.config.timeout()),
             gone_within: GONE_WITHIN,
             ..Capabilities::default()
@@ -323,51 +351,61 @@ impl Provider for ExternalGrpcProvider {
     }
 
     fn configure(&self, pools: &[ServedPool]) -> Result<(), ProviderError> {
-        self.core.serve(groups_of(pools)?);
+        self.core.set_groups(bind_groups(pools)?);
         Ok(())
     }
 
     async fn list(&self) -> Result<Listing, ProviderError> {
-        self.core.bounded(self.core.list(), |limit| self.core.slow("list", limit)).await
+        self.core.with_timeout(self.core.list(), |limit| self.core.timeout_error("list", limit)).await
     }
 
     async fn launch(&self, spec: &LaunchSpec, token: &LaunchToken) -> Result<CloudId, ProviderError> {
-        // The wire carries no tags; ours are in the ledger, and the user's are for clouds that have them.
+        // The protocol has no tags. They are built only to reject reserved keys, as every provider must.
         tags::write("", spec, token)?;
         let node_group = self.core.group_for(spec)?;
-        let late = |limit| {
-            let group = &node_group.group.group;
-            let text = format!(
+        let on_timeout = |limit| {
+            let group = &node_group.binding.id;
+            let message = format!(
                 "group {group}: the machine for launch {token} has not appeared after {limit:?}. Ostler keeps waiting for it"
             );
-            refuse(FailureClass::Transient, NOT_SEEN, text)
+            ProviderError::new(FailureClass::Transient, LAUNCH_PENDING, message)
         };
-        // The last pass gets the time for one call, so that it is not cut off.
-        let limit = self.core.config.patience().saturating_sub(self.core.config.timeout());
+        // Stop waiting one gRPC timeout early, so that the last reconciliation is not cut off.
+        let limit = self.core.config.operation_timeout().saturating_sub(self.core.config.timeout());
         self.core
-            .bounded(node_group.scaler.launch(&*node_group, spec, token, limit), late)
+            .with_timeout(node_group.scaler.launch(&*node_group, spec, token, limit), on_timeout)
             .await?
-            .ok_or_else(|| late(limit))
+            .ok_or_else(|| on_timeout(limit))
     }
 
     async fn terminate(&self, id: &CloudId) -> Result<(), ProviderError> {
-        self.core.bounded(self.core.terminate(id), |limit| self.core.slow("terminate", limit)).await
+        self.core
+            .with_timeout(self.core.terminate(id), |limit| self.core.timeout_error("terminate", limit))
+            .await
     }
 
     async fn cancel(&self, launch: &OpenLaunch) -> Result<(), ProviderError> {
-        self.core.bounded(self.core.cancel(launch), |limit| self.core.slow("cancel", limit)).await
+        self.core
+            .with_timeout(self.core.cancel(launch), |limit| self.core.timeout_error("cancel", limit))
+            .await
     }
 
     fn nodes(&self, workload: &WorkloadId, nodes: Option<&Arc<Vec<Node>>>) {
         let Some(nodes) = nodes else { return };
-        for node_group in self.core.groups().values().filter(|one| one.group.workload == *workload) {
+        for node_group in
+            self.core.groups().values().filter(|node_group| node_group.binding.workload == *workload)
+        {
             *node_group.nodes.lock() = nodes.clone();
         }
     }
 
     fn details(&self, id: &CloudId) -> Option<String> {
-        let (group, record) = self.core.recorded(id)?;
-        let trouble = record.failures.get(id).map(|why| format!(", could not be made: {why}"));
-        Some(format!("node group {group} of {}{}", self.core.config.address(), trouble.unwrap_or_default()))
+        let (group, record) = self.core.find_record(id)?;
+        let creation_error = record.failures.get(id).map(|error| format!(", could not be made: {error}"));
+        Some(format!(
+            "node group {group} of {}{}",
+            self.core.config.address(),
+            creation_error.unwrap_or_default()
+        ))
     }
 }

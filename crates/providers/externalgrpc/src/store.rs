@@ -1,7 +1,8 @@
-//! The state on disk: whole or not at all, and on the disk before anything that follows from it is done.
+//! Persists the provider's state. Each write is atomic, and is durable before Ostler acts on it. Concurrent changes are
+//! combined into one write.
 
-use crate::error::{NOT_WRITTEN, STATE, TAKEN, refuse};
-use crate::state::{Record, State};
+use crate::error::{STATE_LOCKED, STATE_UNUSABLE, STATE_WRITE_FAILED};
+use crate::state::{GroupRecord, State};
 use ostler_model::FailureClass;
 use ostler_provider::ProviderError;
 use parking_lot::{Mutex, RwLock};
@@ -12,63 +13,63 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A machine takes some hundred bytes.
+/// The most bytes that are read from a state file. A machine takes a few hundred.
 const BYTES_MAX: u64 = 256 << 20;
-/// An Ostler that is just leaving is waited for.
-const LOCK_PATIENCE: Duration = Duration::from_secs(2);
+/// How long to wait for the lock, in case another Ostler is just shutting down.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Where a ledger lies. Calls may block. One provider at a time has it: the one that is made of it.
+/// Durable storage for the serialized state of one provider. The methods may block.
 pub trait Storage: Send + Sync + fmt::Debug {
-    /// What was saved last; `None` at first.
+    /// The bytes that were saved last, or `None` if nothing was ever saved.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// The storage cannot be read.
     fn load(&self) -> io::Result<Option<Vec<u8>>>;
-    /// Keeps this in place of what is there: after a crash at any moment one of the two is loaded, and once
-    /// it has answered this one.
+    /// Atomically replaces the stored bytes. After a crash, `load` returns either the old or the new bytes; once this
+    /// method has returned `Ok`, always the new ones.
     ///
     /// # Errors
-    /// It may or may not be kept.
+    /// The write failed, and may or may not have taken effect.
     fn save(&self, bytes: &[u8]) -> io::Result<()>;
 }
 
-/// A file, for one Ostler at a time.
+/// Stores the state in a file, which is locked against other Ostler processes.
 #[derive(Debug)]
 pub struct FileStorage {
     path: PathBuf,
-    // Held for as long as we live; the kernel lets go of it when we die.
+    /// The locked file `NAME.lock`. The kernel releases the lock when this value is dropped or the process dies.
     _lock: File,
 }
 
 impl FileStorage {
-    /// Takes the file over; its directory is made if it is not there. Waits up to 2 s for another Ostler that
-    /// is just leaving.
+    /// Locks the state file, and creates its directory if necessary. Waits up to 2 s for another Ostler to release it.
     ///
     /// # Errors
-    /// `OSTLER-P302` it cannot be used, `OSTLER-P303` another Ostler uses it.
+    /// `OSTLER-P302` if the file cannot be used, and `OSTLER-P303` if another Ostler is using it.
     pub async fn open(path: &Path) -> Result<Self, ProviderError> {
-        let path = std::path::absolute(path).map_err(|why| unusable(path, &why))?;
+        let path = std::path::absolute(path).map_err(|error| unusable_file(path, &error))?;
         if let Some(dir) = path.parent() {
-            fs::create_dir_all(dir).map_err(|why| unusable(&path, &why))?;
+            fs::create_dir_all(dir).map_err(|error| unusable_file(&path, &error))?;
         }
-        let until = Instant::now() + LOCK_PATIENCE;
-        let mut file = path.clone().into_os_string();
-        file.push(".lock");
-        let file = File::create(&file).map_err(|why| unusable(&path, &why))?;
+
+        let deadline = Instant::now() + LOCK_TIMEOUT;
+        let mut lock_path = path.clone().into_os_string();
+        lock_path.push(".lock");
+        let file = File::create(&lock_path).map_err(|error| unusable_file(&path, &error))?;
         loop {
             match file.try_lock() {
                 Ok(()) => return Ok(Self { path, _lock: file }),
-                Err(TryLockError::WouldBlock) if Instant::now() < until => {
+                Err(TryLockError::WouldBlock) if Instant::now() < deadline => {
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
                 Err(TryLockError::WouldBlock) => {
-                    let text = format!(
+                    let message = format!(
                         "another Ostler is using the state file {}. Stop it, or choose another path",
                         path.display()
                     );
-                    return Err(refuse(FailureClass::Permanent, TAKEN, text));
+                    return Err(ProviderError::new(FailureClass::Permanent, STATE_LOCKED, message));
                 }
-                Err(TryLockError::Error(why)) => return Err(unusable(&path, &why)),
+                Err(TryLockError::Error(error)) => return Err(unusable_file(&path, &error)),
             }
         }
     }
@@ -80,18 +81,18 @@ impl Storage for FileStorage {
     }
 
     fn save(&self, bytes: &[u8]) -> io::Result<()> {
-        let mut new = self.path.clone().into_os_string();
-        new.push(".new");
-        let mut file = File::create(&new)?;
+        let mut temporary = self.path.clone().into_os_string();
+        temporary.push(".new");
+        let mut file = File::create(&temporary)?;
         file.write_all(bytes)?;
         file.sync_all()?;
-        fs::rename(&new, &self.path)?;
-        // The rename itself is on the disk once its directory is.
+        fs::rename(&temporary, &self.path)?;
+        // The rename is only durable once the directory is synced.
         self.path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())
     }
 }
 
-/// A file that another Ostler may be using. It is read without its lock, and changes stay in memory.
+/// A state file that another Ostler may be using. It is read without the lock, and changes stay in memory.
 #[derive(Debug)]
 pub(crate) struct ReadOnlyFile(pub(crate) PathBuf);
 
@@ -115,119 +116,134 @@ fn read_file(path: &Path) -> io::Result<Option<Vec<u8>>> {
     Ok(Some(bytes))
 }
 
-/// The state, and where it is kept. A clone is the same.
+/// The in-memory copy of the state, with its storage. Clones share both.
 #[derive(Clone)]
 pub(crate) struct Store {
     storage: Arc<dyn Storage>,
-    /// Readers never wait for the disk.
+    /// The last saved state. It is replaced after each write, so readers never wait for the disk.
     state: Arc<RwLock<Arc<State>>>,
+    /// Held while queued changes are applied and saved.
     writing: Arc<Mutex<()>>,
     queue: Arc<Mutex<Vec<Change>>>,
 }
 
-/// A change that waits to be made.
+/// A queued change to the record of one group.
 struct Change {
     group: String,
-    apply: Box<dyn FnOnce(&mut Record) + Send>,
+    apply: Box<dyn FnOnce(&mut GroupRecord) + Send>,
     outcome: Outcome,
 }
 
-/// Whether a change is on disk; `None` until it was tried.
+/// The result of saving a change, or `None` until the write has been tried.
 type Outcome = Arc<Mutex<Option<Result<(), String>>>>;
 
 impl Store {
-    /// Reads what is there.
-    pub(crate) fn open(storage: Arc<dyn Storage>, place: &Path) -> Result<Self, ProviderError> {
-        let state = match storage.load().map_err(|why| unusable(place, &why))? {
+    /// Loads the state from `storage`. `path` is only used in error messages.
+    pub(crate) fn open(storage: Arc<dyn Storage>, path: &Path) -> Result<Self, ProviderError> {
+        let state = match storage.load().map_err(|error| unusable_file(path, &error))? {
             None => State::default(),
-            Some(bytes) => read(&bytes).map_err(|why| unusable(place, &why))?,
+            Some(bytes) => read(&bytes).map_err(|error| unusable_file(path, &error))?,
         };
         let state = Arc::new(RwLock::new(Arc::new(state)));
         Ok(Self { storage, state, writing: Arc::default(), queue: Arc::default() })
     }
 
-    /// The state as it is on disk.
+    /// The last saved state.
     pub(crate) fn state(&self) -> Arc<State> {
         self.state.read().clone()
     }
 
-    /// Changes what it says of a group; on disk when this has ended. Changes that come together are written
-    /// together. A caller that waits no longer stops nothing, so a change must be right whenever it comes.
+    /// Applies `change` to the record of `group`, saves the state, and returns the closure's result. Dropping the
+    /// future does not cancel the change, so the change must be correct whenever it is applied.
     ///
     /// # Errors
-    /// `OSTLER-P304`, transient: nothing follows from the change yet.
+    /// `OSTLER-P304` (transient) if the write failed. The caller must not act on the change.
     pub(crate) async fn change<T: Send + 'static>(
         &self,
         group: &str,
-        change: impl FnOnce(&mut Record) -> T + Send + 'static,
+        change: impl FnOnce(&mut GroupRecord) -> T + Send + 'static,
     ) -> Result<T, ProviderError> {
-        let (answer, outcome) = (Arc::new(Mutex::new(None)), Arc::new(Mutex::new(None)));
-        let slot = answer.clone();
-        let apply = Box::new(move |record: &mut Record| *slot.lock() = Some(change(record)));
+        let value_slot = Arc::new(Mutex::new(None));
+        let outcome = Outcome::default();
+        let slot = value_slot.clone();
+        let apply = Box::new(move |record: &mut GroupRecord| *slot.lock() = Some(change(record)));
         self.queue.lock().push(Change { group: group.to_owned(), apply, outcome: outcome.clone() });
+
         let store = self.clone();
-        let done = tokio::task::spawn_blocking(move || store.write(&outcome)).await;
-        let done = done.map_err(|why| why.to_string()).and_then(|written| written);
-        let answer = answer.lock().take();
-        done.and_then(|()| answer.ok_or_else(|| "it was not tried".into())).map_err(|why| not_written(&why))
+        let written = tokio::task::spawn_blocking(move || store.flush(&outcome)).await;
+        let written = written.map_err(|error| error.to_string()).and_then(|written| written);
+        let value = value_slot.lock().take();
+        written
+            .and_then(|()| value.ok_or_else(|| "it was not tried".into()))
+            .map_err(|error| write_error(&error))
     }
 
-    /// Makes the changes that wait, until the one with this outcome is made.
-    fn write(&self, outcome: &Outcome) -> Result<(), String> {
-        let _one = self.writing.lock();
-        if let Some(done) = outcome.lock().take() {
-            return done;
+    /// Applies and saves all queued changes, and returns the result for the change that has `outcome`.
+    fn flush(&self, outcome: &Outcome) -> Result<(), String> {
+        let _guard = self.writing.lock();
+        // Another thread may have saved this change while this one waited for the lock.
+        if let Some(result) = outcome.lock().take() {
+            return result;
         }
+
         let changes = std::mem::take(&mut *self.queue.lock());
-        let mut new = State::clone(&self.state());
-        let outcomes: Vec<_> = changes.into_iter().map(|change| change.make(&mut new)).collect();
-        let written = self.keep(new).map_err(|why| why.to_string());
-        for one in &outcomes {
-            *one.lock() = Some(written.clone());
+        let mut updated = State::clone(&self.state());
+        let mut outcomes = Vec::new();
+        for change in changes {
+            outcomes.push(change.apply_to(&mut updated));
+        }
+
+        let written = self.save_if_changed(updated).map_err(|error| error.to_string());
+        for slot in &outcomes {
+            *slot.lock() = Some(written.clone());
         }
         outcome.lock().take().unwrap_or_else(|| Err("another change failed".into()))
     }
 
-    fn keep(&self, new: State) -> io::Result<()> {
-        if *self.state() != new {
-            self.storage.save(&serde_json::to_vec(&new)?)?;
-            *self.state.write() = Arc::new(new);
+    fn save_if_changed(&self, updated: State) -> io::Result<()> {
+        if *self.state() != updated {
+            self.storage.save(&serde_json::to_vec(&updated)?)?;
+            *self.state.write() = Arc::new(updated);
         }
         Ok(())
     }
 }
 
 impl Change {
-    fn make(self, state: &mut State) -> Outcome {
+    /// Applies the change to `state`, and returns the slot for the result of the write.
+    fn apply_to(self, state: &mut State) -> Outcome {
         let record = state.groups.entry(self.group).or_default();
-        let mut new = Record::clone(record);
-        (self.apply)(&mut new);
-        if **record != new {
-            *record = Arc::new(new);
+        let mut updated = GroupRecord::clone(record);
+        (self.apply)(&mut updated);
+        if **record != updated {
+            *record = Arc::new(updated);
         }
         self.outcome
     }
 }
 
 impl fmt::Debug for Store {
-    /// Where it lies; what it says is long.
+    /// Omits the state, which can be very long.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Store").field("storage", &self.storage).finish_non_exhaustive()
     }
 }
 
 fn read(bytes: &[u8]) -> Result<State, io::Error> {
-    let odd = |why: String| {
-        io::Error::other(format!("{why}. Restore the file, or remove it: Ostler then adopts all machines"))
-    };
-    crate::state::read(bytes).map_err(odd)
+    crate::state::read(bytes).map_err(|error| {
+        io::Error::other(format!("{error}. Restore the file, or remove it: Ostler then adopts all machines"))
+    })
 }
 
-fn unusable(path: &Path, why: &io::Error) -> ProviderError {
-    refuse(FailureClass::Permanent, STATE, format!("cannot use the state file {}: {why}", path.display()))
+fn unusable_file(path: &Path, error: &io::Error) -> ProviderError {
+    ProviderError::new(
+        FailureClass::Permanent,
+        STATE_UNUSABLE,
+        format!("cannot use the state file {}: {error}", path.display()),
+    )
 }
 
-fn not_written(why: &dyn fmt::Display) -> ProviderError {
-    let text = format!("cannot write the state file: {why}. Free some space. Nothing was changed");
-    refuse(FailureClass::Transient, NOT_WRITTEN, text)
+fn write_error(error: &dyn fmt::Display) -> ProviderError {
+    let message = format!("cannot write the state file: {error}. Free some space. Nothing was changed");
+    ProviderError::new(FailureClass::Transient, STATE_WRITE_FAILED, message)
 }

@@ -1,11 +1,11 @@
-//! State files of format 1.
+//! Migrates state files from format 1, which earlier releases wrote, to the current format.
 
-use super::{Deletion, Lowering, Raised, Record, Stage, State};
+use super::{Deletion, GroupRecord, RecordedIncrease, Stage, State, UnconfirmedDecrease};
 use crate::group::now;
 use ostler_model::{CloudId, LaunchToken, Timestamp};
 use ostler_replicas::{End, Ended, Waiting};
 use serde::Deserialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 #[derive(Deserialize)]
@@ -14,15 +14,18 @@ struct File {
     groups: BTreeMap<String, Group>,
 }
 
-/// Refusals that nobody had fetched are left out: such a launch is tried again.
+/// A node group in format 1. Stored refusals that no caller had fetched are ignored, so those launches are tried again.
 #[derive(Deserialize)]
 struct Group {
     outstanding: Vec<Outstanding>,
     machines: BTreeMap<CloudId, Machine>,
-    ended: Vec<Gone>,
-    raised: Option<Raised>,
-    lowering: Option<Lowering>,
-    moved: i64,
+    ended: Vec<EndedMachine>,
+    #[serde(rename = "raised")]
+    last_increase: Option<RecordedIncrease>,
+    #[serde(rename = "lowering")]
+    pending_decrease: Option<UnconfirmedDecrease>,
+    #[serde(rename = "moved")]
+    total_delta: i64,
 }
 
 #[derive(Deserialize)]
@@ -31,6 +34,7 @@ struct Launch {
     head: bool,
 }
 
+/// A launch that waits for its machine.
 #[derive(Deserialize)]
 struct Outstanding {
     launch: Launch,
@@ -40,43 +44,64 @@ struct Outstanding {
 #[derive(Deserialize)]
 struct Machine {
     launch: Option<Launch>,
+    /// The call to delete the machine, if one was made.
     ending: Option<Deletion>,
 }
 
+/// A machine that is no longer listed.
 #[derive(Deserialize)]
-struct Gone {
+struct EndedMachine {
     id: CloudId,
     machine: Machine,
 }
 
 pub(super) fn migrate(value: serde_json::Value) -> Result<State, serde_json::Error> {
     let groups =
-        File::deserialize(value)?.groups.into_iter().map(|(id, group)| (id, Arc::new(record(group))));
+        File::deserialize(value)?.groups.into_iter().map(|(id, group)| (id, Arc::new(migrate_group(group))));
     Ok(State { groups: groups.collect(), ..State::default() })
 }
 
-fn record(Group { outstanding, machines, ended, raised, lowering, moved }: Group) -> Record {
-    let mut new = Record { raised, lowering, moved, ..Record::default() };
-    let mut token = |launch: Launch| {
-        new.heads.extend(launch.head.then(|| launch.token.clone()));
-        launch.token
-    };
-    let deletion = |machine: &Machine| machine.ending.filter(|deletion| deletion.stage != Stage::Refused);
+fn migrate_group(
+    Group { outstanding, machines, ended, last_increase, pending_decrease, total_delta }: Group,
+) -> GroupRecord {
+    let mut migrated = GroupRecord { last_increase, pending_decrease, total_delta, ..GroupRecord::default() };
     for Outstanding { launch, since } in outstanding {
-        new.ledger.waiting.push(Waiting { launch: token(launch), since });
+        let launch = launch.migrate(&mut migrated.heads);
+        migrated.ledger.waiting.push(Waiting { launch, since });
     }
-    for Gone { id, machine } in ended {
-        let how = if deletion(&machine).is_some() { End::Terminated } else { End::Lost };
-        new.ledger.ended.push(Ended { id, launch: machine.launch.map(&mut token), at: now(), how });
+
+    for EndedMachine { id, machine } in ended {
+        let how = if machine.deletion().is_some() { End::Terminated } else { End::Lost };
+        let launch = machine.launch.map(|launch| launch.migrate(&mut migrated.heads));
+        migrated.ledger.ended.push(Ended { id, launch, at: now(), how });
     }
+
     for (id, machine) in machines {
-        let (deletion, launch) = (deletion(&machine), machine.launch.map(&mut token));
+        let deletion = machine.deletion();
+        let launch = machine.launch.map(|launch| launch.migrate(&mut migrated.heads));
         if let Some(deletion) = deletion {
-            new.deletions.insert(id.clone(), deletion);
-            new.ledger.ended.push(Ended { id, launch, at: deletion.at, how: End::Terminating });
+            migrated.deletions.insert(id.clone(), deletion);
+            migrated.ledger.ended.push(Ended { id, launch, at: deletion.at, how: End::Terminating });
         } else {
-            new.ledger.machines.insert(id, launch);
+            migrated.ledger.machines.insert(id, launch);
         }
     }
-    new
+    migrated
+}
+
+impl Launch {
+    /// Returns the launch's token, and adds it to `heads` if the launch is for a head node.
+    fn migrate(self, heads: &mut BTreeSet<LaunchToken>) -> LaunchToken {
+        if self.head {
+            heads.insert(self.token.clone());
+        }
+        self.token
+    }
+}
+
+impl Machine {
+    /// The call to delete the machine, unless the server refused it.
+    fn deletion(&self) -> Option<Deletion> {
+        self.ending.filter(|deletion| deletion.stage != Stage::Refused)
+    }
 }

@@ -1,4 +1,4 @@
-//! A cloud, a ledger, and a provider between them.
+//! Shared test helpers, which connect a provider to a mock server and a state file.
 
 use ostler_config::provider_for_test;
 use ostler_model::{Access, CloudId, CloudPhase, FailureClass, LaunchToken, NodeKind};

@@ -1,4 +1,4 @@
-//! The contract, against a cloud in memory.
+//! Runs the provider conformance suite against the mock server.
 
 use crate::common::{Place, spec};
 use async_trait::async_trait;

@@ -1,5 +1,5 @@
-//! Ostler dies at every write of its ledger and around every call that changes something; whatever was under
-//! way is asked again in the next life, and in the end there is what was asked for, once.
+//! Crashes the provider at every write of its state file and around every mutating call. After a restart the
+//! interrupted requests are retried, and each must take effect exactly once.
 
 use crate::common::{Place, listed, ms, serving, try_launch, until};
 use ostler_model::{FailureClass, Millis};

@@ -1,5 +1,5 @@
-//! What groups of machines do to those who ask them: names of cases are those of trouble that others have
-//! had.
+//! Tests how the provider handles node groups that are slow, fail, or are changed by others. The cases are named after
+//! problems that other autoscalers have had.
 
 use crate::common::{PATIENCE, Place, launch, launch_all, listed, listing, ms, spec, try_launch, until};
 use ostler_model::{CloudPhase, FailureClass, LaunchToken, Millis};

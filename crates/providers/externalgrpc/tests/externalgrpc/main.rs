@@ -1,4 +1,4 @@
-//! The provider against a scripted server of Cluster Autoscaler's protocol.
+//! Tests the provider against a mock server for Cluster Autoscaler's external gRPC protocol.
 
 mod common;
 mod contract;

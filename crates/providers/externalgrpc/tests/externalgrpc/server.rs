@@ -1,4 +1,4 @@
-//! Servers that are none, that say too much, or odd things; and TLS.
+//! Tests TLS, and servers that are unreachable or send oversized or invalid responses.
 
 use crate::common::{PATIENCE, Place, config, launch, listed, ms, pool, serving, spec, try_launch};
 use ostler_model::{FailureClass, LaunchToken, Millis};
@@ -272,7 +272,8 @@ async fn a_state_file_of_format_1_is_read_whole() {
     assert_eq!(place.changes(), [""; 0], "nothing is asked for a second time");
 }
 
-/// A live run of commit e7f56f0 wrote this file: one machine adopted, one launched, one terminating, and a launch that waits.
+/// A live run of commit e7f56f0 wrote this file: one machine adopted, one launched, one terminating, and a launch that
+/// waits.
 #[tokio::test]
 async fn a_state_file_of_format_2_is_read_whole() {
     let place = Place::new(Fleet { notices: ms(60_000), ..Fleet::default().with(&["a", "b", "c"]) }).await;

@@ -1,6 +1,6 @@
-//! What a server shows of a group, in our words: pure.
+//! Validates the server's list of a node group's machines, and converts their states and errors to Ostler's types.
 
-use crate::error::{TOO_MUCH, cut, of_creation, refuse};
+use crate::error::{RESPONSE_TOO_LARGE, classify_creation_error, sanitize};
 use crate::proto::Instance;
 use crate::proto::instance_status::InstanceState;
 use ostler_model::{CloudId, CloudPhase, FailureClass};
@@ -8,78 +8,88 @@ use ostler_provider::ProviderError;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-/// Machines of a group at most; an answer with more is refused. The largest Kubernetes clusters have a tenth
-/// of it.
+/// A group with more machines than this is rejected. The largest Kubernetes clusters have a tenth as many nodes.
 pub(crate) const MACHINES_MAX: usize = 50_000;
-/// Bytes of a machine's id at most.
+/// The longest accepted machine id, in bytes.
 const ID_MAX: usize = 1_024;
 
-/// The machines of a group at one time.
+/// The machines of one node group, from one `NodeGroupNodes` call.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Look {
-    pub(crate) machines: BTreeMap<CloudId, Seen>,
-    /// Those that cannot be understood, each with the reason.
-    pub(crate) odd: Vec<String>,
+pub(crate) struct GroupListing {
+    pub(crate) machines: BTreeMap<CloudId, MachineStatus>,
+    /// One message for each entry that was ignored because its id is invalid or a duplicate.
+    pub(crate) skipped: Vec<String>,
 }
 
-/// One machine.
+/// The state of one machine, as the server reports it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Seen {
+pub(crate) struct MachineStatus {
     pub(crate) phase: CloudPhase,
-    /// It could not be made.
-    pub(crate) trouble: Option<Trouble>,
+    /// Set if the cloud failed to create the machine.
+    pub(crate) creation_error: Option<CreationError>,
 }
 
 /// Why a machine could not be created.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Trouble {
+pub(crate) struct CreationError {
     pub(crate) class: FailureClass,
-    pub(crate) text: String,
+    pub(crate) message: String,
 }
 
-impl Seen {
+impl MachineStatus {
     pub(crate) fn is_deleting(&self) -> bool {
         self.phase == CloudPhase::Stopping
     }
 }
 
-/// From the server's answer.
-pub(crate) fn look(group: &str, instances: Vec<Instance>) -> Result<Look, ProviderError> {
+/// Converts the response of `NodeGroupNodes` for `group`.
+pub(crate) fn parse_listing(group: &str, instances: Vec<Instance>) -> Result<GroupListing, ProviderError> {
     if instances.len() > MACHINES_MAX {
-        let text = format!(
+        let message = format!(
             "group {group}: {} machines are listed, more than {MACHINES_MAX}; split the group",
             instances.len()
         );
-        return Err(refuse(FailureClass::Permanent, TOO_MUCH, text));
+        return Err(ProviderError::new(FailureClass::Permanent, RESPONSE_TOO_LARGE, message));
     }
-    let mut look = Look::default();
+    let mut listing = GroupListing::default();
     for instance in instances {
         let id = &instance.id;
         if id.is_empty() || id.len() > ID_MAX || id.chars().any(char::is_control) {
-            look.odd.push(format!("group {group}: ignoring {:?}, which is not a valid machine id", cut(id)));
-        } else if let Entry::Vacant(new) = look.machines.entry(CloudId::from(id.as_str())) {
-            new.insert(seen(&instance));
+            listing
+                .skipped
+                .push(format!("group {group}: ignoring {:?}, which is not a valid machine id", sanitize(id)));
+        } else if let Entry::Vacant(entry) = listing.machines.entry(CloudId::from(id.as_str())) {
+            entry.insert(parse_status(&instance));
         } else {
-            look.odd.push(format!("group {group}: {id} is listed twice; using the first entry"));
+            listing.skipped.push(format!("group {group}: {id} is listed twice; using the first entry"));
         }
     }
-    Ok(look)
+    Ok(listing)
 }
 
-fn seen(instance: &Instance) -> Seen {
-    let Some(status) = &instance.status else { return Seen { phase: CloudPhase::Running, trouble: None } };
+fn parse_status(instance: &Instance) -> MachineStatus {
+    let Some(status) = &instance.status else {
+        return MachineStatus { phase: CloudPhase::Running, creation_error: None };
+    };
     let phase = match status.instance_state() {
         InstanceState::InstanceCreating => CloudPhase::Pending,
         InstanceState::InstanceDeleting => CloudPhase::Stopping,
-        // A server that does not say has no others than nodes.
+        // A server that reports no states only lists machines that are nodes.
         InstanceState::InstanceRunning | InstanceState::Unspecified => CloudPhase::Running,
     };
-    let info = status.error_info.as_ref().filter(|info| !info.error_code.is_empty());
-    let trouble = info.filter(|_| phase == CloudPhase::Pending).map(|info| Trouble {
-        class: of_creation(info),
-        text: format!("{}: {}", cut(&info.error_code), cut(&info.error_message)),
-    });
-    Seen { phase, trouble }
+
+    // An error only counts while the machine is being created.
+    if phase == CloudPhase::Pending
+        && let Some(info) = &status.error_info
+        && !info.error_code.is_empty()
+    {
+        let message = format!("{}: {}", sanitize(&info.error_code), sanitize(&info.error_message));
+        return MachineStatus {
+            phase,
+            creation_error: Some(CreationError { class: classify_creation_error(info), message }),
+        };
+    }
+    MachineStatus { phase, creation_error: None }
 }
 
 #[cfg(test)]
@@ -111,10 +121,11 @@ mod tests {
             instance("g-unknown", 77, ""),
             Instance { id: "h-empty-code".into(), status: Some(status) },
         ];
-        let look = look("g", instances).expect("not too many");
-        let lines = look.machines.iter().map(|(id, seen)| {
-            let trouble = seen.trouble.as_ref().map(|t| format!(" {:?} {}", t.class, t.text));
-            format!("{id}: {:?}{}\n", seen.phase, trouble.unwrap_or_default())
+        let listing = parse_listing("g", instances).expect("not too many");
+        let lines = listing.machines.iter().map(|(id, status)| {
+            let creation_error =
+                status.creation_error.as_ref().map(|t| format!(" {:?} {}", t.class, t.message));
+            format!("{id}: {:?}{}\n", status.phase, creation_error.unwrap_or_default())
         });
         expect![[r#"
             a-no-status: Running
